@@ -6,7 +6,7 @@ import type { Log } from '../common/logging.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import { OptionError } from '../server/common/options.js';
-import type { ProgramCondition, ProgramReport } from '../server/members/program-status.js';
+import type { DirectoryReport, ProgramCondition, ProgramReport } from '../server/members/program-status.js';
 import type { ReplicationPeers } from '../server/members/replication-peers.js';
 import { Eligibility } from './eligibility.js';
 import { admission } from './exec/admission.js';
@@ -45,6 +45,9 @@ import { readReplicaState, watchReplicaState } from './replica/replica.js';
 import { sizeOf } from './replica/snapshot.js';
 import { Stats } from './stats.js';
 import { StrayDatabases } from './program/stray-database.js';
+import { DirectoryCapture } from './primary/directory-capture.js';
+import { KeptDirectory, unlessUnavailable, type KeptDirectoryOptions } from './program/kept-directory.js';
+import { ControlClient } from './replica/control.js';
 
 /**
  * Polling intervals: the other members; the replica, in case inotify is unavailable; this machine's
@@ -81,6 +84,8 @@ export interface ProgramManagerOptions {
   /** The program's databases as absolute paths, and as the user named them. */
   readonly files: readonly string[];
   readonly names: readonly string[];
+  /** The `--keep` argument that is or may become a directory. See `KeptDirectoryOptions`. */
+  readonly directory: Pick<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'> | undefined;
   /** Databases of the program that need not be replicated, as absolute paths. */
   readonly ignored: readonly string[];
   /** Whether names that differ from those of the last run are intended. */
@@ -106,6 +111,8 @@ export class ProgramManager {
   readonly #options: ProgramManagerOptions;
   readonly #stats: Stats;
   readonly #files: WorkingFiles;
+  readonly #directory: KeptDirectory | undefined;
+  readonly #control: ControlClient;
   readonly #names: DatabaseNames;
   readonly #program: Program;
   readonly #exec: ExecServer;
@@ -130,6 +137,8 @@ export class ProgramManager {
   /** Serializes all work on the program's files. */
   #work: Promise<void> = Promise.resolve();
   #is_checking = false;
+  #directory_poll: Promise<void> | undefined;
+  #is_migrating = false;
   #replica_version = '';
   #members_text = '';
   #watcher: FSWatcher | undefined;
@@ -157,9 +166,18 @@ export class ProgramManager {
       paths,
       folder,
       log,
+      isActive: () => this.#directory?.is_exclusive !== true,
       isOwn: (marker) => this.#isOwn(marker),
     }));
-    const program = (this.#program = new Program(run, paths[0] ?? '', options.log, options.supervision));
+    this.#control = new ControlClient(folder, log);
+    this.#control.onBusy = () => this.#dispatch({ type: 'timer', timer: 'poll' });
+    this.#directory = this.#newDirectory();
+    const program = (this.#program = new Program(
+      run,
+      paths[0] ?? options.directory?.path ?? '',
+      options.log,
+      options.supervision,
+    ));
     this.#exec = new ExecServer({
       program,
       log,
@@ -171,7 +189,7 @@ export class ProgramManager {
       obstacle: () =>
         this.#state.primary?.is_frozen === true
           ? 'paused, because this node cannot reach a majority'
-          : this.#epoch?.capture.problem,
+          : this.#epoch?.source.problem,
       // Output of 0 bytes is the end of a connection, which needs no epoch check of its own.
       gate: (release) => this.#dispatch({ type: 'output', no: this.#gate.add(release), bytes: 1 }),
     });
@@ -181,7 +199,12 @@ export class ProgramManager {
       run,
       pids: () => program.serverPids(),
     });
-    this.#lock = new StartLock({ files, program, run, ports });
+    this.#lock = new StartLock({
+      files: () => (this.#state.epochs.is_directory && this.#directory) || files,
+      program,
+      run,
+      ports,
+    });
     this.#eligibility = new Eligibility({ folder, paths, ports, files, program, log });
     this.#proxy = new ProgramProxy({
       ...options.proxy,
@@ -195,13 +218,39 @@ export class ProgramManager {
     });
   }
 
+  #newDirectory(): KeptDirectory | undefined {
+    const { directory, files: databases, is_shared, folder, log } = this.#options;
+    const cluster = (): Pick<Marker, 'journal' | 'entry'> => ({
+      journal: this.#peers?.journal ?? '',
+      entry: this.#peers?.committed ?? 0,
+    });
+    const isOwn = (marker: Pick<Marker, 'journal' | 'entry'>): boolean => this.#isOwn(marker);
+    return (
+      directory &&
+      new KeptDirectory({
+        ...directory,
+        databases,
+        is_shared,
+        folder,
+        control: this.#control,
+        cluster,
+        isOwn,
+        log,
+      })
+    );
+  }
+
   /**
    * Opens the proxy ports, where clients wait from now on. Rejects with a `ListenError` or an `OptionError`.
    */
   async open(): Promise<void> {
     const { files, is_renamed, log } = this.#options;
     if (is_renamed) this.#names.confirm();
-    const fault = this.#names.fault ?? (await this.#program.fault()) ?? (await this.#files.fault());
+    const directory = this.#directory;
+    const fault =
+      (directory?.is_certain === true ? directory.check() : this.#names.fault) ??
+      (directory?.mayProvide(this.#options.run) === true ? undefined : await this.#program.fault()) ??
+      (await this.#files.fault());
     if (fault !== undefined) throw new OptionError(fault);
     if (files.length > 1) {
       const text =
@@ -221,12 +270,12 @@ export class ProgramManager {
       acceptTunnel: (socket) => this.#proxy.acceptTunnel(socket),
     });
     const { freeze_ms } = timeoutsFor(peers.leader_timeout_ms);
-    this.#state = newProgramState(peers.self, { files: files.length, freeze_ms });
+    this.#state = newProgramState(peers.self, { files: Math.max(1, files.length), freeze_ms });
     this.#candidates = new Candidates(peers, log);
     await this.#exec.listen(this.#options.data_dir);
-    this.#pollMachine();
-    await this.#work;
     this.#pollReplica();
+    this.#pollMachine();
+    await Promise.all([this.#work, this.#directory_poll]);
     this.#watcher = watchReplicaState(folder, () => this.#pollReplica());
     this.#intervals = [
       setInterval(() => this.#pollReplica(), REPLICA_MS),
@@ -254,6 +303,8 @@ export class ProgramManager {
     const until_ms = performance.now() + LEAVE_MS;
     while (this.#program.pid !== undefined && performance.now() < until_ms) await pause(WAIT_MS);
     this.#closeEpoch();
+    await Promise.race([this.#directory?.release(), pause(LEAVE_MS, undefined, { ref: false })]);
+    this.#control.close();
     this.#proxy.close();
     this.#exec.close();
     this.#client?.close();
@@ -347,7 +398,7 @@ export class ProgramManager {
       });
   }
 
-  #isOwn({ journal, entry }: Marker): boolean {
+  #isOwn({ journal, entry }: Pick<Marker, 'journal' | 'entry'>): boolean {
     return this.#peers?.isMemberJournal(journal) === true && this.#peers.committed >= entry;
   }
 
@@ -357,12 +408,13 @@ export class ProgramManager {
     if (peers === undefined || !isWanted()) return;
     this.#closeEpoch();
     try {
-      if (!(await this.#lock.becomesFree(isWanted))) return;
-      if (is_first) await this.#files.adopt();
-      while (!is_first && isWanted() && !(await this.#files.replace(number, this.#candidates?.modes)))
-        await pause(WAIT_MS);
+      const is_directory = this.#state.epochs.is_directory === true;
+      // The first copy of a directory is made while the user's own process may still be serving from it.
+      if (!(await this.#lock.becomesFree(isWanted, is_directory && is_first ? [] : undefined))) return;
+      if (is_first || this.#state.epochs.has_tree) await this.#files.adopt();
+      while (isWanted() && !(await this.#checkOut(number, is_first))) await pause(WAIT_MS);
       if (!isWanted()) return;
-      const epoch = (this.#epoch = this.#newEpoch(number, peers));
+      const epoch = (this.#epoch = this.#newEpoch(number, peers, is_directory));
       if (!is_first) await epoch.capture.follow();
       if (!isWanted()) return;
       epoch.prepared();
@@ -370,21 +422,64 @@ export class ProgramManager {
       this.#dispatch({ type: 'prepared', epoch: number });
     } catch (error) {
       this.#options.log('error', 'keep-failed', describeError(error));
+      this.#abandonMigration();
       if (isWanted()) this.#dispatch({ type: 'unprepared', epoch: number });
     }
   }
 
-  #newEpoch(number: number, peers: ReplicationPeers): PrimaryEpoch {
+  /** Gives the program's files the replica's state. Returns false if the replica is not in the epoch now. */
+  async #checkOut(epoch: number, is_first: boolean): Promise<boolean> {
+    const { is_directory, has_tree } = this.#state.epochs;
+    if (is_directory ? this.#directory === undefined : this.#directory?.is_exclusive === true)
+      throw new Error(
+        this.#settingsFault ?? 'cannot replicate a directory until all members are configured for it',
+      );
+    if (!is_first && !has_tree) {
+      const is_verified = await unlessUnavailable(this.#control.request('verify', {}), false);
+      if (!is_verified || !(await this.#files.replace(epoch, this.#candidates?.modes))) return false;
+    }
+    return !is_directory || (await this.#directory?.promote(epoch)) === true;
+  }
+
+  /** A migration to a directory that has not completed is not repeated, because it interrupts the service. */
+  #abandonMigration(): boolean {
+    const { is_directory, has_files, has_tree } = this.#state.epochs;
+    if (!is_directory || !has_files || has_tree || this.#directory?.has_failed !== false) return false;
+    this.#directory.has_failed = true;
+    const text = `cannot start to replicate ${this.#directory.path}; only the databases are replicated. Remove the cause logged above, and restart this node to try again`;
+    this.#options.log('error', 'keep-failed', text);
+    return true;
+  }
+
+  #newEpoch(number: number, peers: ReplicationPeers, is_directory: boolean): PrimaryEpoch {
     const { folder, files: paths, run, is_shared, log } = this.#options;
     const isCurrent = (): boolean => this.#state.primary?.epoch === number;
+    const onLost = (): void => {
+      if (!isCurrent()) return;
+      this.#abandonMigration();
+      this.#dispatch({ type: 'lost-track' });
+    };
+    const whyHeld = async (): Promise<string | undefined> => {
+      const user =
+        this.#state.epochs.has_files || this.#state.primary?.stage !== 'confirming'
+          ? undefined
+          : await this.#lock.portUser();
+      return (
+        user &&
+        `the files are copied, but ${user}. Stop that process, and paxosd starts the program in its place`
+      );
+    };
+    const hasOutput = (): boolean => !this.#gate.is_empty || isLeaving(this.#state);
+    const options = { control: this.#control, program: this.#program, hasOutput, whyHeld, onLost, log };
     return new PrimaryEpoch({
       number,
+      directory: is_directory ? new DirectoryCapture(options) : undefined,
       cluster: () => ({
         journal: peers.journal,
         entry: peers.committed,
         is_only_copy: is_shared || peers.voters === 1,
       }),
-      paths,
+      paths: is_directory ? [] : paths,
       folder,
       run,
       log,
@@ -395,13 +490,14 @@ export class ProgramManager {
       isRunning: () =>
         isCurrent() && this.#state.primary?.stage === 'running' && this.#program.pid !== undefined,
       hasOutput: () => !this.#gate.is_empty,
-      onLost: () => isCurrent() && this.#dispatch({ type: 'lost-track' }),
+      onLost,
     });
   }
 
   #closeEpoch(): void {
     const epoch = this.#epoch;
     this.#epoch = undefined;
+    if (epoch?.directory !== undefined && !this.#is_stopping) void this.#directory?.release();
     const is_final = this.#is_stopping && (!this.#is_handed_over || this.#options.is_shared);
     try {
       epoch?.close(is_final ? 'stopped' : 'superseded', is_final);
@@ -425,7 +521,7 @@ export class ProgramManager {
     }
     const started_ms = performance.now();
     this.#stats.started();
-    this.#unreplicated.started(this.#state.primary?.is_first === true);
+    if (epoch.directory === undefined) this.#unreplicated.started(this.#state.primary?.is_first === true);
     log('info', 'keep-starts', `starting ${run} (epoch ${epoch.number})`);
     epoch.started({
       ports: fronts.map(({ port }) => port),
@@ -453,11 +549,14 @@ export class ProgramManager {
     await turn();
     if (parts === undefined || epoch === undefined || epoch !== this.#epoch) return;
     this.#sender = new ChunkSender({
-      databases: epoch.capture,
+      source: epoch.source,
       request: (text) => this.#client?.request(text),
     });
-    this.#dispatch({ type: 'polled', ask, parts, is_latest: this.#isLatest() });
-    if (epoch.is_serving !== this.#is_serving) this.#publish();
+    const is_partial = epoch.directory?.is_partial === true;
+    this.#withLatest(!is_partial, (is_latest) => {
+      this.#dispatch({ type: 'polled', ask, parts, is_latest, is_partial });
+      if (epoch.is_serving !== this.#is_serving) this.#publish();
+    });
   }
 
   async #send(effect: Extract<ProgramEffect, { type: 'send' }>): Promise<void> {
@@ -476,15 +575,21 @@ export class ProgramManager {
 
   /** An undefined `answer` means that the outcome is unknown. */
   #onResponse(ask: number, answer: string | undefined): void {
-    const is_latest = this.#isLatest();
-    this.#dispatch(
-      answer === undefined ? { type: 'failed', ask } : { type: 'answered', ask, answer, is_latest },
-    );
+    const { ends = 0, output = 0 } = this.#state.primary?.round ?? {};
+    if (answer === undefined) this.#dispatch({ type: 'failed', ask });
+    else
+      this.#withLatest(ends > output, (is_latest) =>
+        this.#dispatch({ type: 'answered', ask, answer, is_latest }),
+      );
   }
 
-  /** Reads the files only if the result could release more output. */
-  #isLatest(): boolean {
-    return hasOutputSincePoll(this.#state.primary) && this.#epoch?.capture.is_latest === true;
+  /** Calls `then` with whether nothing was committed between the poll and the last output. */
+  #withLatest(is_useful: boolean, then: (is_latest: boolean) => void): void {
+    const [{ primary }, epoch] = [this.#state, this.#epoch];
+    const output = primary?.output;
+    if (!is_useful || !hasOutputSincePoll(primary) || epoch === undefined) then(false);
+    else if (epoch.directory === undefined) then(epoch.capture.is_latest);
+    else void epoch.directory.isLatest().then((is_latest) => then(is_latest && primary?.output === output));
   }
 
   #disconnect(): void {
@@ -493,7 +598,7 @@ export class ProgramManager {
     this.#program.endEpoch();
     this.#proxy.cut();
     this.#exec.abort();
-    this.#epoch?.capture.stop();
+    this.#epoch?.source.stop();
     // Releases the start lock once any preparation has ended.
     this.#enqueue(() => Promise.resolve());
   }
@@ -513,6 +618,7 @@ export class ProgramManager {
     const replica = readReplicaState(this.#options.folder);
     if (replica === undefined || replica.version === this.#replica_version) return;
     this.#replica_version = replica.version;
+    this.#directory?.noteEpochs(replica.epochs);
     if (replica.epochs.has_files) this.#initial.stop();
     this.#dispatch({ type: 'epoch', epochs: replica.epochs });
     if (hasOtherFiles(this.#state)) this.#options.log('error', 'keep-waits', this.#settingsFault ?? '');
@@ -543,6 +649,9 @@ export class ProgramManager {
   #pollProgram(): void {
     const epoch = this.#epoch;
     if (epoch === undefined) return;
+    if (epoch.directory === undefined) this.#pollMigration();
+    else if (epoch.directory.problem !== undefined && this.#abandonMigration())
+      return this.#dispatch({ type: 'lost-track' });
     epoch.tick();
     if (this.#state.primary?.stage === 'left') this.#exec.abort();
     epoch.record(this.#state.program === 'frozen' ? 'unconfirmed' : 'running');
@@ -574,17 +683,50 @@ export class ProgramManager {
     this.#dispatch({ type: 'move', to });
   }
 
+  /** Switches from `--keep FILE` to the directory, once all members have one. */
+  #pollMigration(): void {
+    const to = this.#candidates?.migrationTarget();
+    if (to === undefined || this.#is_migrating || this.#is_stopping) return;
+    this.#is_migrating = true;
+    this.#options.log(
+      'info',
+      'keep-restarts',
+      `stopping the program to replicate the directory of member ${to.node}`,
+    );
+    void this.#proxy.drain(() => this.#moveTo(to)).finally(() => (this.#is_migrating = false));
+  }
+
+  async #pollDirectory(directory: KeptDirectory): Promise<void> {
+    const isReplica = (): boolean =>
+      this.#is_replica &&
+      this.#state.primary === undefined &&
+      this.#state.program === 'none' &&
+      !this.#is_stopping &&
+      this.#peers?.replica_problem === undefined;
+    if (isReplica() && this.#state.epochs.has_tree) await this.#files.adopt();
+    await directory.poll(isReplica(), () => (this.#state.primary === undefined ? [] : this.#program.pids()));
+  }
+
+  /** Whether the program runs on another node. */
+  get #is_replica(): boolean {
+    const { epochs, node } = this.#state;
+    return epochs.has_files && epochs.node !== node && this.#peers?.holder !== undefined;
+  }
+
   #pollMachine(): void {
+    if (this.#directory !== undefined)
+      this.#directory_poll ??= this.#pollDirectory(this.#directory)
+        .catch((error: unknown) => this.#options.log('debug', 'keep-failed', describeError(error)))
+        .finally(() => (this.#directory_poll = undefined));
     // A rotated key must be in the credentials before a failover needs them.
     void this.#peers?.credentials().catch(() => undefined);
     if (this.#is_checking) return;
     this.#is_checking = true;
     this.#enqueue(async () => {
       try {
-        const { primary, program, epochs } = this.#state;
-        const is_replica =
-          epochs.has_files && epochs.node !== this.#state.node && this.#peers?.holder !== undefined;
-        if (primary === undefined && program === 'none') await this.#eligibility.pollStandby(is_replica);
+        const { primary, program } = this.#state;
+        if (primary === undefined && program === 'none')
+          await this.#eligibility.pollStandby(this.#is_replica);
         await this.#eligibility.pollDisks();
       } finally {
         this.#is_checking = false;
@@ -597,6 +739,12 @@ export class ProgramManager {
   /** A difference from the other members' flags that would make this node serve the wrong data. */
   get #settingsFault(): string | undefined {
     const { files, epochs } = this.#state;
+    if (epochs.has_tree)
+      return this.#directory === undefined
+        ? 'the cluster replicates a directory, but --keep names only files. Add --keep DIR'
+        : undefined;
+    if (epochs.has_files && this.#directory?.is_exclusive === true)
+      return `the cluster replicates SQLite databases, but --keep names only the directory ${this.#directory.path}. Name the databases too, as on the other nodes`;
     if (hasOtherFiles(this.#state))
       return `the cluster replicates ${epochs.files} databases, but --keep names ${files}. Use the same --keep flags on all nodes; only a new cluster can change their number`;
     const other = this.#peers?.members.find(({ names }) => this.#names.conflictsWith(names));
@@ -609,11 +757,11 @@ export class ProgramManager {
   /** Why the program must not run here. */
   get #fault(): string | undefined {
     const { primary, epochs } = this.#state;
-    const fault = this.#eligibility.disk_problem;
+    const fault = this.#eligibility.disk_problem ?? this.#directory?.disk_problem;
     if (fault !== undefined) return fault;
     if (primary !== undefined && primary.stage !== 'preparing') return undefined;
     const initial = epochs.has_files ? undefined : this.#initial.problem;
-    const machine = primary === undefined ? this.#eligibility.fault : undefined;
+    const machine = primary === undefined ? (this.#directory?.fault ?? this.#eligibility.fault) : undefined;
     return this.#settingsFault ?? initial ?? machine ?? this.#peers?.replica_problem;
   }
 
@@ -625,7 +773,7 @@ export class ProgramManager {
     const ports = this.#peers?.holder?.fronts.split(',').length ?? 0;
     const fronts =
       ports > this.#options.fronts.length ? 'it has fewer --front flags than the primary' : undefined;
-    return this.#eligibility.conflict ?? fronts ?? failure;
+    return this.#eligibility.conflict ?? fronts ?? failure ?? this.#directory?.doubt;
   }
 
   get #retryCommand(): string {
@@ -668,6 +816,7 @@ export class ProgramManager {
       problem: fault ?? this.#doubt,
       names: this.#names.digests,
       modes: this.#epoch?.modes,
+      directory: this.#directory?.report,
       tunnel: true,
       pid: this.#epoch?.health?.listener ?? this.#program.pid,
       health: this.#condition,
@@ -685,20 +834,26 @@ export class ProgramManager {
     const { epochs } = this.#state;
     const wal_sizes = this.#epoch?.capture.readers.map(({ path }) => sizeOf(`${path}-wal`)) ?? [];
     const fault = this.#fault;
+    const migration = this.#candidates?.migration_wait;
     const about = {
       program: run,
       connections: this.#proxy.counts.connections,
       proxy: this.#proxy.counts,
       url: programUrl(this.#options.supervision, this.#options.fronts[0]?.listen, this.#peers?.address),
-      file: names.join(', '),
+      file: this.#directory?.is_exclusive === true ? this.#directory.path : names.join(', '),
       epoch: epochs.epoch,
       wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),
-      unkept: this.#unreplicated.lines,
+      unkept: [
+        ...(this.#epoch && !this.#epoch.directory && migration ? [migration] : []),
+        ...this.#unreplicated.lines,
+      ],
       set_aside: this.#files.set_aside,
       obstacle:
         this.#epoch?.problem ?? (fault && `this node cannot be the primary: ${fault}`) ?? this.#proxy.problem,
       holds_requests: this.#holdsRequests || undefined,
     };
-    return this.#stats.report(about, folder);
+    const { bytes, ...directory } = this.#directory?.status ?? {};
+    const report = this.#stats.report(about, folder);
+    return bytes === undefined ? report : { ...report, bytes, directory: directory as DirectoryReport };
   }
 }

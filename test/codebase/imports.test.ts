@@ -32,7 +32,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'net',
     'backup/store',
   ],
-  keep: ['core', 'common', 'process', 'journal', 'net', 'server'],
+  keep: ['core', 'common', 'process', 'journal', 'snapshots', 'net', 'server'],
   backup: ['core', 'common', 'keys', 'wire', 'journal', 'snapshots', 'net', 'backup/store', 'server'],
   conform: ['core', 'wire'],
   top: ['core', 'common', 'wire', 'journal', 'net', 'server'],
@@ -62,7 +62,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
   'src/core': ['types', 'collections', 'state', 'safety', 'liveness', 'clients'],
   'src/net': ['common', 'agents', 'clients', 'log'],
-  'src/keep': ['common', 'sqlite', 'replica', 'proxy', 'program', 'primary', 'exec'],
+  'src/keep': ['common', 'sqlite', 'store', 'files', 'replica', 'proxy', 'program', 'primary', 'exec'],
   'src/wire': ['codec', 'bytes', 'stream'],
   'src/server': [
     'common',

@@ -60,7 +60,8 @@ describe('keep, who could run the program', () => {
   it('knows that the log answers nobody when most members are gone', () => {
     const members = [0, 900, 1_100].map((heard_ms_ago, i) => ({ ...HOLDER, node: i + 1, heard_ms_ago }));
     const hasMajority = (voters: number): boolean =>
-      new Candidates({ voters, members } as unknown as ReplicationPeers, () => undefined).hasMajority;
+      new Candidates({ voters, members, witnesses: [] } as unknown as ReplicationPeers, () => undefined)
+        .hasMajority;
     expect([3, 4].map(hasMajority)).to.deep.equal([true, false]);
   });
 

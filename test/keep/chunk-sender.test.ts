@@ -37,7 +37,7 @@ class Log {
 /** Sends all parts as a holder does. */
 async function sendAll(request: (text: string) => Promise<string | undefined>): Promise<void> {
   const databases = { count: COUNT, part: (i: number) => ({ file: 0, content: `part${i}` }) };
-  const sender = new ChunkSender({ databases, request });
+  const sender = new ChunkSender({ source: databases, request });
   for (let part = 0; part < COUNT;) {
     const is_last = part === COUNT - 1;
     const answer = await sender.send({ type: 'send', ask: 0, epoch: 1, no: part + 1, part, is_last });

@@ -78,7 +78,9 @@ describe('keep, the twin of a large database', () => {
     const chunks = [...encodeChangeset({ page_size: PAGE_BYTES, size: 10, pages: [] })];
     const check = new ChangesetCheck(file);
     for (const chunk of chunks) check.take(chunk);
-    writeChangeset(file, check.end(chunks), spare);
+    const change = check.end(chunks);
+    writeChangeset(file, change, spare);
+    writeChangeset(file, change);
     expect(readFileSync(path('data.db.twin'))).to.have.length(10 * PAGE_BYTES);
   });
 });

@@ -1,8 +1,7 @@
-import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { formatAddress, OptionError, parseAddress, type AgentOptions, type Log } from '../../index.js';
-import { MAX_FILES } from '../../keep/common/log-entries.js';
+import { classifyKeepPaths } from '../../keep/program/keep-paths.js';
 import { ProgramManager, type ProxyPorts } from '../../keep/program-manager.js';
 import { joinWords } from '../../process/shell-words.js';
 import type { NodeFlags } from './node-flags.js';
@@ -25,7 +24,7 @@ import { hasReplicated } from '../../keep/program/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../server/common/descriptors.js';
 
-/** The flags that replicate an unmodified SQLite program. */
+/** The flags that replicate an unmodified program. */
 export interface KeepFlags extends ProxyFlags, SupervisionFlags {
   readonly keep?: readonly string[];
   readonly run?: string;
@@ -33,6 +32,7 @@ export interface KeepFlags extends ProxyFlags, SupervisionFlags {
   readonly frontMaxConnections?: number;
   readonly startTimeoutMs?: number;
   readonly keepRenamed?: true;
+  readonly keepAdopt?: true;
   readonly keepIgnore?: readonly string[];
 }
 
@@ -53,9 +53,9 @@ export function addKeepFlags(command: Command): Command {
       'program to run on the primary and restart on another node at failover; requires --keep and --front',
     )
     .option(
-      '--keep <file>',
-      'SQLite database of the program to replicate; repeatable, in the same order on all nodes',
-      (file: string, before?: readonly string[]) => addDatabase(before ?? [], file),
+      '--keep <path>',
+      'data directory of the program to replicate, or one of its SQLite databases; repeatable, in the same order on all nodes',
+      (path: string, before?: readonly string[]) => addPath(before ?? [], path),
     )
     .option(
       '--front <host:port=port>',
@@ -73,10 +73,11 @@ export function addKeepFlags(command: Command): Command {
       positiveInteger('--start-timeout-ms'),
     )
     .option(
-      '--keep-ignore <file>',
-      'file that the program writes and that need not be replicated, such as a cache; repeatable',
+      '--keep-ignore <pattern>',
+      'files that need not be replicated, such as a cache: a pattern as in .gitignore, or with --keep FILE a path; repeatable',
       (file: string, before?: readonly string[]) => [...(before ?? []), file],
     )
+    .option('--keep-adopt', "replicate this node's directory if several nodes have files at the first start")
     .option('--keep-renamed', 'accept --keep file names that differ from those this node has used before');
   return addSupervisionFlags(addProxyFlags(command));
 }
@@ -88,13 +89,9 @@ function positiveInteger(flag: string): (text: string) => number {
   };
 }
 
-function addDatabase(before: readonly string[], file: string): readonly string[] {
+function addPath(before: readonly string[], file: string): readonly string[] {
   if (before.some((one) => resolveLinks(one) === resolveLinks(file)))
     throw new OptionError(`--keep: ${file} is listed twice`);
-  if (before.length >= MAX_FILES)
-    throw new OptionError(`--keep: at most ${MAX_FILES} databases can be replicated`);
-  if (existsSync(join(file, '/')))
-    throw new OptionError(`--keep: ${file} is a directory; name the database file in it`);
   return [...before, file];
 }
 
@@ -127,6 +124,7 @@ export function checkKeepFlags(
     throw new OptionError(
       `${missing.join(' and ')}: missing; replicating a program requires --run, --keep and --front`,
     );
+  classifyKeepPaths(keep ?? []);
   const others = { '--app': app, '--http-requests': httpRequests, '--call': call, '--call-once': callOnce };
   const [other] = Object.entries(others).find(([, value]) => value !== undefined) ?? [];
   if (other !== undefined)
@@ -170,11 +168,17 @@ export function programManagerFrom(
 ): ProgramManager | undefined {
   const { keep, run, front, startTimeoutMs = DEFAULT_START_TIMEOUT_MS } = flags;
   if (keep === undefined || run === undefined || front === undefined) return undefined;
+  const { databases, directory } = classifyKeepPaths(keep);
+  const patterns = flags.keepIgnore ?? [];
   return new ProgramManager({
     folder: replicaFolder(data_dir),
-    files: keep.map((file) => resolve(file)),
-    names: keep,
-    ignored: (flags.keepIgnore ?? []).map((file) => resolve(file)),
+    files: databases.map((file) => resolve(file)),
+    names: databases,
+    directory:
+      directory === undefined
+        ? undefined
+        : { path: resolve(directory), patterns, is_source: flags.keepAdopt === true },
+    ignored: patterns.map((file) => resolve(file)),
     run,
     fronts: front,
     is_renamed: flags.keepRenamed === true,

@@ -6,6 +6,7 @@ import { standardError } from '../../server/common/output.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { sizeText } from '../terminal/task.js';
+import { isDirectory } from '../../keep/program/keep-paths.js';
 
 const EXAMPLES = `
 Examples:
@@ -30,6 +31,10 @@ export function addCopy(program: Command): void {
     .option('--allow-stale', 'copy the database of a former primary, which may lack later writes')
     .addHelpText('after', EXAMPLES)
     .action(async (database: string, file: string, { allowStale }: { readonly allowStale?: true }) => {
+      if (isDirectory(database))
+        throw new CommandFailure(
+          `cannot copy ${database}: it is a directory. Run "paxosd backup", and extract the directory with "paxosd restore"`,
+        );
       if (isPlaceholder(database))
         throw new CommandFailure(`cannot copy ${database}: this machine is a replica. ${ON_PRIMARY}`);
       const freshness = await freshnessOf(database);

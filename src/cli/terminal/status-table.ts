@@ -99,6 +99,7 @@ function problemsOf(node: AgentStatus): string[] {
     ...busy,
     ...(kept?.unkept ?? []).map((line) => `${address}: ${line}`),
     ...setAsideOf(node),
+    ...directoryWarningsOf(node),
     ...securityWarningsOf(node),
   ];
 }
@@ -107,6 +108,20 @@ function setAsideOf({ address, kept }: AgentStatus): string[] {
   if (kept?.set_aside === undefined) return [];
   const { files, bytes } = kept.set_aside;
   return [`${address}: databases moved aside from ${kept.file}: ${files} (${sizeText(bytes)})`];
+}
+
+/** Watch usage is shown from this share of the limit. */
+const NOTABLE_WATCH_SHARE = 0.5;
+
+function directoryWarningsOf({ address, kept }: AgentStatus): string[] {
+  if (kept?.directory === undefined) return [];
+  const { costly, set_aside, watches, max_watches } = kept.directory;
+  const is_notable = max_watches !== null && watches >= NOTABLE_WATCH_SHARE * max_watches;
+  return [
+    ...costly,
+    ...(set_aside.length === 0 ? [] : [`files were moved aside to ${set_aside.join(', ')}`]),
+    ...(is_notable ? [`${watches} of ${max_watches} inotify watches are in use`] : []),
+  ].map((line) => `${address}: ${line}`);
 }
 
 /** Lists security warnings: unauthenticated or unencrypted access, and use of an old key. */

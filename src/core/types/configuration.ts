@@ -52,7 +52,7 @@ export const FORMAT = 2;
 /** The format that adds application version changes, skipped entries and time entries. */
 export const VERSIONS_FORMAT = 3;
 
-/** The newest format, introduced after release 0.3.0. It adds the tiebreaker. */
+/** The newest format, introduced after release 0.3.0. It adds the tiebreaker and replicated directories. */
 export const NEWEST_FORMAT = 4;
 
 export function decreeOfConfiguration({ no, list, skip, ...configuration }: ConfigurationEntry): Decree {
@@ -70,7 +70,7 @@ export function formatFor(decree: Decree): number {
   if (decree.id !== NO_CLIENT) return FIRST_FORMAT;
   if (systemEntryOf(decree) !== undefined) return VERSIONS_FORMAT;
   const input = configurationOf(decree);
-  if (input?.tiebreaker !== undefined) return NEWEST_FORMAT;
+  if (input?.tiebreaker !== undefined || input?.format === NEWEST_FORMAT) return NEWEST_FORMAT;
   if (input?.app?.from !== undefined || input?.skip !== undefined) return VERSIONS_FORMAT;
   return input?.list === undefined ? FIRST_FORMAT : FORMAT;
 }
@@ -79,8 +79,14 @@ export function formatFor(decree: Decree): number {
  * The data directory format required when the log starts after this snapshot. Releases limited to earlier
  * formats would not see the configuration that it contains.
  */
-export function formatAfterSnapshot({ deciding, skips = [], time_ms, membership }: SnapshotFeatures): number {
-  if (membership?.tiebreaker !== undefined) return NEWEST_FORMAT;
+export function formatAfterSnapshot({
+  deciding,
+  skips = [],
+  time_ms,
+  membership,
+  configuration,
+}: SnapshotFeatures): number {
+  if (membership?.tiebreaker !== undefined || configuration?.format === NEWEST_FORMAT) return NEWEST_FORMAT;
   return deciding?.from === undefined && skips.length === 0 && time_ms === undefined
     ? FORMAT
     : VERSIONS_FORMAT;
@@ -88,6 +94,7 @@ export function formatAfterSnapshot({ deciding, skips = [], time_ms, membership 
 
 /** The fields of a snapshot that determine its format. */
 interface SnapshotFeatures {
+  readonly configuration?: Configuration | undefined;
   readonly membership?: Membership;
   readonly deciding?: VersionChange | undefined;
   readonly skips?: readonly Skip[];

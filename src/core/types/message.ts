@@ -135,6 +135,8 @@ const KEEPS = {
   names: optional(TEXT),
   /** On the primary: the file mode of each database in octal, separated by commas. */
   modes: optional(TEXT),
+  /** Until the log has a directory: `missing`, `empty`, `files` or `adopt`, if `--keep` can name one. */
+  directory: optional(TEXT),
   /** The member accepts proxy tunnels on its node port. */
   tunnel: optional(FLAG),
   /** On the primary: the program's main process, and its condition, such as `starting` or `healthy`. */

@@ -5,6 +5,7 @@ import type { ReplicationMember, ReplicationPeers } from '../../server/members/r
 import type { Epochs } from '../common/log-entries.js';
 import type { Upstream } from '../proxy/router.js';
 import { timeoutsFor, type Member } from './state-machine.js';
+import { directorySources, wantsDirectory } from './directory-source.js';
 
 /** The minimum interval between attempts to transfer leadership to the primary. */
 const TRANSFER_MS = 2_000;
@@ -25,8 +26,9 @@ export class Candidates {
   /** When this node became the leader; undefined if it is not. */
   #leads_ms: number | undefined;
   #transferred_ms = -Infinity;
-  #logged_ms = performance.now();
+  readonly #logged_ms = { 'keep-waits': performance.now(), 'keep-migration': performance.now() };
   #primary = '';
+  #migration_wait: string | undefined;
   /** The file modes of the databases on the last primary. */
   modes: readonly number[] = [];
 
@@ -55,9 +57,11 @@ export class Candidates {
    * Returns the eligible members, best first: those without a known problem, then this node, then by
    * replication lag.
    */
-  eligible({ has_files }: Epochs): Member[] {
+  eligible({ has_files, is_directory }: Epochs): Member[] {
     const voters = this.#reachable.filter(({ role }) => role === 'voter');
-    const suitable = has_files ? voters : this.#firstPrimaries(voters);
+    const format =
+      !has_files && (is_directory ?? wantsDirectory(voters)) && ({ is_directory: true } as const);
+    const suitable = has_files ? voters : this.#firstPrimaries(voters, format !== false);
     this.#logWait(typeof suitable === 'string' ? suitable : undefined);
     if (typeof suitable === 'string') return [];
     const { self } = this.#peers;
@@ -66,41 +70,59 @@ export class Candidates {
     return suitable
       .filter(({ session, is_failing }) => session > 0 && !is_failing)
       .toSorted((a, b) => rank(a) - rank(b) || a.behind - b.behind || a.node - b.node)
-      .map(({ node, session }) => ({ node, session }));
+      .map(({ node, session }) => ({ node, session, ...format }));
+  }
+
+  /**
+   * Returns the member that should take over from a primary of `--keep FILE` to replicate the directory, once
+   * all members are configured for that.
+   */
+  migrationTarget(): Member | undefined {
+    const voters = this.#reachable.filter(({ role }) => role === 'voter');
+    const sources = wantsDirectory(voters) ? this.#firstPrimaries(voters, true) : [];
+    this.#migration_wait =
+      typeof sources === 'string' ? `the directory is not replicated yet: ${sources}` : undefined;
+    this.#logWait(this.#migration_wait, 'keep-migration');
+    const able =
+      typeof sources === 'string'
+        ? []
+        : sources.filter(({ session, is_failing }) => session > 0 && !is_failing);
+    const target = able.find(({ node }) => node === this.#peers.self) ?? able[0];
+    return target && { node: target.node, session: target.session, is_directory: true };
+  }
+
+  /** Why the last call of `migrationTarget` found none, although a member has `--keep DIR`. */
+  get migration_wait(): string | undefined {
+    return this.#migration_wait;
   }
 
   /**
    * The first primary must have the initial databases, so all voters must have reported theirs. Returns the
    * reason to wait otherwise.
    */
-  #firstPrimaries(voters: readonly ReplicationMember[]): readonly ReplicationMember[] | string {
+  #firstPrimaries(
+    voters: readonly ReplicationMember[],
+    is_directory: boolean,
+  ): readonly ReplicationMember[] | string {
     const missing = this.#peers.voters - voters.length;
     if (missing > 0)
       return `the first start waits until all members run with --keep; still missing: ${missing}`;
-    const odd = voters.find(({ file }) => countIn(file) !== countIn(voters[0]?.file ?? ''));
-    if (odd !== undefined) {
-      const [one, other] = [voters[0] ?? odd, odd].map(
-        ({ address, file }) => `${countIn(file)} on ${formatAddress(address)}`,
-      );
-      return `the number of --keep flags differs: ${one}, and ${other}. Use the same flags on all nodes`;
-    }
-    const owners = voters.filter(({ file }) => /[^,]/.test(file));
-    const other = owners.find(({ file }) => file !== owners[0]?.file);
-    if (owners[0] !== undefined && other !== undefined) {
-      const names = [owners[0], other].map(({ address }) => formatAddress(address)).join(' and ');
-      return `${names} have different databases at the --keep path. Move one of them away`;
-    }
-    const suitable = owners.length > 0 ? owners : voters;
+    const suitable = is_directory ? directorySources(voters) : databaseSources(voters);
+    if (typeof suitable === 'string') return suitable;
+    const unsupported = is_directory ? this.#peers.raiseFormat() : undefined;
+    if (unsupported !== undefined) return unsupported;
     const { node, problem } = suitable.find((member) => member.problem !== undefined) ?? {};
     const is_stuck = problem !== undefined && suitable.every(({ is_failing }) => is_failing);
     return is_stuck ? `the program cannot start on member ${node}: ${problem}` : suitable;
   }
 
-  #logWait(reason: string | undefined): void {
+  #logWait(reason: string | undefined, code: 'keep-waits' | 'keep-migration' = 'keep-waits'): void {
     const now_ms = performance.now();
-    if (reason !== undefined && now_ms - this.#logged_ms < LOG_MS) return;
-    this.#logged_ms = now_ms;
-    if (reason !== undefined) this.#log('warn', 'keep-waits', reason);
+    if (reason !== undefined && now_ms - this.#logged_ms[code] < LOG_MS) return;
+    this.#logged_ms[code] = now_ms;
+    if (reason === undefined) return;
+    if (code === 'keep-waits') this.#log('warn', 'keep-waits', reason);
+    else this.#log('warn', 'keep-migration', reason);
   }
 
   /** Returns the route to a proxy port on the primary, if that is another node. */
@@ -141,4 +163,22 @@ export class Candidates {
 /** Returns the number of databases in a list of digests. */
 function countIn(digests: string): number {
   return digests.split(',').length;
+}
+
+/** Returns the members that have the initial databases, or the reason to wait. */
+function databaseSources(voters: readonly ReplicationMember[]): readonly ReplicationMember[] | string {
+  const odd = voters.find(({ file }) => countIn(file) !== countIn(voters[0]?.file ?? ''));
+  if (odd !== undefined) {
+    const [one, other] = [voters[0] ?? odd, odd].map(
+      ({ address, file }) => `${countIn(file)} on ${formatAddress(address)}`,
+    );
+    return `the number of --keep flags differs: ${one}, and ${other}. Use the same flags on all nodes`;
+  }
+  const owners = voters.filter(({ file }) => /[^,]/.test(file));
+  const other = owners.find(({ file }) => file !== owners[0]?.file);
+  if (owners[0] !== undefined && other !== undefined) {
+    const names = [owners[0], other].map(({ address }) => formatAddress(address)).join(' and ');
+    return `${names} have different databases at the --keep path. Move one of them away`;
+  }
+  return owners.length > 0 ? owners : voters;
 }

@@ -9,7 +9,7 @@ type Send = Extract<ProgramEffect, { type: 'send' }>;
 export interface ChunkSenderOptions {
   /** Resolves to the log's response, or to undefined if there was none. */
   readonly request: (text: string) => Promise<string | undefined> | undefined;
-  readonly databases: Pick<ChangeCapture, 'part' | 'count'>;
+  readonly source: Pick<ChangeCapture, 'part' | 'count'> & { readonly is_partial?: boolean };
 }
 
 /**
@@ -71,18 +71,19 @@ export class ChunkSender {
   }
 
   #request(effect: Send, part: number): Promise<string | undefined> {
-    const { databases, request } = this.#options;
-    const found = databases.part(part);
+    const { source, request } = this.#options;
+    const found = source.part(part);
     if (found === undefined) throw new RangeError(`chunk ${part} is no longer available`);
     const no = effect.no + part - effect.part;
-    const text = formatChunk({ epoch: effect.epoch, no, is_last: part === databases.count - 1, ...found });
+    const is_last = part === source.count - 1 && source.is_partial !== true;
+    const text = formatChunk({ epoch: effect.epoch, no, is_last, ...found });
     return request(text) ?? Promise.resolve(undefined);
   }
 
   /** Yields to the event loop between chunks, because encoding one takes milliseconds. */
   async #sendAhead(effect: Send): Promise<void> {
-    const { databases } = this.#options;
-    const end = Math.min(effect.part + MAX_CHUNKS_IN_FLIGHT, databases.count);
+    const { source } = this.#options;
+    const end = Math.min(effect.part + MAX_CHUNKS_IN_FLIGHT, source.count);
     while (this.#last + 1 < end) {
       await turn();
       if (this.#last + 1 >= end) return;

@@ -9,6 +9,7 @@ import { replicaPath } from '../replica/replica.js';
 import type { WalReader } from '../sqlite/wal-reader.js';
 import { ChangeCapture, isQuiet, lastWrite_ms, type AttachMode } from './capture.js';
 import { WalThrottle } from './wal-throttle.js';
+import type { DirectoryCapture } from './directory-capture.js';
 
 /**
  * A new database that is still being written this long after the program began to listen is attached anyway.
@@ -24,7 +25,9 @@ export interface PrimaryEpochOptions {
   readonly number: number;
   /** Returns the current values of the marker's fields that describe the cluster. */
   readonly cluster: () => Pick<Marker, 'journal' | 'entry' | 'is_only_copy'>;
-  /** The `--keep` paths, and the directory of the replica. */
+  /** Present if the epoch replicates a directory. `paths` is then empty. */
+  readonly directory: DirectoryCapture | undefined;
+  /** The databases of `--keep FILE`, and the directory of the replica. */
   readonly paths: readonly string[];
   readonly folder: string;
   readonly run: string;
@@ -80,6 +83,15 @@ export class PrimaryEpoch {
     return this.#options.number;
   }
 
+  get directory(): DirectoryCapture | undefined {
+    return this.#options.directory;
+  }
+
+  /** Provides the chunks of this epoch. */
+  get source(): DirectoryCapture | ChangeCapture {
+    return this.directory ?? this.capture;
+  }
+
   get health(): ProgramHealth | undefined {
     return this.#run?.health;
   }
@@ -96,18 +108,18 @@ export class PrimaryEpoch {
 
   /** Why some requests would get no response; undefined if all would. */
   get problem(): string | undefined {
-    return this.capture.problem ?? this.#run?.health.problem;
+    return this.source.problem ?? this.#run?.health.problem;
   }
 
   /** The file modes of the databases in octal, separated by commas. */
   get modes(): string | undefined {
     const modes = this.capture.readers.map(({ mode }) => mode.toString(8));
-    return modes.length === this.#options.paths.length ? modes.join() : undefined;
+    return modes.length > 0 && modes.length === this.#options.paths.length ? modes.join() : undefined;
   }
 
   /** The working files belong to this epoch from now on. */
   prepared(): void {
-    this.#is_prepared = true;
+    this.#is_prepared = this.directory === undefined;
     this.record('running');
   }
 
@@ -135,9 +147,11 @@ export class PrimaryEpoch {
     const run = this.#run;
     const was_listening = run?.health.is_listening === true;
     if (was_listening) run.listening_ms ??= performance.now();
-    const chunks = await this.capture.poll(this.#attachMode);
+    const chunks = await this.source.poll(this.#attachMode);
+    if (this.directory !== undefined && this.directory.count > 0 && !was_listening)
+      run?.health.noteProgress();
     // A program whose responses are withheld still gets requests: one of them may make it open its database.
-    if (was_listening && (typeof chunks === 'number' || this.capture.problem !== undefined)) {
+    if (was_listening && (typeof chunks === 'number' || this.source.problem !== undefined)) {
       run.is_checked = true;
       if (!run.has_served && !this.#is_restart_due) {
         run.has_served = true;
@@ -188,7 +202,7 @@ export class PrimaryEpoch {
 
   /** The log has accepted everything that the last poll captured. */
   confirm(): void {
-    this.capture.confirm();
+    this.source.confirm();
     this.#entry = this.#options.cluster().entry;
     this.record('running');
   }

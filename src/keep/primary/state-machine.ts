@@ -21,7 +21,8 @@ import { mutants } from '../common/mutants.js';
  * - `polled`: the result of `poll`. `parts` is the number of chunks in the changeset, each at most
  *   `MAX_CONTENT_LENGTH` long, or 0 without a new commit. The caller retains the chunks for retries until the
  *   next `poll`. `blocked` means that the commits cannot be determined yet: the round releases no output and
- *   at most confirms the epoch. `is_latest`: nothing has been committed since the poll.
+ *   at most confirms the epoch. `is_latest`: nothing has been committed since the poll. `is_partial`: the
+ *   chunks only stage data. They release no output, the program does not start, and the next poll follows at once.
  * - `answered`, `failed`: the outcome of an `ask`, `send` or `call`. A failed request may have taken effect,
  *   or may do so later. `is_latest` is as above.
  * - `move`: switch over to `to` with all commits, without waiting for a failover timeout. If `to` is this
@@ -46,6 +47,7 @@ export type ProgramEvent =
       readonly ask: number;
       readonly parts: number | 'blocked';
       readonly is_latest: boolean;
+      readonly is_partial?: boolean;
     }
   | { readonly type: 'answered'; readonly ask: number; readonly answer: string; readonly is_latest: boolean }
   | { readonly type: 'failed'; readonly ask: number }
@@ -54,6 +56,8 @@ export type ProgramEvent =
   | { readonly type: 'lost-track' }
   | { readonly type: 'ended' }
   | { readonly type: 'timer'; readonly timer: ProgramTimer };
+
+type Polled = Extract<ProgramEvent, { type: 'polled' }>;
 
 export type ProgramEffect =
   /**
@@ -107,6 +111,8 @@ export type ProgramTimer = 'poll' | 'retry' | 'freeze' | 'failover' | 'steady' |
 export interface Member {
   readonly node: number;
   readonly session: number;
+  /** Whether the member's directory is to become the cluster's. */
+  readonly is_directory?: true;
 }
 
 /**
@@ -347,12 +353,18 @@ function promoteBest(state: ProgramState, out: ProgramEffect[]): void {
   call(state, out, (state.leads && best) || state);
 }
 
-function call(state: ProgramState, out: ProgramEffect[], { node, session }: Member): void {
+function call(state: ProgramState, out: ProgramEffect[], member: Member): void {
+  const { node, session } = member;
+  const { has_tree, has_files, is_directory } = state.epochs;
+  // If a migration to a directory fails, the next epoch replicates the databases again.
+  const format =
+    (member.is_directory ?? has_tree ?? (!has_files && is_directory)) === true &&
+    ({ is_directory: true } as const);
   const epoch = state.epochs.epoch + 1;
   const files = epoch === 1 ? state.files : state.epochs.files;
   const ask = ++state.asks;
   state.call = { ask, epoch, node, session };
-  out.push({ type: 'call', ask, text: formatHold({ epoch, node, session, files }) });
+  out.push({ type: 'call', ask, text: formatHold({ epoch, node, session, files, ...format }) });
 }
 
 /* --- Program lifecycle --- */
@@ -385,19 +397,19 @@ function leave({ program }: ProgramState, out: ProgramEffect[], primary: Primary
   primary.is_due = true;
 }
 
-function onFound(
-  state: ProgramState,
-  out: ProgramEffect[],
-  found: Extract<ProgramEvent, { type: 'polled' }>,
-): void {
+function onFound(state: ProgramState, out: ProgramEffect[], found: Polled): void {
   const { primary } = state;
   const round = primary?.round;
   if (primary === undefined || round?.ask !== found.ask) return;
   onPolled(state, out, primary, found);
-  const isEmpty = round.is_last && primary.round === undefined;
+  const isEmpty = round.is_last && primary.round === undefined && !isStaging(found);
   if (!isEmpty || primary.target === undefined || state.call !== undefined) return;
-  if (primary.target.node === state.node) endEpoch(state, out);
+  if (primary.target.node === state.node && !primary.target.is_directory) endEpoch(state, out);
   else call(state, out, primary.target);
+}
+
+function isStaging({ parts, is_partial }: Polled): boolean {
+  return is_partial === true && parts !== 'blocked';
 }
 
 function startProgram(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
@@ -433,7 +445,7 @@ export function isFailing(state: ProgramState): boolean {
 
 /** Whether this node was started with a different number of databases than the log has. */
 export function hasOtherFiles({ epochs, files }: ProgramState): boolean {
-  return epochs.epoch > 0 && epochs.files !== files;
+  return epochs.epoch > 0 && epochs.files !== files && !epochs.is_directory;
 }
 
 /** Whether the program has failed here so often that restarts are suspended. */
@@ -477,8 +489,10 @@ function onAccepted(
     if (state.program === 'frozen') state.program = 'running';
     out.push({ type: 'thaw' });
   }
+  const is_partial = primary.round?.is_partial === true;
   onAcknowledged(state, out, primary, is_latest);
-  if (primary.stage === 'confirming' && primary.round === undefined) startProgram(state, out, primary);
+  if (primary.stage === 'confirming' && primary.round === undefined && !is_partial)
+    startProgram(state, out, primary);
 }
 
 /** The outcome of the request is unknown. The epoch continues until the log reports its end. */
@@ -527,6 +541,8 @@ export interface SyncRound {
   readonly output: number;
   /** Whether the poll could not determine the commits. The round then only confirms the epoch. */
   readonly is_blocked: boolean;
+  /** Whether the changeset continues in the next round. */
+  readonly is_partial?: boolean;
   readonly type: 'poll' | 'ask' | 'send';
   /** The ID of the pending request; undefined between a failure and the retry. */
   readonly ask: number | undefined;
@@ -579,23 +595,21 @@ function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState):
  * also covers the output buffered meanwhile. Most programs write a response in two or three pieces,
  * microseconds apart.
  */
-function onPolled(
-  state: ProgramState,
-  out: ProgramEffect[],
-  primary: PrimaryState,
-  { parts, is_latest }: { readonly parts: number | 'blocked'; readonly is_latest: boolean },
-): void {
+function onPolled(state: ProgramState, out: ProgramEffect[], primary: PrimaryState, polled: Polled): void {
+  const { parts, is_latest, is_partial = false } = polled;
   if (primary.round === undefined) return;
   const { output } = primary;
-  const is_blocked = parts === 'blocked' && !mutants.blocked_poll_releases;
+  const is_blocked =
+    parts === 'blocked' ? !mutants.blocked_poll_releases : is_partial && !mutants.staged_data_releases;
+  primary.is_due ||= is_partial;
   const covers_all = is_latest || mutants.later_words_unchecked;
-  const round = { ...primary.round, is_blocked, ...(covers_all && { output, ends: output }) };
+  const round = { ...primary.round, is_blocked, is_partial, ...(covers_all && { output, ends: output }) };
   const waits = !is_blocked && round.output > primary.released;
   if (mutants.answer_not_awaited) out.push({ type: 'release', upto: round.output });
   if (parts !== 'blocked' && parts > 0 && !(mutants.commits_not_awaited && waits))
     return sendPart(state, out, primary, { ...round, parts });
   const isConfirmed = ++primary.polls < POLLS_PER_EPOCH_CHECK && primary.stage !== 'confirming';
-  if (!waits && (isConfirmed || round.is_last)) return endRound(out, primary);
+  if (!waits && (isConfirmed || (round.is_last && !isStaging(polled)))) return endRound(out, primary);
   const ask = ++state.asks;
   primary.round = { ...round, type: 'ask', ask };
   out.push({ type: 'ask', ask, text: formatEpochCheck(primary.epoch) });
@@ -611,7 +625,7 @@ function sendPart(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
     epoch: primary.epoch,
     no: primary.no + 1,
     part,
-    is_last: part === parts - 1,
+    is_last: part === parts - 1 && round.is_partial !== true,
   });
 }
 

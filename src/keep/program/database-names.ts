@@ -74,7 +74,7 @@ export class DatabaseNames {
 
 /** Whether the node with this replica directory has replicated a program. */
 export function hasReplicated(folder: string): boolean {
-  return existsSync(join(folder, RECORD)) || existsSync(join(folder, REPLICA_FILES.position));
+  return [RECORD, REPLICA_FILES.position, REPLICA_FILES.epoch].some((name) => existsSync(join(folder, name)));
 }
 
 /** Returns the file names, with as many parent directories as are needed to distinguish them. */

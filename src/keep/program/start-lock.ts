@@ -1,3 +1,4 @@
+import { closeSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isListening } from '../proxy/dial.js';
 import { listenerOn } from './health.js';
@@ -11,7 +12,8 @@ const FREE_MS = 10;
 const MAX_FREE_MS = 3_000;
 
 export interface StartLockOptions {
-  readonly files: Pick<WorkingFiles, 'lock' | 'unlock' | 'lock_path'>;
+  /** Returns the files of the current epoch: the databases or the directory. */
+  readonly files: () => Pick<WorkingFiles, 'lock' | 'lock_path'>;
   readonly program: Pick<Program, 'clear'>;
   readonly run: string;
   /** The program's local ports. */
@@ -31,12 +33,12 @@ export class StartLock {
    * Resolves to true when no process of an earlier run remains and the ports are free, or to false once
    * `isWanted` returns false. Rejects after `MAX_FREE_MS`.
    */
-  async becomesFree(isWanted: () => boolean): Promise<boolean> {
-    const { files, program, run, ports } = this.#options;
+  async becomesFree(isWanted: () => boolean, ports = this.#options.ports): Promise<boolean> {
+    const { files, program, run } = this.#options;
     const late_ms = performance.now() + MAX_FREE_MS;
     let is_clear = false;
     while (isWanted()) {
-      this.#lock ??= files.lock();
+      this.#lock ??= files().lock();
       const has_lock = this.#lock !== undefined;
       is_clear ||= program.clear(has_lock) && has_lock;
       const taken = await firstTaken(ports);
@@ -45,11 +47,17 @@ export class StartLock {
       if (performance.now() < late_ms) continue;
       const why =
         taken === undefined
-          ? `an earlier run still holds the lock on ${files.lock_path}`
+          ? `an earlier run still holds the lock on ${files().lock_path}`
           : `${listenerOn(taken)} listens on port ${taken}`;
       throw new Error(`cannot start ${run}: ${why}. Stop that process`);
     }
     return false;
+  }
+
+  /** Describes the process that listens on one of the program's ports; undefined if there is none. */
+  async portUser(): Promise<string | undefined> {
+    const taken = await firstTaken(this.#options.ports);
+    return taken === undefined ? undefined : `${listenerOn(taken)} listens on port ${taken}`;
   }
 
   /** Returns the lock descriptor, if held. The caller passes it to the program and then closes it. */
@@ -62,7 +70,7 @@ export class StartLock {
   /** Releases the lock, so that another node on this machine can run the program. */
   leave(): void {
     const lock = this.take();
-    if (lock !== undefined) this.#options.files.unlock(lock);
+    if (lock !== undefined) closeSync(lock);
   }
 }
 

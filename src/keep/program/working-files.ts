@@ -25,6 +25,8 @@ export interface WorkingFilesOptions {
   readonly paths: readonly string[];
   /** The directory of this node's replica. */
   readonly folder: string;
+  /** False once a replicated directory has taken the place of the databases. Default: true. */
+  readonly isActive?: () => boolean;
   readonly isOwn: (marker: Marker) => boolean;
   readonly log: Log;
 }
@@ -37,15 +39,19 @@ export interface WorkingFilesOptions {
  */
 export class WorkingFiles {
   readonly #options: WorkingFilesOptions;
-  readonly #files: readonly WorkingFile[];
+  readonly #all: readonly WorkingFile[];
   #markers: { readonly lock: string; readonly writers: readonly MarkerWriter[] } | undefined;
 
   constructor(options: WorkingFilesOptions) {
     const { paths, folder, isOwn, log } = options;
     this.#options = options;
-    this.#files = paths.map(
+    this.#all = paths.map(
       (path, i) => new WorkingFile({ path, replica: replicaPath(folder, i), isOwn, log }),
     );
+  }
+
+  get #files(): readonly WorkingFile[] {
+    return this.#options.isActive?.() === false ? [] : this.#all;
   }
 
   /** The paths with symbolic links resolved. */
@@ -102,9 +108,9 @@ export class WorkingFiles {
     closeSync(lock);
   }
 
-  /** Prepares the first epoch, which starts with the user's databases. */
+  /** Prepares the first epoch, which starts with the user's databases, or the checkout of a directory. */
   async adopt(): Promise<void> {
-    for (const file of this.#files) await file.removePlaceholder();
+    for (const file of this.#all) await file.removePlaceholder();
   }
 
   /**

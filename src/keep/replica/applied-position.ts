@@ -9,6 +9,8 @@ export interface Position {
   readonly epochs: Epochs;
   /** The size of the spooled chunks of an incomplete changeset. */
   readonly parts_bytes: number;
+  /** The checksum of each database in hexadecimal; absent if a write was about to start, and in 0.3.0. */
+  readonly checksums?: readonly string[] | undefined;
 }
 
 /** The first line of the position file. The remainder of an older, longer line may follow it. */
@@ -68,11 +70,11 @@ export class PositionFile {
   }
 
   /** With `is_changing`, the entry is about to be written, so the files may contain any part of it. */
-  note({ entry, epochs, parts_bytes }: Position, is_changing = false): void {
+  note({ entry, epochs, parts_bytes, checksums }: Position, is_changing = false): void {
     const is_known = is_changing && this.#stamps.length === epochs.files;
     if (!is_known) this.#stamps = Array.from({ length: epochs.files }, (_, i) => stampOf(this.#pathOf(i)));
     const files = is_changing ? this.#stamps.map(({ id }) => ({ id })) : this.#stamps;
-    const note: Note = { boot: this.#boot, node: this.#node, entry, parts_bytes, files, epochs };
+    const note: Note = { boot: this.#boot, node: this.#node, entry, parts_bytes, files, epochs, checksums };
     this.#file ??= openSync(this.#path, 'w', 0o600);
     writeSync(this.#file, `${JSON.stringify(note)}\n`, 0);
   }

@@ -1,20 +1,64 @@
 /**
  * The replica process, which a node runs as its application: `node main.js FOLDER`. It is a separate process
- * so that page writes never block the node.
+ * so that file work never blocks the node, and so that it has an inotify queue of its own.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { runApp, type AppHandler } from 'paxosd/client';
+import { STATE_DAMAGED_EXIT_CODE } from '../../common/exit-codes.js';
+import { runSliced } from '../common/work.js';
+import { DamagedReplicaError } from '../store/contents.js';
+import { serveControl } from './control.js';
+import { DirectoryService } from './directory-service.js';
 import { Replica } from './replica.js';
 
+/** Scrubbing rests this long after each slice, which limits it to 2% of a core, and between two passes. */
+const SCRUB_REST_MS = 200;
+const SCRUB_INTERVAL_MS = 600_000;
+const FIRST_SCRUB_MS = 10_000;
+
 const [folder = ''] = process.argv.slice(2);
-const copy = new Replica(folder);
+const replica = new Replica(folder);
+
+/** After this exit code the node restarts the process from a verified snapshot. */
+function fail(error: unknown): never {
+  if (!(error instanceof DamagedReplicaError)) throw error;
+  replica.invalidate();
+  process.stderr.write(`${error.message}\n`);
+  process.exit(STATE_DAMAGED_EXIT_CODE);
+}
+
+function guarded<T>(act: () => T): T {
+  try {
+    return act();
+  } catch (error) {
+    return fail(error);
+  }
+}
+
+const service: DirectoryService = new DirectoryService({
+  replica,
+  notify: (notice) => notify(notice),
+  onDamaged: fail,
+});
+const notify = serveControl(folder, service);
+
+async function scrub(): Promise<never> {
+  const rest = (ms: number): Promise<void> => pause(ms, undefined, { ref: false });
+  for (let delay_ms = FIRST_SCRUB_MS; ; delay_ms = SCRUB_INTERVAL_MS) {
+    await rest(delay_ms);
+    await runSliced(service.scrubAll(), undefined, () => rest(SCRUB_REST_MS)).catch(fail);
+  }
+}
+void scrub();
+
 const handle: AppHandler = (value, { id, entry }) => {
-  const answer = copy.answer(value, id, entry);
-  // The response is on the critical path; the page writes are not.
-  setImmediate(() => copy.finish());
+  const answer = guarded(() => replica.answer(value, id, entry));
+  // The response is on the critical path; the writes are not.
+  setImmediate(() => guarded(() => replica.finish()));
   return answer;
 };
 await runApp(handle, {
-  first: copy.first,
-  read: (value) => copy.read(value),
-  state: { save: (path) => copy.save(path), load: (path) => copy.load(path) },
+  first: replica.first,
+  read: (value) => replica.read(value),
+  state: { save: (path) => replica.save(path).catch(fail), load: (path) => replica.load(path).catch(fail) },
 });

@@ -1,10 +1,7 @@
 import {
-  closeSync,
   constants,
   fdatasyncSync,
-  ftruncateSync,
   mkdirSync,
-  openSync,
   readFileSync,
   renameSync,
   rmSync,
@@ -16,7 +13,7 @@ import {
 } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { InitialDatabaseWriter, ChangesetError, writeChangeset } from '../sqlite/changeset.js';
+import { InitialDatabaseWriter, ChangesetError, writeChangeset, type Target } from '../sqlite/changeset.js';
 import {
   respondToEpochCheck,
   applyEntry,
@@ -37,6 +34,11 @@ import { takeSpare, SpareCopy, sparePath } from './spare-copy.js';
 import { MAX_CHUNKS_IN_FLIGHT } from '../common/log-entries.js';
 import { loadSnapshot, saveSnapshot, sizeOf, type ReplicaFiles } from './snapshot.js';
 import type { Log } from '../../common/logging.js';
+import { runSliced, type Work } from '../common/work.js';
+import { contentPath } from '../store/contents.js';
+import { databaseInode } from '../store/inode-table.js';
+import { isManifest, loadManifest, saveManifest } from '../store/manifest.js';
+import { Store, type Commit } from '../store/store.js';
 
 /** The files in a replica's directory. */
 export const REPLICA_FILES = {
@@ -57,7 +59,7 @@ export const REPLICA_FILES = {
 
 /** Returns the path of the replica's database with this index. */
 export function replicaPath(folder: string, number: number): string {
-  return join(folder, number === 0 ? REPLICA_FILES.database : `data-${number + 1}.db`);
+  return contentPath(folder, databaseInode(number));
 }
 
 /** Returns the total size of the replica's databases. */
@@ -66,15 +68,22 @@ export function replicaBytes(folder: string): number {
   return sizes.reduce((sum, bytes) => sum + bytes, 0);
 }
 
+export interface ReplicaListener {
+  /** An entry was applied completely. `commit` is its change to the directory, if any. */
+  onApplied(commit: Commit | undefined): void;
+  /** A snapshot is about to replace the store. */
+  onReload(): void;
+}
+
 /**
- * Applies the replication log to local copies of the program's databases
- * (docs/explanation/sqlite-replication.md). The log and snapshots contain everything needed, so files from an
- * earlier run are discarded unless `PositionFile` shows that they are intact.
+ * Applies the replication log to the store: the changesets of `--keep FILE`
+ * (docs/explanation/sqlite-replication.md) and the transactions of `--keep DIR`. The log and snapshots contain
+ * everything needed, so files from an earlier run are discarded unless `PositionFile` shows that they are intact.
  */
 export class Replica {
   readonly #folder: string;
-  /** The descriptors of the open databases, by index. */
-  readonly #databases: (number | undefined)[] = [];
+  readonly store: Store;
+  listener: ReplicaListener | undefined;
   readonly #spares: SpareCopy[] = [];
   /** The writers of the initial changeset, by database index. */
   #arriving: (InitialDatabaseWriter | undefined)[] = [];
@@ -83,7 +92,7 @@ export class Replica {
   #epochs: Epochs = NO_EPOCH;
   readonly #unfit: Set<string>;
   /** The deferred work for the current entry: the changeset write, and all that `finish` must do. */
-  #write: (() => void) | undefined;
+  #write: (() => Commit | undefined) | undefined;
   #rest: (() => void) | undefined;
   readonly #position: PositionFile;
   /** The first entry needed; 0 if the replica must start from a snapshot or the whole log. */
@@ -93,11 +102,16 @@ export class Replica {
   constructor(folder: string, node = processIdentity(process.ppid)) {
     this.#folder = folder;
     mkdirSync(dirname(this.#path('epoch')), { recursive: true });
+    this.store = new Store(folder);
     this.#parts = new ChunkSpool(this.#path('parts'), (number) => this.#database(number));
     this.#unfit = new Set(linesOf(this.#path('unfit')));
     this.#position = new PositionFile(this.#path('position'), (number) => replicaPath(folder, number), node);
     this.first = this.#resume();
     if (this.first === 0) this.#reset();
+  }
+
+  get epochs(): Epochs {
+    return this.#epochs;
   }
 
   #reset(): void {
@@ -108,7 +122,6 @@ export class Replica {
       const path = replicaPath(this.#folder, number);
       for (const file of [path, sparePath(path)]) rmSync(file, { force: true });
     }
-    this.#database(0);
   }
 
   /** Reuses the existing files. Returns the first entry that they lack, or 0 if they are unusable. */
@@ -116,7 +129,8 @@ export class Replica {
     const position = this.#position.read();
     const parts = this.#path('parts');
     if (position === undefined || sizeOf(parts) < position.parts_bytes) return 0;
-    const { entry, epochs, parts_bytes } = position;
+    const { entry, epochs, parts_bytes, checksums } = position;
+    this.#adoptDatabases(epochs.files, checksums);
     try {
       // The flush also reports any writeback error since the last run.
       for (let number = 0; number < epochs.files; number++) fdatasyncSync(this.#database(number));
@@ -132,6 +146,16 @@ export class Replica {
     return entry;
   }
 
+  /** Registers the database files with the store. Without `checksums`, their first verification sets them. */
+  #adoptDatabases(count: number, checksums?: readonly string[]): void {
+    for (let number = 0; number < count; number++) {
+      const [size, checksum] = [sizeOf(replicaPath(this.#folder, number)), checksums?.[number]];
+      const known = { checksum: BigInt(`0x${checksum ?? 0}`), is_unverified: checksum === undefined };
+      if (size > 0)
+        this.store.contents.adopt(databaseInode(number), { size, ...known, version: 0, sharing: 'private' });
+    }
+  }
+
   /** Applies a log entry completely and returns the response. */
   handle(value: string, session: number, entry: number): string {
     const answer = this.answer(value, session, entry);
@@ -145,14 +169,16 @@ export class Replica {
   answer(value: string, session: number, entry: number): string {
     this.finish();
     const before = this.#epochs;
+    this.store.contents.entry = entry;
     return this.#invalidateOnError(() => {
       const answer = this.#handle(value, session);
       const write = this.#write;
       this.#write = undefined;
       this.#rest = () => {
         if (write !== undefined) this.#note(entry, before, true);
-        write?.();
+        const commit = write?.();
         this.#note(entry + 1, this.#epochs);
+        this.listener?.onApplied(commit);
       };
       return answer;
     });
@@ -169,15 +195,29 @@ export class Replica {
     try {
       return act();
     } catch (error) {
-      this.#position.forget();
+      this.invalidate();
       throw error;
     }
   }
 
+  /** Makes the next replica process start from a snapshot, and keeps the node from promoting this one. */
+  invalidate(): void {
+    this.#position.forget();
+    rmSync(this.#path('epoch'), { force: true });
+  }
+
   /** Records the position, but only once there is a complete database to reuse. */
   #note(entry: number, epochs: Epochs, is_changing = false): void {
+    if (!epochs.has_files || epochs.is_directory) return;
     const parts_bytes = epochs.unfinished === 0 ? 0 : sizeOf(this.#path('parts'));
-    if (epochs.has_files) this.#position.note({ entry, epochs, parts_bytes }, is_changing);
+    const contents = Array.from({ length: epochs.files }, (_, i) =>
+      this.store.contents.get(databaseInode(i)),
+    );
+    const is_known = !is_changing && contents.every((content) => content?.is_unverified !== true);
+    const checksums = is_known
+      ? contents.map((content) => (content?.checksum ?? 0n).toString(16))
+      : undefined;
+    this.#position.note({ entry, epochs, parts_bytes, checksums }, is_changing);
   }
 
   #handle(value: string, session: number): string {
@@ -185,12 +225,13 @@ export class Replica {
     const { epochs, answer, action } = applyEntry(before, value, session);
     this.#epochs = epochs;
     try {
-      if (action !== undefined) this.#execute(action, !before.has_files);
+      if (action !== undefined) this.#execute(action, before);
       return answer;
     } catch (error) {
       if (!(error instanceof ChangesetError)) throw error;
       this.#epochs = before;
-      return this.#refuse(error);
+      // A transaction on a directory is checked only against the table, which is the same everywhere.
+      return before.is_directory ? this.read(formatEpochCheck(0)) : this.#refuse(error);
     } finally {
       this.#checkRefused(value, session);
     }
@@ -232,19 +273,42 @@ export class Replica {
     return respondToEpochCheck(this.#epochs, value);
   }
 
-  #execute(action: Action, is_first: boolean): void {
-    if (action.type === 'begin') {
-      this.#parts.drop();
-      if (is_first) this.#dropArriving();
-      this.#publishEpoch();
-    } else if (is_first) this.#arrive(action);
+  #execute(action: Action, before: Epochs): void {
+    if (action.type === 'begin') this.#begin();
+    else if (before.is_directory) this.#write = this.#applyToDirectory(action, before);
+    else if (!before.has_files) this.#arrive(action);
     else if (action.type === 'keep') this.#parts.keep(action);
     else this.#write = this.#apply(action);
   }
 
+  #begin(): void {
+    const { is_directory, has_files, files } = this.#epochs;
+    this.#parts.drop();
+    this.store.begin(is_directory && has_files ? files : 0);
+    if (!has_files) this.#dropArriving();
+    if (is_directory) this.#position.forget();
+    this.#publishEpoch();
+  }
+
+  #applyToDirectory(
+    { type, content }: Exclude<Action, { type: 'begin' }>,
+    before: Epochs,
+  ): () => Commit | undefined {
+    const write = type === 'keep' ? this.store.stage(content) : this.store.commit(content);
+    return () => {
+      this.#closeSpares();
+      const commit = write();
+      if (before.has_tree !== this.#epochs.has_tree) this.#publishEpoch();
+      return commit;
+    };
+  }
+
   /** Writes a chunk of the initial changeset, which contains the entire databases. */
   #arrive({ type, file, content }: Exclude<Action, { type: 'begin' }>): void {
-    const database = (this.#arriving[file] ??= new InitialDatabaseWriter(this.#database(file)));
+    const database = (this.#arriving[file] ??= new InitialDatabaseWriter(
+      this.#database(file),
+      this.#target(file),
+    ));
     database.take(Buffer.from(content, 'base64url'));
     if (type === 'keep') return;
     for (const one of this.#arriving) one?.end();
@@ -255,19 +319,33 @@ export class Replica {
 
   #dropArriving(): void {
     this.#arriving = [];
-    for (const file of this.#databases) if (file !== undefined) ftruncateSync(file);
+    for (let number = 0; number < MAX_FILES; number++) this.store.contents.truncate(databaseInode(number), 0);
   }
 
   /** Checks the changeset against all databases before any is modified. Returns a function that writes it. */
-  #apply(last: FileChunk): () => void {
+  #apply(last: FileChunk): () => undefined {
     const checked = this.#parts.check(last);
     return () => {
       for (const [number, change] of checked) {
         const spare = this.#spare(number);
         spare.poll();
-        writeChangeset(this.#database(number), change, spare);
+        writeChangeset(this.#database(number), change, this.#target(number, spare));
       }
       this.#parts.drop();
+    };
+  }
+
+  #target(number: number, spare?: Target): Target {
+    const [{ contents }, id] = [this.store, databaseInode(number)];
+    return {
+      write: (offset, bytes) => {
+        contents.write(id, offset, bytes);
+        spare?.write(offset, bytes);
+      },
+      truncate: (bytes) => {
+        contents.truncate(id, bytes);
+        spare?.truncate(bytes);
+      },
     };
   }
 
@@ -280,36 +358,56 @@ export class Replica {
 
   /** Publishes the epoch to the node, which detects the change by the replacement of the file. */
   #publishEpoch(): void {
-    if (this.#epochs.has_files)
+    if (this.#epochs.has_files && !this.#epochs.is_directory)
       for (let number = 0; number < this.#epochs.files; number++) this.#spare(number).poll();
     const path = this.#path('epoch');
     writeFileSync(`${path}.new`, saveEpochs(this.#epochs), { mode: 0o600 });
     renameSync(`${path}.new`, path);
   }
 
-  save(path: string): Promise<void> {
+  /** D10: verifies one file of the store, and its spare copy if it has one. */
+  *verify(id: number): Work {
+    yield* this.store.contents.verify(id);
+    yield* this.#spares[id - databaseInode(0)]?.verify() ?? [];
+  }
+
+  /** Rejects with a DamagedReplicaError instead of saving damaged databases. The node verifies objects. */
+  async save(path: string): Promise<void> {
     this.finish();
     const epochs = this.#epochs;
+    if (epochs.is_directory) return saveManifest(path, this.store, epochs);
+    await this.#verifyDatabases();
     const arrived = Array.from(this.#arriving, (one) => one?.arrived ?? null);
     const saved = { epochs, arrived: arrived.length > 0 ? arrived : undefined };
     return saveSnapshot(path, saved, this.#files(epochs.files));
   }
 
+  async #verifyDatabases(): Promise<void> {
+    for (const [id] of this.store.contents.all()) await runSliced(this.store.contents.verify(id));
+  }
+
   async load(path: string): Promise<void> {
+    this.listener?.onReload();
     this.#rest = undefined;
-    this.#position.forget();
-    rmSync(this.#path('epoch'), { force: true });
-    this.#forget();
+    this.#epochs = NO_EPOCH;
+    this.#arriving = [];
+    this.#reset();
+    // Set last, so that an incomplete replica is never promoted.
+    this.#epochs = await (isManifest(path) ? loadManifest(path, this.store) : this.#loadDatabases(path));
+    this.#publishEpoch();
+  }
+
+  async #loadDatabases(path: string): Promise<Epochs> {
     const { epochs, arrived = [] } = await loadSnapshot(path, (count) => this.#files(count));
+    this.#adoptDatabases(epochs.files);
+    await this.#verifyDatabases();
     this.#arriving = arrived.map((one, number) =>
-      one === null ? undefined : new InitialDatabaseWriter(this.#database(number), one),
+      one === null ? undefined : new InitialDatabaseWriter(this.#database(number), this.#target(number), one),
     );
     // Earlier releases also spooled the chunks of the initial changeset.
     if (!epochs.has_files)
       for (const content of linesOf(this.#path('parts'))) this.#arrive({ type: 'keep', file: 0, content });
-    // Set last, so that an incomplete replica is never promoted.
-    this.#epochs = epochs;
-    this.#publishEpoch();
+    return epochs;
   }
 
   #files(count: number): ReplicaFiles {
@@ -320,16 +418,16 @@ export class Replica {
   /** Closes the databases before they are replaced. */
   #forget(): void {
     this.#parts.forget();
+    this.#closeSpares();
+    this.store.reset();
+  }
+
+  #closeSpares(): void {
     for (const spare of this.#spares.splice(0)) spare.close();
-    for (const file of this.#databases.splice(0)) if (file !== undefined) closeSync(file);
   }
 
   #database(number: number): number {
-    return (this.#databases[number] ??= openSync(
-      replicaPath(this.#folder, number),
-      constants.O_RDWR | constants.O_CREAT,
-      0o600,
-    ));
+    return this.store.contents.descriptor(databaseInode(number));
   }
 
   #path(name: keyof typeof REPLICA_FILES): string {

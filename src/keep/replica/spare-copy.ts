@@ -11,6 +11,7 @@ import {
   statSync,
 } from 'node:fs';
 import { writeAt } from '../sqlite/pages.js';
+import type { Work } from '../common/work.js';
 
 /** A smaller database has no spare copy and is copied at promotion. */
 export const MIN_SPARE_BYTES = 32 * 2 ** 20;
@@ -69,6 +70,19 @@ export class SpareCopy {
   truncate(bytes: number): void {
     const to = this.#to;
     if (to !== undefined) this.#attempt(() => ftruncateSync(to, bytes));
+  }
+
+  /** Drops a complete spare that differs from the database, which was just verified. */
+  *verify(): Work {
+    const [a, b] = [Buffer.alloc(CHUNK_BYTES), Buffer.alloc(CHUNK_BYTES)];
+    for (let offset = 0, length = 1; length > 0; offset += length) {
+      // A spare that was taken is the program's database now.
+      if (this.#to === undefined || this.#copied !== undefined || !isAt(this.#path, this.#to)) return;
+      length = readSync(this.#from, a, 0, a.length, offset);
+      if (readSync(this.#to, b, 0, b.length, offset) !== length || a.compare(b, 0, length, 0, length) !== 0)
+        this.#drop();
+      yield;
+    }
   }
 
   close(): void {

@@ -230,17 +230,12 @@ export class ChangesetCheck {
 }
 
 /** Writes a verified changeset. One that was interrupted by a crash can be verified and written again. */
-export function writeChangeset(fd: number, change: CheckedChangeset, spare?: Mirror): void {
+export function writeChangeset(fd: number, change: CheckedChangeset, target = fileTarget(fd)): void {
   const { bytes, old_bytes, pages, parts } = change;
-  const write = (offset: number, run: Buffer): void => {
-    writeAt(fd, offset, run);
-    spare?.write(offset, run);
-  };
+  const write = (offset: number, run: Buffer): void => target.write(offset, run);
   if (pages === undefined) writeParts(fd, parts, new PageWriter(write));
   else for (const [number, page] of pages) write((number - 1) * page.length, page);
-  if (bytes === old_bytes) return;
-  ftruncateSync(fd, bytes);
-  spare?.truncate(bytes);
+  if (bytes !== old_bytes) target.truncate(bytes);
 }
 
 function writeParts(fd: number, parts: Iterable<Buffer>, writer: PageWriter): void {
@@ -250,10 +245,17 @@ function writeParts(fd: number, parts: Iterable<Buffer>, writer: PageWriter): vo
   writer.flush();
 }
 
-/** Receives the same writes as the replica. */
-interface Mirror {
+/** Performs the writes to a database. */
+export interface Target {
   write(offset: number, bytes: Buffer): void;
   truncate(bytes: number): void;
+}
+
+function fileTarget(fd: number): Target {
+  return {
+    write: (offset, bytes) => writeAt(fd, offset, bytes),
+    truncate: (bytes) => ftruncateSync(fd, bytes),
+  };
 }
 
 function refusal(reason: string, options?: ErrorOptions): ChangesetError {
@@ -340,9 +342,10 @@ export class InitialDatabaseWriter {
 
   constructor(
     fd: number,
+    target: Target,
     { pages, sum, ...read }: InitialProgress = { parts: 0, last_page: 0, pages: 0, sum: 0 },
   ) {
-    this.#writer = new PageWriter((offset, bytes) => writeAt(fd, offset, bytes));
+    this.#writer = new PageWriter((offset, bytes) => target.write(offset, bytes));
     this.#pages = pages;
     this.#sum = sum;
     this.#reader = new ChunkReader(fd, (number, page) => this.#write(number, page), read);

@@ -51,6 +51,21 @@ export interface ProgramReport {
   readonly holds_requests?: true | undefined;
   /** Absent if there are none. */
   readonly set_aside?: SetAside | undefined;
+  /** Absent unless a directory is replicated. */
+  readonly directory?: DirectoryReport | undefined;
+}
+
+export interface DirectoryReport {
+  readonly path: string;
+  /** The number of files, directories and links. */
+  readonly files: number;
+  /** The inotify watches that this node uses, and the limit for its user; null if that is unknown. */
+  readonly watches: number;
+  readonly max_watches: number | null;
+  /** On the primary: the files that are most expensive to compare, each with a remedy. */
+  readonly costly: readonly string[];
+  /** The directories with files that this node has moved aside. */
+  readonly set_aside: readonly string[];
 }
 
 /** The counters of this node's proxy that are exported as metrics. */
@@ -206,6 +221,7 @@ export function keptStatus(
     epoch,
     starts,
     ...(set_aside && { set_aside }),
+    ...(report.directory && { directory: report.directory }),
     ...(report.holds_requests && { holds_requests: true }),
     unkept: holder?.node === self ? report.unkept : [],
     runs_on: holder === undefined ? null : formatAddress(holder.address),

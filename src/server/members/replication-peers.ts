@@ -27,6 +27,10 @@ import type { Peers } from './peers.js';
 import { target as catchUpTarget } from '../../core/liveness/catchup.js';
 
 import { CAUGHT_UP_ENTRIES } from './member-list.js';
+import { randomBytes } from 'node:crypto';
+import { NEWEST_FORMAT } from '../../core/types/configuration.js';
+import type { Driver } from '../../driver/driver.js';
+import { nextConfiguration } from './plan.js';
 
 /** A member's report on the managed program, sent in its greeting. */
 export type ReplicationReport = NonNullable<Greeting['keeps']>;
@@ -47,8 +51,8 @@ export interface ReplicationMember extends ReplicationReport {
 
 export interface ReplicationPeersOptions {
   readonly state: AgentState;
-  readonly driver: InProcessDriver;
-  readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'journalOf'>;
+  readonly driver: InProcessDriver & Pick<Driver, 'dispatch'>;
+  readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'journalOf' | 'whyNotAll'>;
   /** The name of this node's journal. */
   readonly journal: string;
   /** Why the replica process, which is this node's application, is not working; undefined if it is. */
@@ -157,6 +161,21 @@ export class ReplicationPeers {
     return state.learner.membership.voters
       .map((voter) => peers.peerState(voter))
       .filter(({ witness }) => witness === true);
+  }
+
+  /**
+   * Makes the leader log that the cluster needs the newest format, so that earlier releases can no longer vote.
+   * Returns why that has not happened yet, or undefined once it has.
+   */
+  raiseFormat(): string | undefined {
+    const { state, peers, driver } = this.#options;
+    if ((state.learner.configuration?.format ?? 0) >= NEWEST_FORMAT) return undefined;
+    const obstacle = peers.whyNotAll(NEWEST_FORMAT);
+    if (obstacle === undefined && this.leads) {
+      const next = nextConfiguration(state.learner, (bytes) => randomBytes(bytes).toString('hex'));
+      driver.dispatch({ type: 'configure', configuration: { ...next, format: NEWEST_FORMAT } });
+    }
+    return obstacle ?? 'the leader has not raised the format of the log yet';
   }
 
   get journal(): string {

@@ -273,6 +273,16 @@ export class Life {
       );
       return;
     }
+    if (random.chance(0.05)) {
+      this.world.counters.add('polls that only staged data');
+      this.#looked = -1;
+      this.#found = { upto: this.#confirmed, parts: [''] };
+      const parts = random.whole(0, 1);
+      this.later(random.between(0, 5), () =>
+        this.handle({ type: 'polled', ask, parts, is_latest: false, is_partial: true }),
+      );
+      return;
+    }
     if (random.chance(0.002)) this.later(random.between(0, 5), () => this.handle({ type: 'restart' }));
     const upto = commits.length;
     this.#looked = upto;

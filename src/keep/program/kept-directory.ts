@@ -1,0 +1,304 @@
+import { closeSync, constants, existsSync, mkdirSync, openSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
+import { describeError } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
+import { tryLock } from '../../journal/native-lock.js';
+import type { DirectoryReport } from '../../server/members/program-status.js';
+import type { ReplicationReport } from '../../server/members/replication-peers.js';
+import type { Epochs } from '../common/log-entries.js';
+import { setAsideDirectories } from '../files/displaced.js';
+import { IgnoreRules } from '../files/ignore.js';
+import { isWithin, list, lstat, toBytePath, typeOf } from '../files/paths.js';
+import { INNER_STATE, readDirectoryMarker, statePathOf } from '../files/state-directory.js';
+import {
+  ReplicaUnavailableError,
+  type ControlClient,
+  type DirectorySettings,
+  type DirectoryStatus,
+} from '../replica/control.js';
+import { resolveLinks } from '../sqlite/paths.js';
+import { DiskSpace } from './disk-space.js';
+import { isDirectory, whyUnsupported } from './keep-paths.js';
+import { MARKER_MODE, markerPath } from './marker.js';
+import { discardedPath, JOURNALS, MAX_SET_ASIDE } from './set-aside.js';
+
+export interface KeptDirectoryOptions {
+  /** The absolute path of the `--keep` argument that is or may become the directory, and those of the databases. */
+  readonly path: string;
+  readonly databases: readonly string[];
+  readonly patterns: readonly string[];
+  /** Whether `--keep-adopt` was given. */
+  readonly is_source: boolean;
+  /** Whether all nodes run on this machine with the same paths. Only the primary then touches the directory. */
+  readonly is_shared: boolean;
+  /** The directory of this node's replica. */
+  readonly folder: string;
+  readonly control: ControlClient;
+  /** This node's journal and commit index, and whether a marker refers to a part of the log that it has. */
+  readonly cluster: () => { readonly journal: string; readonly entry: number };
+  readonly isOwn: (marker: { readonly journal: string; readonly entry: number }) => boolean;
+  readonly log: Log;
+}
+
+const MIB = 2 ** 20;
+const PROGRESS_MS = 5_000;
+const MAX_WATCH_SHARE = 0.8;
+/** A directory with this many subdirectories counts as having files. */
+const MAX_SEARCHED = 1_000;
+
+/** The node's view of the directory of `--keep DIR`. The replica process reads and writes its files. */
+export class KeptDirectory {
+  readonly #options: KeptDirectoryOptions;
+  readonly #space: DiskSpace;
+  #has_tree = false;
+  #is_directory = false;
+  #has_files = false;
+  /** The databases that the log has from `--keep FILE`. */
+  #replicated: readonly string[] = [];
+  #status: DirectoryStatus | undefined;
+  /** Held while the node runs, so that two nodes never maintain one directory. */
+  #owner: { readonly path: string; readonly fd: number } | undefined;
+  #problem: string | undefined;
+  #logged: string | undefined;
+  #progress_ms = 0;
+  #has_warned = false;
+  /** Set when the migration from `--keep FILE` has failed here. It is not tried again until a restart. */
+  has_failed = false;
+
+  constructor(options: KeptDirectoryOptions) {
+    this.#options = options;
+    this.#space = new DiskSpace(options.path, options.log);
+  }
+
+  /** Resolved at each use, because a deployment may change a link. */
+  get path(): string {
+    return resolveLinks(this.#options.path);
+  }
+
+  /** Whether the path is certain to be a directory, and not a database that does not exist yet. */
+  get is_certain(): boolean {
+    const { path, databases } = this.#options;
+    return !databases.includes(path) || this.#is_directory || isDirectory(path);
+  }
+
+  /** The databases inside the directory, with links resolved. */
+  get databases(): string[] {
+    const { path, databases } = this.#options;
+    return databases.filter((one) => one !== path).map((one) => resolveLinks(one));
+  }
+
+  /** The `directory` field of this node's report, until the log has a directory. */
+  get report(): ReplicationReport['directory'] {
+    if (this.has_failed || this.#has_tree) return undefined;
+    if (!this.is_certain) return existsSync(this.#options.path) ? undefined : 'missing';
+    if (this.#options.is_shared) return 'empty';
+    if (this.#options.is_source) return 'adopt';
+    return this.#has_files ? 'files' : 'empty';
+  }
+
+  /** Whether the databases are no longer replicated by themselves, or never will be. */
+  get is_exclusive(): boolean {
+    return this.#has_tree || (this.is_certain && this.#replicated.length === 0);
+  }
+
+  /** Whether `command` names a file that this machine may still receive from the cluster. */
+  mayProvide(command: string): boolean {
+    const isBelow = (word: string): boolean => resolve(word).startsWith(`${this.#options.path}/`);
+    return command.split(/[\s'"]+/).some(isBelow) && !hasFiles(toBytePath(this.path), this.#rules, []);
+  }
+
+  /** The ignore patterns, relative to the directory. */
+  get patterns(): string[] {
+    const { path, patterns } = this.#options;
+    return patterns.toSorted().map((pattern) => {
+      const top = [path, this.path].find((one) => pattern.startsWith(`${one}/`));
+      return top === undefined ? pattern : pattern.slice(top.length);
+    });
+  }
+
+  /** The files that this node itself has in the directory. */
+  get #private_paths(): string[] {
+    const { folder, is_shared } = this.#options;
+    const data = resolveLinks(dirname(folder));
+    const leftovers = this.databases.flatMap((database) => {
+      const set_aside = Array.from({ length: MAX_SET_ASIDE }, (_, i) => `${database}.before-${i + 1}`);
+      const copies = [discardedPath(database), ...set_aside];
+      return [markerPath(database), ...copies.flatMap((copy) => ['', ...JOURNALS].map((end) => copy + end))];
+    });
+    const { path } = this;
+    const inside = [is_shared ? dirname(data) : data, ...leftovers].filter((one) => isWithin(one, path));
+    return [INNER_STATE, ...inside.map((one) => relative(path, one))];
+  }
+
+  get #rules(): IgnoreRules {
+    return new IgnoreRules(this.patterns, this.#private_paths.map(toBytePath));
+  }
+
+  /** Returns why the node must not start with this directory, or undefined. */
+  check(): string | undefined {
+    if (!this.is_certain) return undefined;
+    const { path } = this;
+    if (this.#private_paths.includes('') || isWithin(path, resolveLinks(this.#options.folder)))
+      return `--keep: ${path} holds the node's own data. Give --data-dir another directory`;
+    const rules = this.#rules;
+    try {
+      return whyUnsupported(path, (one) => rules.matches(toBytePath(one))) ?? this.#claim();
+    } catch (error) {
+      return `--keep: cannot write to ${path} (${describeError(error)}). Give the node write access; under systemd, add the directory to ReadWritePaths=`;
+    }
+  }
+
+  #claim(): string | undefined {
+    const lock = join(this.#stateDirectory(), 'node.lock');
+    if (this.#options.is_shared || this.#owner?.path === lock) return undefined;
+    const fd = openLocked(lock);
+    if (fd === undefined)
+      return `--keep: another node on this machine replicates ${this.path}. Give each node its own directory, or use "paxosd cluster"`;
+    if (this.#owner !== undefined) closeSync(this.#owner.fd);
+    this.#owner = { path: lock, fd };
+    return undefined;
+  }
+
+  #stateDirectory(): string {
+    const { path } = this;
+    mkdirSync(path, { recursive: true });
+    const state_path = statePathOf(path);
+    mkdirSync(state_path, { recursive: true, mode: 0o700 });
+    return state_path;
+  }
+
+  /** The start lock, which the program's processes inherit. See `WorkingFiles`. */
+  get lock_path(): string {
+    return join(this.#stateDirectory(), 'program.lock');
+  }
+
+  lock(): number | undefined {
+    return openLocked(this.lock_path);
+  }
+
+  /** Throws if the directory cannot be used. */
+  get #settings(): DirectorySettings {
+    const { cluster, isOwn } = this.#options;
+    const state_path = this.#stateDirectory();
+    const fault = this.check();
+    if (fault !== undefined) throw new Error(fault);
+    const marker = readDirectoryMarker(state_path);
+    const { path, databases, patterns: ignore } = this;
+    const is_own = marker !== undefined && isOwn(marker);
+    return { path, state_path, ignore, private_paths: this.#private_paths, databases, is_own, ...cluster() };
+  }
+
+  /** Resolves to false if the replica is not in `epoch`. */
+  async promote(epoch: number): Promise<boolean> {
+    this.#problem = undefined;
+    return unlessUnavailable(this.#options.control.request('promote', { ...this.#settings, epoch }), false);
+  }
+
+  /** Ends the use of the directory, once the program has exited. */
+  async release(): Promise<void> {
+    await unlessUnavailable(this.#options.control.request('release', {}), true);
+  }
+
+  noteEpochs({ has_tree, has_files, is_directory }: Epochs): void {
+    this.#has_tree = has_tree === true;
+    this.#is_directory = is_directory === true;
+    this.#replicated = has_files ? this.databases : [];
+  }
+
+  /** Called every second. `is_replica`: the program runs elsewhere, and the local replica is caught up. */
+  async poll(is_replica: boolean, pids: () => number[]): Promise<void> {
+    const { control, cluster, is_shared } = this.#options;
+    if (!this.is_certain) return;
+    try {
+      if (!this.#has_tree)
+        this.#has_files = hasFiles(toBytePath(this.path), this.#rules, this.#replicated.map(toBytePath));
+      else if (is_replica && !is_shared) await control.request('follow', this.#settings);
+      this.#status = await control.request('status', { pids: pids(), entry: cluster().entry });
+      this.#problem = this.#status.problem;
+      this.#logStatus(this.#status);
+    } catch (error) {
+      if (error instanceof ReplicaUnavailableError) this.#status = undefined;
+      else this.#problem = describeError(error);
+    }
+    const { fault } = this;
+    if (fault !== undefined && fault !== this.#logged)
+      this.#options.log('warn', 'keep-ineligible', `this node cannot become the primary: ${fault}`);
+    this.#logged = fault;
+    await this.#space.poll(resolve(this.path, 'file'));
+  }
+
+  #logStatus({ staged_bytes, adopted_bytes, watches, max_watches }: DirectoryStatus): void {
+    const { log, path } = this.#options;
+    const now_ms = performance.now();
+    if (staged_bytes === 0) this.#progress_ms = now_ms;
+    if (now_ms - this.#progress_ms >= PROGRESS_MS) {
+      this.#progress_ms = now_ms;
+      const sent = `${Math.round(staged_bytes / MIB)} MiB`;
+      const percent = Math.min(99, Math.floor((100 * staged_bytes) / (adopted_bytes ?? 1)));
+      const text =
+        adopted_bytes === undefined
+          ? `replicating a large change to ${path}: ${sent} so far`
+          : `replicating ${path} for the first time: ${percent}% (${sent} of ${Math.ceil(adopted_bytes / MIB)} MiB)`;
+      log('info', 'keep-sends', text);
+    }
+    if (this.#has_warned || max_watches === null || watches < MAX_WATCH_SHARE * max_watches) return;
+    this.#has_warned = true;
+    const text = `${path} uses ${watches} of ${max_watches} inotify watches; responses are withheld when they run out. Raise the limit as root: sysctl -w fs.inotify.max_user_watches=${4 * max_watches}`;
+    log('warn', 'keep-watches', text);
+  }
+
+  get disk_problem(): string | undefined {
+    return this.#space.problem;
+  }
+
+  /** Why this node's directory cannot be brought up to date. */
+  get fault(): string | undefined {
+    return this.#problem && `cannot update ${this.#options.path}: ${this.#problem}`;
+  }
+
+  /** Why a failover to this node would be slow, or would change which files are replicated. */
+  get doubt(): string | undefined {
+    if (this.#has_tree && this.#status !== undefined && this.#status.ignore.join() !== this.patterns.join())
+      return `its --keep-ignore patterns differ from the cluster's (${this.#status.ignore.join(' ') || 'none'}), and replace them when it becomes the primary`;
+    const is_behind = this.#has_tree && !this.#options.is_shared && this.#status?.is_ready !== true;
+    return is_behind ? `it is still writing the replicated files to ${this.#options.path}` : undefined;
+  }
+
+  /** Undefined until the log has a directory. */
+  get status(): (DirectoryReport & { readonly bytes: number }) | undefined {
+    if (!this.#has_tree || this.#status === undefined) return undefined;
+    const { files, bytes, watches, max_watches, costly } = this.#status;
+    const set_aside = setAsideDirectories(statePathOf(this.path));
+    return { path: this.#options.path, files, bytes, watches, max_watches, costly, set_aside };
+  }
+}
+
+function openLocked(path: string): number | undefined {
+  const fd = openSync(path, constants.O_RDWR | constants.O_CREAT, MARKER_MODE);
+  if (tryLock(fd)) return fd;
+  closeSync(fd);
+  return undefined;
+}
+
+export async function unlessUnavailable<T>(request: Promise<T>, fallback: T): Promise<T> {
+  try {
+    return await request;
+  } catch (error) {
+    if (error instanceof ReplicaUnavailableError) return fallback;
+    throw error;
+  }
+}
+
+/** Whether a directory has anything to replicate, apart from empty directories and `databases`. */
+function hasFiles(top: string, rules: IgnoreRules, databases: readonly string[]): boolean {
+  const own = new Set(databases.flatMap((path) => ['', '-shm', ...JOURNALS].map((end) => path + end)));
+  const directories = [top];
+  for (const directory of directories) {
+    for (const path of list(directory).map((name) => `${directory}/${name}`)) {
+      const stats = rules.matches(path.slice(top.length + 1)) || own.has(path) ? undefined : lstat(path);
+      const type = stats && typeOf(stats);
+      if (type !== undefined && (type !== 'directory' || directories.push(path) > MAX_SEARCHED)) return true;
+    }
+  }
+  return false;
+}

@@ -1,0 +1,158 @@
+import { closeSync, mkdirSync, openSync, rmSync } from 'node:fs';
+import { connect, createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import split from 'split2';
+import { describeError } from '../../common/errors.js';
+import type { Log, LogLevel } from '../../common/logging.js';
+import type { Cut, CutRequest } from '../files/capture.js';
+
+/**
+ * The connection between a node and its replica process, for everything that is not a log entry: JSON lines on
+ * a Unix socket in a directory that only the node's user can enter.
+ */
+
+export interface DirectorySettings {
+  /** The directory with links resolved, and the node's state directory for it. */
+  readonly path: string;
+  readonly state_path: string;
+  readonly ignore: readonly string[];
+  /** Relative paths that belong to the node, such as its data directory. */
+  readonly private_paths: readonly string[];
+  /** The databases that `--keep` names inside the directory, as absolute paths. */
+  readonly databases: readonly string[];
+  /** Whether the marker in the state directory refers to a part of the log that this node has. */
+  readonly is_own: boolean;
+  readonly journal: string;
+  readonly entry: number;
+}
+
+export interface DirectoryStatus {
+  readonly files: number;
+  readonly bytes: number;
+  readonly ignore: readonly string[];
+  readonly watches: number;
+  readonly max_watches: number | null;
+  /** On a replica: whether the directory has been equal to the store, and why it cannot be updated. */
+  readonly is_ready: boolean;
+  readonly problem?: string | undefined;
+  /** On the primary: the files that are expensive to compare, and the progress of a large cut. */
+  readonly costly: readonly string[];
+  readonly staged_bytes: number;
+  readonly adopted_bytes?: number | undefined;
+}
+
+export interface Methods {
+  /** Verifies the databases that a promotion would copy. */
+  verify(request: object): Promise<true>;
+  /** Maintains the directory as a replica. */
+  follow(request: DirectorySettings): Promise<true>;
+  /** Brings the directory up to date and starts to capture it. False if the replica is in another epoch. */
+  promote(request: DirectorySettings & { readonly epoch: number }): Promise<boolean>;
+  cut(request: CutRequest): Promise<Cut>;
+  isLatest(request: object): Promise<boolean>;
+  /** Stops using the directory, after the program has exited. */
+  release(request: object): Promise<true>;
+  status(request: { readonly pids: readonly number[]; readonly entry: number }): Promise<DirectoryStatus>;
+}
+
+type Request<M extends keyof Methods> = Parameters<Methods[M]>[0];
+type Result<M extends keyof Methods> = Awaited<ReturnType<Methods[M]>>;
+
+/** `busy`: the program is changing many files, so a cut is due without waiting for output. */
+export type Notice =
+  | { readonly type: 'busy' }
+  | { readonly type: 'log'; readonly level: LogLevel; readonly code: string; readonly text: string };
+
+type Response =
+  | Notice
+  | { readonly type: 'result'; readonly id: number; readonly result?: unknown; readonly error?: string };
+
+/** A socket path is limited to 107 bytes, so it is reached through a descriptor of its directory. */
+function openSocketDirectory(folder: string): { fd: number; path: string } {
+  mkdirSync(join(folder, 'control'), { recursive: true, mode: 0o700 });
+  const fd = openSync(join(folder, 'control'), 'r');
+  return { fd, path: `/proc/self/fd/${fd}/socket` };
+}
+
+function send(socket: Socket | undefined, message: object): void {
+  socket?.write(`${JSON.stringify(message)}\n`);
+}
+
+/** Serves the latest connection. Returns a function that sends a notice to it. */
+export function serveControl(folder: string, methods: Methods): (notice: Notice) => void {
+  const { path } = openSocketDirectory(folder);
+  let current: Socket | undefined;
+  rmSync(path, { force: true });
+  createServer((socket) => {
+    current?.destroy();
+    current = socket.unref().on('error', () => undefined);
+    socket.pipe(split()).on('data', (line: string) => {
+      const { id, method, request } = JSON.parse(line) as {
+        id: number;
+        method: keyof Methods;
+        request: never;
+      };
+      methods[method](request).then(
+        (result) => send(socket, { type: 'result', id, result }),
+        (error: unknown) => send(socket, { type: 'result', id, error: describeError(error) }),
+      );
+    });
+  })
+    .listen(path)
+    .unref();
+  return (notice) => send(current, notice);
+}
+
+/** The replica process is not running, or has exited during a request. */
+export class ReplicaUnavailableError extends Error {}
+
+/** The node's end. It connects on demand, because the replica process may be restarted. */
+export class ControlClient {
+  readonly #folder: string;
+  readonly #log: Log;
+  readonly #pending = new Map<number, { resolve: (result: never) => void; reject: (error: Error) => void }>();
+  #socket: Socket | undefined;
+  #id = 0;
+  onBusy: () => void = () => undefined;
+
+  constructor(folder: string, log: Log) {
+    this.#folder = folder;
+    this.#log = log;
+  }
+
+  request<M extends keyof Methods>(method: M, request: Request<M>): Promise<Result<M>> {
+    return new Promise((resolve, reject) => {
+      this.#socket ??= this.#connect();
+      this.#pending.set(++this.#id, { resolve, reject });
+      send(this.#socket, { id: this.#id, method, request });
+    });
+  }
+
+  #connect(): Socket {
+    const { fd, path } = openSocketDirectory(this.#folder);
+    const socket = connect(path).on('error', () => undefined);
+    const lines = split().on('data', (line: string) => this.#receive(line));
+    socket.pipe(lines, { end: false });
+    return socket.once('close', () => {
+      closeSync(fd);
+      this.#socket = undefined;
+      for (const { reject } of this.#pending.values())
+        reject(new ReplicaUnavailableError('the replica process is not running'));
+      this.#pending.clear();
+    });
+  }
+
+  #receive(line: string): void {
+    const response = JSON.parse(line) as Response;
+    if (response.type === 'busy') return this.onBusy();
+    if (response.type === 'log') return this.#log(response.level, response.code, response.text);
+    const pending = this.#pending.get(response.id);
+    this.#pending.delete(response.id);
+    if (response.error === undefined) pending?.resolve(response.result as never);
+    else pending?.reject(new Error(response.error));
+  }
+
+  close(): void {
+    this.#socket?.destroy();
+  }
+}

@@ -1,0 +1,341 @@
+import { existsSync, mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { describeError } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
+import { KeepError } from '../common/errors.js';
+import { runSliced, type Work } from '../common/work.js';
+import { Capture, type Cut, type CutRequest } from '../files/capture.js';
+import { Displaced } from '../files/displaced.js';
+import { Follower } from '../files/follower.js';
+import { IgnoreRules } from '../files/ignore.js';
+import { toBytePath } from '../files/paths.js';
+import { PinnedDatabase } from '../files/pinned-database.js';
+import {
+  addKnownFiles,
+  loadKnownFiles,
+  MarkerKeeper,
+  readDirectoryMarker,
+  resetState,
+  saveKnownFiles,
+  type KnownFiles,
+} from '../files/state-directory.js';
+import { Tree, type Node } from '../files/tree.js';
+import { DamagedReplicaError } from '../store/contents.js';
+import type { Commit } from '../store/store.js';
+import type { DirectorySettings, DirectoryStatus, Methods, Notice } from './control.js';
+import type { Replica, ReplicaListener } from './replica.js';
+import { sparePath } from './spare-copy.js';
+
+export interface DirectoryServiceOptions {
+  readonly replica: Replica;
+  readonly notify: (notice: Notice) => void;
+  readonly onDamaged: (error: DamagedReplicaError) => void;
+}
+
+/** The use of the directory, first by a follower and after a promotion by a capture. */
+interface Session {
+  readonly settings: DirectorySettings;
+  readonly tree: Tree;
+  readonly marker: MarkerKeeper;
+  follower: Follower | undefined;
+  primary: Primary | undefined;
+  /** When the known files were last saved, in Unix time, and whether any has changed since. */
+  saved_ms: number;
+  is_unsaved: boolean;
+  /** The known files that last changed before this time are durable. */
+  flushed_ms: number;
+  saving: Promise<void> | undefined;
+}
+
+interface Primary {
+  readonly epoch: number;
+  readonly capture: Capture;
+  readonly pins: readonly PinnedDatabase[];
+  /** The number of chunks handed to the node. */
+  chunks: number;
+  /** The events since the last cut. */
+  events: number;
+  failure: Error | undefined;
+}
+
+/** A directory up to this size is verified completely before its promotion. */
+const MAX_VERIFIED = { bytes: 32 * 2 ** 20, files: 500 };
+
+/** After this many events, a cut starts without waiting for output or a timer. */
+const BUSY_EVENTS = 32;
+
+/** The known files are saved at most this often, and less often in a large directory. */
+const SAVE_MS = 30_000;
+const SAVE_MS_PER_FILE = 3;
+/** The resolution of file timestamps is at most this. */
+const TIMESTAMP_MS = 2_000;
+
+/** How long a cut waits for the local replica to apply the previous one before it returns without progress. */
+const APPLY_MS = 50;
+
+/** Executes the node's requests in the replica process, which owns the store and watches the directory. */
+export class DirectoryService implements Methods, ReplicaListener {
+  readonly #options: DirectoryServiceOptions;
+  readonly #log: Log;
+  #session: Session | undefined;
+  /** The proven files of the last session. */
+  readonly #known: KnownFiles = new Map();
+  #onApplied: (() => void) | undefined;
+
+  constructor(options: DirectoryServiceOptions) {
+    this.#options = options;
+    this.#log = (level, code, text) => options.notify({ type: 'log', level, code, text });
+    options.replica.listener = this;
+  }
+
+  onApplied(commit: Commit | undefined): void {
+    const session = this.#session;
+    if (session?.primary !== undefined && session.primary.epoch !== this.#options.replica.epochs.epoch)
+      this.#close();
+    else if (session !== undefined && commit !== undefined) {
+      session.is_unsaved = true;
+      if (session.follower === undefined) session.marker.coverAll();
+      else if (commit.has_settings)
+        session.tree.ignore = rulesOf(this.#options.replica.store.ignore, session.settings);
+      session.follower?.onCommit(commit);
+    }
+    this.#onApplied?.();
+  }
+
+  onReload(): void {
+    this.#close();
+  }
+
+  /** D10: verifies one file in the store and in the directory. */
+  *scrub(id: number): Work {
+    yield* this.#options.replica.verify(id);
+    const { primary, follower } = this.#session ?? {};
+    try {
+      yield* primary?.capture.audit(id) ?? follower?.checkout.audit(id) ?? [];
+      follower?.schedule();
+    } catch (error) {
+      if (error instanceof DamagedReplicaError) throw error;
+      if (error instanceof KeepError && primary !== undefined) primary.failure = error;
+    }
+  }
+
+  async verify(): Promise<true> {
+    const { contents } = this.#options.replica.store;
+    // A spare copy is renamed, not copied, so reading it would make the failover time depend on its size.
+    for (const [id] of contents.all())
+      if (!existsSync(sparePath(contents.path(id)))) await this.#guard(runSliced(contents.verify(id)));
+    return true;
+  }
+
+  async #guard<T>(work: Promise<T>): Promise<T> {
+    try {
+      return await work;
+    } catch (error) {
+      if (error instanceof DamagedReplicaError) this.#options.onDamaged(error);
+      throw error;
+    }
+  }
+
+  follow(settings: DirectorySettings): Promise<true> {
+    return new Promise((resolve) => {
+      if (this.#options.replica.epochs.has_tree) this.#open(settings);
+      resolve(true);
+    });
+  }
+
+  /** Resolves when a replica's directory equals its store. */
+  async settle(): Promise<void> {
+    await this.#session?.follower?.settle();
+  }
+
+  /** Returns a session that follows the store, or one with an empty tree if the store has no directory yet. */
+  #open(settings: DirectorySettings): Session {
+    const { replica, onDamaged } = this.#options;
+    const { path, state_path, is_own, journal, entry } = settings;
+    const present = this.#session;
+    if (
+      present?.follower !== undefined &&
+      present.settings.path === path &&
+      present.tree.locate(present.tree.root)
+    )
+      return present;
+    this.#close();
+    replica.finish();
+    mkdirSync(path, { recursive: true });
+    if (!is_own) resetState(state_path);
+    const earlier = readDirectoryMarker(state_path);
+    const marker = new MarkerKeeper(state_path, { journal, entry }, earlier);
+    const tree = new Tree(toBytePath(path), rulesOf(replica.store.ignore, settings));
+    const known = is_own
+      ? new Map([...loadKnownFiles(state_path), ...this.#known])
+      : new Map<string, string>();
+    this.#known.clear();
+    const follower =
+      replica.epochs.has_tree &&
+      new Follower({
+        tree,
+        store: replica.store,
+        known,
+        marker,
+        displaced: new Displaced(state_path, earlier, this.#log),
+        work_path: toBytePath(join(state_path, 'work')),
+        log: this.#log,
+        onDamaged,
+      });
+    const unsaved = { saved_ms: 0, flushed_ms: 0, is_unsaved: true, saving: undefined };
+    return (this.#session = { settings, tree, marker, follower, primary: undefined, ...unsaved });
+  }
+
+  async promote(settings: DirectorySettings & { readonly epoch: number }): Promise<boolean> {
+    const { replica, notify } = this.#options;
+    const { epoch, databases, ignore } = settings;
+    if (replica.epochs.epoch !== epoch) return false;
+    const session = this.#open(settings);
+    const { tree, marker, follower } = session;
+    if (follower !== undefined) await this.#guard(this.#prepare());
+    if (replica.epochs.epoch !== epoch || session !== this.#session || session.primary !== undefined)
+      return false;
+    follower?.stop();
+    follower?.checkout.restrict();
+    tree.ignore = rulesOf(ignore, settings);
+    const capture = new Capture({
+      tree,
+      store: replica.store,
+      databases: databases.map(toBytePath),
+      log: this.#log,
+    });
+    const pins = databases.map((path) => new PinnedDatabase(path, this.#log));
+    const primary: Primary = { epoch, capture, pins, chunks: 0, events: 0, failure: undefined };
+    Object.assign(session, { follower: undefined, primary });
+    tree.onEvent = (is_relevant) => {
+      // Until the first commit, every file in the directory is the user's only copy.
+      if (replica.epochs.has_tree) marker.touch();
+      if (is_relevant && ++primary.events === BUSY_EVENTS) notify({ type: 'busy' });
+    };
+    if (follower !== undefined) for (const pin of pins) pin.poll(true);
+    return true;
+  }
+
+  async #prepare(): Promise<void> {
+    const { store } = this.#options.replica;
+    await this.settle();
+    if (store.bytes > MAX_VERIFIED.bytes || store.table.size > MAX_VERIFIED.files) return;
+    await runSliced(this.scrubAll());
+    await this.settle();
+  }
+
+  *scrubAll(): Work {
+    for (const [id] of this.#options.replica.store.contents.all()) yield* this.scrub(id);
+  }
+
+  get #primary(): Primary {
+    const primary = this.#session?.primary;
+    if (primary === undefined) throw new Error('the replica process has left the epoch or was restarted');
+    if (primary.failure !== undefined) throw primary.failure;
+    return primary;
+  }
+
+  async cut(request: CutRequest): Promise<Cut> {
+    const { replica } = this.#options;
+    replica.finish();
+    if (replica.epochs.no < this.#primary.chunks) {
+      await Promise.race([new Promise<void>((resolve) => (this.#onApplied = resolve)), pause(APPLY_MS)]);
+      this.#onApplied = undefined;
+      replica.finish();
+    }
+    const primary = this.#primary;
+    if (replica.epochs.no < primary.chunks)
+      return { outcome: 'partial', chunks: [], needs_pause: request.paused !== undefined };
+    primary.events = 0;
+    const cut = await this.#guard(primary.capture.cut(request));
+    if (primary !== this.#primary) throw new Error('the epoch has ended');
+    primary.chunks += cut.chunks.length;
+    return cut;
+  }
+
+  async isLatest(): Promise<boolean> {
+    return (await this.#session?.primary?.capture.isLatest()) === true;
+  }
+
+  async status({ pids, entry }: Parameters<Methods['status']>[0]): Promise<DirectoryStatus> {
+    const { store } = this.#options.replica;
+    const session = this.#session;
+    const { tree, follower, primary } = session ?? {};
+    if (session !== undefined) {
+      session.marker.owner = { journal: session.settings.journal, entry };
+      const interval_ms = Math.max(SAVE_MS, session.tree.size * SAVE_MS_PER_FILE);
+      if (Date.now() - session.saved_ms > interval_ms) void this.#save(session);
+    }
+    if (store.has_tree) for (const pin of primary?.pins ?? []) pin.poll(false);
+    await primary?.capture.poll(pids);
+    return {
+      files: Math.max(0, store.table.size - 1),
+      bytes: store.bytes,
+      ignore: store.ignore,
+      watches: tree?.watches ?? 0,
+      max_watches: tree?.max_watches ?? null,
+      is_ready: primary !== undefined || follower?.is_ready === true,
+      problem: follower?.problem,
+      costly: primary?.capture.costs.warnings ?? [],
+      staged_bytes: primary?.capture.staged_bytes ?? 0,
+      adopted_bytes: store.has_tree ? undefined : primary?.capture.local_bytes,
+    };
+  }
+
+  #save(session: Session): Promise<void> {
+    const { settings, tree, follower } = session;
+    if (!session.is_unsaved || !this.#options.replica.epochs.has_tree || follower?.is_ready === false)
+      return session.saving ?? Promise.resolve();
+    return (session.saving ??= (async () => {
+      const now_ms = Date.now();
+      // Files that were too recent to be proven are in the next save.
+      session.is_unsaved = session.primary?.capture.has_racy_files === true;
+      session.saved_ms = now_ms;
+      try {
+        await saveKnownFiles(settings.state_path, tree, provenIn(session), session.flushed_ms);
+        session.flushed_ms = now_ms - 2 * TIMESTAMP_MS;
+      } catch (error) {
+        session.is_unsaved = true;
+        this.#log(
+          'debug',
+          'keep-failed',
+          `cannot save the state of ${settings.path}: ${describeError(error)}`,
+        );
+      }
+    })().finally(() => (session.saving = undefined)));
+  }
+
+  async release(): Promise<true> {
+    const session = this.#session;
+    if (session === undefined) return true;
+    await session.tree.drain();
+    const saving = this.#save(session);
+    if (session === this.#session) this.#close();
+    if (this.#options.replica.epochs.has_tree && this.#session === undefined) session.marker.end();
+    await saving;
+    return true;
+  }
+
+  #close(): void {
+    const session = this.#session;
+    if (session === undefined) return;
+    this.#session = undefined;
+    const { tree, follower, primary, marker } = session;
+    addKnownFiles(this.#known, tree, provenIn(session));
+    follower?.stop();
+    primary?.capture.close();
+    tree.close();
+    // The program of an epoch that has ended is being killed.
+    if (primary !== undefined && this.#options.replica.store.has_tree) marker.touch();
+    for (const pin of primary?.pins ?? []) pin.close();
+  }
+}
+
+function provenIn({ primary }: Session): (node: Node) => boolean {
+  return (node) => primary?.capture.isProven(node) ?? true;
+}
+
+function rulesOf(patterns: readonly string[], { private_paths }: DirectorySettings): IgnoreRules {
+  return new IgnoreRules(patterns, private_paths.map(toBytePath));
+}

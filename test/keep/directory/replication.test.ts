@@ -1,0 +1,210 @@
+import { expect } from 'chai';
+import { randomBytes } from 'node:crypto';
+import * as fs from 'node:fs';
+import { join } from 'node:path';
+import { changeSomething, generator, linkSomething } from './operations.js';
+import { describeTree, itDetecting, usePair, type Machine } from './support.js';
+
+const MIB = 2 ** 20;
+const SEEDS = Number(process.env['DIRECTORY_SEEDS'] ?? 4);
+
+/** A file's timestamps cannot be distinguished from the end of the marker's period within one clock tick. */
+async function untilLater(machine: Machine): Promise<void> {
+  const { periods } = JSON.parse(fs.readFileSync(join(machine.state, 'marker'), 'utf8')) as {
+    periods: number[][];
+  };
+  const probe = join(machine.state, 'probe');
+  do {
+    await new Promise(setImmediate);
+    fs.writeFileSync(probe, 'x');
+  } while (fs.statSync(probe).ctimeMs <= periods.at(-1)![1]! + 1);
+}
+
+describe('keep, directory: replication', function () {
+  this.timeout(120_000);
+  const newPair = usePair();
+
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    it(`follows random changes through failovers, restarts and snapshots (seed ${seed})`, async () => {
+      const [pair, random] = [newPair(), generator(seed)];
+      await pair.promote();
+      for (let round = 0; round < 120; round++) {
+        for (let i = random(40); i > 0; i--) changeSomething(pair.primary.path, random);
+        linkSomething(pair.primary.path, random);
+        await pair.cut();
+        const expected = describeTree(pair.primary.path);
+        if (random(2) === 0) expect(await pair.replicated(), `round ${round}`).to.deep.equal(expected);
+        if (random(10) === 0) {
+          const { replica } = pair;
+          const snapshot = join(replica.folder, 'snapshots', `${round}.app`);
+          await replica.replica.save(snapshot);
+          if (random(2) === 0) await replica.service.release().then(() => replica.start());
+          await replica.replica.load(snapshot);
+        }
+        if (random(6) > 0) continue;
+        // These writes are never acknowledged, so the old primary must roll them back.
+        for (let i = random(20); i > 0; i--) changeSomething(pair.primary.path, random);
+        await pair.promote(pair.replica);
+        expect(describeTree(pair.primary.path), `promoted in round ${round}`).to.deep.equal(expected);
+        expect(await pair.cut(), 'the first cut of an epoch').to.be.below(200);
+        expect(await pair.replicated(), `rolled back in round ${round}`).to.deep.equal(expected);
+      }
+      for (const machine of pair.machines) {
+        await machine.scrub();
+        expect(machine.logged.filter((line) => /keep-damaged|before-/.test(line))).to.deep.equal([]);
+      }
+      expect(describeTree(await pair.exported())).to.deep.equal(describeTree(pair.primary.path));
+    });
+  }
+
+  itDetecting(
+    'adopts nested directories, modes, links and arbitrary names',
+    ['new_directory_unlisted'],
+    async () => {
+      const pair = newPair();
+      const { primary } = pair;
+      fs.mkdirSync(primary.at('a/b/ü'), { recursive: true, mode: 0o750 });
+      fs.writeFileSync(primary.at('a/b/ü/secret'), 'key', { mode: 0o400 });
+      fs.linkSync(primary.at('a/b/ü/secret'), primary.at('same'));
+      fs.symlinkSync('/etc/missing', primary.at('outside'));
+      fs.writeFileSync(primary.at('upload-shm'), 'not shared memory');
+      await pair.promote();
+      expect(await pair.replicated()).to.deep.equal(describeTree(primary.path));
+      expect(primary.logged.join()).to.include('outside is a link to /etc/missing');
+    },
+  );
+
+  it('sends no contents for a rename, and only the changed bytes of a file', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    fs.mkdirSync(primary.at('old'));
+    fs.writeFileSync(primary.at('old/file'), randomBytes(9 * MIB));
+    await pair.promote();
+    await pair.replicated();
+    const { ino } = fs.statSync(replica.at('old/file'));
+    fs.renameSync(primary.at('old'), primary.at('new'));
+    fs.renameSync(primary.at('new/file'), primary.at('new/other'));
+    fs.writeFileSync(primary.at('new/other'), 'changed', { flag: 'r+' });
+    expect(await pair.cut()).to.be.below(300);
+    expect(await pair.replicated()).to.deep.equal(describeTree(primary.path));
+    expect(fs.statSync(replica.at('new/other')).ino).to.equal(ino);
+  });
+
+  itDetecting('drops the staged part of a cut when its epoch ends', ['staged_bytes_stay'], async () => {
+    const pair = newPair();
+    fs.writeFileSync(pair.primary.at('file'), randomBytes(6 * MIB));
+    await pair.promote();
+    const before = await pair.replicated();
+    fs.writeFileSync(pair.primary.at('file'), randomBytes(20 * MIB), { flag: 'r+' });
+    for (const sent = pair.sent; pair.sent < sent + 12 * MIB;)
+      expect((await pair.step()).outcome).to.equal('partial');
+    await pair.promote(pair.replica);
+    expect(describeTree(pair.primary.path)).to.deep.equal(before);
+    const { store } = pair.primary.replica;
+    expect([...store.contents.all()].map(([, { size }]) => size)).to.deep.equal([6 * MIB]);
+  });
+
+  it('commits a large overwrite that changes again while it is staged, also across a snapshot', async () => {
+    const pair = newPair();
+    const original = randomBytes(10 * MIB);
+    fs.writeFileSync(pair.primary.at('file'), original);
+    await pair.promote();
+    await pair.replicated();
+    fs.writeFileSync(pair.primary.at('file'), randomBytes(12 * MIB), { flag: 'r+' });
+    for (const { sent } = pair; pair.sent === sent;) await pair.step();
+    const snapshot = join(pair.top, 'snapshots', 'one.app');
+    await pair.replica.replica.save(snapshot);
+    await pair.replica.replica.load(snapshot);
+    fs.writeFileSync(pair.primary.at('file'), original.subarray(0, 5 * MIB), { flag: 'r+' });
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+  });
+
+  itDetecting('replaces a known file that the cluster has changed since', ['rollback_by_stamp'], async () => {
+    const pair = newPair();
+    fs.writeFileSync(pair.primary.at('file'), 'one');
+    await pair.promote();
+    await pair.replicated();
+    await pair.replica.service.release();
+    fs.writeFileSync(pair.primary.at('file'), 'two');
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+    expect(fs.readdirSync(pair.replica.state)).to.not.include.members(['discarded', 'before-1']);
+  });
+
+  it('discards unacknowledged writes, and sets aside all files that may be the user’s', async () => {
+    const pair = newPair();
+    const [first, second] = pair.machines;
+    for (const machine of pair.machines) fs.writeFileSync(machine.at('same'), 'equal');
+    fs.writeFileSync(first.at('config'), 'first');
+    fs.writeFileSync(second.at('config'), 'second');
+    fs.mkdirSync(second.at('uploads'));
+    fs.writeFileSync(second.at('uploads/stranded'), 'photo');
+    await pair.promote();
+    const expected = await pair.replicated();
+    expect(second.displaced('before-1')).to.deep.equal({ config: 'second', 'uploads/stranded': 'photo' });
+
+    fs.writeFileSync(first.at('unacknowledged'), 'lost');
+    await pair.promote(second);
+    await untilLater(first);
+    fs.writeFileSync(first.at('config'), 'edited while stopped');
+    expect(await pair.replicated()).to.deep.equal(expected);
+    expect(first.displaced('discarded')).to.deep.equal({ unacknowledged: 'lost' });
+    expect(first.displaced('before-1')).to.deep.equal({ config: 'edited while stopped' });
+
+    for (let i = 2; i <= 10; i++) {
+      fs.writeFileSync(first.at('config'), `edit ${i} on a replica`);
+      expect(await pair.replicated()).to.deep.equal(expected);
+      expect(first.displaced(`before-${i}`)).to.deep.equal({ config: `edit ${i} on a replica` });
+    }
+    fs.writeFileSync(first.at('config'), 'one too many');
+    expect(await first.follow().catch(String)).to.include('there are already 10 directories');
+    expect(fs.readFileSync(first.at('config'), 'utf8')).to.equal('one too many');
+  });
+
+  it('sets aside an old directory that was moved into place while the node was stopped', async () => {
+    const pair = newPair();
+    const { replica } = pair;
+    fs.mkdirSync(join(pair.top, 'backup'));
+    fs.writeFileSync(join(pair.top, 'backup/photo'), 'the only copy');
+    fs.mkdirSync(pair.primary.at('uploads'));
+    await pair.promote();
+    await pair.replicated();
+    await replica.service.release();
+    await untilLater(replica);
+    fs.renameSync(join(pair.top, 'backup'), replica.at('uploads'));
+    await replica.follow();
+    expect(replica.displaced('before-1')).to.deep.equal({ 'uploads/photo': 'the only copy' });
+  });
+
+  it('neither replicates nor touches ignored paths, and takes the patterns from the log', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    primary.ignore = ['log/**', '*.pyc', '/local.ini'];
+    for (const machine of pair.machines) {
+      fs.mkdirSync(machine.at('log'));
+      for (const name of ['log/out', 'x.pyc', 'local.ini'])
+        fs.writeFileSync(machine.at(name), `${machine.number}`);
+    }
+    fs.mkdirSync(primary.at('sub'));
+    fs.writeFileSync(primary.at('sub/local.ini'), 'shared');
+    await pair.promote();
+    await pair.replicated();
+    fs.appendFileSync(primary.at('log/out'), 'more');
+    expect(await pair.cut()).to.equal(0);
+    const contents = ['log/out', 'x.pyc', 'local.ini', 'sub/local.ini'].map((name) =>
+      fs.readFileSync(replica.at(name), 'utf8'),
+    );
+    expect(contents).to.deep.equal(['2', '2', '2', 'shared']);
+    fs.renameSync(primary.at('log'), primary.at('archive'));
+    await pair.replicated();
+    expect(fs.readFileSync(replica.at('archive/out'), 'utf8')).to.equal('1more');
+  });
+
+  it('ends the epoch if the directory is replaced', async () => {
+    const pair = newPair();
+    await pair.promote();
+    await pair.cut();
+    fs.renameSync(pair.primary.path, `${pair.primary.path}.old`);
+    fs.mkdirSync(pair.primary.path);
+    expect(await pair.cut().catch(String)).to.include('moved, deleted or replaced');
+  });
+});

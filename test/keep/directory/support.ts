@@ -1,0 +1,244 @@
+import { createHash } from 'node:crypto';
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { formatChunk, formatHold } from '../../../src/keep/common/log-entries.js';
+import { directoryMutants } from '../../../src/keep/common/mutants.js';
+import { runSliced } from '../../../src/keep/common/work.js';
+import type { Cut } from '../../../src/keep/files/capture.js';
+import { raw } from '../../../src/keep/files/paths.js';
+import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
+import type { DirectorySettings } from '../../../src/keep/replica/control.js';
+import { DirectoryService } from '../../../src/keep/replica/directory-service.js';
+import { exportReplica } from '../../../src/keep/replica/export.js';
+import { Replica } from '../../../src/keep/replica/replica.js';
+
+/** The replica process of one node, in this process. */
+export class Machine {
+  readonly path: string;
+  readonly state: string;
+  readonly folder: string;
+  readonly logged: string[] = [];
+  readonly damage: string[] = [];
+  replica!: Replica;
+  service!: DirectoryService;
+  ignore: string[] = [];
+
+  constructor(
+    top: string,
+    readonly number: number,
+  ) {
+    this.path = join(top, `m${number}`, 'files');
+    this.state = `${this.path}.paxosd`;
+    this.folder = join(top, `m${number}`, 'kept');
+    for (const path of [this.path, this.state]) mkdirSync(path, { recursive: true });
+    this.start();
+  }
+
+  start(): void {
+    this.replica = new Replica(this.folder);
+    this.service = new DirectoryService({
+      replica: this.replica,
+      notify: (notice) => notice.type === 'log' && this.logged.push(`${notice.code}: ${notice.text}`),
+      onDamaged: ({ message }) => this.damage.push(message),
+    });
+  }
+
+  get settings(): DirectorySettings {
+    const is_own = readDirectoryMarker(this.state) !== undefined;
+    const { path, state: state_path, ignore } = this;
+    return {
+      path,
+      state_path,
+      ignore,
+      private_paths: ['.paxosd'],
+      databases: [],
+      is_own,
+      journal: 'j',
+      entry: 0,
+    };
+  }
+
+  at(...names: string[]): string {
+    return join(this.path, ...names);
+  }
+
+  /** Brings the directory up to date as a replica. */
+  async follow(): Promise<void> {
+    await this.service.follow(this.settings);
+    await this.service.settle();
+  }
+
+  scrub(): Promise<void> {
+    return runSliced(this.service.scrubAll());
+  }
+
+  /** The files in the state directory's `discarded` or `before-N`. */
+  displaced(name: string): Record<string, string> {
+    const top = join(this.state, name);
+    const files = existsSync(top) ? readdirSync(top, { recursive: true, encoding: 'utf8' }) : [];
+    return Object.fromEntries(
+      files
+        .filter((file) => lstatSync(join(top, file)).isFile())
+        .map((file) => [file, readFileSync(join(top, file), 'utf8')]),
+    );
+  }
+}
+
+/** Machines with a log that accepts every entry at once. */
+export class Pair {
+  readonly top = mkdtempSync(join(tmpdir(), 'paxosd-directory-'));
+  readonly machines = [new Machine(this.top, 1), new Machine(this.top, 2)] as const;
+  readonly log: string[] = [];
+  primary: Machine = this.machines[0];
+  /** The processes of the program, and whether a cut has paused them. */
+  pids: number[] = [];
+  #is_paused = false;
+  #epoch = 0;
+  #no = 0;
+  /** The characters that chunks have added to the log. */
+  sent = 0;
+
+  get replica(): Machine {
+    return this.machines[this.primary === this.machines[0] ? 1 : 0];
+  }
+
+  append(value: string): string {
+    const entry = this.log.push(value) - 1;
+    return this.machines.map(({ replica }) => replica.handle(value, 1, entry))[0]!;
+  }
+
+  hold(): void {
+    this.#no = 0;
+    this.append(
+      formatHold({ epoch: ++this.#epoch, node: this.primary.number, session: 1, is_directory: true }),
+    );
+  }
+
+  /** Returns whether the log accepted the chunk. */
+  submit(content: string, is_last: boolean): boolean {
+    this.sent += content.length;
+    const is_accepted = this.append(
+      formatChunk({ epoch: this.#epoch, no: this.#no + 1, is_last, content }),
+    ).includes('counts');
+    if (is_accepted) this.#no++;
+    return is_accepted;
+  }
+
+  async promote(machine = this.primary): Promise<void> {
+    await this.primary.service.release();
+    this.primary = machine;
+    this.hold();
+    if (!(await machine.service.promote({ ...machine.settings, epoch: this.#epoch })))
+      throw new Error('not promoted');
+  }
+
+  /** One request for a cut, whose chunks go into the log. */
+  async step(): Promise<Cut> {
+    const paused = this.#is_paused ? this.pids : undefined;
+    const cut = await this.primary.service.cut({ has_output: true, paused, is_held: false });
+    for (const [i, content] of cut.chunks.entries())
+      if (!this.submit(content, cut.outcome === 'complete' && i === cut.chunks.length - 1))
+        throw new Error('a chunk was rejected');
+    const is_paused = cut.needs_pause && cut.outcome !== 'complete';
+    if (is_paused !== this.#is_paused)
+      for (const pid of this.pids) process.kill(pid, is_paused ? 'SIGSTOP' : 'SIGCONT');
+    this.#is_paused = is_paused;
+    return cut;
+  }
+
+  /** Completes a cut and returns the characters that it added to the log. */
+  async cut(): Promise<number> {
+    const before = this.sent;
+    for (let cut; (cut = await this.step()).outcome !== 'complete';)
+      if (cut.outcome === 'blocked') throw new Error(cut.reason);
+    return this.sent - before;
+  }
+
+  /** Runs the checks that the node requests every second. */
+  async poll(): Promise<void> {
+    await this.primary.service.status({ pids: this.pids, entry: 0 });
+  }
+
+  /** Completes a cut and describes the replica's directory. */
+  async replicated(): Promise<Description> {
+    await this.cut();
+    await this.replica.follow();
+    return describeTree(this.replica.path);
+  }
+
+  /** Writes the committed state to a new directory. */
+  async exported(): Promise<string> {
+    const target = join(mkdtempSync(join(this.top, 'export-')), 'files');
+    await exportReplica(this.replica.replica, target);
+    return target;
+  }
+
+  async close(): Promise<void> {
+    for (const pid of this.pids) process.kill(pid, 'SIGKILL');
+    for (const { service } of this.machines) await service.release();
+    rmSync(this.top, { recursive: true, force: true });
+  }
+}
+
+export type Description = Record<string, string>;
+
+/** Describes everything that replication preserves. Hard links refer to the first name of their file. */
+export function describeTree(top: string): Description {
+  const description: Description = {};
+  const first = new Map<bigint, string>();
+  const visit = (name: string): void => {
+    const path = raw(top + name);
+    const stats = lstatSync(path, { bigint: true });
+    const mode = (stats.mode & 0o777n).toString(8);
+    if (!first.has(stats.ino)) first.set(stats.ino, name);
+    if (stats.isSymbolicLink()) description[name] = `link ${readlinkSync(path, 'latin1')}`;
+    else if (stats.isFile()) {
+      const digest = createHash('sha1').update(readFileSync(path)).digest('hex');
+      description[name] =
+        `${mode} ${stats.size} ${digest} ${(stats.mtimeNs + 50_000_000n) / 1_000_000_000n} ${first.get(stats.ino)}`;
+    } else if (stats.isDirectory()) {
+      description[name] = `directory ${mode}`;
+      for (const child of readdirSync(path, 'latin1').sort()) visit(`${name}/${child}`);
+    }
+  };
+  visit('');
+  return description;
+}
+
+export function usePair(): () => Pair {
+  const pairs: Pair[] = [];
+  afterEach(async () => {
+    for (const pair of pairs.splice(0)) await pair.close();
+  });
+  return () => pairs[pairs.push(new Pair()) - 1]!;
+}
+
+/** Declares a test, and one that the same scenario fails with each mutant. */
+export function itDetecting(
+  title: string,
+  mistakes: (keyof typeof directoryMutants)[],
+  scenario: () => Promise<void>,
+): void {
+  it(title, scenario);
+  for (const mistake of mistakes) {
+    it(`detects ${mistake}`, async () => {
+      directoryMutants[mistake] = true;
+      const error = await scenario().then(
+        () => undefined,
+        (thrown: unknown) => thrown as Error,
+      );
+      directoryMutants[mistake] = false;
+      if (error?.name !== 'AssertionError') throw error ?? new Error(`the scenario passes with ${mistake}`);
+    });
+  }
+}

@@ -1,0 +1,252 @@
+import { expect } from 'chai';
+import { execFileSync, spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import * as fs from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { needsPython } from '../../support/python.js';
+import { describeTree, itDetecting, usePair, type Pair } from './support.js';
+
+const MIB = 2 ** 20;
+
+/** A Python process in the primary's directory that executes one statement per request. */
+class Program {
+  readonly #child: ChildProcessWithoutNullStreams;
+  readonly #lines;
+  readonly #exit: Promise<unknown>;
+
+  constructor(pair: Pair) {
+    const code = `import json, mmap, os, sqlite3, sys\nfor line in sys.stdin:\n  exec(json.loads(line))\n  print(flush=True)`;
+    this.#child = spawn('python3', ['-c', code], { cwd: pair.primary.path });
+    this.#child.stderr.pipe(process.stderr);
+    this.#lines = createInterface(this.#child.stdout);
+    pair.pids = [this.#child.pid!];
+    this.#exit = once(this.#child, 'exit').then(() => (pair.pids = []));
+  }
+
+  async run(code: string): Promise<void> {
+    this.#child.stdin.write(`${JSON.stringify(code)}\n`);
+    await Promise.race([once(this.#lines, 'line'), this.#exit]);
+  }
+}
+
+function query(directory: string, statement: string): string {
+  const code = `import sqlite3, sys
+db = sqlite3.connect(sys.argv[1])
+try: print(db.execute('pragma integrity_check').fetchone()[0], *db.execute(sys.argv[2]).fetchone())
+except sqlite3.DatabaseError as error: print(error)`;
+  return execFileSync('python3', ['-c', code, join(directory, 'db'), statement], { encoding: 'utf8' }).trim();
+}
+
+describe('keep, directory: programs that write', function () {
+  needsPython();
+  this.timeout(120_000);
+  const newPair = usePair();
+
+  async function started(): Promise<[Pair, Program]> {
+    const pair = newPair();
+    await pair.promote();
+    const program = new Program(pair);
+    await program.run('pass');
+    await pair.poll();
+    return [pair, program];
+  }
+
+  itDetecting('takes only cuts that the directory has passed through', ['cut_unvalidated'], async () => {
+    const [pair, program] = await started();
+    // The counters are written in order, so none is ever ahead of an earlier one or two behind the first.
+    await program.run(`
+names = ['f%02d' % i for i in range(12)]
+files = [os.open(name, os.O_WRONLY | os.O_CREAT) for name in names]
+for fd in files: os.write(fd, b'%08d' % 0 + bytes(300_000))`);
+    void program.run(`
+import itertools
+for n in itertools.count(1):
+  for fd in files: os.pwrite(fd, b'%08d' % n, 0)`);
+    const { table, contents } = pair.replica.replica.store;
+    for (let cuts = 0, last = 0; cuts < 60;) {
+      await pair.cut();
+      const names = [...table.get(1)!.entries!].sort(([a], [b]) => a.localeCompare(b));
+      const counters = names.map(([, id]) => Number(contents.read(id, Buffer.alloc(8), 0).toString()));
+      expect(counters).to.deep.equal(counters.toSorted((a, b) => b - a));
+      expect(counters[0]! - counters.at(-1)!).to.be.at.most(1);
+      if (counters[0]! > last) cuts++;
+      last = counters[0]!;
+    }
+  });
+
+  itDetecting('rescans after the event queue has overflowed', ['overflow_unnoticed'], async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    const fds = ['a', 'b'].map((name) => fs.openSync(primary.at(name), 'w'));
+    fs.writeFileSync(primary.at('victim'), 'before');
+    await pair.promote();
+    await pair.cut();
+    const limit = Number(fs.readFileSync('/proc/sys/fs/inotify/max_queued_events', 'latin1'));
+    for (let i = 0; i <= limit; i++) fs.writeSync(fds[i % 2]!, 'x', 0);
+    for (const fd of fds) fs.closeSync(fd);
+    fs.writeFileSync(primary.at('victim'), 'after!');
+    fs.writeFileSync(primary.at('new'), 'unreported');
+    expect(await pair.replicated()).to.deep.equal(describeTree(primary.path));
+  });
+
+  itDetecting(
+    'sees writes through a name that is outside the directory or gone',
+    ['file_unwatched'],
+    async () => {
+      const [pair, program] = await started();
+      await program.run(`
+outside = open('../upload', 'wb', 0); os.link('../upload', 'kept')
+gone = open('../temporary', 'wb', 0); os.link('../temporary', 'moved'); os.unlink('../temporary')`);
+      await pair.cut();
+      await pair.poll();
+      await program.run(`outside.write(b'one'); gone.write(b'two')`);
+      expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+    },
+  );
+
+  itDetecting(
+    'compares a growing file in full unless it is appended to',
+    ['growth_is_appending'],
+    async () => {
+      const [pair, program] = await started();
+      fs.writeFileSync(pair.primary.at('file'), randomBytes(3 * MIB));
+      await program.run(`fd = os.open('file', os.O_RDWR)`);
+      await pair.cut();
+      await program.run(`os.pwrite(fd, b'start', 0); os.pwrite(fd, b'end', 3 << 20)`);
+      await pair.step();
+      await pair.replica.follow();
+      expect(describeTree(pair.replica.path)).to.deep.equal(describeTree(pair.primary.path));
+    },
+  );
+
+  it('reads the tail of an append-only file, and reports an overwrite further back once it finds it', async () => {
+    const [pair, program] = await started();
+    await program.run(`log = open('log', 'ab', 0); log.write(os.urandom(3 << 20))`);
+    await pair.cut();
+    await program.run(`log.write(b'appended')`);
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+    fs.writeFileSync(pair.primary.at('log'), 'overwritten', { flag: 'r+' });
+    await program.run(`log.write(b'appended')`);
+    expect(await pair.replicated(), 'the documented gap').to.not.deep.equal(describeTree(pair.primary.path));
+    await program.run(`log.close()`);
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+    expect(pair.primary.logged.join()).to.include('replicated as an append-only file');
+  });
+
+  itDetecting(
+    'compares a mapped file for each response, and refuses a large one',
+    ['mappings_ignored'],
+    async () => {
+      const [pair, program] = await started();
+      await program.run(
+        `fd = os.open('map', os.O_RDWR | os.O_CREAT); os.ftruncate(fd, 8192); view = mmap.mmap(fd, 8192)`,
+      );
+      await pair.cut();
+      await pair.poll();
+      for (const value of [1, 2]) {
+        await program.run(`view[5000] = ${value}`);
+        await pair.replicated();
+        expect(fs.readFileSync(pair.replica.at('map'))[5_000]).to.equal(value);
+      }
+      expect(pair.primary.logged.join()).to.include('has a writable memory mapping');
+      await program.run(`os.ftruncate(fd, 65 << 20)`);
+      await pair.cut().catch(String);
+      expect(await pair.cut().catch(String)).to.include('larger than 64 MiB');
+    },
+  );
+
+  it('finds a write through a mapping that ended before a poll', async () => {
+    const [pair, program] = await started();
+    fs.writeFileSync(pair.primary.at('map'), Buffer.alloc(4_096, 1));
+    fs.utimesSync(pair.primary.at('map'), 1, 1);
+    await pair.cut();
+    await program.run(`view = mmap.mmap(os.open('map', os.O_RDWR), 4096); view[0] = 2; view.close()`);
+    for (let i = 0; i < 3; i++) await pair.poll();
+    await pair.primary.scrub();
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+  });
+
+  const SCHEMA = `
+db = sqlite3.connect('db', isolation_level=None)
+db.executescript('pragma synchronous=off; create table t (id integer primary key, n, pad); begin')
+db.executemany('insert into t values (?, 0, ?)', ((i, os.urandom(3000)) for i in range(4200)))
+db.execute('commit')`;
+
+  it('names a large database with a rollback journal, and replicates it correctly', async () => {
+    const [pair, program] = await started();
+    await program.run(SCHEMA);
+    for (let i = 0; i < 7; i++) {
+      await pair.cut();
+      await program.run(`db.execute('update t set n = 1 where id = ${i * 500}')`);
+    }
+    // A transaction that has spilled to the database is rolled back from its journal after a failover.
+    await program.run(`db.executescript('pragma cache_size=5; begin; update t set n = 9 where id < 300')`);
+    await pair.cut();
+    expect(query(await pair.exported(), 'select sum(n) from t')).to.equal('ok 7');
+    expect(pair.primary.logged.join()).to.include(`Add --keep ${pair.primary.at('db')} on all nodes`);
+  });
+
+  itDetecting(
+    'narrows a database in WAL mode to its changed pages',
+    ['missed_frames_unnoticed'],
+    async () => {
+      const [pair, program] = await started();
+      await program.run(
+        `${SCHEMA}; db.executescript('pragma journal_mode=wal; pragma wal_autocheckpoint=20')`,
+      );
+      let rows = 0;
+      const update = (count: number): Promise<void> =>
+        program.run(
+          `for i in range(${rows}, ${(rows += count)}): db.execute('update t set n = 1 where id = ?', [i * 7])`,
+        );
+      const { contents } = pair.primary.replica.store;
+      const read = contents.read.bind(contents);
+      let compared = 0;
+      contents.read = (id, buffer, offset) => ((compared += buffer.length), read(id, buffer, offset));
+      for (let i = 0; i < 60; i++) {
+        await update(3);
+        if (i === 10) compared = 0;
+        await pair.cut();
+      }
+      expect(compared, 'bytes compared in seven generations of the WAL').to.be.below(8 * MIB);
+      expect(query(await pair.exported(), 'select sum(n) from t')).to.equal(`ok ${rows}`);
+      for (const count of [21, 45, 39, 100]) {
+        await update(count);
+        await pair.cut();
+        expect(query(await pair.exported(), 'select sum(n) from t')).to.equal(`ok ${rows}`);
+      }
+    },
+  );
+
+  it('keeps rows and files in order while a program commits continuously and reopens its database', async () => {
+    const [pair, program] = await started();
+    await program.run(`
+def connect():
+  db = sqlite3.connect('db', isolation_level=None)
+  db.executescript('pragma synchronous=off; pragma journal_mode=wal; pragma wal_autocheckpoint=50')
+  return db
+db = connect()
+db.executescript('create table t (n); create table pad as select randomblob(2000000); insert into t values (0)')
+open('latest', 'w').write('0')`);
+    void program.run(`
+import itertools, time
+for n in itertools.count(1):
+  open('next', 'w').write(str(n)); os.rename('next', 'latest')
+  db.execute('insert into t values (?)', [n])
+  if n % 37 == 0: db.execute('pragma wal_checkpoint(truncate)')
+  if n % 101 == 0: db.close(); db = connect()
+  time.sleep(0.001)`);
+    for (let i = 0; i < 300; i++) {
+      await pair.cut();
+      if (i % 15 !== 14) continue;
+      const copy = await pair.exported();
+      const latest = Number(fs.readFileSync(join(copy, 'latest'), 'utf8'));
+      expect(query(copy, 'select max(n), count(*) from t')).to.be.oneOf([
+        `ok ${latest} ${latest + 1}`,
+        `ok ${latest - 1} ${latest}`,
+      ]);
+    }
+  });
+});
