@@ -1,16 +1,20 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { TriedProgram } from './program.js';
 
-/** After an error a client waits so long before it asks another machine. */
+/** The delay before a client tries another machine after an error. */
 const RETRY_MS = 100;
 
-/** Clients that write one text after another, and note which ones were answered. */
+export function describeFailure(error: unknown): string {
+  return String(error instanceof Error ? (error.cause ?? error) : error);
+}
+
+/** Clients that write unique texts one after another. */
 export class Load {
-  readonly answered: string[] = [];
-  /** Nobody knows whether these were written. */
-  unanswered = 0;
-  /** Why the last of them had no answer. */
-  trouble = '';
+  /** The result of `write` for each acknowledged text. */
+  readonly acknowledged = new Map<string, unknown>();
+  /** The number of writes whose outcome is unknown. */
+  failed = 0;
+  last_failure = '';
   readonly #clients: Promise<void>[];
   #is_over = false;
 
@@ -20,11 +24,10 @@ export class Load {
       for (let n = 0; !this.#is_over; n++) {
         const text = `text-${client}-${n}-end`;
         try {
-          await program.write(urls[at % urls.length] ?? '', text, begun);
-          this.answered.push(text);
+          this.acknowledged.set(text, await program.write(urls[at % urls.length] ?? '', text, begun));
         } catch (error) {
-          this.unanswered++;
-          this.trouble = String(error instanceof Error ? (error.cause ?? error) : error);
+          this.failed++;
+          this.last_failure = describeFailure(error);
           at++;
           await pause(RETRY_MS);
         }

@@ -5,44 +5,39 @@ import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually } from '../../support/process.js';
 import type { TriedProgram } from './program.js';
 
-/** A member with a folder of its own, as on a machine of its own. */
+/** A member with its own working directory, which is also the program's HOME. */
 export interface Machine {
   readonly node: TestNode;
-  /** Where clients of the program come in. */
+  readonly folder: string;
+  /** The address of its proxy. */
   readonly url: string;
-  /** The copy of the database that its node has. */
-  readonly copy: string;
   start(): Promise<unknown>;
 }
 
 export async function machinesOf(cluster: Cluster, program: TriedProgram): Promise<Machine[]> {
   const ports = await freePorts(2 * cluster.nodes.length);
+  const { directory, file } = program;
+  const kept = directory ?? file;
+  if (kept === undefined) throw new Error(`the module of ${program.name} has neither "directory" nor "file"`);
   return Promise.all(
     cluster.nodes.map(async (node, i) => {
       const folder = join(cluster.folder, `machine-${i}`);
-      mkdirSync(folder);
+      mkdirSync(join(folder, directory ?? ''), { recursive: true });
       const [port = 0, front = 0] = ports.slice(2 * i);
       await program.install?.(folder, port, i === 0);
-      const flags = [
-        '--run',
-        program.run(port),
-        '--keep',
-        program.file,
-        '--front',
-        `127.0.0.1:${front}=${port}`,
-      ];
+      const run = program.run(port, folder);
+      const flags = ['--run', run, '--keep', kept, '--front', `127.0.0.1:${front}=${port}`];
       return {
         node,
+        folder,
         url: `http://127.0.0.1:${front}`,
-        copy: join(node.directory, 'kept', 'data.db'),
-        start: () => node.launchUnder(['env', '-C', folder], ...flags).logged('started'),
+        start: () => node.launchUnder(['env', '-C', folder, `HOME=${folder}`], ...flags).logged('started'),
       };
     }),
   );
 }
 
-/** The machine on which the program runs. */
-export function holderOf(machines: readonly Machine[], timeout_ms: number): Promise<Machine> {
+export function primaryOf(machines: readonly Machine[], timeout_ms: number): Promise<Machine> {
   const find = (): Machine | undefined =>
     machines.find(({ node }) => {
       const last = node.process.stderr.match(/"keep-(runs|follows)"/g)?.at(-1);

@@ -1,10 +1,13 @@
 import { execFileSync } from 'node:child_process';
-import type { TriedProgram } from '../program.js';
+import { DATA, type TriedProgram } from '../program.js';
 import { ask } from './support.js';
+
+const FILE = `${DATA}/data.fossil`;
 
 const fossil: TriedProgram = {
   name: 'Fossil',
-  file: 'data.fossil',
+  directory: DATA,
+  file: FILE,
   query: 'select tagname from tag',
   install(folder, _, is_first) {
     if (!is_first) return;
@@ -13,14 +16,14 @@ const fossil: TriedProgram = {
         cwd: folder,
         env: { ...process.env, FOSSIL_HOME: folder, USER: 'ann' },
       });
-    run('new', fossil.file);
-    run('user', 'new', 'bob', 'bob@here.example', 'secret', '-R', fossil.file);
-    run('user', 'capabilities', 'bob', 's', '-R', fossil.file);
+    run('new', FILE);
+    run('user', 'new', 'bob', 'bob@here.example', 'secret', '-R', FILE);
+    run('user', 'capabilities', 'bob', 's', '-R', FILE);
   },
-  run: (port) => `env FOSSIL_HOME=. USER=ann fossil server ${fossil.file} --localhost --port ${port}`,
+  run: (port) => `env FOSSIL_HOME=. USER=ann fossil server ${FILE} --localhost --port ${port}`,
   async begin(url) {
-    const said = await ask(`${url}/json/login`, { json: { payload: { name: 'bob', password: 'secret' } } });
-    return (JSON.parse(said) as { payload: { authToken: string } }).payload.authToken;
+    const login = await ask(`${url}/json/login`, { json: { payload: { name: 'bob', password: 'secret' } } });
+    return (JSON.parse(login) as { payload: { authToken: string } }).payload.authToken;
   },
   async write(url, text, authToken) {
     const json = { authToken, payload: { name: text, content: text } };

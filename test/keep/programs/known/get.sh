@@ -1,16 +1,18 @@
 #!/usr/bin/env bash
-# get.sh FOLDER: fetches the programs that the modules here try, from the registries of their languages and from Debian.
-# KEPT_PROGRAMS=FOLDER tells the modules where they are.
+# get.sh FOLDER: installs the tested programs from Debian, conda-forge and the registries of their languages.
+# Set KEPT_PROGRAMS=FOLDER to run them.
 set -euo pipefail
 mkdir -p "$1"
 cd "$1"
 
-apt-get install -y --no-install-recommends fossil mumble-server pdns-server pdns-backend-sqlite3
+apt-get install -y --no-install-recommends fossil mumble-server pdns-server pdns-backend-sqlite3 redis-server
+micromamba create -y -p "$PWD/gitea" -c conda-forge gitea
 
-for program in isso trac roundup ihatemoney jupyterhub synapse; do
+for program in isso trac roundup ihatemoney jupyterhub synapse radicale django; do
   python3 -m venv "$program"
   "$program/bin/pip" install -q "${program/#synapse/matrix-synapse}"
 done
+django/bin/pip install -q gunicorn
 
 mkdir -p js
 # better-sqlite3 is compiled with the headers of this machine's Node.

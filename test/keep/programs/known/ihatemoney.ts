@@ -1,16 +1,20 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { TriedProgram } from '../program.js';
+import { DATA, type TriedProgram } from '../program.js';
 import { ask, basic, fetched, make } from './support.js';
 
 const HEADERS = basic('tried', 'a-long-secret');
 
+const FILE = `${DATA}/data.db`;
+
 const ihatemoney: TriedProgram = {
   name: 'I Hate Money',
-  file: 'data.db',
+  directory: DATA,
+  file: FILE,
   query: 'select what from bill',
   install(folder) {
-    const settings = `SQLALCHEMY_DATABASE_URI = "sqlite:///${join(folder, ihatemoney.file)}"
+    const settings = `SQLALCHEMY_DATABASE_URI = "sqlite:///${join(folder, FILE)}"
+MAIL_SUPPRESS_SEND = True
 SECRET_KEY = "secret"
 ALLOW_PUBLIC_PROJECT_CREATION = True
 `;

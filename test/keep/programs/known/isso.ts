@@ -1,18 +1,17 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { TriedProgram } from '../program.js';
+import { DATA, type TriedProgram } from '../program.js';
 import { ask, fetched } from './support.js';
-
-const PAGE = 'http://page.example';
 
 const isso: TriedProgram = {
   name: 'Isso',
-  file: 'data.db',
+  directory: DATA,
+  file: `${DATA}/data.db`,
   query: 'select text from comments',
   install(folder, port) {
     const settings = `[general]
-dbpath = data.db
-host = ${PAGE}
+dbpath = ${DATA}/data.db
+host = http://127.0.0.1:${port}
 [server]
 listen = http://127.0.0.1:${port}
 [guard]
@@ -22,7 +21,7 @@ enabled = false
   },
   run: () => `${fetched('isso/bin/isso')} -c isso.cfg run`,
   async write(url, text) {
-    await ask(`${url}/new?uri=%2Fa`, { json: { text, title: 'A' }, headers: { origin: PAGE } });
+    await ask(`${url}/new?uri=%2Fa`, { json: { text, title: 'A' } });
   },
 };
 

@@ -1,9 +1,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type TLSSocket } from 'node:tls';
-import type { TriedProgram } from '../program.js';
+import { DATA, type TriedProgram } from '../program.js';
 
-/** Types of Mumble's messages, and what is said in them: fields of Protocol Buffers. */
+/** Mumble's message types. The bodies are Protocol Buffers. */
 const TYPE = { version: 0, authenticate: 2, channel_removed: 6, channel: 7, denied: 12 } as const;
 const VERSION_1_3 = 0x10300;
 const TEXT = 2;
@@ -32,17 +32,18 @@ function send(socket: TLSSocket, type: number, ...fields: readonly Buffer[]): vo
 
 const mumble: TriedProgram = {
   name: "Mumble's server",
-  file: 'data.sqlite',
+  directory: DATA,
+  file: `${DATA}/data.sqlite`,
   query: 'select name from channels',
   install(folder, port) {
-    const settings = `database=data.sqlite\nhost=127.0.0.1\nport=${port}\nbonjour=False\nautobanAttempts=0\nchannelcountlimit=0\nuname=root\n`;
+    const settings = `database=${DATA}/data.sqlite\nhost=127.0.0.1\nport=${port}\nbonjour=False\nautobanAttempts=0\nchannelcountlimit=0\nuname=root\n`;
     writeFileSync(join(folder, 'murmur.ini'), settings);
   },
   run: () => `sh -c 'murmurd -ini murmur.ini -supw secret; exec murmurd -fg -ini murmur.ini'`,
-  /** Makes a channel of this name. The server tells all clients of it when it is in the database. */
+  /** Creates a channel. The server announces it once it is in the database. */
   write(url, name) {
     const { hostname: host, port } = new URL(url);
-    return new Promise((resolve, reject) => {
+    return new Promise<void>((resolve, reject) => {
       const socket = connect({ host, port: Number(port), rejectUnauthorized: false });
       const end = (error?: Error): void => {
         socket.destroy();

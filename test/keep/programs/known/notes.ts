@@ -1,17 +1,20 @@
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROJECT } from '../../../support/process.js';
-import type { TriedProgram } from '../program.js';
+import { DATA, type TriedProgram } from '../program.js';
 
 const PATIENCE_MS = 20_000;
 
-/** The notebook of examples/notes: what is tried if nothing else is named, and a module to begin others with. */
+/** The application in examples/notes. It is the default, and a template for other modules. */
 const notes: TriedProgram = {
   name: 'notes.py',
-  file: 'data.db',
+  directory: DATA,
+  file: `${DATA}/data.db`,
   query: 'select text from notes',
-  install: (folder) => copyFileSync(join(PROJECT, 'examples/notes/notes.py'), join(folder, 'notes.py')),
-  run: (port) => `python3 notes.py ${port}`,
+  install(folder, _, is_first) {
+    if (is_first) copyFileSync(join(PROJECT, 'examples/notes/notes.py'), join(folder, DATA, 'notes.py'));
+  },
+  run: (port) => `python3 ${DATA}/notes.py ${port}`,
   async write(url, text) {
     const { status } = await fetch(url, {
       method: 'POST',

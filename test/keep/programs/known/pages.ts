@@ -1,28 +1,32 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { TriedProgram } from '../program.js';
-import { ask } from './support.js';
+import { DATA, type TriedProgram } from '../program.js';
+import { ask, contentOf, expectContent } from './support.js';
 
-/** A page with notes, by one of the two modules for SQLite that speak alike. */
+/** A web application that stores a row and a file per note. `open` imports one of two SQLite modules. */
 export function pageWith(name: string, open: string, node = process.execPath): TriedProgram {
   const page = `${open}
-const db = new Database('data.db');
+const fs = require('node:fs');
+const db = new Database('${DATA}/data.db');
 db.exec('create table if not exists notes (text)');
 require('node:http').createServer(async (request, response) => {
-  let text = '';
-  for await (const piece of request) text += piece;
-  if (text !== '') db.prepare('insert into notes values (?)').run(text);
-  response.end(db.prepare('select count(*) as n from notes').get().n + ' notes');
+  const name = request.url.slice(1);
+  if (request.method === 'GET') return fs.readFile('${DATA}/' + Number(name), (_, bytes) => response.end(bytes));
+  let content = '';
+  for await (const piece of request) content += piece;
+  const { lastInsertRowid: id } = db.prepare('insert into notes values (?)').run(name);
+  fs.writeFileSync('${DATA}/' + id, content);
+  response.end(String(id));
 }).listen(Number(process.argv[2]), '127.0.0.1');
 `;
   return {
     name,
-    file: 'data.db',
+    directory: DATA,
+    file: `${DATA}/data.db`,
     query: 'select text from notes',
     install: (folder) => writeFileSync(join(folder, 'page.cjs'), page),
     run: (port) => `${node} page.cjs ${port}`,
-    async write(url, text) {
-      await ask(url, { form: { [text]: '' } });
-    },
+    write: (url, text) => ask(`${url}/${text}`, { body: contentOf(text) }),
+    verify: async (url, text, _, id) => expectContent(text, await ask(`${url}/${String(id)}`)),
   };
 }

@@ -1,20 +1,24 @@
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { TriedProgram } from '../program.js';
+import { DATA, type TriedProgram } from '../program.js';
 import { ask } from './support.js';
 
 const SCHEMA = '/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql';
 const MAKE = 'import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(open(sys.argv[2]).read())';
 
+const FILE = `${DATA}/data.db`;
+
 const powerdns: TriedProgram = {
   name: 'PowerDNS',
-  file: 'data.db',
+  directory: DATA,
+  file: FILE,
   query: 'select name from domains',
   install(folder, port, is_first) {
     const settings = `launch=gsqlite3
-gsqlite3-database=${join(folder, powerdns.file)}
+gsqlite3-database=${join(folder, FILE)}
 gsqlite3-pragma-synchronous=2
+security-poll-suffix=
 api=yes
 api-key=secret
 webserver=yes
@@ -27,7 +31,7 @@ setuid=0
 setgid=0
 `;
     writeFileSync(join(folder, 'pdns.conf'), settings);
-    if (is_first) execFileSync('python3', ['-c', MAKE, join(folder, powerdns.file), SCHEMA]);
+    if (is_first) execFileSync('python3', ['-c', MAKE, join(folder, FILE), SCHEMA]);
   },
   run: () => '/usr/sbin/pdns_server --config-dir=.',
   async write(url, text) {

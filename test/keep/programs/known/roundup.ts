@@ -1,42 +1,53 @@
 import { execFileSync } from 'node:child_process';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { TriedProgram } from '../program.js';
-import { ask, basic, fetched } from './support.js';
+import { DATA, type TriedProgram } from '../program.js';
+import { ask, askJson, basic, contentOf, expectContent, fetched } from './support.js';
 
 const PASSWORD = 'a long secret';
 
-/** By which its users know it. */
+/** The public address, which appears only in headers. */
 const ADDRESS = 'http://tracker.example';
 
-/** It refuses to run as root, and the folders of the machines may be root's. */
+/** Roundup refuses to run as root, which may own the directories of the machines. */
 const MAY_READ_ALL = '+dac_override,+dac_read_search,+fowner';
 const NOT_AS_ROOT =
   process.getuid?.() === 0
     ? `setpriv --reuid=65534 --inh-caps=${MAY_READ_ALL} --ambient-caps=${MAY_READ_ALL}`
     : 'env';
 
+const HEADERS = { ...basic('admin', PASSWORD), origin: ADDRESS, 'x-requested-with': 'rest' };
+
 const roundup: TriedProgram = {
   name: 'Roundup',
-  file: 'tracker/db/db',
+  directory: DATA,
+  file: `${DATA}/db/db`,
   query: 'select _title from _issue',
   install(folder, _, is_first) {
+    if (!is_first) return;
     const admin = (...words: string[]): unknown =>
-      execFileSync(fetched('roundup/bin/roundup-admin'), ['-i', 'tracker', ...words], { cwd: folder });
-    const mail = 'mail_domain=here.example,mail_host=localhost';
+      execFileSync(fetched('roundup/bin/roundup-admin'), ['-i', DATA, ...words], { cwd: folder });
+    const mail = 'mail_domain=here.example,mail_host=localhost,mail_debug=mail.log';
     admin('install', 'classic', 'sqlite', `tracker_web=${ADDRESS}/tracker/,${mail}`);
     // Each machine has a port of its own here.
-    const path = join(folder, 'tracker', 'config.ini');
+    const path = join(folder, DATA, 'config.ini');
     const text = readFileSync(path, 'utf8');
     writeFileSync(path, text.replace(/^(csrf_enforce_header_host) = .*/m, '$1 = no'));
     admin('initialise', PASSWORD);
-    if (!is_first) rmSync(join(folder, roundup.file));
   },
   run: (port) =>
-    `${NOT_AS_ROOT} ${fetched('roundup/bin/roundup-server')} -n 127.0.0.1 -p ${port} tracker=tracker`,
+    `${NOT_AS_ROOT} ${fetched('roundup/bin/roundup-server')} -n 127.0.0.1 -p ${port} tracker=${DATA}`,
   async write(url, text) {
-    const headers = { ...basic('admin', PASSWORD), origin: ADDRESS, 'x-requested-with': 'rest' };
-    await ask(`${url}/tracker/rest/data/issue`, { json: { title: text }, headers });
+    // Roundup stores the body of a message in a file.
+    const [data, headers] = [`${url}/tracker/rest/data`, HEADERS];
+    const json = { content: contentOf(text), author: '1' };
+    const { id } = (await askJson<{ data: { id: string } }>(`${data}/msg`, { json, headers })).data;
+    await ask(`${data}/issue`, { json: { title: text, messages: [id] }, headers });
+    return id;
+  },
+  async verify(url, text, _, id) {
+    const path = `${url}/tracker/rest/data/msg/${String(id)}/content`;
+    expectContent(text, (await askJson<{ data: { data: string } }>(path, { headers: HEADERS })).data.data);
   },
 };
 

@@ -1,47 +1,73 @@
+import { createHash } from 'node:crypto';
 import { join, resolve } from 'node:path';
 
-/** Where `get.sh` has put the programs. */
+/** The directory into which `get.sh` has installed the programs. */
 const FOLDER = resolve(process.env['KEPT_PROGRAMS'] ?? 'programs');
 
-/** A program that takes longer is asked again at another machine. */
-const PATIENCE_MS = 20_000;
+/** After this time a client gives up and tries another machine. */
+export const TIMEOUT_MS = 30_000;
 
-/** What `get.sh` has fetched at this path. */
+/** The path of a file that `get.sh` has installed. */
 export function fetched(...path: readonly string[]): string {
   return join(FOLDER, ...path);
 }
 
-export interface Asked {
+export interface Request {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Sent as JSON. */
   readonly json?: unknown;
-  /** Sent as a form. */
   readonly form?: Readonly<Record<string, string>>;
+  readonly body?: string | FormData;
 }
 
-/** Resolves to what the program has answered with a status below 400, and rejects otherwise. */
-export async function ask(url: string, asked: Asked = {}): Promise<string> {
-  const { json, form, method = json === undefined && form === undefined ? 'GET' : 'POST' } = asked;
+/** Resolves to the body of a response, or to the target of a redirect. Rejects if the status is an error. */
+export async function ask(url: string, request: Request = {}): Promise<string> {
+  const { json, form } = request;
+  const body =
+    request.body ?? (json === undefined ? form && new URLSearchParams(form) : JSON.stringify(json));
+  const { method = body === undefined ? 'GET' : 'POST' } = request;
   const response = await fetch(url, {
     method,
-    headers: { ...(json !== undefined && { 'content-type': 'application/json' }), ...asked.headers },
-    body: json === undefined ? form && new URLSearchParams(form) : JSON.stringify(json),
+    headers: { ...(json !== undefined && { 'content-type': 'application/json' }), ...request.headers },
+    body,
     redirect: 'manual',
-    signal: AbortSignal.timeout(PATIENCE_MS),
+    signal: AbortSignal.timeout(TIMEOUT_MS),
   });
   const text = await response.text();
   if (response.status >= 400) throw new Error(`${method} ${url}: ${response.status} ${text.slice(0, 300)}`);
-  return text;
+  return response.status >= 300 ? (response.headers.get('location') ?? '') : text;
 }
 
-/** Resolves also if the program says that it has that already. */
-export function make(url: string, asked: Asked): Promise<unknown> {
-  return ask(url, asked).catch((error: unknown) => {
-    if (!/exist|taken|in use|duplicate/i.test(String(error))) throw error;
+export async function askJson<Of>(url: string, request: Request = {}): Promise<Of> {
+  return JSON.parse(await ask(url, request)) as Of;
+}
+
+/** Like `ask`, but also resolves if the object exists already. */
+export function make(url: string, request: Request): Promise<unknown> {
+  return ask(url, request).catch((error: unknown) => {
+    if (!/exist|taken|in use|duplicate|must-be-null/i.test(String(error))) throw error;
   });
 }
 
 export function basic(user: string, password: string): { readonly authorization: string } {
   return { authorization: `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}` };
+}
+
+/** The 20 kB file that belongs to a text. */
+export function contentOf(text: string): string {
+  return createHash('shake256', { outputLength: 10_000 }).update(text).digest('hex');
+}
+
+/** A form with the file of `text`. All files have the same name, which is not ASCII. */
+export function uploadOf(text: string, field: string, fields: Record<string, string> = {}): FormData {
+  const form = new FormData();
+  for (const [name, value] of Object.entries(fields)) form.set(name, value);
+  form.set(field, new Blob([contentOf(text)]), UPLOAD_NAME);
+  return form;
+}
+
+export const UPLOAD_NAME = 'résumé.txt';
+
+export function expectContent(text: string, found: string): void {
+  if (found !== contentOf(text)) throw new Error(`the file has other contents: ${found.slice(0, 80)}`);
 }

@@ -1,35 +1,28 @@
-import { execFileSync } from 'node:child_process';
-import { appendFileSync, copyFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { TriedProgram } from '../program.js';
-import { ask, fetched, make } from './support.js';
+import { DATA, type TriedProgram } from '../program.js';
+import { ask, askJson, contentOf, expectContent, fetched, make } from './support.js';
 
-/** Nobody is held up for asking too often. */
-const LIMITS = ['rc_message', 'rc_registration', 'rc_joins_per_room', 'rc_room_creation'];
+/** Rate limits that the load would exceed. */
+const LIMITS = ['rc_message', 'rc_registration', 'rc_joins_per_room', 'rc_room_creation', 'rc_media_create'];
 const LIMIT = '{per_second: 100000, burst_count: 100000}';
 
 const ANN = { username: 'ann', password: 'a long secret' };
 
+const FILE = `${DATA}/homeserver.db`;
+
 const synapse: TriedProgram = {
   name: 'Synapse',
-  file: 'homeserver.db',
+  directory: DATA,
+  file: FILE,
   query: 'select json from event_json',
   install(folder, port) {
-    const python = fetched('synapse/bin/python');
-    const words = [
-      '--server-name=tried.example',
-      '--report-stats=no',
-      '--generate-config',
-      '-c',
-      'made.yaml',
-    ];
-    execFileSync(python, ['-m', 'synapse.app.homeserver', ...words], { cwd: folder });
     const settings = `server_name: tried.example
 pid_file: ${join(folder, 'synapse.pid')}
-listeners: [{port: ${port}, type: http, bind_addresses: ['127.0.0.1'], resources: [{names: [client]}]}]
-database: {name: sqlite3, args: {database: ${join(folder, synapse.file)}}}
-media_store_path: ${join(folder, 'media')}
-signing_key_path: ${join(folder, 'tried.signing.key')}
+listeners: [{port: ${port}, type: http, bind_addresses: ['127.0.0.1'], resources: [{names: [client, media]}]}]
+database: {name: sqlite3, args: {database: ${join(folder, FILE)}}}
+media_store_path: ${join(folder, DATA, 'media')}
+signing_key_path: ${join(folder, DATA, 'signing.key')}
 macaroon_secret_key: secret
 form_secret: secret
 report_stats: false
@@ -39,16 +32,15 @@ enable_registration_without_verification: true
 `;
     writeFileSync(join(folder, 'homeserver.yaml'), settings);
     for (const limit of LIMITS) appendFileSync(join(folder, 'homeserver.yaml'), `${limit}: ${LIMIT}\n`);
-    copyFileSync(join(folder, 'tried.example.signing.key'), join(folder, 'tried.signing.key'));
   },
   run: () => `${fetched('synapse/bin/python')} -m synapse.app.homeserver -c homeserver.yaml`,
   async begin(url) {
     const client = `${url}/_matrix/client/v3`;
     await make(`${client}/register`, { json: { ...ANN, auth: { type: 'm.login.dummy' } } });
     const login = { type: 'm.login.password', identifier: { type: 'm.id.user', user: ANN.username } };
-    const said = await ask(`${client}/login`, { json: { ...login, password: ANN.password } });
+    const session = await ask(`${client}/login`, { json: { ...login, password: ANN.password } });
     const headers = {
-      authorization: `Bearer ${(JSON.parse(said) as { access_token: string }).access_token}`,
+      authorization: `Bearer ${(JSON.parse(session) as { access_token: string }).access_token}`,
     };
     const { room_id } = JSON.parse(await ask(`${client}/createRoom`, { json: {}, headers })) as {
       room_id: string;
@@ -57,8 +49,15 @@ enable_registration_without_verification: true
   },
   async write(url, text, begun) {
     const { headers, path } = begun as { headers: Record<string, string>; path: string };
-    const json = { msgtype: 'm.text', body: text };
+    const upload = { body: contentOf(text), headers };
+    const { content_uri } = await askJson<{ content_uri: string }>(`${url}/_matrix/media/v3/upload`, upload);
+    const json = { msgtype: 'm.file', body: text, url: content_uri };
     await ask(`${url}${path}/${text}`, { method: 'PUT', json, headers });
+    return content_uri.replace('mxc://', '');
+  },
+  async verify(url, text, begun, media) {
+    const { headers } = begun as { headers: Record<string, string> };
+    expectContent(text, await ask(`${url}/_matrix/client/v1/media/download/${String(media)}`, { headers }));
   },
 };
 

@@ -1,30 +1,36 @@
 import { execFileSync } from 'node:child_process';
-import { rmSync } from 'node:fs';
-import { join } from 'node:path';
-import type { TriedProgram } from '../program.js';
-import { ask, fetched } from './support.js';
+import { DATA, type TriedProgram } from '../program.js';
+import { ask, expectContent, fetched, UPLOAD_NAME, uploadOf } from './support.js';
 
 const TOKEN = '0123456789abcdef01234567';
 
 const trac: TriedProgram = {
   name: 'Trac',
-  file: 'trac/db/trac.db',
+  directory: DATA,
+  file: `${DATA}/db/trac.db`,
   query: 'select summary from ticket',
   install(folder, _, is_first) {
+    if (!is_first) return;
     const admin = (...words: string[]): unknown =>
-      execFileSync(fetched('trac/bin/trac-admin'), ['trac', ...words], { cwd: folder });
+      execFileSync(fetched('trac/bin/trac-admin'), [DATA, ...words], { cwd: folder });
     admin('initenv', 'tried', 'sqlite:db/trac.db');
-    admin('permission', 'add', 'anonymous', 'TICKET_CREATE');
-    if (!is_first) rmSync(join(folder, trac.file));
+    admin('permission', 'add', 'anonymous', 'TICKET_CREATE', 'TICKET_APPEND');
   },
-  run: (port) => `${fetched('trac/bin/tracd')} -s --hostname=127.0.0.1 --port=${port} trac`,
+  run: (port) => `${fetched('trac/bin/tracd')} -s --hostname=127.0.0.1 --port=${port} ${DATA}`,
   async write(url, text) {
     const form = {
       ...{ __FORM_TOKEN: TOKEN, submit: 'Create ticket' },
       ...{ field_summary: text, field_reporter: 'ann', field_type: 'defect', field_status: 'new' },
     };
-    await ask(`${url}/newticket`, { form, headers: { cookie: `trac_form_token=${TOKEN}` } });
+    const headers = { cookie: `trac_form_token=${TOKEN}` };
+    const [ticket] = /ticket\/\d+/.exec(await ask(`${url}/newticket`, { form, headers })) ?? [];
+    if (ticket === undefined) throw new Error('no ticket was created');
+    const body = uploadOf(text, 'attachment', { __FORM_TOKEN: TOKEN, action: 'new', author: 'ann' });
+    await ask(`${url}/attachment/${ticket}/`, { body, headers });
+    return ticket;
   },
+  verify: async (url, text, _, ticket) =>
+    expectContent(text, await ask(`${url}/raw-attachment/${String(ticket)}/${UPLOAD_NAME}`)),
 };
 
 export default trac;
