@@ -17,6 +17,7 @@ import { failover } from './measures/failover.js';
 import { fill, history } from './measures/history.js';
 import { half } from './measures/half.js';
 import { backup } from './measures/backup.js';
+import { keptDirectory } from './measures/kept-directory.js';
 import { keptLarge } from './measures/kept-large.js';
 import { kept, keptHttp } from './measures/kept.js';
 import { nodes } from './measures/nodes.js';
@@ -50,6 +51,7 @@ const OTHERS: readonly Measure[] = [
   keptHttp,
   keptLarge,
   backup,
+  keptDirectory,
   core,
 ];
 

@@ -24,6 +24,12 @@ export interface Scale {
   readonly overload_ms: number;
   /** Size of the large SQLite transaction. */
   readonly transaction_mb: number;
+  /** Sizes of the replicated directory, in ascending order, and of the upload into it. */
+  readonly directory: {
+    readonly files: readonly number[];
+    readonly mb: readonly number[];
+    readonly upload_mb: number;
+  };
   /** Cluster sizes. */
   readonly nodes: readonly number[];
   readonly closed_clients: readonly number[];
@@ -48,6 +54,7 @@ export const TINY: Scale = {
   core_requests: 500,
   overload_ms: 300,
   transaction_mb: 3,
+  directory: { files: [10, 100], mb: [1, 3], upload_mb: 3 },
   nodes: [3],
   closed_clients: [1, 10],
 };
@@ -69,6 +76,7 @@ export const QUICK: Scale = {
   core_requests: 50_000,
   overload_ms: 3_000,
   transaction_mb: 50,
+  directory: { files: [100, 10_000], mb: [10, 100], upload_mb: 50 },
   nodes: [3, 5],
   closed_clients: CLOSED_CLIENTS,
 };
@@ -89,6 +97,7 @@ export const USUAL: Scale = {
   core_requests: 200_000,
   overload_ms: 60_000,
   transaction_mb: 200,
+  directory: { files: [100, 100_000], mb: [100, 1_000], upload_mb: 200 },
   nodes: [3, 5, 7],
   closed_clients: CLOSED_CLIENTS,
 };
@@ -109,6 +118,7 @@ export const FULL: Scale = {
   core_requests: 500_000,
   overload_ms: 300_000,
   transaction_mb: 1_000,
+  directory: { files: [100, 100_000], mb: [100, 10_000], upload_mb: 200 },
   nodes: [3, 5, 7],
   closed_clients: CLOSED_CLIENTS,
 };

@@ -1,6 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { join } from 'node:path';
+import { mkdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { joinWords } from '../../src/process/shell-words.js';
 import { endWithBench } from '../children.js';
 import { appPid, type BenchCluster } from '../cluster.js';
@@ -9,11 +10,13 @@ import type { BenchNode } from '../node.js';
 import { LOOPBACK, PROJECT } from '../paths.js';
 import { freePorts } from '../ports.js';
 import { until } from '../wait.js';
+import { ProgramClient } from './program-client.js';
 
 const PROGRAM = join(PROJECT, 'bench', 'kept', 'program.py');
 
 const NODES = 3;
 const START_TIMEOUT_MS = 60_000;
+const CATCH_UP_TIMEOUT_MS = 600_000;
 
 /** A node and its proxy port. */
 export interface Machine {
@@ -44,15 +47,32 @@ export class KeptCluster {
     this.#bare = endWithBench(spawn('python3', words, { stdio: ['ignore', 'ignore', 'inherit'] }));
   }
 
-  static async start(context: Context, flags: readonly string[] = []): Promise<KeptCluster> {
+  static async start(
+    context: Context,
+    flags: readonly string[] = [],
+    kept: 'database' | 'directory' = 'database',
+  ): Promise<KeptCluster> {
     const [bare_port = 0, ...ports] = await freePorts(1 + 2 * NODES);
     const runs = (node: number, folder: string): string[] => {
       const file = join(folder, `machine-${node}`, 'data.db');
+      mkdirSync(dirname(file), { recursive: true });
       const port = String(ports[NODES + node]);
       const run = joinWords(['python3', PROGRAM, file, port]);
-      return ['--run', run, '--keep', file, '--front', `${LOOPBACK}:${ports[node]}=${port}`, ...flags];
+      return [
+        '--run',
+        run,
+        '--keep',
+        kept === 'database' ? file : dirname(file),
+        '--front',
+        `${LOOPBACK}:${ports[node]}=${port}`,
+        ...flags,
+      ];
     };
     return new KeptCluster(await context.freshCluster(NODES, { runs }), ports, bare_port);
+  }
+
+  get folder(): string {
+    return this.#cluster.folder;
   }
 
   /** Waits until the leader is the primary. */
@@ -77,7 +97,21 @@ export class KeptCluster {
   /** Restarts stopped nodes and waits until all replicas have caught up. */
   async restartStopped(): Promise<void> {
     await this.#cluster.startAll();
-    await this.#cluster.ready();
+    await until('replicas that have the log', CATCH_UP_TIMEOUT_MS, async () => {
+      const all = await Promise.all(this.#cluster.nodes.map((node) => node.status()));
+      const end = Math.max(...all.map((status) => status?.entries.chosen ?? Infinity));
+      return all.every((status) => (status?.entries.applied ?? 0) >= end) || undefined;
+    });
+  }
+
+  /** Kills the primary of a complete cluster. Resolves to the milliseconds until another proxy responds. */
+  async failOver(): Promise<number> {
+    await this.restartStopped();
+    const { primary, others } = await this.placement();
+    const from_ms = performance.now();
+    await primary.node.end('SIGKILL');
+    (await ProgramClient.open(others[0].front)).close();
+    return performance.now() - from_ms;
   }
 
   async remove(): Promise<void> {

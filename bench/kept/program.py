@@ -6,7 +6,9 @@ import os
 import sqlite3
 import sys
 import threading
+import uuid
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 DATABASE, PORT = sys.argv[1], int(sys.argv[2])
 
@@ -35,12 +37,23 @@ def database() -> sqlite3.Connection:
     return db
 
 
-def answer(action: str, argument: str = "") -> object:
+def new_file() -> Path:
+    """Returns an unused path in one of 256 directories next to the database."""
+    name = uuid.uuid4().hex
+    directory = Path(DATABASE).with_name("files") / name[:2]
+    directory.mkdir(parents=True, exist_ok=True)
+    return directory / name
+
+
+def answer(action: str, argument: str = "", size: str = "") -> object:
     db = database()
     if action == "write":
         db.execute("insert into notes (text, written) values (hex(randomblob(16)), datetime())")
     elif action == "megabytes":
         db.execute(FILES, (int(argument),))
+    elif action == "files":
+        for _ in range(int(argument)):
+            new_file().write_bytes(os.urandom(int(size)))
     return db.execute("select max(id) from notes").fetchone()[0]
 
 
@@ -50,7 +63,16 @@ class Requests(BaseHTTPRequestHandler):
     wbufsize = -1
 
     def do_POST(self) -> None:
-        body = str(answer(*self.path.split("/")[1:])).encode()
+        self.respond(str(answer(*self.path.split("/")[1:])).encode())
+
+    def do_PUT(self) -> None:
+        left = int(self.headers["content-length"])
+        with new_file().open("wb") as file:
+            while chunk := self.rfile.read(min(left, 65536)):
+                left -= file.write(chunk)
+        self.respond(b"stored")
+
+    def respond(self, body: bytes) -> None:
         self.send_response(200)
         self.send_header("content-length", str(len(body)))
         self.end_headers()

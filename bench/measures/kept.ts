@@ -162,12 +162,7 @@ async function failovers(context: Context, cluster: KeptCluster): Promise<Table>
   const waits_ms: number[] = [];
   for (let i = 1; i <= context.scale.failovers; i++) {
     context.step(`SQLite replication, failover ${i}`);
-    await cluster.restartStopped();
-    const { primary, others } = await cluster.placement();
-    const from_ms = performance.now();
-    await primary.node.end('SIGKILL');
-    (await ProgramClient.open(others[0].front)).close();
-    waits_ms.push(performance.now() - from_ms);
+    waits_ms.push(await cluster.failOver());
   }
   return {
     headings: ['primaries killed', 'ms until another proxy responds'],

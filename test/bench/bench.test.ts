@@ -242,6 +242,13 @@ describe('bench', function () {
     expect(write.reduce((sum, us) => sum + us)).to.be.closeTo(all, 0.01 * all + write.length);
   });
 
+  itIfEvery('reports the cost of a replicated directory by its size', async () => {
+    const { text } = await report({ only: ['kept-directory'] });
+    expect(text.match(/^\| 100? (\| [\d,.]+ ){4}\|$/gm)).to.have.length(2);
+    expect(text).to.match(/ms until another proxy responds .*\n.*\n\| 1 \| 1 \| [1-9].*\n\| 3 \| 1 \| [1-9]/);
+    expect(text).to.match(/longest wait of another client.*\n.*\n\| 3 (\| [\d,.]+ ){2}\|$/m);
+  });
+
   itIfEvery('reports what a kept program pays, for small writes and for a large one', async () => {
     const { text } = await report({ only: ['kept', 'kept-large'] });
     expect(
