@@ -218,6 +218,12 @@ describe('bench', function () {
     for (const one of caught_up ?? []) expect(Number(one.replaceAll(',', ''))).to.be.at.least(0);
   });
 
+  itIfEvery('reports the cost of a backup, which uploads nothing while idle', async () => {
+    const { text } = await report({ only: ['backup'] });
+    expect(text).to.match(/cost, % .*\n.*\n(\| -?[\d,.]+ ){3}\|/);
+    expect(text.match(/^\| [\d.]+ (\| [\d,.]*[1-9][\d,.]* ){4}\| 0 \|$/gm), text).to.have.length(2);
+  });
+
   itIfEvery('reports the rate of outbound calls', async () => {
     const { text } = await report({ only: ['calls'] });
     for (const target of ['URL', 'command'])

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -79,6 +80,43 @@ describeWithMinio('continuous backup of running nodes', function () {
     await node.start(...flags, '--restore-if-empty', '--listen', node.name);
     await eventually('a write', () => post(notes.url, 'restored'));
     expect(await (await fetch(notes.url)).text()).to.match(/restored.*after.*before/s);
+  });
+
+  itIfEvery('backs up and verifies a directory, and restores it as files and as a cluster', async () => {
+    const url = minio.url('directory');
+    const cluster = await clusters({ nodes: 1, starting: [], env: S3_ENV });
+    const node = cluster.nodes[0]!;
+    const notes = await installNotes(cluster, 'tree', 'directory');
+    const upload = randomBytes(3 << 20);
+    await writeFile(join(cluster.folder, 'tree/upload'), upload);
+    const flags = [...notes.flags, '--snapshot-log-bytes', '20000'];
+    await node.start(...flags);
+    await eventually('a write', () => post(notes.url, 'one'));
+    await node.until('a snapshot', ({ snapshots }) => snapshots?.kept[0] !== undefined);
+    await node.process.end('SIGTERM');
+    await node.start(...flags, '--backup-to', url);
+    await eventually('a write', () => post(notes.url, 'two'));
+    const { problems } = await backupOf(
+      node,
+      'a verification',
+      (one) => one.verified_at_ms !== null || one.problems.length > 0,
+    );
+    expect(problems).to.deep.equal([]);
+    await caughtUp(node);
+    await node.kill();
+    expect(await succeed('backup', '--check', url)).to.include('1 of 1 databases passed');
+    const target = join(cluster.folder, 'restored');
+    await succeed('restore', url, '--directory', target);
+    expect(await notesIn(join(target, 'data.db'))).to.deep.equal(['one', 'two']);
+
+    for (const name of await readdir(cluster.folder))
+      if (/^(0|tree|tree\.paxosd)$/.test(name)) await rm(join(cluster.folder, name), { recursive: true });
+    await mkdir(join(cluster.folder, 'tree'));
+    await node.start(...flags, '--backup-to', url, '--restore-if-empty', '--listen', node.name);
+    await eventually('a write', () => post(notes.url, 'three'));
+    expect(await (await fetch(notes.url)).text()).to.match(/three.*two.*one/s);
+    for (const directory of [target, join(cluster.folder, 'tree')])
+      expect((await readFile(join(directory, 'upload'))).equals(upload)).to.equal(true);
   });
 
   itIfEvery('verifies a program by replaying it, reports its health, and checks it on request', async () => {

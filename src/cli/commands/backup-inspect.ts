@@ -55,7 +55,7 @@ export function checkBackup(url: string, flags: SourceFlags & { readonly app?: s
   const report = (line: string): void => print(`${line}\n`);
   return withBackup(url, flags, tmpdir(), report, async (backup) => {
     const { app } = flags;
-    if (hasProgram(backup)) report(await checkDatabases(await replayProgram(backup), backup.scratch));
+    if (hasProgram(backup)) report(await checkDatabases(await replayProgram(backup)));
     else if (app !== undefined) {
       const options = {
         backup: backup.source,

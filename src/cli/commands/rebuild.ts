@@ -20,7 +20,7 @@ import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
 import { scratchParent, withBackup, type SourceFlags } from './backup-source.js';
-import { extractDatabases, replayProgram, requireAbsent } from './restore-files.js';
+import { extractDatabases, extractDirectory, replayProgram, requireAbsent } from './restore-files.js';
 import { runningMembers } from './running-members.js';
 
 const NEXT_STEPS = `
@@ -60,6 +60,7 @@ interface RebuildFlags {
 
 interface RestoreFlags extends Partial<RebuildFlags>, SourceFlags {
   readonly database?: readonly string[];
+  readonly directory?: string;
 }
 
 /** Adds `paxosd restore` and `paxosd recover`. */
@@ -115,24 +116,16 @@ function addRestore(program: Command): void {
       'write the database to this new file instead of creating a cluster; once for each --keep file',
       (file: string, before?: readonly string[]) => [...(before ?? []), file],
     )
+    .option(
+      '--directory <dir>',
+      'write the files of --keep DIR to this new directory instead of creating a cluster',
+    )
     .option('--listen <host:port>', 'address of the new member', addressOf('--listen'));
   withFlags(restore, RESTORE_EXAMPLES);
   restore.options.find(({ long }) => long === '--data-dir')?.makeOptionMandatory(false);
   restore.action(async (backup: string, flags: RestoreFlags) => {
-    const { database = [], listen, dataDir } = flags;
-    const report = (line: string): void => print(`${line}\n`);
-    const [file] = database;
-    if (file !== undefined) {
-      if ((listen ?? dataDir) !== undefined)
-        throw new OptionError(
-          '--database: cannot be combined with --listen or --data-dir, which create a cluster',
-        );
-      requireAbsent(database);
-      await withBackup(backup, flags, dirname(file), report, async (opened) =>
-        extractDatabases(await replayProgram(opened), database),
-      );
-      return report(`Restored ${database.join(', ')}.`);
-    }
+    const { listen, dataDir } = flags;
+    if ((flags.database ?? flags.directory) !== undefined) return restoreFiles(backup, flags);
     if (listen === undefined || dataDir === undefined) {
       const flag = listen === undefined ? '--listen <host:port>' : '--data-dir <dir>';
       return restore.error(`error: required option '${flag}' not specified`, {
@@ -152,6 +145,26 @@ function addRestore(program: Command): void {
       },
     );
   });
+}
+
+function report(line: string): void {
+  print(`${line}\n`);
+}
+
+async function restoreFiles(backup: string, flags: RestoreFlags): Promise<void> {
+  const { database = [], directory, listen, dataDir } = flags;
+  if ((listen ?? dataDir) !== undefined || (directory !== undefined && database.length > 0))
+    throw new OptionError('choose one of --database, --directory, or --listen with --data-dir');
+  const targets = directory === undefined ? database : [directory];
+  requireAbsent(targets);
+  await withBackup(backup, flags, dirname(targets[0] ?? ''), report, async (opened) => {
+    const replayed = await replayProgram(opened);
+    opened.progress.follow(() => ({ what: 'writing the files', unit: 'bytes' }));
+    await (directory === undefined
+      ? extractDatabases(replayed, database)
+      : extractDirectory(replayed, directory));
+  });
+  report(`Restored ${targets.join(', ')}.`);
 }
 
 function withFlags(command: Command, examples: string): Command {

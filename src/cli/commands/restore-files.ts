@@ -1,10 +1,11 @@
 /** Extracts a managed program's files from a backup, without a cluster. */
 import { constants, existsSync } from 'node:fs';
-import { copyFile, open } from 'node:fs/promises';
-import { join } from 'node:path';
-import { integrityCheck } from '../../backup/integrity-check.js';
+import { copyFile, open, readdir } from 'node:fs/promises';
+import { basename, join, resolve } from 'node:path';
+import { integrityCheck, isSqliteFile } from '../../backup/integrity-check.js';
 import { replayReplica } from '../../backup/replay-replica.js';
-import { readReplicaState, replicaPath } from '../../keep/replica/replica.js';
+import { exportReplica } from '../../keep/replica/export.js';
+import { readReplicaState, Replica, replicaPath } from '../../keep/replica/replica.js';
 import { replicaCommand } from '../arguments/keep-flags.js';
 import { CommandFailure } from '../terminal/failure.js';
 import type { OpenBackup } from './backup-source.js';
@@ -13,18 +14,24 @@ export function hasProgram({ source }: OpenBackup): boolean {
   return source.state.learner.deciding?.version.startsWith('kept-') === true;
 }
 
-/** Replays the backup and returns the replica's directory. */
-export async function replayProgram(backup: OpenBackup): Promise<string> {
+/** A replica that has applied a backup. */
+interface Replayed {
+  readonly replica: string;
+  readonly snapshot: string;
+  readonly scratch: string;
+}
+
+export async function replayProgram(backup: OpenBackup): Promise<Replayed> {
   const { source, scratch, progress } = backup;
   if (!hasProgram(backup))
     throw new CommandFailure(
       'cannot extract files: this is not the backup of a --keep cluster. Restore it with --data-dir',
     );
-  const { replica } = await replayReplica(source, replicaCommand(), scratch, (done, total) =>
+  const replayed = await replayReplica(source, replicaCommand(), scratch, (done, total) =>
     progress.update({ what: 'replaying the log', unit: 'entries', done, total }),
   );
   progress.end();
-  return replica;
+  return { ...replayed, scratch };
 }
 
 /** SQLite would apply a leftover WAL or journal to the new file. */
@@ -37,8 +44,10 @@ export function requireAbsent(targets: readonly string[]): void {
 }
 
 /** Writes the databases of a replica, in the order of `--keep`. */
-export async function extractDatabases(replica: string, targets: readonly string[]): Promise<void> {
-  const { has_files = false, files = 0 } = readReplicaState(replica)?.epochs ?? {};
+export async function extractDatabases({ replica }: Replayed, targets: readonly string[]): Promise<void> {
+  const { has_files = false, files = 0, has_tree } = readReplicaState(replica)?.epochs ?? {};
+  if (has_tree)
+    throw new CommandFailure('cannot restore a single database: the backup has a directory. Use --directory');
   if (!has_files)
     throw new CommandFailure('cannot restore: the program had no database at that time. Choose a later time');
   if (files !== targets.length)
@@ -56,18 +65,51 @@ export async function extractDatabases(replica: string, targets: readonly string
   }
 }
 
-/** Runs SQLite's `integrity_check` on a replica's databases, and returns a summary. Rejects if it fails. */
-export async function checkDatabases(replica: string, scratch: string): Promise<string> {
-  const { has_files = false, files = 0 } = readReplicaState(replica)?.epochs ?? {};
-  const paths = Array.from({ length: has_files ? files : 0 }, (_, number) =>
-    join(scratch, `check-${number}.db`),
-  );
-  if (paths.length > 0) await extractDatabases(replica, paths);
+/** Writes the directory of `--keep DIR`. `target` gets its name only when it is complete. */
+export async function extractDirectory(
+  { replica, snapshot, scratch }: Replayed,
+  target: string,
+): Promise<void> {
+  if (readReplicaState(replica)?.epochs.has_tree !== true)
+    throw new CommandFailure(
+      'cannot restore: the cluster replicated no directory at that time. Use --database, or a later time',
+    );
+  const loaded = new Replica(join(scratch, 'export'));
+  await loaded.load(snapshot);
+  await exportReplica(loaded, resolve(target));
+}
+
+/** Extracts all files, and returns the paths of the databases among them. */
+async function extractAll(replayed: Replayed): Promise<string[]> {
+  const { has_files = false, files = 0, has_tree } = readReplicaState(replayed.replica)?.epochs ?? {};
+  const target = join(replayed.scratch, 'check');
+  if (!has_tree) {
+    const paths = Array.from({ length: has_files ? files : 0 }, (_, number) => `${target}-${number}.db`);
+    if (paths.length > 0) await extractDatabases(replayed, paths);
+    return paths;
+  }
+  await extractDirectory(replayed, target);
+  const paths: string[] = [];
+  for (const directories = [target]; directories.length > 0;) {
+    const directory = directories.pop() ?? '';
+    // Symbolic links are not followed, because they may lead to live data.
+    for (const entry of await readdir(directory, { withFileTypes: true }).catch(() => [])) {
+      const path = join(directory, entry.name);
+      if (entry.isDirectory()) directories.push(path);
+      else if (entry.isFile() && (await isSqliteFile(path).catch(() => false))) paths.push(path);
+    }
+  }
+  return paths;
+}
+
+/** Runs SQLite's `integrity_check` on the program's databases, and returns a summary. Rejects if it fails. */
+export async function checkDatabases(replayed: Replayed): Promise<string> {
+  const paths = await extractAll(replayed);
   let checked = 0;
   for (const path of paths) {
     const result = await integrityCheck(path);
     if (result !== undefined && result !== 'ok')
-      throw new CommandFailure(`a restored database fails integrity_check: ${result}`);
+      throw new CommandFailure(`the restored database ${basename(path)} fails integrity_check: ${result}`);
     if (result === 'ok') checked++;
   }
   const skipped =

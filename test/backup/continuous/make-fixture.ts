@@ -1,5 +1,5 @@
 /**
- * Adds a backup made by this build to test/backup/fixtures: `node dist/test/backup/continuous/make-fixture.js`.
+ * Adds a backup made by this build to test/backup/fixtures. The argument is `database` or `directory`.
  * Run it for each release that changes a stored format. Existing fixtures are never replaced.
  */
 import { existsSync } from 'node:fs';
@@ -11,12 +11,13 @@ import { Cluster } from '../../support/cluster.js';
 import { eventually, PROJECT, runToEnd } from '../../support/process.js';
 import { caughtUp, installNotes, post, separator } from './support.js';
 
-const archive = `${PROJECT}test/backup/fixtures/${VERSION}-database.tar.gz`;
+const kind = process.argv[2] === 'directory' ? 'directory' : 'database';
+const archive = `${PROJECT}test/backup/fixtures/${VERSION}-${kind}.tar.gz`;
 if (existsSync(archive)) throw new Error(`${archive} exists`);
 const cluster = await Cluster.create({ nodes: 1 });
 try {
   const node = cluster.nodes[0]!;
-  const { flags, url } = await installNotes(cluster, 'notes');
+  const { flags, url } = await installNotes(cluster, 'notes', kind);
   const earlier = Array.from({ length: 10 }, (_, i) => `n${i}`);
   await node.start(...flags, '--snapshot-log-bytes', '2048');
   for (const text of earlier) await eventually('a write', () => post(url, text));

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import type { BackupStatus } from '../../../src/server/backup/status.js';
@@ -36,22 +36,24 @@ export async function separator(): Promise<string> {
   return new Date(at_ms).toISOString();
 }
 
-/** Installs the notes example for one node. Returns its flags and its URL. */
+/**
+ * Installs the notes example for one node, with its database in `NAME.db`, or in the replicated directory
+ * `NAME`. Returns its flags and its URL.
+ */
 export async function installNotes(
   cluster: Cluster,
   name: string,
+  kind: 'database' | 'directory' = 'database',
 ): Promise<{ flags: string[]; url: string }> {
   const [front, port] = await freePorts(2);
-  const program = `import os\nopen("environment", "w").write(str(os.environ))\n${NOTES.replace('"data.db"', `"${name}.db"`)}`;
-  await writeFile(join(cluster.folder, `${name}.py`), program);
-  const flags = [
-    '--keep',
-    `${name}.db`,
-    '--front',
-    `${front}=${port}`,
-    '--run',
-    `python3 ${name}.py ${port}`,
-  ];
+  const [kept, file] = kind === 'database' ? [`${name}.db`, `${name}.db`] : [name, `${name}/data.db`];
+  if (kind === 'directory') await mkdir(join(cluster.folder, name));
+  const notes = NOTES.replace('.with_name("data.db")', `.parent / "${file}"`);
+  await writeFile(
+    join(cluster.folder, `${name}.py`),
+    `import os\nopen("environment", "w").write(str(os.environ))\n${notes}`,
+  );
+  const flags = ['--keep', kept, '--front', `${front}=${port}`, '--run', `python3 ${name}.py ${port}`];
   return { flags, url: `http://${LOOPBACK}:${front}/` };
 }
 
