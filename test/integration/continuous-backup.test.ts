@@ -179,7 +179,7 @@ describeWithMinio('continuous backup of running nodes', function () {
     const { leader, follower } = await cluster.roles();
     const client = cluster.client();
     const set = (i: number): Promise<unknown> =>
-      client.request(JSON.stringify({ op: 'set', key: `k${i}`, value: 'v'.repeat(300) }));
+      client.request(JSON.stringify({ op: 'put', key: `k${i}`, value: 'v'.repeat(300) }));
     await set(0);
     const { timeline, uploaded } = await caughtUp(leader);
     proxy.fault = () => ({ status: 400, code: 'ExpiredToken' });

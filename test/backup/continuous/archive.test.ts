@@ -96,8 +96,8 @@ describe('continuous backup', () => {
 
     it('writes a manifest only after its chunks, and resumes an interrupted snapshot', async () => {
       await node.upload('a');
-      store.fault = (operation) =>
-        operation === 'put' && store.keys('/data/').length > 0 ? 'refused' : undefined;
+      store.fault = (_, key) =>
+        key.includes('/data/') && store.keys('/data/').length > 0 ? 'refused' : undefined;
       await node.maintain(DAY_MS);
       expect(node.maintenance.error).to.include('uploading a snapshot failed');
       expect(store.keys('/snapshots/')).to.deep.equal([]);
