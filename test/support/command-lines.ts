@@ -28,7 +28,7 @@ export async function faultOf(line: string, isWhole: boolean): Promise<string | 
     .map((word) => word.replace(/^\[([A-Z:]+)\]$/, '$1').replace(/…$/, ''))
     .map((word) => FILLED[word] ?? word)
     // Configuration files are read while the command line is parsed.
-    .map((word, i, all) => (all[i - 1] === '--config' ? 'docs/deploy/notes.yaml' : word))
+    .map((word, i, all) => (all[i - 1] === '--config' ? 'test/support/minimal-config.yaml' : word))
     .filter((word) => word !== '');
   const isFragment = !isWhole || line.includes('…');
   try {

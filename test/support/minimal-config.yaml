@@ -1,0 +1,2 @@
+# Replaces the configuration files that documented commands name.
+data-dir: data
