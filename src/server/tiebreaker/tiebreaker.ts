@@ -59,7 +59,7 @@ interface Findings {
   outcome?: ClaimOutcome;
   is_spent?: boolean;
   lacks_marker?: boolean;
-  check_due_ms: number;
+  checked_ms: number;
 }
 
 /**
@@ -73,7 +73,7 @@ export class Tiebreaker {
   readonly #detector: FailureDetector;
   readonly #readmission: ReadmissionDelay;
   readonly #waiter: ConditionWaiter;
-  #known: Findings = { generation: -1, marker: undefined, check_due_ms: 0 };
+  #known: Findings = { generation: -1, marker: undefined, checked_ms: -Infinity };
   /** The last membership that was seen, and the commit index at that time. */
   #applied = { no: -1, committed: 0 };
   /** A marker that is stored in the bucket but not logged yet. */
@@ -221,7 +221,7 @@ export class Tiebreaker {
     const known = this.#known;
     if (known.marker !== marker) this.#new_marker = undefined;
     if (known.generation !== generation || known.marker !== marker)
-      this.#known = { generation, marker, check_due_ms: 0 };
+      this.#known = { generation, marker, checked_ms: -Infinity };
     return this.#known;
   }
 
@@ -256,7 +256,8 @@ export class Tiebreaker {
     const demoted = this.#membership.members.find(({ demoted_ms }) => demoted_ms !== undefined);
     if (demoted !== undefined) this.#readmission.onDemotedTick(peers.peerState(indexOf(demoted)));
     else if (!isUsingClaim(state)) this.#readmission.onWholeTick();
-    if (!this.#is_checking && now_ms() >= this.#findings.check_due_ms) void this.#check(this.#findings);
+    if (!this.#is_checking && now_ms() - this.#findings.checked_ms >= this.#check_interval_ms)
+      void this.#check(this.#findings);
     this.poll();
     const { problem } = this.report;
     if (this.#is_checking || problem === this.#logged_problem) return;
@@ -264,6 +265,12 @@ export class Tiebreaker {
       log('info', 'tiebreaker-usable', `the tiebreaker ${this.#bucket.url} is usable again`);
     else log('error', 'tiebreaker-unusable', `cannot use the tiebreaker ${this.#bucket.url}: ${problem}`);
     this.#logged_problem = problem;
+  }
+
+  /** Evaluated at each tick, because an abandoned claim can fail after the last check has succeeded. */
+  get #check_interval_ms(): number {
+    const is_well = this.#marker !== undefined && this.report.problem === '';
+    return is_well ? CHECK_INTERVAL_MS : RECHECK_INTERVAL_MS;
   }
 
   /** Reads the bucket, and stores a new marker if this leader needs one. */
@@ -276,8 +283,7 @@ export class Tiebreaker {
       const marker = this.#new_marker ?? (await this.#bucket.createMarker());
       if (findings === this.#findings) this.#new_marker = marker;
     }
-    const is_well = this.#bucket.problem === undefined && !needs_marker;
-    findings.check_due_ms = now_ms() + (is_well ? CHECK_INTERVAL_MS : RECHECK_INTERVAL_MS);
+    findings.checked_ms = now_ms();
     this.#is_checking = false;
   }
 
