@@ -10,6 +10,7 @@ http: 0.0.0.0:8001
 
 # The program listens on 127.0.0.1:8000. Clients connect to port 8090 of any machine.
 run: python3 notes.py 8000
+# A SQLite database, or the directory with all data of the program.
 keep: /srv/notes/data.db
 front: 0.0.0.0:8090=8000
 # HTTP mode passes on client addresses, and holds requests during a switchover. Omit it for other protocols.
