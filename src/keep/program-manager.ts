@@ -321,11 +321,14 @@ export class ProgramManager {
     return this.#hasMajority && others.some((one) => one !== undefined && one.node !== node);
   }
 
-  /** Resolves when this node is no longer the primary, or after a timeout. */
+  /** Resolves when this node's epoch has ended, or after a timeout. A migration may promote this node again. */
   async #moveTo(to: Member): Promise<void> {
     const until_ms = performance.now() + this.#program.stop_timeout_ms + LEAVE_MS;
+    const { primary } = this.#state;
     const hasLeft = (): boolean =>
-      this.#state.primary === undefined || (this.#state.program === 'none' && !this.#hasMajority);
+      primary === undefined ||
+      this.#state.primary !== primary ||
+      (this.#state.program === 'none' && !this.#hasMajority);
     this.#dispatch({ type: 'move', to });
     while (!hasLeft() && performance.now() < until_ms) await pause(WAIT_MS);
   }
@@ -686,7 +689,8 @@ export class ProgramManager {
   /** Switches from `--keep FILE` to the directory, once all members have one. */
   #pollMigration(): void {
     const to = this.#candidates?.migrationTarget();
-    if (to === undefined || this.#is_migrating || this.#is_stopping) return;
+    if (to === undefined || this.#is_migrating || this.#is_stopping || this.#state.epochs.is_directory)
+      return;
     this.#is_migrating = true;
     this.#options.log(
       'info',

@@ -164,6 +164,19 @@ describe('integration: --keep DIR', function () {
     expect((await replicas[0].list()).uploads).to.include.keys(name);
   });
 
+  itIfEvery('admits clients at once after a migration that keeps the primary', async () => {
+    // No test waits as long as this stop timeout.
+    const all = await cluster({ nodes: 1, starting: [], flags: ['--stop-timeout-ms', '600000'] });
+    const [machine] = await FilesMachine.on(all);
+    const database = join(machine.path, 'data.db');
+    await machine.node.start(...machine.flags(database));
+    const { secret } = await machine.list();
+    await machine.node.process.end('SIGTERM');
+    await machine.node.start(...machine.flags(database, machine.path));
+    await eventually('the directory', async () => (await machine.node.status())?.kept?.directory);
+    expect(await machine.list()).to.include({ secret });
+  });
+
   describeWithReleases('from 0.3.0', () => {
     itIfEvery('migrates a cluster of --keep FILE under load, and then excludes that release', async () => {
       const all = await cluster({ nodes: 3, starting: [] });
