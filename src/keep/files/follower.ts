@@ -74,13 +74,14 @@ export class Follower {
       this.#stopped.signal.throwIfAborted();
       if (!this.checkout.is_current) marker.touch();
       await runSliced(this.checkout.update(), this.#stopped.signal, wait);
-      this.problem = undefined;
     } catch (error) {
       if (error instanceof DamagedReplicaError) onDamaged(error);
       this.problem = describeError(error);
       throw error;
     }
     if (!this.checkout.has_all_names) return;
+    // Not earlier: after a failed write, a pass succeeds that only schedules the file's replacement.
+    this.problem = undefined;
     this.is_ready = true;
     known.clear();
     marker.coverAll();

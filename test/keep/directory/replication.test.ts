@@ -175,6 +175,27 @@ describe('keep, directory: replication', function () {
     expect(replica.displaced('before-1')).to.deep.equal({ 'uploads/photo': 'the only copy' });
   });
 
+  it('reports a problem for as long as a file does not fit on the replica', async () => {
+    const pair = newPair();
+    const { service, replica, settings } = pair.replica;
+    await pair.promote();
+    await pair.replicated();
+    fs.writeFileSync(pair.primary.at('file'), 'contents');
+    await pair.cut();
+    const problem = async (): Promise<unknown> => (await service.status({ pids: [], entry: 0 })).problem;
+    const seen: Promise<unknown>[] = [];
+    replica.store.contents.read = () => {
+      seen.push(problem());
+      throw new Error('ENOSPC');
+    };
+    await service.follow(settings);
+    for (let i = 0; i < 3; i++) await service.settle().catch(() => undefined);
+    expect(await Promise.all(seen.slice(1, 3))).to.deep.equal(['ENOSPC', 'ENOSPC']);
+    Reflect.deleteProperty(replica.store.contents, 'read');
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+    expect(await problem()).to.equal(undefined);
+  });
+
   it('neither replicates nor touches ignored paths, and takes the patterns from the log', async () => {
     const pair = newPair();
     const { primary, replica } = pair;
