@@ -38,7 +38,7 @@ export class BlindSpots {
   watch(node: Node, path: string): void {
     if (mutants.file_unwatched) return;
     if (this.#watched.size >= this.#watch_limit) {
-      this.#releaseWatches();
+      this.releaseWatches();
       this.#watch_limit = this.#watched.size + MAX_FILE_WATCHES;
     }
     this.#tree.watch(node, path);
@@ -53,7 +53,7 @@ export class BlindSpots {
   /** Called every second with the program's processes, after the events were drained. */
   poll(pids: readonly number[], distrust: (node: Node) => void): void {
     this.#pids = pids;
-    this.#releaseWatches();
+    this.releaseWatches();
     this.#checkStamps(distrust);
     if (mutants.mappings_ignored) return;
     const found = [...mappedFiles(pids, this.#tree.path)].flatMap((path) => this.#nodeAt(path) ?? []);
@@ -68,7 +68,8 @@ export class BlindSpots {
     return names.reduce<Node | undefined>((node, name) => node?.entries?.get(name), this.#tree.root);
   }
 
-  #releaseWatches(): void {
+  /** Removes the watches of the files that are closed and have no name outside. */
+  releaseWatches(): void {
     if (this.#watched.size === 0) return;
     const tree = this.#tree;
     const open = openInodes(this.#pids);

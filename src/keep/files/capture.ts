@@ -158,6 +158,8 @@ export class Capture {
     } catch (error) {
       if (error instanceof DamagedReplicaError) throw error;
       this.#round = undefined;
+      // At the inotify limit, the watches of new files may be all that blocks the cut.
+      if (error instanceof KeepError) this.#blind.releaseWatches();
       const reason =
         error instanceof KeepError
           ? error.message

@@ -111,9 +111,10 @@ export class Scanner {
     else if (type === 'directory') {
       if (is_moved && tree.ignore.is_anchored) tree.markSubtree(node);
     } else {
-      if (known === undefined) onNewFile(node, path);
       if (known === undefined || has_event || node.stamp !== stampOf(stats) || isRacy(node))
         tree.dirty_files.add(node);
+      // Last, because it throws at the inotify limit.
+      if (known === undefined) onNewFile(node, path);
     }
   }
 

@@ -2,6 +2,8 @@ import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { KeepError } from '../../../src/keep/common/errors.js';
+import { Tree } from '../../../src/keep/files/tree.js';
 import { changeSomething, generator, linkSomething } from './operations.js';
 import { describeTree, itDetecting, usePair, type Machine } from './support.js';
 
@@ -194,6 +196,31 @@ describe('keep, directory: replication', function () {
     Reflect.deleteProperty(replica.store.contents, 'read');
     expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
     expect(await problem()).to.equal(undefined);
+  });
+
+  it('gives up the watches of closed files when the inotify limit is reached', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    await pair.promote();
+    await pair.cut();
+    // No process has this ID, so the program has no open files.
+    await primary.service.status({ pids: [2 ** 30], entry: 0 });
+    const watch = Object.getOwnPropertyDescriptor(Tree.prototype, 'watch')!;
+    Tree.prototype.watch = function (node, path) {
+      if (this.watches >= 8 && node.watcher === undefined) throw new KeepError('unreadable', 'the limit');
+      (watch.value as Tree['watch']).call(this, node, path);
+    };
+    try {
+      for (let i = 0; i < 3; i++) {
+        fs.mkdirSync(primary.at(`${i}/below`), { recursive: true });
+        for (let j = 0; j < 4; j++) fs.writeFileSync(primary.at(`${i}/${j}`), 'upload');
+      }
+      let steps = 0;
+      while ((await pair.step()).outcome !== 'complete') expect(++steps, 'blocked cuts').to.be.below(30);
+    } finally {
+      Object.defineProperty(Tree.prototype, 'watch', watch);
+    }
+    expect(await pair.replicated()).to.deep.equal(describeTree(primary.path));
   });
 
   it('neither replicates nor touches ignored paths, and takes the patterns from the log', async () => {
