@@ -500,7 +500,7 @@ export class ProgramManager {
   #closeEpoch(): void {
     const epoch = this.#epoch;
     this.#epoch = undefined;
-    if (epoch?.directory !== undefined && !this.#is_stopping) void this.#directory?.release();
+    if (epoch?.directory !== undefined && !this.#is_stopping) void this.#directory?.endEpoch();
     const is_final = this.#is_stopping && (!this.#is_handed_over || this.#options.is_shared);
     try {
       epoch?.close(is_final ? 'stopped' : 'superseded', is_final);

@@ -41,6 +41,8 @@ export interface DirectoryMarker {
   /** The name of the node's journal, and the number of entries that it knew to be chosen. */
   readonly journal: string;
   readonly entry: number;
+  /** The identity of the directory. The periods do not apply to another one that has taken its place. */
+  readonly top: string;
   /** The periods in which the node watched the directory, in Unix time. */
   readonly periods: readonly (readonly [since_ms: number, until_ms: number])[];
 }
@@ -59,6 +61,25 @@ export function readDirectoryMarker(state_path: string): DirectoryMarker | undef
   }
 }
 
+/** `draft` is a name that no other process writes to. */
+function writeDirectoryMarker(state_path: string, marker: DirectoryMarker, draft: string): void {
+  try {
+    writeFileSync(join(state_path, draft), JSON.stringify(marker), { mode: 0o600 });
+    renameSync(join(state_path, draft), join(state_path, 'marker'));
+  } catch {
+    // The disk is full. Without a current marker, differing files are set aside instead of discarded.
+  }
+}
+
+/** Extends the last period to the present. */
+export function extendDirectoryMarker(state_path: string): void {
+  const marker = readDirectoryMarker(state_path);
+  const last = marker?.periods.at(-1);
+  if (marker === undefined || last === undefined || last[1] >= Date.now()) return;
+  const periods = marker.periods.with(-1, [last[0], Date.now()]);
+  writeDirectoryMarker(state_path, { ...marker, periods }, 'marker.extended');
+}
+
 /** Activity is recorded this far ahead, so that the marker need not be written for each change. */
 const LEASE_MS = 2_000;
 /** File timestamps lag behind the clock by up to one tick. */
@@ -67,14 +88,21 @@ const MAX_PERIODS = 8;
 
 /** Records in the marker that changes to the directory come from the checkout or from the primary's program. */
 export class MarkerKeeper {
-  readonly #path: string;
+  readonly #state_path: string;
+  readonly #top: string;
   #earlier: DirectoryMarker['periods'];
   #since_ms = Date.now() - TICK_MS;
   #until_ms = 0;
   owner: Pick<DirectoryMarker, 'journal' | 'entry'>;
 
-  constructor(state_path: string, owner: MarkerKeeper['owner'], earlier: DirectoryMarker | undefined) {
-    this.#path = join(state_path, 'marker');
+  constructor(
+    state_path: string,
+    top: string,
+    owner: MarkerKeeper['owner'],
+    earlier: DirectoryMarker | undefined,
+  ) {
+    this.#state_path = state_path;
+    this.#top = top;
     this.owner = owner;
     this.#earlier = earlier?.periods.slice(1 - MAX_PERIODS) ?? [];
   }
@@ -92,14 +120,10 @@ export class MarkerKeeper {
     this.#until_ms = Date.now() + lease_ms;
     const marker: DirectoryMarker = {
       ...this.owner,
+      top: this.#top,
       periods: [...this.#earlier, [this.#since_ms, this.#until_ms]],
     };
-    try {
-      writeFileSync(`${this.#path}.new`, JSON.stringify(marker), { mode: 0o600 });
-      renameSync(`${this.#path}.new`, this.#path);
-    } catch {
-      // The disk is full. Without a current marker, differing files are set aside instead of discarded.
-    }
+    writeDirectoryMarker(this.#state_path, marker, 'marker.new');
   }
 
   /** Ends the period now, once the program has exited. Any later change is the user's. */

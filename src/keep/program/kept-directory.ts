@@ -9,7 +9,12 @@ import type { Epochs } from '../common/log-entries.js';
 import { setAsideDirectories } from '../files/displaced.js';
 import { IgnoreRules } from '../files/ignore.js';
 import { isWithin, list, lstat, toBytePath, typeOf } from '../files/paths.js';
-import { INNER_STATE, readDirectoryMarker, statePathOf } from '../files/state-directory.js';
+import {
+  extendDirectoryMarker,
+  INNER_STATE,
+  readDirectoryMarker,
+  statePathOf,
+} from '../files/state-directory.js';
 import {
   ReplicaUnavailableError,
   type ControlClient,
@@ -199,6 +204,12 @@ export class KeptDirectory {
     await unlessUnavailable(this.#options.control.request('release', {}), true);
   }
 
+  /** As `release`, on the primary. The program may have outlived the replica process, which renews the marker. */
+  async endEpoch(): Promise<void> {
+    if (this.#has_tree) extendDirectoryMarker(statePathOf(this.path));
+    await this.release();
+  }
+
   noteEpochs({ has_tree, has_files, is_directory }: Epochs): void {
     this.#has_tree = has_tree === true;
     this.#is_directory = is_directory === true;
@@ -210,9 +221,11 @@ export class KeptDirectory {
     const { control, cluster, is_shared } = this.#options;
     if (!this.is_certain) return;
     try {
-      if (!this.#has_tree)
+      if (!this.#has_tree) {
+        // A directory that cannot be read must not be taken for an empty one.
+        this.#has_files = true;
         this.#has_files = hasFiles(toBytePath(this.path), this.#rules, this.#replicated.map(toBytePath));
-      else if (is_replica && !is_shared) await control.request('follow', this.#settings);
+      } else if (is_replica && !is_shared) await control.request('follow', this.#settings);
       this.#status = await control.request('status', { pids: pids(), entry: cluster().entry });
       this.#problem = this.#status.problem;
       this.#logStatus(this.#status);

@@ -164,9 +164,10 @@ export class DirectoryService implements Methods, ReplicaListener {
     replica.finish();
     mkdirSync(path, { recursive: true });
     if (!is_own) resetState(state_path);
-    const earlier = readDirectoryMarker(state_path);
-    const marker = new MarkerKeeper(state_path, { journal, entry }, earlier);
     const tree = new Tree(toBytePath(path), rulesOf(replica.store.ignore, settings));
+    const found = readDirectoryMarker(state_path);
+    const earlier = found?.top === tree.root.identity ? found : undefined;
+    const marker = new MarkerKeeper(state_path, tree.root.identity, { journal, entry }, earlier);
     const known = is_own
       ? new Map([...loadKnownFiles(state_path), ...this.#known])
       : new Map<string, string>();

@@ -177,6 +177,19 @@ describe('keep, directory: replication', function () {
     expect(replica.displaced('before-1')).to.deep.equal({ 'uploads/photo': 'the only copy' });
   });
 
+  it('sets aside a directory that has replaced the whole one while the node was running', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    await pair.promote();
+    await pair.cut();
+    fs.mkdirSync(join(pair.top, 'backup'));
+    fs.writeFileSync(join(pair.top, 'backup/photo'), 'the only copy');
+    fs.renameSync(primary.path, `${primary.path}.old`);
+    fs.renameSync(join(pair.top, 'backup'), primary.path);
+    await pair.promote();
+    expect(primary.displaced('before-1')).to.deep.equal({ photo: 'the only copy' });
+  });
+
   it('reports a problem for as long as a file does not fit on the replica', async () => {
     const pair = newPair();
     const { service, replica, settings } = pair.replica;
