@@ -447,11 +447,7 @@ export class ProgramManager {
   /** A migration to a directory that has not completed is not repeated, because it interrupts the service. */
   #abandonMigration(): boolean {
     const { is_directory, has_files, has_tree } = this.#state.epochs;
-    if (!is_directory || !has_files || has_tree || this.#directory?.has_failed !== false) return false;
-    this.#directory.has_failed = true;
-    const text = `cannot start to replicate ${this.#directory.path}; only the databases are replicated. Remove the cause logged above, and restart this node to try again`;
-    this.#options.log('error', 'keep-failed', text);
-    return true;
+    return is_directory === true && has_files && !has_tree && this.#directory?.abandonMigration() === true;
   }
 
   #newEpoch(number: number, peers: ReplicationPeers, is_directory: boolean): PrimaryEpoch {

@@ -57,6 +57,22 @@ describe('keep, who could run the program', () => {
     }
   });
 
+  it('waits longer for the source of a migration, until its directory is committed', () => {
+    const eligible = (heard_ms_ago: number, more = {}): number[] => {
+      const members = [0, heard_ms_ago, heard_ms_ago].map((ms, i) => ({
+        ...HOLDER,
+        node: i + 1,
+        heard_ms_ago: ms,
+      }));
+      const peers = { self: 1, leader_timeout_ms: 400, voters: 3, members } as unknown as ReplicationPeers;
+      const epochs = { ...NO_EPOCH, node: 2, has_files: true, is_directory: true, ...more } as const;
+      return new Candidates(peers, () => undefined).eligible(epochs).map(({ node }) => node);
+    };
+    expect(eligible(5_000)).to.deep.equal([1, 2]);
+    expect(eligible(11_000)).to.deep.equal([1]);
+    expect(eligible(5_000, { has_tree: true })).to.deep.equal([1]);
+  });
+
   it('knows that the log answers nobody when most members are gone', () => {
     const members = [0, 900, 1_100].map((heard_ms_ago, i) => ({ ...HOLDER, node: i + 1, heard_ms_ago }));
     const hasMajority = (voters: number): boolean =>

@@ -19,6 +19,12 @@ const LOG_MS = 10_000;
  */
 const GONE_MS = 1_000;
 
+/**
+ * The source of a migration may be unreachable this much longer. The copy loads it heavily, the service is
+ * paused anyway, and a failover would discard all progress.
+ */
+const MIGRATION_GRACE_MS = 10_000;
+
 /** Determines which members can become the primary, and which one is. */
 export class Candidates {
   readonly #peers: ReplicationPeers;
@@ -37,10 +43,13 @@ export class Candidates {
     this.#log = log;
   }
 
-  get #reachable(): ReplicationMember[] {
+  /** `source` is the member whose directory a migration is copying. */
+  #reachable(source?: number): ReplicationMember[] {
     const { members, leader_timeout_ms } = this.#peers;
     const { failover_ms } = timeoutsFor(leader_timeout_ms);
-    return members.filter(({ heard_ms_ago }) => heard_ms_ago <= failover_ms);
+    return members.filter(
+      ({ node, heard_ms_ago }) => heard_ms_ago <= failover_ms + (node === source ? MIGRATION_GRACE_MS : 0),
+    );
   }
 
   /** Whether enough voters are up for the log to respond. */
@@ -57,8 +66,9 @@ export class Candidates {
    * Returns the eligible members, best first: those without a known problem, then this node, then by
    * replication lag.
    */
-  eligible({ has_files, is_directory }: Epochs): Member[] {
-    const voters = this.#reachable.filter(({ role }) => role === 'voter');
+  eligible({ has_files, is_directory, has_tree, node: primary }: Epochs): Member[] {
+    const source = has_files && is_directory && !has_tree ? primary : undefined;
+    const voters = this.#reachable(source).filter(({ role }) => role === 'voter');
     const format =
       !has_files && (is_directory ?? wantsDirectory(voters)) && ({ is_directory: true } as const);
     const suitable = has_files ? voters : this.#firstPrimaries(voters, format !== false);
@@ -78,7 +88,7 @@ export class Candidates {
    * all members are configured for that.
    */
   migrationTarget(): Member | undefined {
-    const voters = this.#reachable.filter(({ role }) => role === 'voter');
+    const voters = this.#reachable().filter(({ role }) => role === 'voter');
     const sources = wantsDirectory(voters) ? this.#firstPrimaries(voters, true) : [];
     this.#migration_wait =
       typeof sources === 'string' ? `the directory is not replicated yet: ${sources}` : undefined;
@@ -140,7 +150,7 @@ export class Candidates {
   /** Logs a new primary and transfers leadership to it, because each response waits for the leader. */
   followPrimary(): void {
     const { self, leads } = this.#peers;
-    const primary = this.#reachable.find(({ runs }) => runs > 0);
+    const primary = this.#reachable().find(({ runs }) => runs > 0);
     if (primary !== undefined) this.#notePrimary(primary);
     const now_ms = performance.now();
     this.#leads_ms = leads ? (this.#leads_ms ?? now_ms) : undefined;

@@ -17,7 +17,7 @@ export function directorySources(
     members.map(({ address }) => formatAddress(address)).join(' and ');
   const others = voters.filter(({ directory }) => directory === undefined);
   if (others.length > 0)
-    return `--keep names no directory on ${names(others)}. Upgrade paxosd there if necessary, and use the same --keep flags on all nodes`;
+    return `--keep names no directory on ${names(others)}, or the migration has failed there (see that node's log). Upgrade paxosd there if necessary, and use the same --keep flags on all nodes`;
   const chosen = voters.filter(({ directory }) => directory === 'adopt');
   if (chosen.length > 1) return `${names(chosen)} have --keep-adopt. Remove it from all nodes but one`;
   const owners = chosen.length > 0 ? chosen : voters.filter(({ directory }) => directory === 'files');

@@ -50,6 +50,8 @@ const PROGRESS_MS = 5_000;
 const MAX_WATCH_SHARE = 0.8;
 /** A directory with this many subdirectories counts as having files. */
 const MAX_SEARCHED = 1_000;
+/** A migration is abandoned after this many interrupted copies, because each pauses the service. */
+const MAX_MIGRATIONS = 3;
 
 /** The node's view of the directory of `--keep DIR`. The replica process reads and writes its files. */
 export class KeptDirectory {
@@ -67,8 +69,9 @@ export class KeptDirectory {
   #logged: string | undefined;
   #progress_ms = 0;
   #has_warned = false;
-  /** Set when the migration from `--keep FILE` has failed here. It is not tried again until a restart. */
-  has_failed = false;
+  /** The epochs in which this node has begun a migration from `--keep FILE`, and whether it has given up. */
+  readonly #migrations = new Set<number>();
+  #has_failed = false;
 
   constructor(options: KeptDirectoryOptions) {
     this.#options = options;
@@ -94,7 +97,7 @@ export class KeptDirectory {
 
   /** The `directory` field of this node's report, until the log has a directory. */
   get report(): ReplicationReport['directory'] {
-    if (this.has_failed || this.#has_tree) return undefined;
+    if (this.#has_failed || this.#has_tree) return undefined;
     if (!this.is_certain) return existsSync(this.#options.path) ? undefined : 'missing';
     if (this.#options.is_shared) return 'empty';
     if (this.#options.is_source) return 'adopt';
@@ -196,6 +199,7 @@ export class KeptDirectory {
   /** Resolves to false if the replica is not in `epoch`. */
   async promote(epoch: number): Promise<boolean> {
     this.#problem = undefined;
+    if (!this.#has_tree && this.#replicated.length > 0) this.#migrations.add(epoch);
     return unlessUnavailable(this.#options.control.request('promote', { ...this.#settings, epoch }), false);
   }
 
@@ -207,7 +211,19 @@ export class KeptDirectory {
   /** As `release`, on the primary. The program may have outlived the replica process, which renews the marker. */
   async endEpoch(): Promise<void> {
     if (this.#has_tree) extendDirectoryMarker(statePathOf(this.path));
+    else if (this.#migrations.size >= MAX_MIGRATIONS)
+      this.abandonMigration(
+        `The copy was interrupted ${MAX_MIGRATIONS} times. If the machines are overloaded, raise --leader-timeout-ms`,
+      );
     await this.release();
+  }
+
+  /** Prevents another migration until the node restarts. Returns false if that was done before. */
+  abandonMigration(remedy = 'Remove the cause logged above'): boolean {
+    if (this.#has_failed) return false;
+    const text = `cannot start to replicate ${this.path}; only the databases are replicated. ${remedy}, and restart this node to try again`;
+    this.#options.log('error', 'keep-failed', text);
+    return (this.#has_failed = true);
   }
 
   noteEpochs({ has_tree, has_files, is_directory }: Epochs): void {

@@ -9,13 +9,13 @@ import { usePair, type Machine } from './support.js';
 const NOBODY = 65_534;
 
 /** The node of a machine whose replica process is not running. */
-function nodeOf({ path, folder }: Machine): KeptDirectory {
+function nodeOf({ path, folder }: Machine, databases: string[] = []): KeptDirectory {
   const log = (): void => undefined;
   return new KeptDirectory({
     path,
     folder,
     log,
-    databases: [],
+    databases,
     patterns: [],
     is_source: false,
     is_shared: false,
@@ -41,6 +41,19 @@ describe('keep, directory: the node', () => {
     await poll;
     fs.chmodSync(primary.at('uploads'), 0o700);
     expect(node.report).to.equal('files');
+  });
+
+  it('abandons a migration after three interrupted copies', async () => {
+    const { primary } = newPair();
+    const node = nodeOf(primary, [primary.at('db')]);
+    node.noteEpochs({ ...NO_EPOCH, has_files: true, is_directory: true });
+    const reports = [];
+    for (const epoch of [2, 4, 6]) {
+      await node.promote(epoch);
+      await node.endEpoch();
+      reports.push(node.report);
+    }
+    expect(reports).to.deep.equal(['empty', 'empty', undefined]);
   });
 
   it('discards what the program wrote after the replica process had died', async () => {
