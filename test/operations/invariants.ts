@@ -92,11 +92,13 @@ async function checkData(deployment: Deployment): Promise<void> {
 }
 
 function isOnDisk({ path, marker }: UserFile): boolean {
-  return readdirSync(dirname(path))
-    .filter((name) => name.startsWith(basename(path)))
+  // With --keep DIR, files are moved aside into a directory within the volume, or next to it.
+  const top = dirname(dirname(path));
+  return readdirSync(top, { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.startsWith('program') && basename(name).startsWith(basename(path)))
     .some((name) => {
       try {
-        return readFileSync(join(dirname(path), name)).includes(marker);
+        return readFileSync(join(top, name)).includes(marker);
       } catch (error) {
         if (['ENOENT', 'EISDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return false;
         throw error;

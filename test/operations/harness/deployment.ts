@@ -40,7 +40,7 @@ export interface NodeStatus {
   readonly app: { readonly version?: string; readonly failing_entry?: number | null };
   readonly leader: string | null;
   readonly entries: { readonly chosen: number };
-  readonly kept?: { readonly runs_on: string | null };
+  readonly kept?: { readonly runs_on: string | null; readonly directory?: object };
   readonly backup?: { readonly timeline: string | null; readonly lag_ms: number; readonly uploaded: number };
   readonly security?: { readonly key: string | null };
 }

@@ -8,7 +8,7 @@ import { poll, Violation, within } from './violation.js';
 import { Volume } from './volume.js';
 
 /** Flags of `paxosd start` with their values. An undefined value omits the flag. */
-export type Flags = Readonly<Record<string, string | true | undefined>>;
+export type Flags = Readonly<Record<string, string | readonly string[] | true | undefined>>;
 
 interface Ports {
   node: number;
@@ -70,7 +70,7 @@ export class Machine {
   /** Starts the node and waits until it serves HTTP or has exited. */
   async launch(flags: Flags): Promise<void> {
     const args = Object.entries({ ...flags, ...this.overrides }).flatMap(([flag, value]) =>
-      value === undefined ? [] : value === true ? [flag] : [flag, value],
+      value === undefined ? [] : value === true ? [flag] : [value].flat().flatMap((one) => [flag, one]),
     );
     const node = new Program(this.name, this.build.paxosd('start', ...args), { cwd: this.directory });
     this.processes.push(node);

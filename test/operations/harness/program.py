@@ -1,8 +1,11 @@
 """The SQLite program of the operations test. It stores one row for each write.
 
+If there is a directory "uploads" next to the database, a write also stores a file, without which it does not count.
+
 program.py DATABASE serve PORT   POST /ID inserts a row; GET / returns all IDs as JSON;
                                  after POST /hang the program still listens, but never responds
 program.py DATABASE insert ID    inserts a row and exits, like an administrative command
+program.py DATABASE uploads      creates that directory
 program.py DATABASE list         prints all IDs as JSON
 """
 
@@ -12,8 +15,10 @@ import sys
 import threading
 from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 DATABASE, COMMAND, *ARGUMENTS = sys.argv[1:]
+UPLOADS = Path(DATABASE).with_name("uploads")
 
 RESPONSIVE = threading.Event()
 RESPONSIVE.set()
@@ -25,11 +30,16 @@ def execute(statement: str, *parameters: str) -> list[str]:
 
 
 def insert(write_id: str) -> list[str]:
+    if UPLOADS.is_dir():
+        (UPLOADS / write_id).write_text(write_id)
+        return execute("insert into writes values (?, null)", write_id)
     return execute("insert into writes values (?, randomblob(1000))", write_id)
 
 
 def list_ids() -> list[str]:
-    return execute("select id from writes")
+    uploads = execute("select id from writes where padding is null")
+    complete = [name for name in uploads if (UPLOADS / name).is_file() and (UPLOADS / name).read_text() == name]
+    return execute("select id from writes where padding is not null") + complete
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -56,6 +66,8 @@ class Handler(BaseHTTPRequestHandler):
 
 if COMMAND == "list":
     print(json.dumps(list_ids()))
+elif COMMAND == "uploads":
+    UPLOADS.mkdir()
 else:
     execute("create table if not exists writes (id text, padding blob)")
     if COMMAND == "insert":

@@ -10,6 +10,7 @@ import type { Procedure } from './procedure.js';
 import { PROXY } from './proxy.js';
 import { RESTARTS } from './restarts.js';
 import { ROLLOUTS } from './rollouts.js';
+import { DIRECTORIES } from './directories.js';
 
 /** Every procedure that a seed can select. */
 export const PROCEDURES: readonly Procedure[] = [
@@ -24,4 +25,5 @@ export const PROCEDURES: readonly Procedure[] = [
   ...ADMINISTRATION,
   ...MISTAKES,
   ...PAIRS,
+  ...DIRECTORIES,
 ];

@@ -11,7 +11,7 @@ import { isInstalled, type Procedure } from './procedure.js';
 export const INITIAL_MEMBERS = 3;
 
 /** Creates the key, the machines and their data directories. */
-async function initialize(deployment: Deployment): Promise<Machine[]> {
+export async function initialize(deployment: Deployment): Promise<Machine[]> {
   const { members } = deployment.model;
   if (deployment.options.has_key) {
     await deployment.succeed('key', 'new', deployment.key_file);

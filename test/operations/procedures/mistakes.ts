@@ -11,7 +11,7 @@ import { poll } from '../harness/violation.js';
 import { awaitRecovery } from '../invariants.js';
 import { insertByHand } from './installation.js';
 import { addMember, startNewMember } from './membership.js';
-import { isHealthy, isHealthySqlite, pickSignal, type Procedure } from './procedure.js';
+import { isHealthy, isHealthyDatabase, isHealthySqlite, pickSignal, type Procedure } from './procedure.js';
 import { switchoverCommand } from './restarts.js';
 import { isPlaceholder } from '../../../src/keep/program/working-file.js';
 
@@ -38,7 +38,9 @@ interface WrongFlags extends Pick<Procedure, 'name' | 'weight' | 'precondition'>
 
 async function applyOverrides(deployment: Deployment, machine: Machine, mistake: WrongFlags): Promise<void> {
   machine.overrides = mistake.overrides(machine, (await freePorts(1))[0]!, deployment);
-  const flags = Object.entries(machine.overrides).map(([flag, value]) => `${flag} ${value ?? '(omitted)'}`);
+  const flags = Object.entries(machine.overrides).map(
+    ([flag, value]) => `${flag} ${String(value ?? '(omitted)')}`,
+  );
   deployment.trace(`${machine.name} gets ${flags.join(', ')}`);
 }
 
@@ -121,7 +123,7 @@ const SERVICE_FLAG_MISTAKES: readonly WrongFlags[] = [
   },
   {
     name: 'wrong-database-path',
-    precondition: isHealthySqlite,
+    precondition: isHealthyDatabase,
     is_detectable: true,
     overrides: ({ program_volume }) => ({ '--keep': join(program_volume.path, 'date.db') }),
   },
