@@ -26,7 +26,7 @@ configs:
       key: /run/secrets/key
       data-dir: /data/node
       http: 0.0.0.0:8001
-      run: python3 /srv/notes/notes.py 8000 /data/notes.db
-      keep: /data/notes.db
+      run: python3 /srv/notes/notes.py 8000 /data/files/notes.db
+      keep: /data/files/
       front: 0.0.0.0:8090=8000
       front-mode: http

@@ -9,9 +9,9 @@ data-dir: /var/lib/paxosd-notes
 http: 0.0.0.0:8001
 
 # The program listens on 127.0.0.1:8000. Clients connect to port 8090 of any machine.
-run: python3 notes.py 8000
+run: python3 notes.py 8000 data/notes.db
 # A SQLite database, or the directory with all data of the program.
-keep: /srv/notes/data.db
+keep: /srv/notes/data/
 front: 0.0.0.0:8090=8000
 # HTTP mode passes on client addresses, and holds requests during a switchover. Omit it for other protocols.
 front-mode: http

@@ -23,7 +23,7 @@ interface Page {
 
 const PAGES: readonly Page[] = [
   { name: 'typescript', tool: 'npm', npm: 12 },
-  { name: 'sqlite', tool: 'python3', npm: 11 },
+  { name: 'program', tool: 'python3', npm: 11 },
   { name: 'shell', tool: 'bash', npm: 11 },
   { name: 'python', tool: 'python3', npm: 10 },
   { name: 'go', tool: 'go', env: GO.env, npm: 12 },
@@ -71,7 +71,7 @@ describe('the tutorials', function () {
         ['--listen 127.0.0.1:7001', `--listen 127.0.0.1:${base}`],
         ['notes.py 8000', `notes.py ${program}`],
         ['8090=8000', `${front}=${program}`],
-        ['guests.py 8000', `guests.py ${program}`],
+        ['--hosts 127.0.0.1:8000', `--hosts 127.0.0.1:${program}`],
         ...[0, 1, 2].map((node) => [`127.0.0.1:${8090 + node}`, `127.0.0.1:${front + node}`] as const),
       ],
     });
