@@ -2,13 +2,11 @@ import type { FSWatcher } from 'node:fs';
 import { resolve } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../common/errors.js';
-import type { Log } from '../common/logging.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import { OptionError } from '../server/common/options.js';
-import type { DirectoryReport, ProgramCondition, ProgramReport } from '../server/members/program-status.js';
+import type { ProgramCondition, ProgramReport } from '../server/members/program-status.js';
 import type { ReplicationPeers } from '../server/members/replication-peers.js';
-import { Eligibility } from './eligibility.js';
 import { admission } from './exec/admission.js';
 import { ExecServer } from './exec/server.js';
 import { Candidates } from './primary/candidates.js';
@@ -30,14 +28,10 @@ import {
   type ProgramState,
   type ProgramTimer,
 } from './primary/state-machine.js';
-import { DatabaseNames } from './program/database-names.js';
-import { InitialDatabases } from './program/initial-database.js';
-import type { Marker } from './program/marker.js';
 import { StartLock } from './program/start-lock.js';
 import { programUrl, type Supervision } from './program/supervision.js';
 import { ABORT_TIMEOUT_MS, Program } from './program/supervisor.js';
 import { UnreplicatedFiles } from './program/unreplicated-files.js';
-import { WorkingFiles } from './program/working-files.js';
 import { OutputGate } from './proxy/output-gate.js';
 import { ProgramProxy, type ProxySettings } from './proxy/proxy.js';
 import type { Upstream } from './proxy/router.js';
@@ -46,8 +40,7 @@ import { sizeOf } from './replica/snapshot.js';
 import { Stats } from './stats.js';
 import { StrayDatabases } from './program/stray-database.js';
 import { DirectoryCapture } from './primary/directory-capture.js';
-import { KeptDirectory, unlessUnavailable, type KeptDirectoryOptions } from './program/kept-directory.js';
-import { ControlClient } from './replica/control.js';
+import { ProgramData, type DataSettings } from './program-data.js';
 
 /**
  * Polling intervals: the other members; the replica, in case inotify is unavailable; this machine's
@@ -78,28 +71,15 @@ export interface ProxyPorts {
   readonly port: number;
 }
 
-export interface ProgramManagerOptions {
-  /** The directory of this node's replica. */
-  readonly folder: string;
-  /** The program's databases as absolute paths, and as the user named them. */
-  readonly files: readonly string[];
-  readonly names: readonly string[];
-  /** The `--keep` argument that is or may become a directory. See `KeptDirectoryOptions`. */
-  readonly directory: Pick<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'> | undefined;
+export interface ProgramManagerOptions extends DataSettings {
   /** Databases of the program that need not be replicated, as absolute paths. */
   readonly ignored: readonly string[];
-  /** Whether names that differ from those of the last run are intended. */
-  readonly is_renamed: boolean;
-  /** Whether all nodes run on this machine with the same paths. */
-  readonly is_shared: boolean;
-  readonly run: string;
   readonly fronts: readonly ProxyPorts[];
   readonly max_connections: number;
   readonly proxy: ProxySettings;
   readonly start_timeout_ms: number;
   readonly supervision: Supervision;
   readonly data_dir: string;
-  readonly log: Log;
 }
 
 /**
@@ -110,17 +90,12 @@ export interface ProgramManagerOptions {
 export class ProgramManager {
   readonly #options: ProgramManagerOptions;
   readonly #stats: Stats;
-  readonly #files: WorkingFiles;
-  readonly #directory: KeptDirectory | undefined;
-  readonly #control: ControlClient;
-  readonly #names: DatabaseNames;
+  readonly #data: ProgramData;
   readonly #program: Program;
   readonly #exec: ExecServer;
   readonly #lock: StartLock;
-  readonly #eligibility: Eligibility;
   readonly #unreplicated: UnreplicatedFiles;
   readonly #strays: StrayDatabases;
-  readonly #initial = new InitialDatabases();
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
   readonly #proxy: ProgramProxy;
   readonly #timers = new Map<ProgramTimer, NodeJS.Timeout>();
@@ -137,7 +112,6 @@ export class ProgramManager {
   /** Serializes all work on the program's files. */
   #work: Promise<void> = Promise.resolve();
   #is_checking = false;
-  #directory_poll: Promise<void> | undefined;
   #is_migrating = false;
   #replica_version = '';
   #members_text = '';
@@ -154,30 +128,27 @@ export class ProgramManager {
   #unhealthy_ms = -Infinity;
 
   constructor(options: ProgramManagerOptions) {
-    const { folder, files: paths, names, run, fronts } = options;
+    const { files: paths, run, fronts } = options;
     this.#stats = new Stats(options.log);
     const { log } = this.#stats;
     const ports = fronts.map(({ port }) => port);
     this.#options = { ...options, log };
     this.#start_timeout_ms = options.start_timeout_ms;
     this.#unreplicated = new UnreplicatedFiles(options);
-    this.#names = new DatabaseNames(folder, names);
-    const files = (this.#files = new WorkingFiles({
-      paths,
-      folder,
-      log,
-      isActive: () => this.#directory?.is_exclusive !== true,
-      isOwn: (marker) => this.#isOwn(marker),
-    }));
-    this.#control = new ControlClient(folder, log);
-    this.#control.onBusy = () => this.#dispatch({ type: 'timer', timer: 'poll' });
-    this.#directory = this.#newDirectory();
     const program = (this.#program = new Program(
       run,
       paths[0] ?? options.directory?.path ?? '',
       options.log,
       options.supervision,
     ));
+    const data = (this.#data = new ProgramData({
+      ...this.#options,
+      ports,
+      program,
+      state: () => this.#state,
+      peers: () => this.#peers,
+    }));
+    data.control.onBusy = () => this.#dispatch({ type: 'timer', timer: 'poll' });
     this.#exec = new ExecServer({
       program,
       log,
@@ -194,18 +165,12 @@ export class ProgramManager {
       gate: (release) => this.#dispatch({ type: 'output', no: this.#gate.add(release), bytes: 1 }),
     });
     this.#strays = new StrayDatabases({
-      paths: () => files.paths,
+      paths: () => data.files.paths,
       ignored: options.ignored,
       run,
       pids: () => program.serverPids(),
     });
-    this.#lock = new StartLock({
-      files: () => (this.#state.epochs.is_directory && this.#directory) || files,
-      program,
-      run,
-      ports,
-    });
-    this.#eligibility = new Eligibility({ folder, paths, ports, files, program, log });
+    this.#lock = new StartLock({ files: () => data.lockable, program, run, ports });
     this.#proxy = new ProgramProxy({
       ...options.proxy,
       listen: fronts.map(({ listen }) => listen),
@@ -218,39 +183,12 @@ export class ProgramManager {
     });
   }
 
-  #newDirectory(): KeptDirectory | undefined {
-    const { directory, files: databases, is_shared, folder, log } = this.#options;
-    const cluster = (): Pick<Marker, 'journal' | 'entry'> => ({
-      journal: this.#peers?.journal ?? '',
-      entry: this.#peers?.committed ?? 0,
-    });
-    const isOwn = (marker: Pick<Marker, 'journal' | 'entry'>): boolean => this.#isOwn(marker);
-    return (
-      directory &&
-      new KeptDirectory({
-        ...directory,
-        databases,
-        is_shared,
-        folder,
-        control: this.#control,
-        cluster,
-        isOwn,
-        log,
-      })
-    );
-  }
-
   /**
    * Opens the proxy ports, where clients wait from now on. Rejects with a `ListenError` or an `OptionError`.
    */
   async open(): Promise<void> {
-    const { files, is_renamed, log } = this.#options;
-    if (is_renamed) this.#names.confirm();
-    const directory = this.#directory;
-    const fault =
-      (directory?.is_certain === true ? directory.check() : this.#names.fault) ??
-      (directory?.mayProvide(this.#options.run) === true ? undefined : await this.#program.fault()) ??
-      (await this.#files.fault());
+    const { files, log } = this.#options;
+    const fault = await this.#data.check();
     if (fault !== undefined) throw new OptionError(fault);
     if (files.length > 1) {
       const text =
@@ -274,13 +212,13 @@ export class ProgramManager {
     this.#candidates = new Candidates(peers, log);
     await this.#exec.listen(this.#options.data_dir);
     this.#pollReplica();
-    this.#pollMachine();
-    await Promise.all([this.#work, this.#directory_poll]);
+    await this.#pollMachine();
+    await this.#work;
     this.#watcher = watchReplicaState(folder, () => this.#pollReplica());
     this.#intervals = [
       setInterval(() => this.#pollReplica(), REPLICA_MS),
       setInterval(() => this.#pollMembers(), MEMBERS_MS),
-      setInterval(() => this.#pollMachine(), MACHINE_MS),
+      setInterval(() => void this.#pollMachine(), MACHINE_MS),
     ];
     this.#client = await LogClient.open(peers, (session) => this.#dispatch({ type: 'session', session }));
   }
@@ -297,14 +235,13 @@ export class ProgramManager {
     }
     await this.#proxy.finish(() => this.#hasCandidate);
     for (const timer of [...this.#intervals, ...this.#timers.values()]) clearTimeout(timer);
-    this.#initial.stop();
     this.#watcher?.close();
     this.#disconnect();
     const until_ms = performance.now() + LEAVE_MS;
     while (this.#program.pid !== undefined && performance.now() < until_ms) await pause(WAIT_MS);
     this.#closeEpoch();
-    await Promise.race([this.#directory?.release(), pause(LEAVE_MS, undefined, { ref: false })]);
-    this.#control.close();
+    await Promise.race([this.#data.release(), pause(LEAVE_MS, undefined, { ref: false })]);
+    this.#data.close();
     this.#proxy.close();
     this.#exec.close();
     this.#client?.close();
@@ -401,10 +338,6 @@ export class ProgramManager {
       });
   }
 
-  #isOwn({ journal, entry }: Pick<Marker, 'journal' | 'entry'>): boolean {
-    return this.#peers?.isMemberJournal(journal) === true && this.#peers.committed >= entry;
-  }
-
   async #prepare(generation: number, number: number, is_first: boolean): Promise<void> {
     const isWanted = (): boolean => !this.#is_stopping && generation === this.#generation;
     const peers = this.#peers;
@@ -414,40 +347,19 @@ export class ProgramManager {
       const is_directory = this.#state.epochs.is_directory === true;
       // The first copy of a directory is made while the user's own process may still be serving from it.
       if (!(await this.#lock.becomesFree(isWanted, is_directory && is_first ? [] : undefined))) return;
-      if (is_first || this.#state.epochs.has_tree) await this.#files.adopt();
-      while (isWanted() && !(await this.#checkOut(number, is_first))) await pause(WAIT_MS);
+      while (isWanted() && !(await this.#data.checkOut(number, is_first, this.#candidates?.modes)))
+        await pause(WAIT_MS);
       if (!isWanted()) return;
       const epoch = (this.#epoch = this.#newEpoch(number, peers, is_directory));
       if (!is_first) await epoch.capture.follow();
       if (!isWanted()) return;
       epoch.prepared();
-      this.#eligibility.reset();
       this.#dispatch({ type: 'prepared', epoch: number });
     } catch (error) {
       this.#options.log('error', 'keep-failed', describeError(error));
-      this.#abandonMigration();
+      this.#data.abandonMigration();
       if (isWanted()) this.#dispatch({ type: 'unprepared', epoch: number });
     }
-  }
-
-  /** Gives the program's files the replica's state. Returns false if the replica is not in the epoch now. */
-  async #checkOut(epoch: number, is_first: boolean): Promise<boolean> {
-    const { is_directory, has_tree } = this.#state.epochs;
-    if (is_directory ? this.#directory === undefined : this.#directory?.is_exclusive === true)
-      throw new Error(
-        this.#settingsFault ?? 'cannot replicate a directory until all members are configured for it',
-      );
-    if (!is_first && !has_tree) {
-      const is_verified = await unlessUnavailable(this.#control.request('verify', {}), false);
-      if (!is_verified || !(await this.#files.replace(epoch, this.#candidates?.modes))) return false;
-    }
-    return !is_directory || (await this.#directory?.promote(epoch)) === true;
-  }
-
-  /** A migration to a directory that has not completed is not repeated, because it interrupts the service. */
-  #abandonMigration(): boolean {
-    const { is_directory, has_files, has_tree } = this.#state.epochs;
-    return is_directory === true && has_files && !has_tree && this.#directory?.abandonMigration() === true;
   }
 
   #newEpoch(number: number, peers: ReplicationPeers, is_directory: boolean): PrimaryEpoch {
@@ -455,7 +367,7 @@ export class ProgramManager {
     const isCurrent = (): boolean => this.#state.primary?.epoch === number;
     const onLost = (): void => {
       if (!isCurrent()) return;
-      this.#abandonMigration();
+      this.#data.abandonMigration();
       this.#dispatch({ type: 'lost-track' });
     };
     const whyHeld = async (): Promise<string | undefined> => {
@@ -469,7 +381,7 @@ export class ProgramManager {
       );
     };
     const hasOutput = (): boolean => !this.#gate.is_empty || isLeaving(this.#state);
-    const options = { control: this.#control, program: this.#program, hasOutput, whyHeld, onLost, log };
+    const options = { control: this.#data.control, program: this.#program, hasOutput, whyHeld, onLost, log };
     return new PrimaryEpoch({
       number,
       directory: is_directory ? new DirectoryCapture(options) : undefined,
@@ -482,8 +394,8 @@ export class ProgramManager {
       folder,
       run,
       log,
-      files: this.#files,
-      names: this.#names,
+      files: this.#data.files,
+      names: this.#data.names,
       program: this.#program,
       strays: this.#strays,
       isRunning: () =>
@@ -496,7 +408,7 @@ export class ProgramManager {
   #closeEpoch(): void {
     const epoch = this.#epoch;
     this.#epoch = undefined;
-    if (epoch?.directory !== undefined && !this.#is_stopping) void this.#directory?.endEpoch();
+    if (epoch?.directory !== undefined && !this.#is_stopping) void this.#data.endEpoch();
     const is_final = this.#is_stopping && (!this.#is_handed_over || this.#options.is_shared);
     try {
       epoch?.close(is_final ? 'stopped' : 'superseded', is_final);
@@ -536,7 +448,7 @@ export class ProgramManager {
       if (!this.#is_stopping && isWanted()) log('warn', 'keep-ended', `${run} ${reason}${advice}`);
       this.#dispatch({ type: 'ended' });
     };
-    await this.#program.start(lock, onEnded, () => this.#files.unlock(lock));
+    await this.#program.start(lock, onEnded, () => this.#data.files.unlock(lock));
   }
 
   /* --- Replication --- */
@@ -617,10 +529,9 @@ export class ProgramManager {
     const replica = readReplicaState(this.#options.folder);
     if (replica === undefined || replica.version === this.#replica_version) return;
     this.#replica_version = replica.version;
-    this.#directory?.noteEpochs(replica.epochs);
-    if (replica.epochs.has_files) this.#initial.stop();
+    this.#data.noteEpochs(replica.epochs);
     this.#dispatch({ type: 'epoch', epochs: replica.epochs });
-    if (hasOtherFiles(this.#state)) this.#options.log('error', 'keep-waits', this.#settingsFault ?? '');
+    if (hasOtherFiles(this.#state)) this.#options.log('error', 'keep-waits', this.#data.settings_fault ?? '');
   }
 
   #pollMembers(): void {
@@ -628,7 +539,7 @@ export class ProgramManager {
     if (peers === undefined || candidates === undefined) return;
     const { epochs, primary } = this.#state;
     try {
-      if (!epochs.has_files) this.#initial.poll(this.#files.paths, primary === undefined);
+      this.#data.pollMembers();
       if (primary !== undefined) this.#pollProgram();
     } catch (error) {
       this.#options.log('debug', 'keep-failed', describeError(error));
@@ -640,7 +551,6 @@ export class ProgramManager {
     if (text !== this.#members_text) this.#dispatch({ type: 'members', leads, eligible });
     this.#members_text = text;
     candidates.followPrimary();
-    if (peers.holder?.names === this.#names.digests) this.#names.confirm();
     this.#proxy.poll(peers.holder !== undefined);
     peers.look();
   }
@@ -649,7 +559,7 @@ export class ProgramManager {
     const epoch = this.#epoch;
     if (epoch === undefined) return;
     if (epoch.directory === undefined) this.#pollMigration();
-    else if (epoch.directory.problem !== undefined && this.#abandonMigration())
+    else if (epoch.directory.problem !== undefined && this.#data.abandonMigration())
       return this.#dispatch({ type: 'lost-track' });
     epoch.tick();
     if (this.#state.primary?.stage === 'left') this.#exec.abort();
@@ -696,74 +606,16 @@ export class ProgramManager {
     void this.#proxy.drain(() => this.#moveTo(to)).finally(() => (this.#is_migrating = false));
   }
 
-  async #pollDirectory(directory: KeptDirectory): Promise<void> {
-    const isReplica = (): boolean =>
-      this.#is_replica &&
-      this.#state.primary === undefined &&
-      this.#state.program === 'none' &&
-      !this.#is_stopping &&
-      this.#peers?.replica_problem === undefined;
-    if (isReplica() && this.#state.epochs.has_tree) await this.#files.adopt();
-    await directory.poll(isReplica(), () => (this.#state.primary === undefined ? [] : this.#program.pids()));
-  }
-
-  /** Whether the program runs on another node. */
-  get #is_replica(): boolean {
-    const { epochs, node } = this.#state;
-    return epochs.has_files && epochs.node !== node && this.#peers?.holder !== undefined;
-  }
-
-  #pollMachine(): void {
-    if (this.#directory !== undefined)
-      this.#directory_poll ??= this.#pollDirectory(this.#directory)
-        .catch((error: unknown) => this.#options.log('debug', 'keep-failed', describeError(error)))
-        .finally(() => (this.#directory_poll = undefined));
+  #pollMachine(): Promise<void> {
     // A rotated key must be in the credentials before a failover needs them.
     void this.#peers?.credentials().catch(() => undefined);
-    if (this.#is_checking) return;
+    if (!this.#is_checking)
+      this.#enqueue(() => this.#data.pollDatabases().finally(() => (this.#is_checking = false)));
     this.#is_checking = true;
-    this.#enqueue(async () => {
-      try {
-        const { primary, program } = this.#state;
-        if (primary === undefined && program === 'none')
-          await this.#eligibility.pollStandby(this.#is_replica);
-        await this.#eligibility.pollDisks();
-      } finally {
-        this.#is_checking = false;
-      }
-    });
+    return this.#data.pollDirectory(() => this.#is_stopping);
   }
 
   /* --- Status --- */
-
-  /** A difference from the other members' flags that would make this node serve the wrong data. */
-  get #settingsFault(): string | undefined {
-    const { files, epochs } = this.#state;
-    if (epochs.has_tree)
-      return this.#directory === undefined
-        ? 'the cluster replicates a directory, but --keep names only files. Add --keep DIR'
-        : undefined;
-    if (epochs.has_files && this.#directory?.is_exclusive === true)
-      return `the cluster replicates SQLite databases, but --keep names only the directory ${this.#directory.path}. Name the databases too, as on the other nodes`;
-    if (hasOtherFiles(this.#state))
-      return `the cluster replicates ${epochs.files} databases, but --keep names ${files}. Use the same --keep flags on all nodes; only a new cluster can change their number`;
-    const other = this.#peers?.members.find(({ names }) => this.#names.conflictsWith(names));
-    return (
-      other &&
-      `--keep lists the databases in a different order than on member ${other.node}. Use the same order on all nodes`
-    );
-  }
-
-  /** Why the program must not run here. */
-  get #fault(): string | undefined {
-    const { primary, epochs } = this.#state;
-    const fault = this.#eligibility.disk_problem ?? this.#directory?.disk_problem;
-    if (fault !== undefined) return fault;
-    if (primary !== undefined && primary.stage !== 'preparing') return undefined;
-    const initial = epochs.has_files ? undefined : this.#initial.problem;
-    const machine = primary === undefined ? (this.#directory?.fault ?? this.#eligibility.fault) : undefined;
-    return this.#settingsFault ?? initial ?? machine ?? this.#peers?.replica_problem;
-  }
 
   /** Why the program might not work here. Such a node is the last choice at a failover. */
   get #doubt(): string | undefined {
@@ -773,7 +625,7 @@ export class ProgramManager {
     const ports = this.#peers?.holder?.fronts.split(',').length ?? 0;
     const fronts =
       ports > this.#options.fronts.length ? 'it has fewer --front flags than the primary' : undefined;
-    return this.#eligibility.conflict ?? fronts ?? failure ?? this.#directory?.doubt;
+    return this.#data.doubt(fronts ?? failure);
   }
 
   get #retryCommand(): string {
@@ -793,7 +645,7 @@ export class ProgramManager {
   /** Sends this node's state to the other members, if it has changed. */
   #publish(): void {
     const { run, fronts, log } = this.#options;
-    const { primary, session, epochs } = this.#state;
+    const { primary, session } = this.#state;
     const ports = fronts.map(({ listen }) => listen.port);
     const was_serving = this.#is_serving;
     this.#is_serving = this.#epoch?.is_serving === true;
@@ -803,20 +655,18 @@ export class ProgramManager {
       log('info', 'keep-runs', text);
     }
     if (hasFailed(this.#state)) this.#failure ??= this.#stats.problem;
-    const fault = this.#fault;
-    const is_unsettled = !epochs.has_files && primary === undefined && !this.#initial.is_settled;
+    const { fault } = this.#data;
+    const { is_unsettled } = this.#data;
     const is_leaving = this.#is_stopping && !isLeaving(this.#state) && !this.#proxy.is_draining;
     const is_overdue = this.#epoch?.health?.is_overdue === true;
     this.#peers?.tell({
       session: clientId(session),
       runs: this.#is_serving && this.#state.program === 'running' ? (primary?.epoch ?? 0) : 0,
       fronts: ports.join(),
-      file: epochs.has_files ? ','.repeat(this.#state.files - 1) : this.#initial.digests,
+      ...this.#data.report,
       is_failing: fault !== undefined || is_unsettled || is_leaving || is_overdue || isFailing(this.#state),
       problem: fault ?? this.#doubt,
-      names: this.#names.digests,
       modes: this.#epoch?.modes,
-      directory: this.#directory?.report,
       tunnel: true,
       pid: this.#epoch?.health?.listener ?? this.#program.pid,
       health: this.#condition,
@@ -830,30 +680,28 @@ export class ProgramManager {
   }
 
   get #report(): ProgramReport {
-    const { folder, names, run } = this.#options;
+    const { folder, run } = this.#options;
+    const data = this.#data.status;
     const { epochs } = this.#state;
     const wal_sizes = this.#epoch?.capture.readers.map(({ path }) => sizeOf(`${path}-wal`)) ?? [];
-    const fault = this.#fault;
+    const { fault } = this.#data;
     const migration = this.#candidates?.migration_wait;
     const about = {
       program: run,
       connections: this.#proxy.counts.connections,
       proxy: this.#proxy.counts,
       url: programUrl(this.#options.supervision, this.#options.fronts[0]?.listen, this.#peers?.address),
-      file: this.#directory?.is_exclusive === true ? this.#directory.path : names.join(', '),
+      ...data,
       epoch: epochs.epoch,
       wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),
       unkept: [
         ...(this.#epoch && !this.#epoch.directory && migration ? [migration] : []),
         ...this.#unreplicated.lines,
       ],
-      set_aside: this.#files.set_aside,
       obstacle:
         this.#epoch?.problem ?? (fault && `this node cannot be the primary: ${fault}`) ?? this.#proxy.problem,
       holds_requests: this.#holdsRequests || undefined,
     };
-    const { bytes, ...directory } = this.#directory?.status ?? {};
-    const report = this.#stats.report(about, folder);
-    return bytes === undefined ? report : { ...report, bytes, directory: directory as DirectoryReport };
+    return { ...this.#stats.report(about, folder), ...data };
   }
 }
