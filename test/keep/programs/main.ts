@@ -15,6 +15,9 @@ const WRITES_BETWEEN = 10;
 /** Small, so that the run includes snapshots and their transfer. */
 const SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
+/** The number of the level `warn` in a log line. */
+const WARN_LEVEL = 40;
+
 interface Options {
   readonly kills: number;
   readonly seconds: number;
@@ -66,7 +69,7 @@ async function begin(program: TriedProgram, url: string): Promise<unknown> {
 function warningsOf(cluster: Cluster): Map<string, number> {
   const counts = new Map<string, number>();
   for (const { level, code } of cluster.nodes.flatMap(({ lives }) => lives.flatMap((life) => life.log())))
-    if (level === 'warn' || level === 'error') counts.set(String(code), (counts.get(String(code)) ?? 0) + 1);
+    if (Number(level) >= WARN_LEVEL) counts.set(String(code), (counts.get(String(code)) ?? 0) + 1);
   return counts;
 }
 
