@@ -113,7 +113,7 @@ export class Capture {
   }
 
   get #has_new_settings(): boolean {
-    return this.#tree.ignore.patterns.join('\0') !== this.#options.store.ignore.join('\0');
+    return this.#tree.ignore.key !== this.#options.store.ignore.join('\0');
   }
 
   /** A database of `--keep FILE` retains its inode, so that a migration does not send it again. */

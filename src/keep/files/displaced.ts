@@ -5,6 +5,7 @@ import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import { identityOf, lstat, raw, shown, toBytePath } from './paths.js';
 import type { DirectoryMarker } from './state-directory.js';
+import type { Tree } from './tree.js';
 
 /** A node with this many `before-N` directories moves nothing more aside. It never deletes them. */
 export const MAX_SET_ASIDE_DIRECTORIES = 10;
@@ -22,6 +23,7 @@ export function setAsideDirectories(state_path: string): string[] {
  */
 export class Displaced {
   readonly #state_path: string;
+  readonly #tree: Tree;
   readonly #marker: DirectoryMarker | undefined;
   readonly #log: Log;
   /** The watched files whose ctime the checkout has changed, by adding or removing one of their names. */
@@ -30,8 +32,9 @@ export class Displaced {
   #set_aside: string | undefined;
 
   /** `marker` is undefined unless it belongs to this cluster. */
-  constructor(state_path: string, marker: DirectoryMarker | undefined, log: Log) {
+  constructor(state_path: string, tree: Tree, marker: DirectoryMarker | undefined, log: Log) {
     this.#state_path = state_path;
+    this.#tree = tree;
     this.#marker = marker;
     this.#log = log;
   }
@@ -41,8 +44,8 @@ export class Displaced {
     const { ctimeMs } = stats;
     if (this.#renamed.has(identityOf(stats))) return true;
     return (
-      this.#marker?.periods.some(([since_ms, until_ms]) => ctimeMs >= since_ms && ctimeMs <= until_ms) ===
-      true
+      this.#marker?.ignore === this.#tree.ignore.key &&
+      this.#marker.periods.some(([since_ms, until_ms]) => ctimeMs >= since_ms && ctimeMs <= until_ms)
     );
   }
 

@@ -8,6 +8,8 @@ import { headOf, lstat, toBytePath } from './paths.js';
  */
 export class IgnoreRules {
   readonly patterns: readonly string[];
+  /** Equal for equal patterns. */
+  readonly key: string;
   readonly #expression: RegExp | undefined;
   readonly #private: ReadonlySet<string>;
   /** Whether moving a directory can change which of its descendants are ignored. */
@@ -16,6 +18,7 @@ export class IgnoreRules {
   /** `private_paths` are relative byte paths that belong to the node, whatever the log contains. */
   constructor(patterns: readonly string[], private_paths: readonly string[] = []) {
     this.patterns = patterns;
+    this.key = patterns.join('\0');
     this.#private = new Set(['lost+found', ...private_paths]);
     const trimmed = patterns.map((pattern) => toBytePath(pattern).replace(/\/+$/, ''));
     this.is_anchored = trimmed.some((pattern) => pattern.includes('/'));

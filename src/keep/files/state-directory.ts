@@ -43,6 +43,8 @@ export interface DirectoryMarker {
   readonly entry: number;
   /** The identity of the directory. The periods do not apply to another one that has taken its place. */
   readonly top: string;
+  /** The ignore patterns at the time. Under others, the periods would cover files that were never watched. */
+  readonly ignore: string;
   /** The periods in which the node watched the directory, in Unix time. */
   readonly periods: readonly (readonly [since_ms: number, until_ms: number])[];
 }
@@ -89,7 +91,8 @@ const MAX_PERIODS = 8;
 /** Records in the marker that changes to the directory come from the checkout or from the primary's program. */
 export class MarkerKeeper {
   readonly #state_path: string;
-  readonly #top: string;
+  readonly #tree: Tree;
+  #ignore: string;
   #earlier: DirectoryMarker['periods'];
   #since_ms = Date.now() - TICK_MS;
   #until_ms = 0;
@@ -97,19 +100,21 @@ export class MarkerKeeper {
 
   constructor(
     state_path: string,
-    top: string,
+    tree: Tree,
     owner: MarkerKeeper['owner'],
     earlier: DirectoryMarker | undefined,
   ) {
     this.#state_path = state_path;
-    this.#top = top;
+    this.#tree = tree;
+    this.#ignore = earlier?.ignore ?? tree.ignore.key;
     this.owner = owner;
     this.#earlier = earlier?.periods.slice(1 - MAX_PERIODS) ?? [];
   }
 
   /** Every file in the directory is replicated, however old it is. */
   coverAll(): void {
-    if (this.#since_ms === 0) return;
+    if (this.#since_ms === 0 && this.#ignore === this.#tree.ignore.key) return;
+    this.#ignore = this.#tree.ignore.key;
     [this.#earlier, this.#since_ms, this.#until_ms] = [[], 0, 0];
     this.touch();
   }
@@ -120,7 +125,8 @@ export class MarkerKeeper {
     this.#until_ms = Date.now() + lease_ms;
     const marker: DirectoryMarker = {
       ...this.owner,
-      top: this.#top,
+      top: this.#tree.root.identity,
+      ignore: this.#ignore,
       periods: [...this.#earlier, [this.#since_ms, this.#until_ms]],
     };
     writeDirectoryMarker(this.#state_path, marker, 'marker.new');

@@ -167,7 +167,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     const tree = new Tree(toBytePath(path), rulesOf(replica.store.ignore, settings));
     const found = readDirectoryMarker(state_path);
     const earlier = found?.top === tree.root.identity ? found : undefined;
-    const marker = new MarkerKeeper(state_path, tree.root.identity, { journal, entry }, earlier);
+    const marker = new MarkerKeeper(state_path, tree, { journal, entry }, earlier);
     const known = is_own
       ? new Map([...loadKnownFiles(state_path), ...this.#known])
       : new Map<string, string>();
@@ -179,7 +179,7 @@ export class DirectoryService implements Methods, ReplicaListener {
         store: replica.store,
         known,
         marker,
-        displaced: new Displaced(state_path, earlier, this.#log),
+        displaced: new Displaced(state_path, tree, earlier, this.#log),
         work_path: toBytePath(join(state_path, 'work')),
         log: this.#log,
         onDamaged,

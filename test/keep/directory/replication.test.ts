@@ -260,6 +260,21 @@ describe('keep, directory: replication', function () {
     expect(fs.readFileSync(replica.at('archive/out'), 'utf8')).to.equal('1more');
   });
 
+  it('sets aside a replica’s own file when its pattern is removed', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    primary.ignore = ['local.ini'];
+    fs.writeFileSync(replica.at('local.ini'), 'the only copy');
+    await pair.promote();
+    await pair.replicated();
+    await replica.service.release();
+    await replica.follow();
+    primary.ignore = [];
+    await pair.promote();
+    await pair.replicated();
+    expect(replica.displaced('before-1')).to.deep.equal({ 'local.ini': 'the only copy' });
+  });
+
   it('ends the epoch if the directory is replaced', async () => {
     const pair = newPair();
     await pair.promote();
