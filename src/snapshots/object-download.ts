@@ -31,8 +31,8 @@ const CONCURRENT_FLUSHES = 3;
 /** Complete objects that are being written or wait for their flush. Each holds a file descriptor. */
 const CONCURRENT_COMMITS = 16;
 
-/** Space that a download leaves free, because a node stops if it cannot extend its journal. */
-const RESERVE_BYTES = 64 * 1024 * 1024;
+/** A download leaves room for one segment, because a node stops if it cannot extend its journal. */
+const RESERVE_BYTES = 16 * 1024 * 1024;
 
 /** The typical allocation unit of a file system. */
 const FILE_OVERHEAD_BYTES = 4_096;

@@ -294,10 +294,10 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
     it('are not requested if they would fill the disk', async () => {
       const sender = await Node.with(1, LARGE);
       const receiver = await Node.open(
-        Object.assign(await newDisk(), { freeBytes: () => Promise.resolve(2 ** 26) }),
+        Object.assign(await newDisk(), { freeBytes: () => Promise.resolve(2 ** 24) }),
       );
       const error = await failureOf(receiver.receive(sender, sender.source));
-      expect(describeError(error)).to.contain('65 MiB are needed, but 64 MiB are free');
+      expect(describeError(error)).to.contain('17 MiB are needed, but 16 MiB are free');
       expect(sender.requests).to.deep.equal([]);
     });
   });
