@@ -144,10 +144,10 @@ async function upload(port: number, mb: number): Promise<void> {
     for (let i = 0; i < mb; i++) yield randomBytes(MB);
   }
   const [[response]] = await Promise.all([
-    once(sending, 'response'),
+    once(sending, 'response') as Promise<[IncomingMessage]>,
     pipeline(Readable.from(chunks()), sending),
   ]);
-  (response as IncomingMessage).resume();
+  response.resume();
 }
 
 async function duringUpload(context: Context): Promise<Table> {

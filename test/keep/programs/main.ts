@@ -69,7 +69,7 @@ async function begin(program: TriedProgram, url: string): Promise<unknown> {
 function warningsOf(cluster: Cluster): Map<string, number> {
   const counts = new Map<string, number>();
   for (const { level, code } of cluster.nodes.flatMap(({ lives }) => lives.flatMap((life) => life.log())))
-    if (Number(level) >= WARN_LEVEL) counts.set(String(code), (counts.get(String(code)) ?? 0) + 1);
+    if (Number(level) >= WARN_LEVEL) counts.set(code, (counts.get(code) ?? 0) + 1);
   return counts;
 }
 
