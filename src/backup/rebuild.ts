@@ -139,8 +139,13 @@ export async function rebuild(
     const [oldest] = best.snapshots;
     if (oldest !== undefined) await made.snapshots.makeFolder();
     for (const name of best.snapshots) await copySnapshotFiles(disk, best.directory, made.part, name);
-    const { first, deciding, skips, time } = best.state.learner;
-    const format = formatAfterSnapshot({ deciding, skips, ...(time && { time_ms: time.now_ms }) });
+    const { first, deciding, skips, time, configuration } = best.state.learner;
+    const format = formatAfterSnapshot({
+      deciding,
+      skips,
+      configuration,
+      ...(time && { time_ms: time.now_ms }),
+    });
     if (first > 0 && oldest !== undefined) await made.startAfterSnapshot(entryOfName(oldest), format);
     for await (const batch of best.entries(made.next)) {
       for (const { decree } of batch) made.append(decree);

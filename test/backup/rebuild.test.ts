@@ -160,26 +160,27 @@ describe('a rebuilt cluster', () => {
     }
   });
 
-  it('is refused by releases that would misread its initial snapshot', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'paxosd-rebuild-'));
-    try {
-      const [self] = addresses(1) as [Address];
-      const made = await NewDirectory.make(join(folder, 'old'), { self, agents: [self] });
-      const { snapshots, part } = made;
-      await snapshots.makeFolder();
-      const draft = snapshots.begin(entry(5));
-      await writeFile(draft.app_file, 'state');
-      const configuration = { cluster: 'c'.repeat(32), format: 3 };
-      const about = { entry: entry(5), configuration, floor: 0, sessions: [], answers: [] };
-      await snapshots.finish(draft, { ...about, time_ms: 1_000 });
-      await made.startAfterSnapshot(entry(5), 3);
-      await made.finish();
-      const one = await readRecoverySource(part);
-      await rebuild([one], self, join(folder, 'new'));
-      await one.close();
-      expect(await readIdentity(join(folder, 'new'))).to.include({ format: 3 });
-    } finally {
-      await rm(folder, { recursive: true });
-    }
-  });
+  for (const format of [3, 4])
+    it(`is refused by releases that would misread its initial snapshot of format ${format}`, async () => {
+      const folder = await mkdtemp(join(tmpdir(), 'paxosd-rebuild-'));
+      try {
+        const [self] = addresses(1) as [Address];
+        const made = await NewDirectory.make(join(folder, 'old'), { self, agents: [self] });
+        const { snapshots, part } = made;
+        await snapshots.makeFolder();
+        const draft = snapshots.begin(entry(5));
+        await writeFile(draft.app_file, 'state');
+        const configuration = { cluster: 'c'.repeat(32), format };
+        const about = { entry: entry(5), configuration, floor: 0, sessions: [], answers: [] };
+        await snapshots.finish(draft, { ...about, time_ms: 1_000 });
+        await made.startAfterSnapshot(entry(5), format);
+        await made.finish();
+        const one = await readRecoverySource(part);
+        await rebuild([one], self, join(folder, 'new'));
+        await one.close();
+        expect(await readIdentity(join(folder, 'new'))).to.include({ format });
+      } finally {
+        await rm(folder, { recursive: true });
+      }
+    });
 });
