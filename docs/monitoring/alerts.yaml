@@ -91,7 +91,7 @@ groups:
         annotations:
           summary: The two machines of {{ $labels.job }} are in the state "{{ $labels.state }}", so a failure could stop the service.
           description: >-
-            One machine is down, or a node cannot use the tiebreaker's bucket. "paxosd members" gives the cause and the remedy.
+            A machine is down, cannot take over, or cannot use the tiebreaker. "paxosd members" gives the cause and the remedy.
 
       - alert: PaxosdProgramNowhere
         expr: max by (job) (paxosd_kept_running) == 0

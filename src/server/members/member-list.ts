@@ -76,6 +76,13 @@ export interface PairStatus {
   readonly since_ms?: number;
 }
 
+/** The tiebreaker is usable, but a member that won it could not serve clients. */
+const UNFIT_PAIR: PairStatus = {
+  state: 'unprotected',
+  text: 'A failure now could stop the service: a member is not able to take over.',
+  advice: 'The state of that member in "paxosd members" gives the cause.',
+};
+
 /** Joins the sentences of a `PairStatus`; undefined if there is none, or if it is not in the state `only`. */
 export function pairText(pair: PairStatus | undefined, only = pair?.state): string | undefined {
   if (pair === undefined || pair.state !== only) return undefined;
@@ -156,6 +163,9 @@ export function memberList(
       voter === config.self ? { unfit, keeps, version, standby, is_present: true } : stateOf(voter),
     )
     .filter(({ is_present }) => is_present);
+  const has_failover = extras.pair?.state === 'protected';
+  const may_fail = tolerance(reachable, has_failover ? 1 : quorumSize(voters.length));
+  const pair = has_failover && may_fail < 1 ? UNFIT_PAIR : extras.pair;
   return {
     self: config.self + 1,
     leader: leader === undefined ? null : leader + 1,
@@ -199,13 +209,13 @@ export function memberList(
       };
     }),
     answering: reachable.length,
-    may_fail: tolerance(reachable, extras.pair?.state === 'protected' ? 1 : quorumSize(voters.length)),
+    may_fail,
     change: underWay ?? null,
     waits_for: waitsFor ?? null,
     deciding: learner.deciding?.version ?? null,
     ...(unanswered !== '' && { unanswered }),
     neighbours,
-    ...(extras.pair && { pair: extras.pair }),
+    ...(pair && { pair }),
   };
 }
 

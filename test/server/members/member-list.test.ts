@@ -41,3 +41,20 @@ describe('the number of members that may fail', () => {
     expect(mayFail({ unfit: DISK_FULL }, { unfit: DISK_FULL }), 'they still vote').to.equal(0);
   });
 });
+
+describe('the state of a pair', () => {
+  const pair = { state: 'protected', text: 'Either member may fail now.' } as const;
+  const listWith = (peer: Partial<PeerState>, unfit?: string) => {
+    const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
+    return memberList(new OneAgent(0, 2).state, () => ({ ...present, ...peer }), unfit, { pair });
+  };
+
+  it('is protected only if either member could serve alone', () => {
+    expect(listWith({})).to.deep.include({ may_fail: 1, pair });
+    const unfit = 'its application crashes repeatedly';
+    for (const list of [listWith({ unfit }), listWith({}, unfit), listWith({ unfit: DISK_FULL })]) {
+      expect(list.may_fail).to.equal(0);
+      expect(list.pair?.state).to.equal('unprotected');
+    }
+  });
+});
