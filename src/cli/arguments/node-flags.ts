@@ -105,7 +105,7 @@ const NODE_FLAGS: { readonly [Name in keyof Settings]?: NodeFlag<Settings[Name]>
   ),
   segment_bytes: number(
     [MIN_BYTES, MAX_BYTES],
-    'size of new journal segments (default: 16777216; on a witness 0)',
+    'size of new journal segments (default: 16777216)',
   ),
   snapshot_log_bytes: number(
     [MIN_BYTES, MAX_SNAPSHOT_LOG_BYTES],
@@ -113,7 +113,7 @@ const NODE_FLAGS: { readonly [Name in keyof Settings]?: NodeFlag<Settings[Name]>
   ),
   record_bytes: number(
     [0, MAX_BYTES],
-    'memory for the flight recorder (see "paxosd record"); 0 disables it (default: 16777216)',
+    'memory for the flight recorder (see "paxosd record"); 0 disables it (default: 16777216; on a witness 0)',
   ),
   http_names: names('additional host name accepted in HTTP requests, such as that of a load balancer'),
   key: { value: '<file>', help: 'cluster key file; see "paxosd key"' },
