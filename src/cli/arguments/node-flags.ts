@@ -103,10 +103,7 @@ const NODE_FLAGS: { readonly [Name in keyof Settings]?: NodeFlag<Settings[Name]>
     [MIN_BYTES, 4 * MAX_BYTES],
     'size of the pending alarms and calls at which new writes are refused (default: 268435456)',
   ),
-  segment_bytes: number(
-    [MIN_BYTES, MAX_BYTES],
-    'size of new journal segments (default: 16777216)',
-  ),
+  segment_bytes: number([MIN_BYTES, MAX_BYTES], 'size of new journal segments (default: 16777216)'),
   snapshot_log_bytes: number(
     [MIN_BYTES, MAX_SNAPSHOT_LOG_BYTES],
     'log growth that triggers a snapshot, if the application supports snapshots (default: 67108864)',

@@ -119,6 +119,8 @@ function whyUnprotected(facts: PairFacts): readonly [string, string] | undefined
   const { tiebreaker } = state.learner.membership;
   const theirs = peer.tiebreaker;
   const same = 'Start both members with the same --tiebreaker, on this release.';
+  if (peer.witness === true)
+    return [`member ${other.id} is a witness and cannot take over`, 'Add a member that runs the program.'];
   if (theirs === undefined) return [`member ${other.id} was started without --tiebreaker`, same];
   if (theirs.bucket !== own.bucket) return ['the members were started with different buckets', same];
   const access =
