@@ -381,7 +381,16 @@ export class ProgramManager {
       );
     };
     const hasOutput = (): boolean => !this.#gate.is_empty || isLeaving(this.#state);
-    const options = { control: this.#data.control, program: this.#program, hasOutput, whyHeld, onLost, log };
+    const hasLeft = (): boolean => this.#state.primary?.stage === 'left';
+    const options = {
+      control: this.#data.control,
+      program: this.#program,
+      hasOutput,
+      hasLeft,
+      whyHeld,
+      onLost,
+      log,
+    };
     return new PrimaryEpoch({
       number,
       directory: is_directory ? new DirectoryCapture(options) : undefined,

@@ -12,6 +12,7 @@ import { BlindSpots } from './blind-spots.js';
 import { contentOf, differs } from './compare.js';
 import { Costs } from './costs.js';
 import { FileReader, type Reading } from './file-reader.js';
+import { MIXED } from './file-writer.js';
 import { Patches } from './patches.js';
 import { shown, stampOf } from './paths.js';
 import { areStopped } from './program-files.js';
@@ -25,6 +26,8 @@ export interface CutRequest {
   readonly paused?: readonly number[] | undefined;
   /** Whether to stage data without committing, because another process still serves from the directory. */
   readonly is_held: boolean;
+  /** Whether the program has exited for the rest of the epoch. */
+  readonly is_final?: boolean;
 }
 
 export interface Cut {
@@ -168,11 +171,13 @@ export class Capture {
     }
   }
 
-  async #continue({ has_output, paused, is_held }: CutRequest): Promise<Cut> {
+  async #continue({ has_output, paused, is_held, is_final }: CutRequest): Promise<Cut> {
     this.#reader.pollGrowing();
     const is_due = this.#cut !== undefined || (has_output && this.#blind.mapped.size > 0);
-    if (!is_due && this.#changed(undefined) === undefined)
+    if (!is_due && this.#changed(undefined) === undefined) {
+      if (is_final === true) this.#proveAll();
       return { outcome: 'complete', chunks: [], needs_pause: false };
+    }
     const cut = (this.#cut ??= { rounds: 0, has_staged: false, has_mapped: false });
     if (!this.#markMapped(paused)) return this.#partial();
     const end_ms = performance.now() + REQUEST_MS;
@@ -351,6 +356,12 @@ export class Capture {
       node.content = inode && contentOf(node.id, inode);
     }
     this.#committed.clear();
+  }
+
+  /** The log has every write of the program, so after a switchover no file needs to be retained (D8). */
+  #proveAll(): void {
+    this.#racy.clear();
+    for (const node of this.#tree.nodes) if (this.#was_read.has(node)) node.content ??= MIXED;
   }
 
   get has_racy_files(): boolean {

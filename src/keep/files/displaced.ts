@@ -74,7 +74,7 @@ export class Displaced {
     if (existsSync(path)) renameSync(path, previous);
     for (const name of readdirSync(this.#state_path).filter((one) => /^discarded\.\d+$/.test(one)))
       void rm(join(this.#state_path, name), { recursive: true, force: true }).catch(() => undefined);
-    const text = `moving files with writes that were never acknowledged to ${path}. The next such files replace them`;
+    const text = `moving outdated files, which may have unacknowledged writes, to ${path}. The next such files replace them`;
     this.#log('info', 'keep-aside', text);
     return path;
   }

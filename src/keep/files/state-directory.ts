@@ -121,7 +121,7 @@ export class MarkerKeeper {
 
   /** The directory is changing now. */
   touch(lease_ms = LEASE_MS): void {
-    if (Date.now() + LEASE_MS / 2 < this.#until_ms) return;
+    if (Date.now() + lease_ms / 2 < this.#until_ms) return;
     this.#until_ms = Date.now() + lease_ms;
     const marker: DirectoryMarker = {
       ...this.owner,

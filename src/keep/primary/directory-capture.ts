@@ -12,6 +12,8 @@ export interface DirectoryCaptureOptions {
   readonly program: Pick<Program, 'freeze' | 'thaw' | 'pids'>;
   /** Whether the next cut must also compare the files that change without events. */
   readonly hasOutput: () => boolean;
+  /** Whether the program has exited for a switchover or a shutdown. */
+  readonly hasLeft: () => boolean;
   /** Why the directory must not be committed yet; undefined if it may. */
   readonly whyHeld: () => Promise<string | undefined>;
   readonly onLost: () => void;
@@ -39,10 +41,15 @@ export class DirectoryCapture {
 
   /** See `ChangeCapture.poll`. */
   async poll(): Promise<number | 'blocked' | undefined> {
-    const { control, hasOutput, whyHeld, onLost, log } = this.#options;
+    const { control, hasOutput, hasLeft, whyHeld, onLost, log } = this.#options;
     try {
       const held = await whyHeld();
-      const request = { has_output: hasOutput(), paused: this.#paused, is_held: held !== undefined };
+      const request = {
+        has_output: hasOutput(),
+        paused: this.#paused,
+        is_held: held !== undefined,
+        is_final: hasLeft(),
+      };
       const { outcome, chunks, needs_pause, reason } = await control.request('cut', request);
       if (this.#is_stopped) return undefined;
       this.#chunks = chunks;

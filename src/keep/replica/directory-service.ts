@@ -71,6 +71,9 @@ const SAVE_MS_PER_FILE = 3;
 /** The resolution of file timestamps is at most this. */
 const TIMESTAMP_MS = 2_000;
 
+/** The marker is this far ahead while the program runs, because a crash can precede the event of a write. */
+const PROGRAM_LEASE_MS = 6_000;
+
 /** How long a cut waits for the local replica to apply the previous one before it returns without progress. */
 const APPLY_MS = 50;
 
@@ -79,6 +82,8 @@ export class DirectoryService implements Methods, ReplicaListener {
   readonly #options: DirectoryServiceOptions;
   readonly #log: Log;
   #session: Session | undefined;
+  /** The session of an epoch that has ended, until the node releases it. */
+  #ended: Session | undefined;
   /** The proven files of the last session. */
   readonly #known: KnownFiles = new Map();
   #onApplied: (() => void) | undefined;
@@ -161,6 +166,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     )
       return present;
     this.#close();
+    this.#ended = undefined;
     replica.finish();
     mkdirSync(path, { recursive: true });
     if (!is_own) resetState(state_path);
@@ -265,6 +271,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     const { tree, follower, primary } = session ?? {};
     if (session !== undefined) {
       session.marker.owner = { journal: session.settings.journal, entry };
+      if (primary !== undefined && store.has_tree && pids.length > 0) session.marker.touch(PROGRAM_LEASE_MS);
       const interval_ms = Math.max(SAVE_MS, session.tree.size * SAVE_MS_PER_FILE);
       if (Date.now() - session.saved_ms > interval_ms) void this.#save(session);
     }
@@ -308,13 +315,15 @@ export class DirectoryService implements Methods, ReplicaListener {
   }
 
   async release(): Promise<true> {
-    const session = this.#session;
+    const session = this.#session ?? this.#ended;
     if (session === undefined) return true;
     await session.tree.drain();
-    const saving = this.#save(session);
     if (session === this.#session) this.#close();
+    this.#ended = undefined;
     if (this.#options.replica.epochs.has_tree && this.#session === undefined) session.marker.end();
-    await saving;
+    await session.saving;
+    session.is_unsaved ||= session.primary !== undefined;
+    await this.#save(session);
     return true;
   }
 
@@ -323,6 +332,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     if (session === undefined) return;
     this.#session = undefined;
     const { tree, follower, primary, marker } = session;
+    if (primary !== undefined) this.#ended = session;
     addKnownFiles(this.#known, tree, provenIn(session));
     follower?.stop();
     primary?.capture.close();

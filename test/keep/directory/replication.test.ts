@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { KeepError } from '../../../src/keep/common/errors.js';
+import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
 import { Tree } from '../../../src/keep/files/tree.js';
 import { changeSomething, generator, linkSomething } from './operations.js';
 import { describeTree, itDetecting, usePair, type Machine } from './support.js';
@@ -273,6 +274,35 @@ describe('keep, directory: replication', function () {
     await pair.promote();
     await pair.replicated();
     expect(replica.displaced('before-1')).to.deep.equal({ 'local.ini': 'the only copy' });
+  });
+
+  it('retains nothing after a planned switchover, even across a restart', async () => {
+    const pair = newPair();
+    const [first, second] = pair.machines;
+    await pair.promote();
+    fs.writeFileSync(first.at('file'), 'acknowledged');
+    await pair.cut();
+    await first.service.cut({ has_output: false, is_held: false, is_final: true });
+    pair.primary = second;
+    await pair.promote();
+    await first.service.release();
+    first.start();
+    for (const [entry, value] of pair.log.entries()) first.replica.handle(value, 1, entry);
+    fs.writeFileSync(second.at('file'), 'newer');
+    expect(await pair.replicated()).to.deep.equal(describeTree(second.path));
+    expect(fs.readdirSync(first.state).filter((name) => /discarded|before/.test(name))).to.deep.equal([]);
+  });
+
+  it('extends the marker while the program runs, without waiting for an event', async () => {
+    const pair = newPair();
+    const { service, state } = pair.primary;
+    await pair.promote();
+    await pair.cut();
+    const before_ms = Date.now();
+    await service.status({ pids: [2 ** 30], entry: 0 });
+    expect(readDirectoryMarker(state)?.periods.at(-1)?.[1]).to.be.at.least(before_ms + 3_000);
+    await service.release();
+    expect(readDirectoryMarker(state)?.periods.at(-1)?.[1]).to.be.at.most(Date.now());
   });
 
   it('ends the epoch if the directory is replaced', async () => {
