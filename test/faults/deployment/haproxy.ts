@@ -9,6 +9,7 @@ import {
   deploy,
   deployFile,
   primaryOf,
+  send,
   withSite,
   type Machine,
   type Site,
@@ -33,7 +34,33 @@ async function seenAs(haproxy: Program, { machines }: Site, machine: Machine, st
   await haproxy.until(`${server} is ${state}`, () => last()?.endsWith(state) === true || undefined);
 }
 
+/** Replaces a node: returns the names of the request's headers, and never responds to `/hold`. */
+const STUB = `
+const { createServer } = require('node:http');
+const serve = ({ url, headers }, response) =>
+  url === '/hold' ? console.error('holding') : response.end(Object.keys(headers).join());
+createServer(serve).listen(8090, () => createServer(serve).listen(8001));`;
+
+async function startStubs({ machines, daemons }: Site): Promise<Program[]> {
+  const stubs = machines.map(
+    ({ host }) => new Program('stub', [...host.within, process.execPath, '-e', STUB]),
+  );
+  daemons.push(...stubs);
+  await Promise.all(machines.map((machine) => machine.ready()));
+  return stubs;
+}
+
 export const rows: Rows = {
+  "a client's X-Forwarded-* headers do not reach a node": () =>
+    withSite(async (site) => {
+      await startStubs(site);
+      await startHaproxy(site);
+      const names = ['Host', 'Port', 'Prefix', 'Ssl', 'User'].map((name) => `X-Forwarded-${name}`);
+      const headers = Object.fromEntries([...names, 'Forwarded'].map((name) => [name, 'forged']));
+      const { body } = await send(BALANCER, 80, { headers });
+      expect(body.match(/[\w-]*forwarded[\w-]*/g)).to.have.members(['x-forwarded-for', 'x-forwarded-proto']);
+    }),
+
   'a switchover and a rolling reboot fail no request': () =>
     withSite(async (site) => {
       const { machines, network } = site;

@@ -165,12 +165,20 @@ export function primaryOf(machines: readonly Machine[]): Promise<Machine> {
 export function send(
   host: string,
   port: number,
-  { path = '/', note = '', timeout_ms = REQUEST_TIMEOUT_MS } = {},
+  { path = '/', note = '', headers = {}, timeout_ms = REQUEST_TIMEOUT_MS } = {},
 ): Promise<{ readonly status: number; readonly body: string }> {
   return new Promise((resolve) => {
     const failed = (error: unknown): void => resolve({ status: 0, body: String(error) });
     const method = note === '' ? 'GET' : 'POST';
-    const options = { host, port, path, method, agent: false, signal: AbortSignal.timeout(timeout_ms) };
+    const options = {
+      host,
+      port,
+      path,
+      method,
+      headers,
+      agent: false,
+      signal: AbortSignal.timeout(timeout_ms),
+    };
     request(options, (response) => {
       readAll(response).then((body) => resolve({ status: response.statusCode ?? 0, body }), failed);
     })
