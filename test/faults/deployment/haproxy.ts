@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { Program } from '../../support/process.js';
+import { eventually, Program } from '../../support/process.js';
 import type { Rows } from '../support/rows.js';
 import {
   BALANCER,
@@ -59,6 +59,18 @@ export const rows: Rows = {
       const headers = Object.fromEntries([...names, 'Forwarded'].map((name) => [name, 'forged']));
       const { body } = await send(BALANCER, 80, { headers });
       expect(body.match(/[\w-]*forwarded[\w-]*/g)).to.have.members(['x-forwarded-for', 'x-forwarded-proto']);
+    }),
+
+  'a request at a machine that loses power fails without waiting for the server timeout': () =>
+    withSite(async (site) => {
+      const stubs = await startStubs(site);
+      await startHaproxy(site);
+      const response = send(BALANCER, 80, { path: '/hold', note: 'held', timeout_ms: 30_000 });
+      const holder = await eventually('the request', () =>
+        stubs.find(({ stderr }) => stderr.includes('holding')),
+      );
+      await site.network.plug(stubs.indexOf(holder), 'down');
+      expect((await response).status).to.equal(502);
     }),
 
   'a switchover and a rolling reboot fail no request': () =>
