@@ -74,6 +74,17 @@ describe('keep, the health check', () => {
     expect(requests).to.equal(6);
   });
 
+  it('ignores failures while the node stops the program', async () => {
+    let requests = 0;
+    respond = (response) => {
+      if (++requests === 2) program.stop();
+      response.writeHead(requests === 1 ? 200 : 500).end();
+    };
+    start();
+    await eventually('further checks', () => requests > 3 || check.has_failed || undefined);
+    expect(counts).to.deep.equal([0]);
+  });
+
   it('fails if the body never ends', async () => {
     respond = (response) => response.write('the beginning');
     start({ timeout_ms: 50 });

@@ -23,7 +23,7 @@ const FIRST_ERROR_STATUS = 400;
 
 export interface HealthCheckOptions {
   readonly settings: HealthCheckSettings;
-  readonly program: Pick<Program, 'is_frozen' | 'pauses' | 'startCommand'>;
+  readonly program: Pick<Program, 'is_frozen' | 'is_ending' | 'pauses' | 'startCommand'>;
   /** The loopback address at which the program listens. */
   readonly host: string;
   readonly log: Log;
@@ -62,8 +62,9 @@ export class HealthCheck {
       const { pauses, is_frozen } = program;
       if (!is_frozen) {
         const error = await this.#checkOnce();
-        // The program is not at fault if this node paused it meanwhile.
-        if (!isOver() && (error === undefined || program.pauses === pauses)) this.#record(error);
+        // The program is not at fault if this node paused it meanwhile, or is stopping it.
+        const is_excused = error !== undefined && (program.pauses !== pauses || program.is_ending);
+        if (!isOver() && !is_excused) this.#record(error);
       }
       const wait_ms = this.has_passed
         ? settings.interval_ms

@@ -151,6 +151,11 @@ export class Program {
     return this.#current?.pid;
   }
 
+  /** Whether this node has asked the program to exit. */
+  get is_ending(): boolean {
+    return this.#is_ending;
+  }
+
   get is_pre_start(): boolean {
     return this.#is_pre_start;
   }
