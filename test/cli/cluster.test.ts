@@ -1,9 +1,12 @@
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { expect } from 'chai';
+import { Client } from '../../clients/typescript/index.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
-import { gone, isAlive, PROJECT, runToEnd, type Program } from '../support/process.js';
+import { eventually, gone, isAlive, PROJECT, runToEnd, type Program } from '../support/process.js';
+import { itIfEvery } from '../faults/support/mode.js';
 import { run, useWorkshop } from './support.js';
 
 const QUICK = ['--heartbeat-ms', '50', '--leader-timeout-ms', '300', '--segment-bytes', '65536'];
@@ -103,6 +106,24 @@ describe('paxosd cluster', function () {
     expect((await run('done', String(base))).code).to.equal(0);
     expect(await cluster.ended).to.deep.equal({ code: 0, signal: null });
     expect(cluster.stdout).to.include(' stopped.').and.include('All nodes have exited.');
+  });
+
+  itIfEvery('lets a node wait for a slow call on Ctrl-C', async () => {
+    words = clusterWords(1);
+    const app = `'${process.execPath}' '${PROJECT}dist/test/support/orders-app.js'`;
+    // Longer than the grace period without calls, and shorter than the drain timeout.
+    const flags = ['--app', app, '--call-once', `pay=sh -c 'touch "$0"; sleep 14' '${path('started')}'`];
+    const cluster = await running(...flags);
+    const ask = async (method: 'request' | 'read'): Promise<string> => {
+      const client = new Client({ servers: [`${LOOPBACK}:${base}`] });
+      return (await client[method]('17').finally(() => client.close())).value;
+    };
+    await ask('request');
+    await eventually('the call', () => (existsSync(path('started')) ? true : undefined));
+    cluster.signal('SIGINT');
+    expect(await cluster.ended, cluster.stdout).to.deep.equal({ code: 0, signal: null });
+    await running(...flags);
+    expect(await ask('read')).to.equal('done');
   });
 
   it('reports a death, the new leader, and the command that brings the dead back', async () => {

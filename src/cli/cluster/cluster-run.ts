@@ -31,8 +31,8 @@ export interface ClusterOptions {
   readonly extra_args: readonly string[];
   readonly endpoints: ClusterEndpoints;
   readonly restart: boolean;
-  /** The time that a managed program may take to stop, which is added to `STOP_GRACE_MS`. */
-  readonly program_stop_ms?: number;
+  /** The time that a node may wait for its program or its running calls, which is added to `STOP_GRACE_MS`. */
+  readonly stop_wait_ms?: number;
   /** Receives the nodes' log lines, each prefixed with the node's port. */
   readonly onLogLine: (line: string) => void;
   /** Receives a node's progress; undefined means that its task has finished. */
@@ -95,7 +95,7 @@ export class Cluster {
       clearTimeout(restart_timer);
       node.signal('SIGTERM');
     }
-    setTimeout(() => this.kill(), STOP_GRACE_MS + (this.#options.program_stop_ms ?? 0)).unref();
+    setTimeout(() => this.kill(), STOP_GRACE_MS + (this.#options.stop_wait_ms ?? 0)).unref();
     this.#endIfAllEnded();
   }
 

@@ -1,3 +1,6 @@
+import { DRAIN_TIMEOUT_MS } from '../../server/calls/calls.js';
+import type { NodeFlags } from '../arguments/node-flags.js';
+import { programStop_ms } from '../arguments/supervision-flags.js';
 import { Exit } from '../terminal/failure.js';
 import type { Progress } from '../terminal/progress-text.js';
 
@@ -31,10 +34,18 @@ export function asReport(message: unknown): NodeReport | undefined {
 /** Shutdown timeout of an orphaned node, which has no parent to kill it if it hangs. */
 const ORPHAN_GRACE_MS = 10_000;
 
+/** Returns how long a stopping node may wait for its program or for its running calls. */
+export function stopWait_ms(
+  flags: Parameters<typeof programStop_ms>[0] & Pick<NodeFlags, 'call' | 'callOnce'>,
+): number {
+  const has_calls = flags.call !== undefined || flags.callOnce !== undefined;
+  return programStop_ms(flags) + (has_calls ? DRAIN_TIMEOUT_MS : 0);
+}
+
 /** Calls `stop` when the cluster command exits for any reason, so that no node outlives it. */
-export function onClusterGone(stop: () => void, program_stop_ms = 0): void {
+export function onClusterGone(stop: () => void, stop_wait_ms = 0): void {
   const end = (): void => {
-    setTimeout(() => process.exit(Exit.Failed), ORPHAN_GRACE_MS + program_stop_ms).unref();
+    setTimeout(() => process.exit(Exit.Failed), ORPHAN_GRACE_MS + stop_wait_ms).unref();
     stop();
   };
   if (process.connected) process.once('disconnect', end);

@@ -14,6 +14,7 @@ import {
 } from '../cluster/cluster-layout.js';
 import { ClusterBar } from '../cluster/cluster-bar.js';
 import { Cluster } from '../cluster/cluster-run.js';
+import { stopWait_ms } from '../cluster/supervised.js';
 import { Exit } from '../terminal/failure.js';
 import { makeKeyFile } from '../../keys/key-file.js';
 import { addNodeFlags, nodeArguments, type NodeFlags } from '../arguments/node-flags.js';
@@ -24,7 +25,6 @@ import {
   keepArguments,
   type KeepFlags,
 } from '../arguments/keep-flags.js';
-import { programStop_ms } from '../arguments/supervision-flags.js';
 import { print } from '../terminal/print.js';
 import { onStopSignals, ignoreOtherSignals } from '../terminal/signals.js';
 import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
@@ -100,7 +100,7 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
   const cluster = new Cluster({
     plans,
     argsOf: (plan) => startArguments(plan, plans.indexOf(plan), flags),
-    program_stop_ms: programStop_ms(flags),
+    stop_wait_ms: stopWait_ms(flags),
     extra_args: ['--log-format', format, ...(canDraw() ? ['--report-progress'] : [])],
     endpoints: { app: flags.app, fronts: plans.flatMap((_, i) => frontsOf(flags, i).slice(0, 1)) },
     restart: flags.restart === true,

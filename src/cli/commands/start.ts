@@ -16,7 +16,6 @@ import {
   programManagerFrom,
   type KeepFlags,
 } from '../arguments/keep-flags.js';
-import { programStop_ms } from '../arguments/supervision-flags.js';
 import { barOn, throttled, linesIn, ProgressWatch, type Display } from '../terminal/progress.js';
 import {
   exitOnUncaught,
@@ -28,7 +27,7 @@ import {
 import { serviceManager } from '../terminal/service-manager.js';
 import { recovery, taskOf } from '../terminal/task.js';
 import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
-import { onClusterGone, reportToCluster } from '../cluster/supervised.js';
+import { onClusterGone, reportToCluster, stopWait_ms } from '../cluster/supervised.js';
 import { addressOf, targetsOf } from '../arguments/values.js';
 import { joinCluster, type JoinFlags } from './join.js';
 import { prepareBackup, protectCredentials } from './start-backup.js';
@@ -157,7 +156,7 @@ async function start(flags: StartFlags, start_flags: readonly string[] | undefin
   );
   if (flags.supervised) {
     agent.on('leader', (leader) => reportToCluster({ report: 'leader', leader: leader ?? null }));
-    onClusterGone(() => stop.because('the cluster command exited: stopping'), programStop_ms(flags));
+    onClusterGone(() => stop.because('the cluster command exited: stopping'), stopWait_ms(flags));
   }
   await prepareBackup(flags, backup, log);
   await joinCluster(flags, log);
