@@ -73,6 +73,16 @@ describe('keep, who could run the program', () => {
     expect(eligible(5_000, { has_tree: true })).to.deep.equal([1]);
   });
 
+  it('does not repeat an interrupted migration at once', () => {
+    const members = [{ ...HOLDER, heard_ms_ago: 0, directory: 'adopt' }];
+    const peers = { self: 1, leader_timeout_ms: 400, voters: 1, members, raiseFormat: () => undefined };
+    const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
+    expect(candidates.migrationTarget()).to.include({ node: 2 });
+    candidates.eligible({ ...NO_EPOCH, node: 2, has_files: true, is_directory: true });
+    expect(candidates.migrationTarget()).to.equal(undefined);
+    expect(candidates.migration_wait).to.include('interrupted');
+  });
+
   it('knows that the log answers nobody when most members are gone', () => {
     const members = [0, 900, 1_100].map((heard_ms_ago, i) => ({ ...HOLDER, node: i + 1, heard_ms_ago }));
     const hasMajority = (voters: number): boolean =>

@@ -25,6 +25,9 @@ const GONE_MS = 1_000;
  */
 const MIGRATION_GRACE_MS = 10_000;
 
+/** After an interrupted migration, the program serves for this long and the source's replica catches up. */
+const MIGRATION_RETRY_MS = 30_000;
+
 /** Determines which members can become the primary, and which one is. */
 export class Candidates {
   readonly #peers: ReplicationPeers;
@@ -35,6 +38,8 @@ export class Candidates {
   readonly #logged_ms = { 'keep-waits': performance.now(), 'keep-migration': performance.now() };
   #primary = '';
   #migration_wait: string | undefined;
+  /** When a migration was last seen in progress. */
+  #migrating_ms = -Infinity;
   /** The file modes of the databases on the last primary. */
   modes: readonly number[] = [];
 
@@ -68,6 +73,7 @@ export class Candidates {
    */
   eligible({ has_files, is_directory, has_tree, node: primary }: Epochs): Member[] {
     const source = has_files && is_directory && !has_tree ? primary : undefined;
+    if (source !== undefined) this.#migrating_ms = performance.now();
     const voters = this.#reachable(source).filter(({ role }) => role === 'voter');
     const format =
       !has_files && (is_directory ?? wantsDirectory(voters)) && ({ is_directory: true } as const);
@@ -89,7 +95,9 @@ export class Candidates {
    */
   migrationTarget(): Member | undefined {
     const voters = this.#reachable().filter(({ role }) => role === 'voter');
-    const sources = wantsDirectory(voters) ? this.#firstPrimaries(voters, true) : [];
+    const found = wantsDirectory(voters) ? this.#firstPrimaries(voters, true) : [];
+    const is_early = typeof found !== 'string' && performance.now() - this.#migrating_ms < MIGRATION_RETRY_MS;
+    const sources = is_early ? 'the copy was interrupted, and starts again shortly' : found;
     this.#migration_wait =
       typeof sources === 'string' ? `the directory is not replicated yet: ${sources}` : undefined;
     this.#logWait(this.#migration_wait, 'keep-migration');
