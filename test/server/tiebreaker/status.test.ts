@@ -36,16 +36,21 @@ function setUp(peer: PeerState) {
     backup: () => '',
     command: (words) => words,
     drawHex: () => 'random',
-    after: (ms, done) => ((world.timer = { ms, done }), () => undefined),
+    after(ms, done) {
+      world.timer = { ms, done };
+      return () => undefined;
+    },
     now_ms: () => world.now_ms,
     time_ms: () => 0,
     log: () => undefined,
   });
   tiebreaker.start();
   const run = async (ms: number): Promise<void> => {
-    for (const end_ms = world.now_ms + ms; world.now_ms < end_ms; await turn()) {
+    const end_ms = world.now_ms + ms;
+    while (world.now_ms < end_ms) {
       world.now_ms += world.timer.ms;
       world.timer.done();
+      await turn();
     }
   };
   return { tiebreaker, world, claims, run };
