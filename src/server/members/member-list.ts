@@ -163,9 +163,6 @@ export function memberList(
       voter === config.self ? { unfit, keeps, version, standby, is_present: true } : stateOf(voter),
     )
     .filter(({ is_present }) => is_present);
-  const has_failover = extras.pair?.state === 'protected';
-  const may_fail = tolerance(reachable, has_failover ? 1 : quorumSize(voters.length));
-  const pair = has_failover && may_fail < 1 ? UNFIT_PAIR : extras.pair;
   return {
     self: config.self + 1,
     leader: leader === undefined ? null : leader + 1,
@@ -209,13 +206,12 @@ export function memberList(
       };
     }),
     answering: reachable.length,
-    may_fail,
+    ...protection(reachable, voters.length, extras.pair),
     change: underWay ?? null,
     waits_for: waitsFor ?? null,
     deciding: learner.deciding?.version ?? null,
     ...(unanswered !== '' && { unanswered }),
     neighbours,
-    ...(pair && { pair }),
   };
 }
 
@@ -284,6 +280,17 @@ function versionFields({
 }
 
 type ReachableVoter = Pick<PeerState, 'unfit' | 'keeps' | 'version' | 'standby'>;
+
+/** A pair is protected only if the tiebreaker is usable and either voter could serve alone. */
+function protection(
+  reachable: readonly ReachableVoter[],
+  voters: number,
+  pair: PairStatus | undefined,
+): Pick<MemberList, 'may_fail' | 'pair'> {
+  const has_failover = pair?.state === 'protected';
+  const may_fail = tolerance(reachable, has_failover ? 1 : quorumSize(voters));
+  return { may_fail, ...(pair && { pair: has_failover && may_fail < 1 ? UNFIT_PAIR : pair }) };
+}
 
 /** How many of the reachable voters may fail; negative if they are no quorum. */
 function tolerance(reachable: readonly ReachableVoter[], quorum: number): number {
