@@ -92,11 +92,11 @@ export class Maintenance {
   async #verify(history: History): Promise<void> {
     const { archive, source, data_dir, progress, verified_ms } = this.uploader;
     const { timeline, bases } = history;
-    if ((await source.state()).time_ms - (progress?.verified_ms ?? 0) < DAY_MS) return;
+    const last_ms = progress?.verified_ms ?? 0;
+    if ((await source.state()).time_ms - last_ms < DAY_MS) return;
     const isVerified = (entry: number): boolean => timeline.verified.some((mark) => mark.entry === entry);
-    // The newest but one is preferred, because its replay can be compared with the newest.
-    const recent = bases.slice(-2);
-    const base = recent.some(({ entry }) => isVerified(entry)) ? recent.at(-1) : recent[0];
+    // A snapshot is first compared with a replay from its predecessor, and downloaded on the next day.
+    const [base] = bases.slice((bases.at(-1)?.time_ms ?? 0) > last_ms ? -2 : -1);
     if (base === undefined) return;
     const directory = join(data_dir, VERIFICATION_DIRECTORY);
     await verify(archive, { history, base, directory, replica: this.options.replica });

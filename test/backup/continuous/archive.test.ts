@@ -303,6 +303,19 @@ describe('continuous backup', () => {
       expect([store.keys(parent).length, store.keys(unrelated).length]).to.deep.equal([0, 2]);
     });
 
+    it('verifies from the newest snapshot but one, and from the newest once the cluster is idle', async () => {
+      const entries = (part: string): number[] =>
+        store.keys(part).map((key) => parseInt(key.split(part)[1]!));
+      await node.maintain();
+      for (let day = 0; day < 3; day++) {
+        await node.upload('x');
+        await node.maintain(DAY_MS);
+        expect(entries('/verified/')).to.deep.equal([0, ...entries('/snapshots/').slice(0, -1)]);
+      }
+      await node.maintain(DAY_MS);
+      expect(entries('/verified/')).to.deep.equal([0, ...entries('/snapshots/')]);
+    });
+
     it('verifies from the store, and replaces a damaged or deleted backup', async () => {
       await node.upload('a');
       await node.maintain(DAY_MS);
