@@ -48,6 +48,11 @@ function refusal(cause: string, histories: readonly History[]): Error {
   return new Error(`cannot restore: ${cause}.${offer}`);
 }
 
+/** Whether a timeline was restorable once, but has no segments now. An unfinished first upload is not. */
+export function hasLostLog({ segments, snapshots, verified }: Timeline): boolean {
+  return segments.length === 0 && (verified.length > 0 || snapshots.length > 1);
+}
+
 /** Without `at_ms`, chooses the end of the history that was written last. */
 export async function chooseRestorePoint(
   archive: Archive,
@@ -55,6 +60,11 @@ export async function chooseRestorePoint(
   { at_ms, name }: { readonly at_ms?: number | undefined; readonly name?: string | undefined },
 ): Promise<RestorePoint> {
   const all = catalog.histories;
+  const lost = catalog.timelines.findLast((one) => hasLostLog(one) && one.started_ms <= (at_ms ?? Infinity));
+  const isAfterLost = ({ timeline }: History): boolean =>
+    timeline.id > (lost?.id ?? '') && timeline.started_ms <= (at_ms ?? Infinity);
+  if (lost !== undefined && name === undefined && !all.some(isAfterLost))
+    throw refusal(`timeline ${lost.id} is incomplete: all its segments are missing`, all);
   if (all.length === 0) throw new Error(`cannot restore: ${archive.store.url} contains no backup`);
   const named = all.filter((one) => name === undefined || one.name === name || one.timeline.id === name);
   if (named.length === 0) throw refusal(`there is no timeline ${name}`, all);

@@ -2,7 +2,7 @@
 import { tmpdir } from 'node:os';
 import { restorableFrom } from '../../backup/continuous/history.js';
 import { infoIfIntact } from '../../backup/continuous/resume.js';
-import { lastTime, readCatalog } from '../../backup/continuous/restore-point.js';
+import { hasLostLog, lastTime, readCatalog } from '../../backup/continuous/restore-point.js';
 import { rehearse } from '../../backup/rehearsal.js';
 import { utcText } from '../../server/backup/status.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -24,7 +24,8 @@ const ORIGINS = {
 export async function listBackup(url: string, flags: SourceFlags): Promise<void> {
   const archive = await openArchive(url, flags);
   const { timelines, histories } = await readCatalog(archive);
-  if (histories.length === 0) throw new CommandFailure(`${archive.store.url} contains no continuous backup`);
+  if (histories.length === 0 && !timelines.some(hasLostLog))
+    throw new CommandFailure(`${archive.store.url} contains no continuous backup`);
   for (const timeline of timelines) {
     const info = await infoIfIntact(archive, timeline.id);
     const lines = [
@@ -43,7 +44,8 @@ export async function listBackup(url: string, flags: SourceFlags): Promise<void>
       const branch = name === timeline.id ? '' : ` (--timeline ${name})`;
       lines.push(`  ${period}, last write ${utcText(lastTime(history))}${branch}`);
     }
-    if (own.length === 0) lines.push('  NOT restorable: its first upload has not finished');
+    if (hasLostLog(timeline)) lines.push('  NOT restorable: all its segments are missing');
+    else if (own.length === 0) lines.push('  NOT restorable: its first upload has not finished');
     const verified_ms = Math.max(0, ...timeline.verified.map(({ time_ms }) => time_ms));
     lines.push(verified_ms === 0 ? '  not verified yet' : `  verified ${utcText(verified_ms)}`);
     print(`${lines.join('\n')}\n`);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { Archive } from '../../backup/continuous/archive.js';
 import { readBackupKey } from '../../backup/continuous/envelope.js';
 import { testStore } from '../../backup/continuous/first-use.js';
+import { hasLostLog } from '../../backup/continuous/restore-point.js';
 import { SCRATCH_PREFIX } from '../../backup/new-directory.js';
 import { rebuild } from '../../backup/rebuild.js';
 import { readRecoverySource } from '../../backup/recovery-source.js';
@@ -54,7 +55,7 @@ export async function prepareBackup(
   });
   const is_empty = !existsSync(identityPath(data_dir));
   if (!is_empty && (await readBackupNote(data_dir)).url === url) return;
-  const { histories } = await testStore(await Archive.open(url, key_file), retain_ms !== Infinity).catch(
+  const catalog = await testStore(await Archive.open(url, key_file), retain_ms !== Infinity).catch(
     (error: unknown) => {
       throw new CommandFailure(`--backup-to: ${describeError(error)}`);
     },
@@ -65,9 +66,9 @@ export async function prepareBackup(
       'backup-key',
       `store a copy of ${key_file} on another machine: the backup is unreadable without it`,
     );
-  if (is_empty && restoreIfEmpty)
-    await (histories.length > 0 ? restore(flags, backup, log) : create(flags, log));
-  else if (!is_empty && histories.length > 0 && (await isNewCluster(data_dir)))
+  const has_backup = catalog.histories.length > 0 || catalog.timelines.some(hasLostLog);
+  if (is_empty && restoreIfEmpty) await (has_backup ? restore(flags, backup, log) : create(flags, log));
+  else if (!is_empty && has_backup && (await isNewCluster(data_dir)))
     throw new CommandFailure(
       `--backup-to: ${url} contains a backup, but ${data_dir} is a new, empty cluster. ` +
         'Remove the data directory and run "paxosd restore", or choose another URL',

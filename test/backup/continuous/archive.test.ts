@@ -190,6 +190,20 @@ describe('continuous backup', () => {
       expect([reason(), await restored()]).to.deep.equal(['damaged', 'abc']);
     });
 
+    it('does not pass over a timeline whose whole log is missing', async () => {
+      const a_ms = await node.upload('a');
+      const earlier = node.timeline!;
+      await node.uploader.restart();
+      await node.upload('b');
+      await node.maintain();
+      for (const key of store.keys(`${node.timeline}/log/`)) store.objects.delete(key);
+      for (const options of [{}, { at_ms: store.time_ms }])
+        expect(await failure(restored(options))).to.include(`timeline ${node.timeline} is incomplete`);
+      expect([await restored({ name: earlier }), await restored({ at_ms: a_ms })]).to.deep.equal(['a', 'a']);
+      for (const key of store.keys(earlier)) store.objects.delete(key);
+      expect(await failure(restored())).to.include('is incomplete');
+    });
+
     it('names a damaged segment and a time that can be restored', async () => {
       await node.upload('a', 'b');
       await node.upload('c');
