@@ -1,5 +1,7 @@
-import { mkdir } from 'node:fs/promises';
+import { mkdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { describeError } from '../common/errors.js';
+import type { Log } from '../common/logging.js';
 import { entry as entryOf } from '../core/types/ids.js';
 import { AppProgram } from '../server/app/runner/app-program.js';
 import type { RecoverySource } from './recovery-source.js';
@@ -7,6 +9,9 @@ import { newProcess, runUntilDone, sourceOf, stateIn } from './rehearsal.js';
 
 /** Loading a snapshot of many gigabytes is a single step. */
 const TIMEOUT_MS = 3_600_000;
+
+/** The file in which a replica records each changeset that has failed its check (`REPLICA_FILES.unfit`). */
+const REJECTED_CHANGESETS = 'unfit';
 
 const ignore = (): void => undefined;
 
@@ -28,7 +33,12 @@ export async function replayReplica(
   const from = state?.entry ?? entryOf(0);
   const quoted = `'${replica.replaceAll("'", String.raw`'\''`)}'`;
   const program = new AppProgram({ command: `${command} ${quoted}`, flag: 'replica', log: ignore }, ignore);
-  await runUntilDone((done, fail) => {
+  /** The line in which the replica reports why it exits. */
+  let reported: string | undefined;
+  const log: Log = (_level, code, text) => {
+    if (code === 'app-output' && /Error: |is damaged/.test(text)) reported ??= text;
+  };
+  const replay: Parameters<typeof runUntilDone>[0] = (done, fail) => {
     // The entries are withheld until the save is requested, because a save cannot be placed in the past.
     let released = from;
     const onAttached = (): void => {
@@ -40,9 +50,21 @@ export async function replayReplica(
     const take = (entry: number): void => onProgress(entry - from, end - from);
     const process = newProcess(
       { program, source, state, take, fail, onAttached },
-      { timeout_ms: TIMEOUT_MS, log: ignore },
+      { timeout_ms: TIMEOUT_MS, log },
     );
     return [process];
-  });
-  return { replica, snapshot };
+  };
+  // A replica exits at a changeset that fails its check, and skips it in the next run, as on a node.
+  for (let rejected = ''; ;) {
+    try {
+      await runUntilDone(replay);
+      return { replica, snapshot };
+    } catch (error) {
+      const before = rejected;
+      rejected = await readFile(join(replica, REJECTED_CHANGESETS), 'utf8').catch(() => before);
+      if (rejected === before)
+        throw new Error(`cannot replay the log: ${reported ?? describeError(error)}`, { cause: error });
+      reported = undefined;
+    }
+  }
 }
