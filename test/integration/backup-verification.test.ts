@@ -49,16 +49,16 @@ describe('the daily verification of a backup', function () {
           `the verification of day ${day}`,
           (one) => (one.verified_at_ms ?? 0) > Date.now() + (day - 0.5) * DAY_MS || one.problems.length > 0,
         );
-        expect(problems.filter(({ text }) => !text.includes('not been verified'))).to.deep.equal([]);
+        expect(problems).to.deep.equal([]);
         await node.process.end('SIGTERM');
       }
 
       const archive = await Archive.open(path('store'), undefined);
       const { histories } = await readCatalog(archive);
       const history = histories[0]!;
-      const [empty, base, newest] = history.bases;
+      const [, base, newest] = history.bases;
       expect([histories.length, history.bases.length]).to.deep.equal([1, 3]);
-      expect(history.timeline.verified.map(({ entry }) => entry)).to.deep.equal([empty!.entry, base!.entry]);
+      expect(history.timeline.verified.map(({ entry }) => entry)).to.deep.equal([0, 0, base!.entry]);
 
       const manifest = await getManifest(archive, newest!.key!);
       const chunks = manifest.chunks.map((chunk) => ({ ...chunk, sha256: '0'.repeat(64) }));

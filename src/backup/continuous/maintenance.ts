@@ -101,7 +101,8 @@ export class Maintenance {
     const directory = join(data_dir, VERIFICATION_DIRECTORY);
     await verify(archive, { history, base, directory, replica: this.options.replica });
     const { time_ms } = await source.state();
-    if (!isVerified(base.entry)) {
+    // The next leader learns the time from this record. Only an idle cluster does not repeat it.
+    if (!isVerified(base.entry) || base !== bases.at(-1)) {
       const key = verifiedKey(timeline.id, base.entry, time_ms);
       await archive.putJson(key, {});
       addKey(timeline, key);

@@ -324,10 +324,10 @@ describe('continuous backup', () => {
       for (let day = 0; day < 3; day++) {
         await node.upload('x');
         await node.maintain(DAY_MS);
-        expect(entries('/verified/')).to.deep.equal([0, ...entries('/snapshots/').slice(0, -1)]);
+        expect(entries('/verified/')).to.deep.equal([0, 0, ...entries('/snapshots/').slice(0, -1)]);
       }
       await node.maintain(DAY_MS);
-      expect(entries('/verified/')).to.deep.equal([0, ...entries('/snapshots/')]);
+      expect(entries('/verified/')).to.deep.equal([0, 0, ...entries('/snapshots/')]);
     });
 
     it('verifies from the store, and replaces a damaged or deleted backup', async () => {
