@@ -93,6 +93,8 @@ process.on('message', (message: NodeMessage) => {
   else call?.reject(new Error(message.error));
 });
 process.on('disconnect', () => process.exit(0));
+// The node may have died while the modules were loading, before there was a listener.
+if (!process.connected) process.exit(0);
 // A terminal or a service manager signals the whole group, and the node still needs the last upload.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
 setInterval(report, REPORT_MS);
