@@ -152,7 +152,9 @@ export class ControlClient {
     else pending?.reject(new Error(response.error));
   }
 
+  /** Removes the socket too, because some tools refuse to copy a directory that contains one. */
   close(): void {
     this.#socket?.destroy();
+    rmSync(join(this.#folder, 'control'), { recursive: true, force: true });
   }
 }
