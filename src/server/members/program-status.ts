@@ -243,10 +243,15 @@ export function whyNotServed(kept: Pick<KeptStatus, 'runs_on' | 'problem'> | und
 
 /**
  * Rewords a message about the node's application. With a managed program that is the internal replica
- * process, and a reader would take it for the program.
+ * process, and a reader would take it for the program. Its entries must not be skipped; a crash has a local cause.
  */
 export function aboutReplica(text: string): string {
-  return text.replaceAll(/\b(the|its) application\b/g, '$1 replica process');
+  return text
+    .replaceAll(/\b(the|its) application\b/g, '$1 replica process')
+    .replace(
+      /(Fix it or roll|Restart all nodes with a version).*paxosd skip \d+/,
+      'Check the free space in the data directory',
+    );
 }
 
 /** Describes the program on the primary, as in `healthy, pid 4711`. */

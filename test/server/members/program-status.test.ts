@@ -3,12 +3,14 @@ import type { ClientId } from '../../../src/core/types/ids.js';
 import { Durations } from '../../../src/common/durations.js';
 import type { ReplicationMember } from '../../../src/server/members/replication-peers.js';
 import {
+  aboutReplica,
   keptStatus,
   ProgramWatch,
   whyNotServed,
   type ProgramReport,
   type ProgramMoved,
 } from '../../../src/server/members/program-status.js';
+import { appObstacle } from '../../../src/server/app/app-summary.js';
 
 const SELF = 2;
 
@@ -97,5 +99,14 @@ describe('a kept program, as its nodes see it', () => {
     expect(nowhere).to.include({ runs_on: null, since_ms: null });
     expect(whyNotServed(nowhere)).to.equal('the program is not running: port 8000 is taken');
     expect(whyNotServed(undefined)).to.equal(undefined);
+  });
+});
+
+describe('messages about the replica process', () => {
+  it('do not advise skipping an entry', () => {
+    const crash = { state: 'failing', failing_entry: 7, last_end: 'exited with code 1' };
+    expect(aboutReplica(appObstacle(crash as Parameters<typeof appObstacle>[0]) ?? '')).to.equal(
+      'the replica process crashes repeatedly at entry 7: it exited with code 1. Check the free space in the data directory',
+    );
   });
 });
