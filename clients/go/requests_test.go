@@ -45,8 +45,9 @@ func TestNothingIsAskedForInVain(t *testing.T) {
 	if _, err := attempt(late, "", kept); err == nil || !strings.Contains(err.Error(), "afterwards") {
 		t.Error("after the answer:", err)
 	}
+	answers.Reset()
 	err := app.take(&message{Type: typeLogResponse, Request: &asked{}, TimeMs: 1, Read: true}, &answers)
-	if err == nil || !strings.Contains(err.Error(), "in a read") {
-		t.Error("in a read:", err)
+	if got := answers.String(); err != nil || !strings.Contains(got, "read handler failed") || strings.Contains(got, "later") {
+		t.Error("in a read:", err, got)
 	}
 }

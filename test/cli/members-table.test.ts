@@ -27,7 +27,7 @@ describe('the list of members', () => {
       /^Member 1 runs version a of the application, member 2 runs b and member 3 runs c\./,
     );
     // The text comes from another node.
-    expect(below(['a', '\u001b[2J'])[0]).to.include('runs \\u{1b}[2J.');
+    expect(below(['a', 'a', '\u001b[2J'])[0]).to.include('runs \\u{1b}[2J.');
   });
 
   it('stays narrow where a member says much of itself', () => {
@@ -49,7 +49,7 @@ describe('the list of members', () => {
   it('says nothing of versions where all agree that say one, or none does', () => {
     for (const versions of [
       ['a', 'a', 'a'],
-      [undefined, undefined],
+      [undefined, undefined, undefined],
       ['a', undefined, 'a'],
     ])
       expect(below(versions), String(versions)).to.deep.equal([]);

@@ -100,7 +100,7 @@ const EXAMPLES: readonly Example[] = [
       return ['python3', '-B', join(folder, 'example.py')];
     },
     prints: ["['answer to one', 'answer to two', 'answer to three']"],
-    question: 'free',
+    question: 'error: usage: SEAT NAME',
   },
   {
     language: JAVA,
@@ -108,7 +108,7 @@ const EXAMPLES: readonly Example[] = [
     fence: 'java',
     prepare: buildJavaExample,
     prints: ['answer to one', 'answer to two', 'answer to three', 'answer to four'],
-    question: 'free',
+    question: 'error: usage: SEAT NAME',
   },
   {
     language: SHELL,

@@ -110,7 +110,7 @@ const NODE_FLAGS: { readonly [Name in keyof Settings]?: NodeFlag<Settings[Name]>
   ),
   record_bytes: number(
     [0, MAX_BYTES],
-    'memory for the flight recorder (see "paxosd record"); 0 disables it (default: 16777216; on a witness 0)',
+    'memory for the flight recorder (see "paxosd record"); 0 disables it, as on a witness (default: 16777216)',
   ),
   http_names: names('additional host name accepted in HTTP requests, such as that of a load balancer'),
   key: { value: '<file>', help: 'cluster key file; see "paxosd key"' },
