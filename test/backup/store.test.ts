@@ -74,7 +74,7 @@ describe('object store', () => {
       expect(() => parseLocation(url), url)
         .to.throw(message)
         .with.property('message')
-        .not.include('SECRET');
+        .not.include('hunter2');
   });
 
   it('stores objects in a directory', () => checkOperations(openStore(join(folder, 'new/backup'), {})));

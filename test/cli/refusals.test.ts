@@ -220,12 +220,7 @@ describe('paxosd start refuses', function () {
     expectRefusal(await start('--app', path('plain')), 2, '--app:', 'chmod +x');
     const kept = ['--keep', path('data.db'), '--front', '38090=38000', '--run'];
     expectRefusal(await start(...kept, 'python3', ...kept.slice(0, 2)), 2, '--keep:', 'is listed twice');
-    expectRefusal(
-      await start('--keep', path('.'), ...kept.slice(2), 'python3'),
-      2,
-      '--keep:',
-      'is a directory',
-    );
+    expectRefusal(await start('--keep', `${path('files')}/`, ...kept, 'python3'), 2, '--keep:', 'is outside');
     expectRefusal(
       await start(...kept, 'python3', '--call', 'pay=true'),
       2,
