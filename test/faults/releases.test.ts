@@ -78,21 +78,24 @@ describeWithReleases('faults: clusters restored by earlier releases (needs the G
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('report a voter of 0.3.0 that cannot vote, and elect a leader again once it is upgraded', async () => {
-    const all = await cluster({ nodes: 0, app: 'kvapp' });
-    const first = await restoredBy(all, '0.3.0');
-    const second = await addStuckVoter(all, first);
-    await upgrade(first);
-    const list = await eventually('the report of the fault', async () => {
-      const found = await membersAt(first);
-      return found.members[1]?.refusal === undefined ? undefined : found;
-    });
-    expect(list).to.include({ leader: null, answering: 1, may_fail: -1 });
-    expect(list.members[1]?.refusal).to.include('upgrade it');
-    await upgrade(second);
-    await expectKeys(all, [first, second], 'original', 'stuck');
-    expect(await membersAt(first)).to.include({ answering: 2, change: null });
-  });
+  itIfEvery(
+    'report a voter of 0.3.0 that cannot vote, and elect a leader again once it is upgraded',
+    async () => {
+      const all = await cluster({ nodes: 0, app: 'kvapp' });
+      const first = await restoredBy(all, '0.3.0');
+      const second = await addStuckVoter(all, first);
+      await upgrade(first);
+      const list = await eventually('the report of the fault', async () => {
+        const found = await membersAt(first);
+        return found.members[1]?.refusal === undefined ? undefined : found;
+      });
+      expect(list).to.include({ leader: null, answering: 1, may_fail: -1 });
+      expect(list.members[1]?.refusal).to.include('upgrade it');
+      await upgrade(second);
+      await expectKeys(all, [first, second], 'original', 'stuck');
+      expect(await membersAt(first)).to.include({ answering: 2, change: null });
+    },
+  );
 
   for (const release of ['0.2.0', '0.3.0'] as const) {
     itIfEvery(`grow after an upgrade from ${release} with a voter that could not vote`, async () => {

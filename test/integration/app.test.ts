@@ -6,6 +6,7 @@ import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../sup
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, PROJECT } from '../support/process.js';
 import { errorCode } from '../support/process-wire.js';
+import { itIfEvery } from '../faults/support/mode.js';
 
 /** The pid of the application that runs at `node`, once it is connected. */
 async function appPid(node: TestNode): Promise<number> {
@@ -141,47 +142,50 @@ describe('integration: applications that fail', function () {
       await leader.until('a sound application', (status) => status.app.state === 'connected');
     });
 
-    it('a value that kills it on every node is passed over when an operator says so, for good', async () => {
-      const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--app-on', 'all'] });
-      const { raw, id } = await all.session();
-      const deadly = `die ${join(all.folder, 'no-cure')}`;
-      raw.request(1, 'harmless').request(2, deadly).request(3, 'behind it');
-      expect((await raw.next()).value).to.equal('1:harmless');
-      // The lead goes round once.
-      const entry = await eventually('a leader that says what to type', async () => {
-        const status = await (await all.leader()).status();
-        const [, at, typed] =
-          /crashes repeatedly at entry (\d+): .*: paxosd skip (\d+)$/.exec(status?.reason ?? '') ?? [];
-        return at !== undefined && at === typed ? Number(at) : undefined;
-      });
+    itIfEvery(
+      'a value that kills it on every node is passed over when an operator says so, for good',
+      async () => {
+        const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--app-on', 'all'] });
+        const { raw, id } = await all.session();
+        const deadly = `die ${join(all.folder, 'no-cure')}`;
+        raw.request(1, 'harmless').request(2, deadly).request(3, 'behind it');
+        expect((await raw.next()).value).to.equal('1:harmless');
+        // The lead goes round once.
+        const entry = await eventually('a leader that says what to type', async () => {
+          const status = await (await all.leader()).status();
+          const [, at, typed] =
+            /crashes repeatedly at entry (\d+): .*: paxosd skip (\d+)$/.exec(status?.reason ?? '') ?? [];
+          return at !== undefined && at === typed ? Number(at) : undefined;
+        });
 
-      /** What the command says as soon as it is this. */
-      const skip = (at: number, wanted: RegExp): Promise<string> => {
-        let last = '';
-        const look = async (): Promise<string | undefined> => {
-          const { stdout, stderr } = await all.command('skip', String(at), '--ask', all.running[0]!.name);
-          last = stdout + stderr;
-          return wanted.test(last) ? last : undefined;
+        /** What the command says as soon as it is this. */
+        const skip = (at: number, wanted: RegExp): Promise<string> => {
+          let last = '';
+          const look = async (): Promise<string | undefined> => {
+            const { stdout, stderr } = await all.command('skip', String(at), '--ask', all.running[0]!.name);
+            last = stdout + stderr;
+            return wanted.test(last) ? last : undefined;
+          };
+          return eventually(`"paxosd skip" to say ${wanted.source}`, look, { seen: () => last });
         };
-        return eventually(`"paxosd skip" to say ${wanted.source}`, look, { seen: () => last });
-      };
-      await skip(entry - 1, /^paxosd: change-refused: the application crashes at entry \d+, not at/);
-      const { follower: away } = await all.roles();
-      await away.process.end('SIGKILL');
-      await skip(entry, /member \d may have executed entry \d+: start it, or remove it/);
-      await away.start();
-      await skip(entry, /^entry \d+ is skipped: its client receives an error, and later entries/);
+        await skip(entry - 1, /^paxosd: change-refused: the application crashes at entry \d+, not at/);
+        const { follower: away } = await all.roles();
+        await away.process.end('SIGKILL');
+        await skip(entry, /member \d may have executed entry \d+: start it, or remove it/);
+        await away.start();
+        await skip(entry, /^entry \d+ is skipped: its client receives an error, and later entries/);
 
-      const { raw: again } = await all.session(id);
-      again.request(2, deadly).request(3, 'behind it');
-      const answers = await again.take(2);
-      expect(answers.map(errorCode)).to.have.members(['skipped', undefined]);
-      expect(answers.map(({ value }) => value)).to.include('2:behind it');
-      await Promise.all(all.nodes.map((node) => node.process.end('SIGTERM')));
-      await Promise.all(all.nodes.map((node) => node.start()));
-      expect((await all.client().request('count')).value).to.equal('3:count');
-      await Promise.all(all.nodes.map((node) => node.until('a ready node', ({ ready }) => ready)));
-    });
+        const { raw: again } = await all.session(id);
+        again.request(2, deadly).request(3, 'behind it');
+        const answers = await again.take(2);
+        expect(answers.map(errorCode)).to.have.members(['skipped', undefined]);
+        expect(answers.map(({ value }) => value)).to.include('2:behind it');
+        await Promise.all(all.nodes.map((node) => node.process.end('SIGTERM')));
+        await Promise.all(all.nodes.map((node) => node.start()));
+        expect((await all.client().request('count')).value).to.equal('3:count');
+        await Promise.all(all.nodes.map((node) => node.until('a ready node', ({ ready }) => ready)));
+      },
+    );
 
     it('a leader whose application is given the log again is not ready, and says how far that is', async () => {
       const all = await cluster({ nodes: 1, app: TEST_APP });

@@ -116,7 +116,7 @@ describe('integration: backups', function () {
       await done(single(), 'backup', join(single().folder, 'copy'), '--ask', single().servers);
     });
 
-    it('make another cluster each time, and these refuse each other and go on', async () => {
+    itIfEvery('make another cluster each time, and these refuse each other and go on', async () => {
       const all = single();
       const copy = join(all.folder, 'copy');
       const pair = [await rebuilt(all, 'restore', copy), await rebuilt(all, 'restore', copy)] as const;

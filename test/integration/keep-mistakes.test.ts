@@ -252,7 +252,7 @@ threading.Thread(target=work, daemon=True).start()`);
     expect(statSync(`${one.path}-wal`).size, 'of 240 MB written').to.be.below(4 * WAL_LIMIT_BYTES);
   });
 
-  it('avoids members that cannot serve, and counts only the others as spares', async () => {
+  itIfEvery('avoids members that cannot serve, and counts only the others as spares', async () => {
     const { all, list } = await machines(3);
     await Promise.all(list.map((one) => one.node.start(...one.flags())));
     const [first, silent, misplaced] = await byRole(list);

@@ -12,6 +12,7 @@ import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, PROJECT } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { moveToSmallDisk, whyNoMounts } from '../faults/support/small-disk.js';
+import { itIfEvery } from '../faults/support/mode.js';
 
 const TEST_TIMEOUT_MS = 120_000;
 
@@ -200,40 +201,43 @@ describe('integration: a program that is kept', function () {
     expect(small.node.process.stderr).to.include('"keep-full"');
   });
 
-  it('begins with the database that one machine has, or with that of a backup, and moves others aside', async () => {
-    const all = await cluster({ nodes: 3, starting: [] });
-    const machines = await machinesOf(all);
-    const owner = machines[1] as Machine;
-    const insert = (folder: string, text: string): void => {
-      const table = 'create table notes (id integer primary key, written text, text text)';
-      const code = `import sqlite3; db = sqlite3.connect('data.db'); db.execute('${table}'); db.execute("insert into notes (written, text) values ('', '${text}')"); db.commit()`;
-      execFileSync('python3', ['-c', code], { cwd: folder });
-    };
-    insert(owner.folder, 'from before');
-    await Promise.all(machines.map(({ start }) => start()));
-    expect(await notes(machines[0] as Machine)).to.deep.equal(['from before']);
-    expect(await holder(machines)).to.equal(owner);
+  itIfEvery(
+    'begins with the database that one machine has, or with that of a backup, and moves others aside',
+    async () => {
+      const all = await cluster({ nodes: 3, starting: [] });
+      const machines = await machinesOf(all);
+      const owner = machines[1] as Machine;
+      const insert = (folder: string, text: string): void => {
+        const table = 'create table notes (id integer primary key, written text, text text)';
+        const code = `import sqlite3; db = sqlite3.connect('data.db'); db.execute('${table}'); db.execute("insert into notes (written, text) values ('', '${text}')"); db.commit()`;
+        execFileSync('python3', ['-c', code], { cwd: folder });
+      };
+      insert(owner.folder, 'from before');
+      await Promise.all(machines.map(({ start }) => start()));
+      expect(await notes(machines[0] as Machine)).to.deep.equal(['from before']);
+      expect(await holder(machines)).to.equal(owner);
 
-    const others = machines.filter((machine) => machine !== owner);
-    for (const { folder } of others) insert(folder, 'not kept');
-    await owner.node.process.end('SIGKILL');
-    expect(await notes(others[0] as Machine)).to.deep.equal(['from before']);
-    const next = await holder(others);
-    expect(readdirSync(next.folder)).to.include('data.db.before-1');
+      const others = machines.filter((machine) => machine !== owner);
+      for (const { folder } of others) insert(folder, 'not kept');
+      await owner.node.process.end('SIGKILL');
+      expect(await notes(others[0] as Machine)).to.deep.equal(['from before']);
+      const next = await holder(others);
+      expect(readdirSync(next.folder)).to.include('data.db.before-1');
 
-    const backup = join(all.folder, 'backup');
-    expect(await all.command('backup', backup, '--ask', next.node.name)).to.include({ code: 0 });
-    await write(next, 'after the backup');
-    for (const { node } of others) await node.kill();
-    const node = await all.another();
-    const place = ['--listen', node.name, '--data-dir', node.directory];
-    expect(await all.command('restore', backup, ...place)).to.include({ code: 0 });
-    hasLastWords(next);
-    await node.start(...next.flags);
-    expect(await notes(next)).to.deep.equal(['from before']);
-    expect(readdirSync(next.folder), 'what is newer than the backup').to.include('data.db.before-2');
-    await node.process.end('SIGTERM');
-    await node.start(...next.flags);
-    expect(await notes(next), 'though nobody else is there').to.deep.equal(['from before', 'last words']);
-  });
+      const backup = join(all.folder, 'backup');
+      expect(await all.command('backup', backup, '--ask', next.node.name)).to.include({ code: 0 });
+      await write(next, 'after the backup');
+      for (const { node } of others) await node.kill();
+      const node = await all.another();
+      const place = ['--listen', node.name, '--data-dir', node.directory];
+      expect(await all.command('restore', backup, ...place)).to.include({ code: 0 });
+      hasLastWords(next);
+      await node.start(...next.flags);
+      expect(await notes(next)).to.deep.equal(['from before']);
+      expect(readdirSync(next.folder), 'what is newer than the backup').to.include('data.db.before-2');
+      await node.process.end('SIGTERM');
+      await node.start(...next.flags);
+      expect(await notes(next), 'though nobody else is there').to.deep.equal(['from before', 'last words']);
+    },
+  );
 });

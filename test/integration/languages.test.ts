@@ -111,30 +111,36 @@ describe(`integration: every language${note}`, function () {
     return { all, credentials, start };
   }
 
-  it('has its requests logged once while leaders are killed, with a key and without, and answers alike', async () => {
-    const { all, credentials, start } = await openCluster();
-    const loads = here.flatMap((language) => [new Load(language, all), new Load(language, all, credentials)]);
-    const more = (): Promise<unknown> => Promise.all(loads.map((load) => load.more()));
-    await more();
-    for (let killed = 0; killed < 2; killed++) {
-      const leader = await all.leader();
-      await leader.kill();
+  itIfEvery(
+    'has its requests logged once while leaders are killed, with a key and without, and answers alike',
+    async () => {
+      const { all, credentials, start } = await openCluster();
+      const loads = here.flatMap((language) => [
+        new Load(language, all),
+        new Load(language, all, credentials),
+      ]);
+      const more = (): Promise<unknown> => Promise.all(loads.map((load) => load.more()));
       await more();
-      await start(leader);
-    }
-    await Promise.all(loads.map((load) => load.end()));
-    const count = await all.settled(all.nodes);
-    const log = await all.log(all.nodes[0]!, count);
-    for (const { name, acknowledged } of loads) {
-      for (const [value, entry] of acknowledged) {
-        const places = log.filter((one) => one.value === value);
-        expect(places[0]?.entry, `${name}: ${value}`).to.equal(entry);
-        // Whoever leads next may log it again; with the same number it is executed once.
-        expect(new Set(places.map(({ id, no }) => `${id}.${no}`)).size, `${name}: ${value}`).to.equal(1);
+      for (let killed = 0; killed < 2; killed++) {
+        const leader = await all.leader();
+        await leader.kill();
+        await more();
+        await start(leader);
       }
-    }
-    expect(all.output).to.not.include('app-diverged');
-  });
+      await Promise.all(loads.map((load) => load.end()));
+      const count = await all.settled(all.nodes);
+      const log = await all.log(all.nodes[0]!, count);
+      for (const { name, acknowledged } of loads) {
+        for (const [value, entry] of acknowledged) {
+          const places = log.filter((one) => one.value === value);
+          expect(places[0]?.entry, `${name}: ${value}`).to.equal(entry);
+          // Whoever leads next may log it again; with the same number it is executed once.
+          expect(new Set(places.map(({ id, no }) => `${id}.${no}`)).size, `${name}: ${value}`).to.equal(1);
+        }
+      }
+      expect(all.output).to.not.include('app-diverged');
+    },
+  );
 
   itIfEvery('takes over, as a new version of the application, from each other language', async () => {
     const [first, ...others] = here;

@@ -4,6 +4,7 @@ import type { MemberList } from '../../src/server/members/member-list.js';
 import type { Cluster } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually, paxosd, Program } from '../support/process.js';
+import { itIfEvery } from '../faults/support/mode.js';
 
 /** Messages name the command as it can be typed here. */
 function plainly(text: string): string {
@@ -26,7 +27,7 @@ describe('integration: members that come and go', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('refuses what would stop the cluster or can’t be meant, and says what to do', async () => {
+  itIfEvery('refuses what would stop the cluster or can’t be meant, and says what to do', async () => {
     const all = await cluster({ nodes: 3 });
     await all.another();
     const { leader, followers } = await all.roles();

@@ -3,6 +3,7 @@ import { samplesOf } from '../monitoring/promtool.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, PROJECT } from '../support/process.js';
+import { itIfEvery } from '../faults/support/mode.js';
 
 /** An application whose accounts hold so much at most. */
 const withLimit = (limit: number, states = ''): string =>
@@ -111,39 +112,46 @@ describe('integration: another version of an application', function () {
     expect((await all.client().read('ann')).value).to.equal('ann has 1500');
   });
 
-  it('answers nobody where it would have to take back what it can’t go on from, until one has the old one again', async () => {
-    const all = await cluster({ nodes: 3, app: withLimit(9999), flags: ['--app-on', 'all'] });
-    const restartAll = async (limit: number): Promise<void> => {
-      await Promise.all(all.running.map((node) => node.process.end('SIGTERM')));
-      await Promise.all(all.nodes.map((node) => node.start('--app', withLimit(limit))));
-    };
-    expect(await deposits(all, 'ann 900', 'ann 600')).to.deep.equal(['ann has 900', 'ann has 1500']);
-    await deciding(all);
+  itIfEvery(
+    'answers nobody where it would have to take back what it can’t go on from, until one has the old one again',
+    async () => {
+      const all = await cluster({ nodes: 3, app: withLimit(9999), flags: ['--app-on', 'all'] });
+      const restartAll = async (limit: number): Promise<void> => {
+        await Promise.all(all.running.map((node) => node.process.end('SIGTERM')));
+        await Promise.all(all.nodes.map((node) => node.start('--app', withLimit(limit))));
+      };
+      expect(await deposits(all, 'ann 900', 'ann 600')).to.deep.equal(['ann has 900', 'ann has 1500']);
+      await deciding(all);
 
-    await restartAll(1600);
-    expect(await deposits(all, 'ann 0'), 'a version that has answered alike').to.deep.equal(['ann has 1500']);
-    await restartAll(1000);
-    const why = /diverges at entry \d+\. Start one member with version \w+, or type: paxosd rewrite/;
-    await Promise.all(all.nodes.map((node) => readiness(node, why)));
-    expect(await waiting(all)).to.eql([1, 1, 1]);
-    const leader = await all.leader();
-    const { stdout: members } = await all.command('members', leader.name);
-    expect(members).to.match(/No requests are served: .*paxosd rewrite/);
-    await leader.process.logged('obstacle');
-    await restart(all.nodes[0] as TestNode, withLimit(1600));
-    expect(await deposits(all, 'ann 0')).to.deep.equal(['ann has 1500']);
+      await restartAll(1600);
+      expect(await deposits(all, 'ann 0'), 'a version that has answered alike').to.deep.equal([
+        'ann has 1500',
+      ]);
+      await restartAll(1000);
+      const why = /diverges at entry \d+\. Start one member with version \w+, or type: paxosd rewrite/;
+      await Promise.all(all.nodes.map((node) => readiness(node, why)));
+      expect(await waiting(all)).to.eql([1, 1, 1]);
+      const leader = await all.leader();
+      const { stdout: members } = await all.command('members', leader.name);
+      expect(members).to.match(/No requests are served: .*paxosd rewrite/);
+      await leader.process.logged('obstacle');
+      await restart(all.nodes[0] as TestNode, withLimit(1600));
+      expect(await deposits(all, 'ann 0')).to.deep.equal(['ann has 1500']);
 
-    const rewrite = (entry: number): Promise<{ stdout: string; stderr: string }> =>
-      all.command('rewrite', String(entry), '--ask', (all.nodes[1] as TestNode).name);
-    expect((await rewrite(1)).stderr).to.match(/^paxosd: change-refused: the leader runs the active version/);
-    await restartAll(1000);
-    await Promise.all(all.nodes.map((node) => readiness(node, why)));
-    const { stderr } = await rewrite(0);
-    expect(stderr).to.match(/^paxosd: change-refused: nothing was changed: .* begins at entry \d+\n$/);
-    const { stdout } = await rewrite(Number(/entry (\d+)/.exec(stderr)?.[1]));
-    expect(stdout).to.match(
-      /^\d+ responses? .* no longer valid, starting at entry \d+\. Version \w+ is now active\.\n$/,
-    );
-    expect(await deposits(all, 'ann 0', 'ann 100')).to.deep.equal(['ann has 900', 'ann has 1000']);
-  });
+      const rewrite = (entry: number): Promise<{ stdout: string; stderr: string }> =>
+        all.command('rewrite', String(entry), '--ask', (all.nodes[1] as TestNode).name);
+      expect((await rewrite(1)).stderr).to.match(
+        /^paxosd: change-refused: the leader runs the active version/,
+      );
+      await restartAll(1000);
+      await Promise.all(all.nodes.map((node) => readiness(node, why)));
+      const { stderr } = await rewrite(0);
+      expect(stderr).to.match(/^paxosd: change-refused: nothing was changed: .* begins at entry \d+\n$/);
+      const { stdout } = await rewrite(Number(/entry (\d+)/.exec(stderr)?.[1]));
+      expect(stdout).to.match(
+        /^\d+ responses? .* no longer valid, starting at entry \d+\. Version \w+ is now active\.\n$/,
+      );
+      expect(await deposits(all, 'ann 0', 'ann 100')).to.deep.equal(['ann has 900', 'ann has 1000']);
+    },
+  );
 });

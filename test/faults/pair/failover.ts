@@ -215,11 +215,9 @@ async function run(
   }
 }
 
-export const rows: Rows = {
+export const rows: Rows = alike<Rows>({
   'a partition and a stale node with --app': (world) =>
     run(world, 'app', ['partition', 'a stale node returns alone'], 0),
-  ...alike<Rows>({
-    'all kinds of faults with --app': (world) => run(world, 'app', Object.keys(FAULTS), COUNT),
-    'all kinds of faults with --keep': (world) => run(world, 'keep', Object.keys(FAULTS), COUNT),
-  }),
-};
+  'all kinds of faults with --app': (world) => run(world, 'app', Object.keys(FAULTS), COUNT),
+  'all kinds of faults with --keep': (world) => run(world, 'keep', Object.keys(FAULTS), COUNT),
+});

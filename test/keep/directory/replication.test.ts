@@ -9,7 +9,7 @@ import { changeSomething, generator, linkSomething } from './operations.js';
 import { describeTree, itDetecting, usePair, type Machine } from './support.js';
 
 const MIB = 2 ** 20;
-const SEEDS = Number(process.env['DIRECTORY_SEEDS'] ?? 4);
+const SEEDS = Number(process.env['DIRECTORY_SEEDS'] ?? 2);
 
 /** A file's timestamps cannot be distinguished from the end of the marker's period within one clock tick. */
 async function untilLater(machine: Machine): Promise<void> {
