@@ -65,7 +65,8 @@ describe(promtoolTitle('monitoring'), function () {
     const told = tableRows(section(readText('docs/reference/metrics-and-log-codes.md'), '### All nodes')).map(
       ([name = '', type]) => [codeSpans(name)[0], type],
     );
-    expect(told).to.have.deep.members(own);
+    // Three nodes are no pair, so that metric has no samples.
+    expect(told).to.have.deep.members([...own, ['paxosd_pair_state', 'gauge']]);
   });
 
   withPromtool('is what Prometheus expects', async () => {

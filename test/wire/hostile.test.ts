@@ -250,8 +250,8 @@ function checkDecoded(text: string): void {
   expect(decodeMessage(line)).to.deep.equal(result);
 }
 
-async function frame(chunks: readonly Uint8Array[]): Promise<Framed[]> {
-  const reader = createLineReader({ max_line_bytes: 1000 });
+async function frame(chunks: readonly Uint8Array[], max_line_bytes = 1000): Promise<Framed[]> {
+  const reader = createLineReader({ max_line_bytes });
   for (const chunk of chunks) reader.write(chunk);
   reader.end();
   const framed: Framed[] = [];
@@ -335,7 +335,9 @@ describe('fuzzing', () => {
         fc.constantFrom('', ' ', '\n', '\r\n', '\n\n'),
         async (messages, between) => {
           const lines = messages.map((message) => encodeMessage(message, SELF));
-          expect(await frame([Buffer.from(lines.join(between))])).to.deep.equal(
+          // A greeting with all optional fields exceeds the short limit of the other tests.
+          const longest = Math.max(1, ...lines.map((line) => Buffer.byteLength(line) + between.length));
+          expect(await frame([Buffer.from(lines.join(between))], Math.max(1000, longest))).to.deep.equal(
             lines.map((text) => ({ ok: true, text })),
           );
         },
