@@ -148,7 +148,10 @@ export class ProgramManager {
       state: () => this.#state,
       peers: () => this.#peers,
     }));
-    data.control.onBusy = () => this.#dispatch({ type: 'timer', timer: 'poll' });
+    data.control.onBusy = (has_backlog) => {
+      if (has_backlog) this.#epoch?.directory?.throttle();
+      this.#dispatch({ type: 'timer', timer: 'poll' });
+    };
     this.#exec = new ExecServer({
       program,
       log,

@@ -14,7 +14,7 @@ import { Costs } from './costs.js';
 import { FileReader, type Reading } from './file-reader.js';
 import { MIXED } from './file-writer.js';
 import { Patches } from './patches.js';
-import { shown, stampOf } from './paths.js';
+import { lstat, shown, stampOf } from './paths.js';
 import { areStopped } from './program-files.js';
 import { attributesOf, Scanner } from './scanner.js';
 import type { Node, Tree } from './tree.js';
@@ -56,6 +56,8 @@ const MIB = 2 ** 20;
 /** The most data per result, and the amount from which the program waits for the log (D6). */
 const BATCH_BYTES = 4 * MIB;
 const BACKLOG_BYTES = MIB;
+/** The backlog is estimated from this many changed files. */
+const MAX_BACKLOG_FILES = 16;
 
 /** A request returns after this time, so that the node can confirm its epoch. */
 const REQUEST_MS = 50;
@@ -139,6 +141,30 @@ export class Capture {
     let bytes = 0;
     for (const { type, stamp } of this.#tree.nodes) if (type === 'file') bytes += Number.parseInt(stamp, 10);
     return bytes;
+  }
+
+  /** D6: whether the files with unread changes have grown by more than the log should get at once. */
+  get has_backlog(): boolean {
+    const tree = this.#tree;
+    const growthAt = (path: string | undefined, node: Node | undefined): number =>
+      Math.max(
+        0,
+        Number((path === undefined ? undefined : lstat(path))?.size ?? 0) -
+          Number.parseInt(node?.stamp ?? '0', 10),
+      );
+    let [bytes, remaining] = [0, MAX_BACKLOG_FILES];
+    for (const node of tree.dirty_files) {
+      if (remaining-- <= 0) break;
+      bytes += growthAt(tree.pathOf(node), node);
+    }
+    for (const [directory, names] of tree.dirty_names) {
+      const path = tree.pathOf(directory);
+      for (const name of names.keys()) {
+        if (remaining-- <= 0) return bytes >= BACKLOG_BYTES;
+        bytes += growthAt(path && `${path}/${name}`, directory.entries?.get(name));
+      }
+    }
+    return bytes >= BACKLOG_BYTES;
   }
 
   /** Whether it is certain that nothing has changed since the last complete cut. */

@@ -74,6 +74,11 @@ export class DirectoryCapture {
     this.#options.log('warn', 'keep-waits', `withholding responses: ${reason}`);
   }
 
+  /** D6: pauses the program until the result of the next poll. */
+  throttle(): void {
+    if (!this.#is_stopped) this.#pause(true);
+  }
+
   #pause(is_paused: boolean): void {
     const { program } = this.#options;
     if (is_paused === (this.#paused !== undefined)) return;

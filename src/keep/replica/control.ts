@@ -58,9 +58,10 @@ export interface Methods {
 type Request<M extends keyof Methods> = Parameters<Methods[M]>[0];
 type Result<M extends keyof Methods> = Awaited<ReturnType<Methods[M]>>;
 
-/** `busy`: the program is changing many files, so a cut is due without waiting for output. */
+/** `busy`: the program is changing many files, so a cut is due without waiting for output. With a backlog, the program must also be paused.
+ */
 export type Notice =
-  | { readonly type: 'busy' }
+  | { readonly type: 'busy'; readonly has_backlog: boolean }
   | { readonly type: 'log'; readonly level: LogLevel; readonly code: string; readonly text: string };
 
 type Response =
@@ -113,7 +114,7 @@ export class ControlClient {
   readonly #pending = new Map<number, { resolve: (result: never) => void; reject: (error: Error) => void }>();
   #socket: Socket | undefined;
   #id = 0;
-  onBusy: () => void = () => undefined;
+  onBusy: (has_backlog: boolean) => void = () => undefined;
 
   constructor(folder: string, log: Log) {
     this.#folder = folder;
@@ -144,7 +145,7 @@ export class ControlClient {
 
   #receive(line: string): void {
     const response = JSON.parse(line) as Response;
-    if (response.type === 'busy') return this.onBusy();
+    if (response.type === 'busy') return this.onBusy(response.has_backlog);
     if (response.type === 'log') return this.#log(response.level, response.code, response.text);
     const pending = this.#pending.get(response.id);
     this.#pending.delete(response.id);

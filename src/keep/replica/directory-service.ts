@@ -56,6 +56,8 @@ interface Primary {
   chunks: number;
   /** The events since the last cut. */
   events: number;
+  /** When the backlog was last estimated. */
+  checked_ms: number;
   failure: Error | undefined;
 }
 
@@ -64,6 +66,7 @@ const MAX_VERIFIED = { bytes: 32 * 2 ** 20, files: 500 };
 
 /** After this many events, a cut starts without waiting for output or a timer. */
 const BUSY_EVENTS = 32;
+const BACKLOG_CHECK_MS = 2;
 
 /** The known files are saved at most this often, and less often in a large directory. */
 const SAVE_MS = 30_000;
@@ -195,7 +198,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   }
 
   async promote(settings: DirectorySettings & { readonly epoch: number }): Promise<boolean> {
-    const { replica, notify } = this.#options;
+    const { replica } = this.#options;
     const { epoch, databases, ignore } = settings;
     if (replica.epochs.epoch !== epoch) return false;
     const session = this.#open(settings);
@@ -213,15 +216,36 @@ export class DirectoryService implements Methods, ReplicaListener {
       log: this.#log,
     });
     const pins = databases.map((path) => new PinnedDatabase(path, this.#log));
-    const primary: Primary = { epoch, capture, pins, chunks: 0, events: 0, failure: undefined };
+    const primary: Primary = {
+      epoch,
+      capture,
+      pins,
+      chunks: 0,
+      events: 0,
+      checked_ms: -Infinity,
+      failure: undefined,
+    };
     Object.assign(session, { follower: undefined, primary });
     tree.onEvent = (is_relevant) => {
       // Until the first commit, every file in the directory is the user's only copy.
       if (replica.epochs.has_tree) marker.touch();
-      if (is_relevant && ++primary.events === BUSY_EVENTS) notify({ type: 'busy' });
+      if (is_relevant) this.#noteEvent(primary);
     };
     if (follower !== undefined) for (const pin of pins) pin.poll(true);
     return true;
+  }
+
+  /** A program can write far more than a batch while one is read, so it is paused before the cut begins. */
+  #noteEvent(primary: Primary): void {
+    const { notify } = this.#options;
+    if (++primary.events === BUSY_EVENTS) notify({ type: 'busy', has_backlog: false });
+    if (performance.now() - primary.checked_ms < BACKLOG_CHECK_MS) return;
+    primary.checked_ms = performance.now();
+    try {
+      if (primary.capture.has_backlog) notify({ type: 'busy', has_backlog: true });
+    } catch {
+      // A path is inaccessible, which the next cut reports.
+    }
   }
 
   async #prepare(): Promise<void> {

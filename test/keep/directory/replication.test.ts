@@ -305,6 +305,20 @@ describe('keep, directory: replication', function () {
     expect(readDirectoryMarker(state)?.periods.at(-1)?.[1]).to.be.at.most(Date.now());
   });
 
+  for (const [bytes, is_paused] of [
+    [100_000, false],
+    [2 * MIB, true],
+  ] as const) {
+    it(`${is_paused ? 'requests a' : 'requests no'} pause before the cut when a file grows by ${bytes} bytes`, async () => {
+      const pair = newPair();
+      await pair.promote();
+      await pair.cut();
+      fs.writeFileSync(pair.primary.at('upload'), randomBytes(bytes));
+      await pair.primary.service.isLatest();
+      expect(pair.primary.has_backlog).to.equal(is_paused);
+    });
+  }
+
   it('ends the epoch if the directory is replaced', async () => {
     const pair = newPair();
     await pair.promote();

@@ -32,6 +32,8 @@ export class Machine {
   replica!: Replica;
   service!: DirectoryService;
   ignore: string[] = [];
+  /** Whether the node was asked to pause the program ahead of a cut. */
+  has_backlog = false;
 
   constructor(
     top: string,
@@ -48,7 +50,10 @@ export class Machine {
     this.replica = new Replica(this.folder);
     this.service = new DirectoryService({
       replica: this.replica,
-      notify: (notice) => notice.type === 'log' && this.logged.push(`${notice.code}: ${notice.text}`),
+      notify: (notice) => {
+        if (notice.type === 'log') this.logged.push(`${notice.code}: ${notice.text}`);
+        else this.has_backlog ||= notice.has_backlog;
+      },
       onDamaged: ({ message }) => this.damage.push(message),
     });
   }
