@@ -1,7 +1,6 @@
 import { closeSync, mkdirSync, openSync, rmSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import split from 'split2';
 import { describeError } from '../../common/errors.js';
 import type { Log, LogLevel } from '../../common/logging.js';
 import type { Cut, CutRequest } from '../files/capture.js';
@@ -79,6 +78,17 @@ function send(socket: Socket | undefined, message: object): void {
   socket?.write(`${JSON.stringify(message)}\n`);
 }
 
+/** A cut is a line of megabytes, for which split2 takes quadratic time. */
+function onLines(socket: Socket, onLine: (line: string) => void): void {
+  const pieces: Buffer[] = [];
+  socket.on('data', (bytes: Buffer) => {
+    let start = 0;
+    for (let end; (end = bytes.indexOf('\n', start)) >= 0; start = end + 1)
+      onLine(Buffer.concat([...pieces.splice(0), bytes.subarray(start, end)]).toString());
+    if (start < bytes.length) pieces.push(bytes.subarray(start));
+  });
+}
+
 /** Serves the latest connection. Returns a function that sends a notice to it. */
 export function serveControl(folder: string, methods: Methods): (notice: Notice) => void {
   const { path } = openSocketDirectory(folder);
@@ -87,7 +97,7 @@ export function serveControl(folder: string, methods: Methods): (notice: Notice)
   createServer((socket) => {
     current?.destroy();
     current = socket.unref().on('error', () => undefined);
-    socket.pipe(split()).on('data', (line: string) => {
+    onLines(socket, (line) => {
       const { id, method, request } = JSON.parse(line) as {
         id: number;
         method: keyof Methods;
@@ -132,8 +142,7 @@ export class ControlClient {
   #connect(): Socket {
     const { fd, path } = openSocketDirectory(this.#folder);
     const socket = connect(path).on('error', () => undefined);
-    const lines = split().on('data', (line: string) => this.#receive(line));
-    socket.pipe(lines, { end: false });
+    onLines(socket, (line) => this.#receive(line));
     return socket.once('close', () => {
       closeSync(fd);
       this.#socket = undefined;
