@@ -44,7 +44,7 @@ Run "paxosd COMMAND --help" for the options of a command.`;
 export function createProgram(): Command {
   const program = new Command('paxosd')
     .description(
-      'Replicate a deterministic application or an unmodified SQLite program with Multi-Paxos and automatic failover.',
+      'Replicate a deterministic application or an unmodified program with Multi-Paxos and automatic failover.',
     )
     .version(VERSION, '-V, --version', 'print the version')
     .helpOption('-h, --help', 'show help')
