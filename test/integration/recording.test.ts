@@ -32,17 +32,19 @@ describe('integration: recordings', function () {
       const recording = readRecording(text);
       expect(replayAll(recording).differences).to.deep.equal([]);
       const stands = recording.steps.some((step) => isEvent(step) && isElection(step.event));
-      return { path, stands };
+      // A peer's Prepare can arrive while the node is starting, which records an `older` event first.
+      const start = recording.steps.findIndex((step) => isEvent(step) && step.event.type === 'start');
+      return { path, stands, start };
     });
     const successor = (await Promise.all(recorded)).find(({ stands }) => stands);
     const path = successor?.path ?? expect.fail('nobody has taken over');
     const veiled = workshop.path('veiled.jsonl');
     const [first, prepares] = await Promise.all([
-      run('replay', path, '--step', '0'),
+      run('replay', path, '--step', String(successor?.start)),
       run('replay', path, '--grep', 'Prepare'),
       run('record', '--from', path, '--without-values', '--out', veiled),
     ]);
-    expect(first.stdout).to.match(/^step 0, 0\.0000 s\nstart\n[^]*After this step, the node knows no leader/);
+    expect(first.stdout).to.match(/^step \d, [\d.]+ s\nstart\n[^]*After this step, the node knows no leader/);
     expect(prepares.stdout).to.match(
       /^step \d+, [\d.]+ s\n[^]*sending Prepare to=[^]*: all effects as recorded\n$/,
     );
