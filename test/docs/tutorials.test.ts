@@ -5,6 +5,7 @@ import { expect } from 'chai';
 import { BUILD_TIMEOUT_MS, GO, RUST } from '../clients/native.js';
 import { itIfEvery, some } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
+import { registryEnvironment } from '../support/environment.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
 import { isOnPath, runToEnd } from '../support/process.js';
 import { readText } from './markdown.js';
@@ -61,7 +62,7 @@ describe('the tutorials', function () {
     const [base = 0, second, third, http, , , front = 0, , , program] = await freePorts(10);
     reader = new PageReader(page, {
       folder,
-      env: { ...NPM_ENV, ...env },
+      env: { ...NPM_ENV, ...registryEnvironment(), ...env },
       patience_ms: BUILD_TIMEOUT_MS,
       substitutions: [
         ['git+https://HOST/paxosd.git', `git+file://${around}/package`],

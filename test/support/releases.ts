@@ -4,6 +4,7 @@ import { mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
+import { registryEnvironment } from './environment.js';
 import { PROJECT } from './project.js';
 
 /** The commit of each release from which a rolling upgrade must work. */
@@ -66,8 +67,9 @@ async function extract(cwd: string, commit: string, paths: readonly string[] = [
 /** The release's own build, which needs the npm registry. */
 async function installAndBuild(cwd: string, commit: string): Promise<void> {
   await extract(cwd, commit);
-  await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd, timeout: BUILD_TIMEOUT_MS });
-  await run('npm', ['run', 'build'], { cwd, timeout: BUILD_TIMEOUT_MS });
+  const options = { cwd, env: { ...process.env, ...registryEnvironment() }, timeout: BUILD_TIMEOUT_MS };
+  await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], options);
+  await run('npm', ['run', 'build'], options);
 }
 
 /** The build steps of the release, without the type check, the web pages and the manual page. */

@@ -1,0 +1,39 @@
+/** Removes start-up costs that the machine's environment adds to each of the thousands of test processes. */
+import { execFileSync } from 'node:child_process';
+import { basename, dirname } from 'node:path';
+import { findOnPath } from './process.js';
+
+const SAVED_CA_CERTS = 'TEST_EXTRA_CA_CERTS';
+
+/** Mocha calls this once, before it starts its workers, if the module is loaded with `--require`. */
+export function mochaGlobalSetup(): void {
+  unsetExtraCaCerts();
+  resolvePythonShim();
+}
+
+/** The variables for a command that connects to the npm registry. */
+export function registryEnvironment(): NodeJS.ProcessEnv {
+  const file = process.env[SAVED_CA_CERTS];
+  return file === undefined ? {} : { NODE_EXTRA_CA_CERTS: file };
+}
+
+/** With this variable, Node.js parses all root certificates at start-up. Only npm needs them. */
+function unsetExtraCaCerts(): void {
+  const file = process.env['NODE_EXTRA_CA_CERTS'];
+  if (file === undefined) return;
+  process.env[SAVED_CA_CERTS] = file;
+  delete process.env['NODE_EXTRA_CA_CERTS'];
+}
+
+/** A shim of pyenv or asdf runs several shell scripts at each start, so its interpreter precedes it on PATH. */
+function resolvePythonShim(): void {
+  const shims = dirname(findOnPath('python3') ?? '');
+  if (basename(shims) !== 'shims') return;
+  const interpreter = execFileSync('python3', ['-c', 'import sys; print(sys.executable)'], {
+    encoding: 'utf8',
+  });
+  process.env['PATH'] = (process.env['PATH'] ?? '')
+    .split(':')
+    .flatMap((directory) => (directory === shims ? [dirname(interpreter.trim()), shims] : [directory]))
+    .join(':');
+}
