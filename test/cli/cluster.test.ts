@@ -149,7 +149,7 @@ describe('paxosd cluster', function () {
     await back.logged('follow', ({ msg }) => msg.includes('following leader 127.0.0.1:'));
   });
 
-  it('with --restart starts the dead again, and not those that stopped on Done', async () => {
+  itIfEvery('with --restart starts the dead again, and not those that stopped on Done', async () => {
     const cluster = await running('--restart');
     const [first, second] = nodesOf(cluster);
     process.kill(first!.pid, 'SIGKILL');

@@ -3,6 +3,7 @@ import { closeSync, openSync } from 'node:fs';
 import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
 import { initialise } from '../../src/index.js';
+import { itIfEvery } from '../faults/support/mode.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { paxosd, Program } from '../support/process.js';
 import { useWorkshop } from './support.js';
@@ -105,7 +106,7 @@ describe('a log that nobody takes', function () {
     await expectLife(node);
   });
 
-  it('leaves the node alone if its terminal is stopped', async () => {
+  itIfEvery('leaves the node alone if its terminal is stopped', async () => {
     await expectLife(launch(['python3', '-c', STOPPED_TERMINAL, ...start()]));
   });
 
@@ -121,7 +122,7 @@ describe('a log that nobody takes', function () {
     await expectLife(launch(into(unread().file, await cluster())));
   });
 
-  it('leaves a cluster alone that nohup keeps when its user logs out', async () => {
+  itIfEvery('leaves a cluster alone that nohup keeps when its user logs out', async () => {
     const program = launch(['nohup', ...(await cluster())]);
     await program.until('a leader', () => /leads \(pid/.exec(program.stdout) ?? undefined);
     program.signal('SIGHUP');

@@ -3,7 +3,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { once } from 'node:events';
 import { expect } from 'chai';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
-import { some } from '../faults/support/mode.js';
+import { itIfEvery, some } from '../faults/support/mode.js';
 import { Lock } from '../support/lock.js';
 import { FakeLeader } from './fake-leader.js';
 import { FakeNode, PATIENCE_MS } from './fake-node.js';
@@ -26,6 +26,7 @@ describe('clients at a cluster with a key', () => {
   for (const language of some(3, LANGUAGES)) {
     describeLanguage(language, () => {
       const { warm_up = 1 } = language;
+      const itIfFirst = language === TYPESCRIPT ? it : itIfEvery;
       let lock: Lock;
       let ends: (() => unknown)[] = [];
 
@@ -63,7 +64,7 @@ describe('clients at a cluster with a key', () => {
         expect(end).to.match(reason);
       };
 
-      it('refuse files that are of no use, and say what to do', async () => {
+      itIfFirst('refuse files that are of no use, and say what to do', async () => {
         const good = lock.file('write');
         const { port } = await start();
         const text = `token ${lock.token('write')}\n`;
@@ -143,39 +144,43 @@ describe('clients at a cluster with a key', () => {
         expect(end).to.match(/^3: /).and.include('was revoked').and.not.include('specify a client file');
       });
 
-      it('know nodes by another authority and name, if their file says so, or by those that their machine trusts', async () => {
-        const company = new Lock();
-        ends.push(() => company.remove());
-        const node = await start(company);
-        const [, ca = ''] = /^token .*\n([^]*)/.exec(readFileSync(company.file('read'), 'utf8')) ?? [];
-        const trusted = { SSL_CERT_FILE: company.write('ca', ca) };
-        const token = `token ${company.token('read')}\n`;
-        const named = company.write('named', `${token}name localhost\n${ca}`);
-        const any = company.write('any', `${token}name localhost\n`);
-        // As if the authority were installed in the machine. These platforms don't look there by themselves.
-        const installed = languageSeeing(company.path('ca'), BUNDLE, language);
-        const canInstall = installed.missing === undefined && [TYPESCRIPT, JAVA].includes(language);
-        for (const [file, env, own] of [
-          [named, {}, language],
-          [any, trusted, language],
-          ...(canInstall ? [[any, {}, installed] as const] : []),
-        ] as const) {
-          const program = new RunningProgram(
-            own,
-            'kvclient',
-            ['--as', file, `${node.port}`, 'get', 'k'],
-            env,
-          );
-          ends.push(() => program.kill());
-          const connection = await node.accept();
-          const { request } = (await connection.hear()) as typeof GET;
-          connection.say({ type: 8, request: { no: request.no }, value: ANSWER, read: true });
-          expect(await program.ended()).to.deep.equal({ code: 0, stdout: 'v\n', stderr: '' });
-        }
-        const other = company.write('other', `${token}name db.example\n${ca}`);
-        const reason = /^5: .*the node has no certificate for (localhost|db\.example) from a CA.*--tls-cert/s;
-        for (const file of [any, other]) await failInTime(reason, '--as', file, node.port, 'get', 'k');
-      });
+      itIfFirst(
+        'know nodes by another authority and name, if their file says so, or by those that their machine trusts',
+        async () => {
+          const company = new Lock();
+          ends.push(() => company.remove());
+          const node = await start(company);
+          const [, ca = ''] = /^token .*\n([^]*)/.exec(readFileSync(company.file('read'), 'utf8')) ?? [];
+          const trusted = { SSL_CERT_FILE: company.write('ca', ca) };
+          const token = `token ${company.token('read')}\n`;
+          const named = company.write('named', `${token}name localhost\n${ca}`);
+          const any = company.write('any', `${token}name localhost\n`);
+          // As if the authority were installed in the machine. These platforms don't look there by themselves.
+          const installed = languageSeeing(company.path('ca'), BUNDLE, language);
+          const canInstall = installed.missing === undefined && [TYPESCRIPT, JAVA].includes(language);
+          for (const [file, env, own] of [
+            [named, {}, language],
+            [any, trusted, language],
+            ...(canInstall ? [[any, {}, installed] as const] : []),
+          ] as const) {
+            const program = new RunningProgram(
+              own,
+              'kvclient',
+              ['--as', file, `${node.port}`, 'get', 'k'],
+              env,
+            );
+            ends.push(() => program.kill());
+            const connection = await node.accept();
+            const { request } = (await connection.hear()) as typeof GET;
+            connection.say({ type: 8, request: { no: request.no }, value: ANSWER, read: true });
+            expect(await program.ended()).to.deep.equal({ code: 0, stdout: 'v\n', stderr: '' });
+          }
+          const other = company.write('other', `${token}name db.example\n${ca}`);
+          const reason =
+            /^5: .*the node has no certificate for (localhost|db\.example) from a CA.*--tls-cert/s;
+          for (const file of [any, other]) await failInTime(reason, '--as', file, node.port, 'get', 'k');
+        },
+      );
 
       it('with the role read get answers without a session, from whoever gives them', async () => {
         const [first, second] = [await start(lock), await start(lock)];

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
+import { some } from '../faults/support/mode.js';
 import { Lock } from '../support/lock.js';
 import { textVariants, utf16Variants } from '../support/text-variants.js';
 import { FakeNode } from './fake-node.js';
@@ -7,7 +8,7 @@ import { describeLanguage, LANGUAGES } from './languages.js';
 import { RunningProgram } from './programs.js';
 
 describe('a client file that was saved on another system', () => {
-  for (const language of LANGUAGES) {
+  for (const language of some(3, LANGUAGES)) {
     describeLanguage(language, () => {
       let lock: Lock;
       let node: FakeNode;

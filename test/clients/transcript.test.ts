@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { describeLanguage, itOf, LANGUAGES, TYPESCRIPT, type Language } from './languages.js';
 import { Driver } from './programs.js';
 import { Player, readTranscript, type Scenario } from './transcript.js';
-import { some } from '../faults/support/mode.js';
+import { EVERY, some } from '../faults/support/mode.js';
 import { Lock } from '../support/lock.js';
 import { urlOf } from '../support/project.js';
 
@@ -15,11 +15,11 @@ const WITH_KEY = new Set(['An application responds to every value, in order', 'T
 /** A handshake takes them long as well. */
 const MAX_HANDSHAKES = 5;
 
-/** What is said under TLS is the same as without: one language plays all of it, and another so much, unless all is run. */
+/** TLS does not change the messages, so `npm test` plays only this many scenarios with a key. */
 const SHOWN_WITH_KEY = 6;
 
 function scenariosWithKey(language: Language): readonly Scenario[] {
-  if (language === TYPESCRIPT) return scenarios;
+  if (EVERY && language === TYPESCRIPT) return scenarios;
   const talks = scenarios.filter(({ steps }) => {
     const startsNothing = !steps.some(({ text }) => text.startsWith('run '));
     return startsNothing && steps.filter(({ text }) => text.endsWith(' connects')).length <= MAX_HANDSHAKES;

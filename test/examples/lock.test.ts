@@ -2,6 +2,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { itIfEvery } from '../faults/support/mode.js';
 import { useRuns, type AppRun } from './app-run.js';
 import { Example } from './readme.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
@@ -102,33 +103,36 @@ describe('examples: locks', function () {
 
   const cluster = useClusters();
 
-  it('stay with their holder when the leader dies, and go to the next when they are lost', async () => {
-    const example = await Example.start('lock', cluster);
-    await example.type();
-    await example.program();
-    const client = example.all.client();
-    const ask = async (request: object): Promise<Standing> =>
-      JSON.parse((await client.request(JSON.stringify({ lock: 'build', ...request }))).value) as Standing;
-    const hold = (): Program =>
-      example.run(
-        `node examples/lock/lock.js 7101,7102,7103 build -- sh -c 'echo $LOCK_TOKEN; exec sleep 60'`,
-      );
-    const tokenOf = (program: Program): Promise<number> =>
-      program.until('its lock', () => (program.stdout === '' ? undefined : Number(program.stdout)));
+  itIfEvery(
+    'stay with their holder when the leader dies, and go to the next when they are lost',
+    async () => {
+      const example = await Example.start('lock', cluster);
+      await example.type();
+      await example.program();
+      const client = example.all.client();
+      const ask = async (request: object): Promise<Standing> =>
+        JSON.parse((await client.request(JSON.stringify({ lock: 'build', ...request }))).value) as Standing;
+      const hold = (): Program =>
+        example.run(
+          `node examples/lock/lock.js 7101,7102,7103 build -- sh -c 'echo $LOCK_TOKEN; exec sleep 60'`,
+        );
+      const tokenOf = (program: Program): Promise<number> =>
+        program.until('its lock', () => (program.stdout === '' ? undefined : Number(program.stdout)));
 
-    const { token: dead } = await ask({ op: 'acquire', lease_ms: 300 });
-    const first = hold();
-    expect(await tokenOf(first)).to.be.above(dead!);
-    const second = hold();
-    await (await example.all.leader()).kill();
-    expect(await ask({ op: 'look' })).to.have.nested.property('holder.token', Number(first.stdout));
-    expect(second.stdout).to.equal('');
+      const { token: dead } = await ask({ op: 'acquire', lease_ms: 300 });
+      const first = hold();
+      expect(await tokenOf(first)).to.be.above(dead!);
+      const second = hold();
+      await (await example.all.leader()).kill();
+      expect(await ask({ op: 'look' })).to.have.nested.property('holder.token', Number(first.stdout));
+      expect(second.stdout).to.equal('');
 
-    await ask({ op: 'release', token: Number(first.stdout) });
-    expect(await tokenOf(second)).to.be.above(Number(first.stdout));
-    expect(await first.ended).to.deep.include({ code: 75 });
-    expect(first.stderr).to.include('the lock is lost');
-    expect(await second.end('SIGTERM')).to.deep.include({ code: 143 });
-    expect(await ask({ op: 'look' })).to.deep.equal({ holder: null });
-  });
+      await ask({ op: 'release', token: Number(first.stdout) });
+      expect(await tokenOf(second)).to.be.above(Number(first.stdout));
+      expect(await first.ended).to.deep.include({ code: 75 });
+      expect(first.stderr).to.include('the lock is lost');
+      expect(await second.end('SIGTERM')).to.deep.include({ code: 143 });
+      expect(await ask({ op: 'look' })).to.deep.equal({ holder: null });
+    },
+  );
 });

@@ -141,34 +141,37 @@ describe(checkedTitle('faults: applications'), function () {
     await expectSound(all, work);
   });
 
-  it('row 62: an application that answers twice, out of order, for nothing, for others, and garbage', async () => {
-    const app = [...ODD_KVAPP, String(SEED), 'lives', 'well'].map((word) => `'${word}'`).join(' ');
-    const all = await cluster({ nodes: 3, app });
-    chance(all);
-    const work = load(all);
-    const killed = new Set<number>();
-    // Each life answers the whole log once more, in large pieces, and at another leader.
-    for (let kill = 0; kill < ODD_KILLS; kill++) {
-      await work.more(BETWEEN);
-      const { leader, pid } = await working(all, killed);
-      killed.add(pid);
-      if (kill % 2 === 0) signal(pid, 'SIGKILL');
-      else {
-        await leader.kill();
+  itIfEvery(
+    'row 62: an application that answers twice, out of order, for nothing, for others, and garbage',
+    async () => {
+      const app = [...ODD_KVAPP, String(SEED), 'lives', 'well'].map((word) => `'${word}'`).join(' ');
+      const all = await cluster({ nodes: 3, app });
+      chance(all);
+      const work = load(all);
+      const killed = new Set<number>();
+      // Each life answers the whole log once more, in large pieces, and at another leader.
+      for (let kill = 0; kill < ODD_KILLS; kill++) {
         await work.more(BETWEEN);
-        await leader.start();
+        const { leader, pid } = await working(all, killed);
+        killed.add(pid);
+        if (kill % 2 === 0) signal(pid, 'SIGKILL');
+        else {
+          await leader.kill();
+          await work.more(BETWEEN);
+          await leader.start();
+        }
       }
-    }
-    await work.more(BETWEEN);
-    for (const oddity of ODDITIES) {
-      await eventually(`a node that says ${oddity}`, () =>
-        all.nodes.some(({ lives }) => lives.some((life) => life.log(oddity).length > 0)) ? true : undefined,
-      );
-    }
-    // Then every answer comes, and all keys can be read.
-    await writeFile(join(all.folder, 'well'), '');
-    await expectSound(all, work);
-  });
+      await work.more(BETWEEN);
+      for (const oddity of ODDITIES) {
+        await eventually(`a node that says ${oddity}`, () =>
+          all.nodes.some(({ lives }) => lives.some((life) => life.log(oddity).length > 0)) ? true : undefined,
+        );
+      }
+      // Then every answer comes, and all keys can be read.
+      await writeFile(join(all.folder, 'well'), '');
+      await expectSound(all, work);
+    },
+  );
 
   itIfEvery(
     'row 62: two applications register at each node: one answers, and does so too where the next leader is',

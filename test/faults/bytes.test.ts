@@ -113,7 +113,7 @@ describe(checkedTitle('faults: bytes'), function () {
     return { all, work };
   }
 
-  it(`rows 65 to 72 and 79: ${CASES} broken lines of clients, at every node`, async () => {
+  itIfEvery(`rows 65 to 72 and 79: ${CASES} broken lines of clients, at every node`, async () => {
     const { all, work } = await busy(3);
     const leader = await all.leader();
     let before: Held[] = [];

@@ -290,7 +290,7 @@ describe(
       expectInLog(await sameLog(all), acknowledged);
     });
 
-    it('row 61: redirects in a circle, and to the dead', async () => {
+    itIfEvery('row 61: redirects in a circle, and to the dead', async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       const work = load(all);
       const [one, two] = await freePorts(2);

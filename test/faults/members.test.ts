@@ -33,36 +33,39 @@ describe(checkedTitle('faults: lists of members that differ'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it(`row 55: one that takes itself for a member, while members die ${DEATHS} times: nobody hears it`, async () => {
-    const all = await cluster({ nodes: 4, app: 'kvapp', starting: [] });
-    const members = all.nodes.slice(0, 3);
-    const [one, two, third] = members as [TestNode, TestNode, TestNode];
-    const stranger = all.nodes[3]!;
-    for (const node of members) await believing(node, members);
-    await believing(stranger, [one, two, stranger]);
-    await all.start();
-    await all.leader(members);
-    const work = loadOn(all, members);
-    await work.more(BETWEEN);
-    // In the third's place: were it counted, the two could lose one of themselves.
-    await third.kill();
-    await stranger.process.logged('standing');
-    for (const node of [one, two]) {
-      await node.until('it counted', ({ refused }) => (refused['datagram-stranger'] ?? 0) > 0);
-    }
-    await work.more(BETWEEN);
-    await third.start();
-    for (let death = 0; death < DEATHS; death++) {
-      const leader = await all.leader(members);
-      await leader.kill();
+  itIfEvery(
+    `row 55: one that takes itself for a member, while members die ${DEATHS} times: nobody hears it`,
+    async () => {
+      const all = await cluster({ nodes: 4, app: 'kvapp', starting: [] });
+      const members = all.nodes.slice(0, 3);
+      const [one, two, third] = members as [TestNode, TestNode, TestNode];
+      const stranger = all.nodes[3]!;
+      for (const node of members) await believing(node, members);
+      await believing(stranger, [one, two, stranger]);
+      await all.start();
+      await all.leader(members);
+      const work = loadOn(all, members);
       await work.more(BETWEEN);
-      await leader.start();
-    }
-    await expectSound(all, work, members);
-    const { role, entries } = await stranger.until('its status', () => true);
-    expect(role).to.not.equal('leader');
-    expect(entries.chosen).to.equal(0);
-  });
+      // In the third's place: were it counted, the two could lose one of themselves.
+      await third.kill();
+      await stranger.process.logged('standing');
+      for (const node of [one, two]) {
+        await node.until('it counted', ({ refused }) => (refused['datagram-stranger'] ?? 0) > 0);
+      }
+      await work.more(BETWEEN);
+      await third.start();
+      for (let death = 0; death < DEATHS; death++) {
+        const leader = await all.leader(members);
+        await leader.kill();
+        await work.more(BETWEEN);
+        await leader.start();
+      }
+      await expectSound(all, work, members);
+      const { role, entries } = await stranger.until('its status', () => true);
+      expect(role).to.not.equal('leader');
+      expect(entries.chosen).to.equal(0);
+    },
+  );
 
   itIfEvery(
     `row 55: a member that knows of two more, and dies ${DEATHS} times: it takes no part, and says why`,

@@ -4,7 +4,7 @@ import { inside } from './support/inside.js';
 import { expectLinearizable } from './support/history.js';
 import { checkedTitle, porcupineMissing } from './support/porcupine.js';
 import { expectDurableFirst, expectInLog, load, sameLog } from './support/load.js';
-import { FAULTS_TIMEOUT_MS } from './support/mode.js';
+import { FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
 import { STRACE, tamper, tracedTitle } from './support/strace.js';
 
 const BETWEEN = 40;
@@ -23,25 +23,32 @@ describe(tracedTitle(checkedTitle('faults: deliberate mistakes at real nodes')),
   const cluster = useClusters();
   const traced = STRACE ? it : it.skip;
 
-  it('half of the agents for a quorum: each half acknowledges by itself, and the checks refuse it', async () => {
-    const all = await cluster({ nodes: 4, app: 'kvapp', env: inside({ FAULT_MUTANTS: 'quorum_one_short' }) });
-    const work = load(all, { put_share: 1 });
-    await work.more(BETWEEN);
-    const halves = [all.nodes.slice(0, 2), all.nodes.slice(2)] as const;
-    await Promise.all(halves[1].map((node) => node.kill()));
-    await work.more(BETWEEN);
-    await work.stop();
-    await Promise.all(halves[0].map((node) => node.kill()));
-    await all.start(halves[1]);
-    // Without a put in between: most of what was put last was begun when this half was dead already.
-    await work.readAll();
-    // Both nets by themselves: what is in the log, and what clients saw.
-    const log = await sameLog(all);
-    expect(() => expectInLog(log, work.acknowledged)).to.throw(/request \d+:\d+/);
-    if (porcupineMissing() === undefined) {
-      expect(await failure(expectLinearizable(work.history))).to.contain('is not linearizable');
-    }
-  });
+  itIfEvery(
+    'half of the agents for a quorum: each half acknowledges by itself, and the checks refuse it',
+    async () => {
+      const all = await cluster({
+        nodes: 4,
+        app: 'kvapp',
+        env: inside({ FAULT_MUTANTS: 'quorum_one_short' }),
+      });
+      const work = load(all, { put_share: 1 });
+      await work.more(BETWEEN);
+      const halves = [all.nodes.slice(0, 2), all.nodes.slice(2)] as const;
+      await Promise.all(halves[1].map((node) => node.kill()));
+      await work.more(BETWEEN);
+      await work.stop();
+      await Promise.all(halves[0].map((node) => node.kill()));
+      await all.start(halves[1]);
+      // Without a put in between: most of what was put last was begun when this half was dead already.
+      await work.readAll();
+      // Both nets by themselves: what is in the log, and what clients saw.
+      const log = await sameLog(all);
+      expect(() => expectInLog(log, work.acknowledged)).to.throw(/request \d+:\d+/);
+      if (porcupineMissing() === undefined) {
+        expect(await failure(expectLinearizable(work.history))).to.contain('is not linearizable');
+      }
+    },
+  );
 
   traced(
     'an Accepted that leaves before its record is durable: answers come before any flush has ended',

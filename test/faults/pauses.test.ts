@@ -119,7 +119,7 @@ describe(tracedTitle(checkedTitle('faults: processes that stand still')), functi
     await expectSound(all, work);
   });
 
-  it('row 9: the event loop of a leader stalls for a short and for a long time', async () => {
+  itIfEvery('row 9: the event loop of a leader stalls for a short and for a long time', async () => {
     const stall_ms = 2_000;
     const all = await cluster({ nodes: 3, app: 'kvapp', env: inside({ FAULT_STALL: String(stall_ms) }) });
     const work = load(all, halfPatient(all));

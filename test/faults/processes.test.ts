@@ -47,7 +47,7 @@ async function startedOrDead(program: Program): Promise<void> {
 describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
-  const traced = STRACE ? it : it.skip;
+  const tracedIfEvery = STRACE ? itIfEvery : it.skip;
 
   it(`row 1: kill -9 of the leader under load, ${KILLS} times`, async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp' });
@@ -128,7 +128,7 @@ describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
     },
   );
 
-  traced('row 4: dead at every step of its recovery from a torn write, time and again', async () => {
+  tracedIfEvery('row 4: dead at every step of its recovery from a torn write, time and again', async () => {
     const { victim, finish } = await torn();
     // The first steps are part of every such recovery; of the others a node that gets further is killed.
     const first: [call: string, n: number][] = [
@@ -160,37 +160,42 @@ describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
     ['in the midst of sending', 'send:40'],
     ['in a timer', 'timer:8'],
   ] as const)) {
-    it(`row 12: an error thrown ${where} ends the process, once, and nothing is half done`, async () => {
-      const all = await cluster({ nodes: 3 });
-      const leader = await all.leader();
-      const work = load(all, { echo: true });
-      await work.more(4);
-      await leader.kill();
-      // The restarted one takes part, and is made the leader by the death of the one that leads meanwhile.
-      const program = leader.launchUnder(
-        insideOnce({ FAULT_THROW: at, FAULT_ONCE: join(all.folder, 'thrown') }),
-      );
-      // Datagrams reach it a moment before it says that it has started: it may be dead by then.
-      await startedOrDead(program);
-      await eventually('its death', async () => {
-        if (!program.running) return true;
-        const leading = all.running.find((node) => node !== leader && node.process.log('leading').length > 0);
-        const status = await leading?.status();
-        if (status?.role !== 'leader') return undefined;
-        await leading!.kill();
-        await leading!.start();
-        return undefined;
-      });
-      expect(await program.ended).to.eql({ code: 1, signal: null });
-      expect([...program.log('uncaught'), ...program.log('failed')]).to.have.length(1);
-      expect(program.stderr).to.contain('thrown on purpose');
-      await leader.start();
-      await work.more(BETWEEN);
-      await expectAlive(all);
-      await work.stop();
-      expectInLog(await sameLog(all), work.acknowledged, work.refused);
-      expect(leader.process.log('uncaught')).to.eql([]);
-    });
+    itIfEvery(
+      `row 12: an error thrown ${where} ends the process, once, and nothing is half done`,
+      async () => {
+        const all = await cluster({ nodes: 3 });
+        const leader = await all.leader();
+        const work = load(all, { echo: true });
+        await work.more(4);
+        await leader.kill();
+        // The restarted one takes part, and is made the leader by the death of the one that leads meanwhile.
+        const program = leader.launchUnder(
+          insideOnce({ FAULT_THROW: at, FAULT_ONCE: join(all.folder, 'thrown') }),
+        );
+        // Datagrams reach it a moment before it says that it has started: it may be dead by then.
+        await startedOrDead(program);
+        await eventually('its death', async () => {
+          if (!program.running) return true;
+          const leading = all.running.find(
+            (node) => node !== leader && node.process.log('leading').length > 0,
+          );
+          const status = await leading?.status();
+          if (status?.role !== 'leader') return undefined;
+          await leading!.kill();
+          await leading!.start();
+          return undefined;
+        });
+        expect(await program.ended).to.eql({ code: 1, signal: null });
+        expect([...program.log('uncaught'), ...program.log('failed')]).to.have.length(1);
+        expect(program.stderr).to.contain('thrown on purpose');
+        await leader.start();
+        await work.more(BETWEEN);
+        await expectAlive(all);
+        await work.stop();
+        expectInLog(await sameLog(all), work.acknowledged, work.refused);
+        expect(leader.process.log('uncaught')).to.eql([]);
+      },
+    );
   }
 
   itIfEvery(

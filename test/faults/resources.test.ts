@@ -43,7 +43,7 @@ describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('row 10: the wall clocks of all jump by a day, back and forth: nothing happens', async () => {
+  itIfEvery('row 10: the wall clocks of all jump by a day, back and forth: nothing happens', async () => {
     const all = await cluster({
       nodes: 3,
       app: 'kvapp',

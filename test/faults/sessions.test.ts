@@ -147,49 +147,52 @@ describe(checkedTitle('faults: sessions'), function () {
     },
   );
 
-  it(`row 56: what only a dead leader has comes back behind what was asked again, ${COMEBACKS} times`, async () => {
-    const all = await cluster({ nodes: 3, app: 'kvapp', flags: PATIENT });
-    const work = load(all);
-    await work.more(BETWEEN);
-    // With it the log would grow beyond what is to come back.
-    await work.stop();
-    const numbers = Array.from({ length: IN_A_TAIL }, (_, i) => i + 1);
-    const twice: NumberedRequests[] = [];
-    for (let tries = 0; twice.length < COMEBACKS; tries++) {
-      const { raw, id, leader } = await all.session();
-      const asked = new NumberedRequests(work, id);
-      const request = (no: number): KvRequest => put(keyOf('tail', tries, no), `${tries}.${no}`);
-      const followers = all.nodes.filter((node) => node !== leader);
-      const { entries: before } = await leader.until('its status', () => true);
-      for (const follower of followers) follower.process.signal('SIGSTOP');
-      for (const no of numbers) raw.request(no, asked.begin(no, request(no)));
-      // On its disk, or else the last of it dies with the process.
-      const isKept = ({ entries, journal }: AgentStatus): boolean =>
-        entries.accepted >= before.accepted + IN_A_TAIL && journal.unflushed === 0;
-      const last = await leader.until(
-        'all accepted by itself, or its end as a leader',
-        (status) => isKept(status) || status.role !== 'leader',
-      );
-      // What is on its way to the others dies with them.
-      await Promise.all(all.nodes.map((node) => node.kill()));
-      raw.close();
-      await all.start(followers);
-      const client = all.client({ ...RESTLESS, session: { id, no: 1 } });
-      for (const no of numbers.slice(-ASKED_BETWEEN)) await asked.insist(client, no, request(no));
-      // The other two are a quorum with what comes back.
-      await (await all.leader(followers)).kill();
-      await leader.start();
-      for (const no of numbers) await asked.insist(client, no, request(no));
-      client.close();
-      await all.start();
-      if (isKept(last)) twice.push(asked);
-    }
-    const log = await expectSound(all, work);
-    for (const { id } of twice) {
-      const executed = log.filter((one) => one.id === id && one.no === IN_A_TAIL);
-      expect(executed, `the last request of session ${id} in the log`).to.have.length.above(1);
-    }
-  });
+  itIfEvery(
+    `row 56: what only a dead leader has comes back behind what was asked again, ${COMEBACKS} times`,
+    async () => {
+      const all = await cluster({ nodes: 3, app: 'kvapp', flags: PATIENT });
+      const work = load(all);
+      await work.more(BETWEEN);
+      // With it the log would grow beyond what is to come back.
+      await work.stop();
+      const numbers = Array.from({ length: IN_A_TAIL }, (_, i) => i + 1);
+      const twice: NumberedRequests[] = [];
+      for (let tries = 0; twice.length < COMEBACKS; tries++) {
+        const { raw, id, leader } = await all.session();
+        const asked = new NumberedRequests(work, id);
+        const request = (no: number): KvRequest => put(keyOf('tail', tries, no), `${tries}.${no}`);
+        const followers = all.nodes.filter((node) => node !== leader);
+        const { entries: before } = await leader.until('its status', () => true);
+        for (const follower of followers) follower.process.signal('SIGSTOP');
+        for (const no of numbers) raw.request(no, asked.begin(no, request(no)));
+        // On its disk, or else the last of it dies with the process.
+        const isKept = ({ entries, journal }: AgentStatus): boolean =>
+          entries.accepted >= before.accepted + IN_A_TAIL && journal.unflushed === 0;
+        const last = await leader.until(
+          'all accepted by itself, or its end as a leader',
+          (status) => isKept(status) || status.role !== 'leader',
+        );
+        // What is on its way to the others dies with them.
+        await Promise.all(all.nodes.map((node) => node.kill()));
+        raw.close();
+        await all.start(followers);
+        const client = all.client({ ...RESTLESS, session: { id, no: 1 } });
+        for (const no of numbers.slice(-ASKED_BETWEEN)) await asked.insist(client, no, request(no));
+        // The other two are a quorum with what comes back.
+        await (await all.leader(followers)).kill();
+        await leader.start();
+        for (const no of numbers) await asked.insist(client, no, request(no));
+        client.close();
+        await all.start();
+        if (isKept(last)) twice.push(asked);
+      }
+      const log = await expectSound(all, work);
+      for (const { id } of twice) {
+        const executed = log.filter((one) => one.id === id && one.no === IN_A_TAIL);
+        expect(executed, `the last request of session ${id} in the log`).to.have.length.above(1);
+      }
+    },
+  );
 
   itIfEvery(
     `row 57: ${FIGHTERS.length} clients fight for one id while leaders die, ${FIGHTS} times: each number happens once`,
@@ -263,50 +266,53 @@ describe(checkedTitle('faults: sessions'), function () {
     },
   );
 
-  it(`row 58: ${STEPS} numbers with gaps, old ones, old ones with another value, and forgotten ones, while leaders die`, async () => {
-    const all = await cluster({ nodes: 3, app: 'kvapp' });
-    const work = load(all);
-    const random = chance(all);
-    await work.more(BETWEEN);
-    const asked = new NumberedRequests(work, await abandonedSession(all));
-    const remembered = new Remembered();
-    const client = all.client({ ...RESTLESS, session: { id: asked.id, no: 1 } });
-    let highest = 0;
-    const request = (no: number, times: number): KvRequest => {
-      const key = `numbers ${no % 40}`;
-      return no % 3 === 0 ? { op: 'get', key } : put(key, `${no}, ${times}`);
-    };
-    const fresh = (): number => (highest += 1 + random.below(MAX_GAP));
-    for (let i = 0; i < HEAD_START; i += AT_ONCE) {
-      const numbers = Array.from({ length: AT_ONCE }, fresh);
-      await Promise.all(numbers.map((no) => asked.insist(client, no, request(no, 0))));
-      for (const no of numbers) remembered.execute(no);
-    }
-    const seen = { fresh: 0, again: 0, gap: 0, expired: 0 };
-    for (let step = 1; step <= STEPS; step++) {
-      // Mostly old ones and gaps: what has been asked for below the highest, and what hasn't.
-      const no = random.chance(0.2) ? fresh() : 1 + random.below(highest);
-      const fate = remembered.fate(no, highest);
-      // It would be forgotten as soon as it is executed: nobody could be told a second time.
-      if (fate === 'fleeting') continue;
-      seen[fate]++;
-      const dying = step % BETWEEN_DEATHS === 0 ? await all.leader() : undefined;
-      const outcome = asked.settle(client, no, request(no, step));
-      await dying?.kill();
-      if (fate === 'expired') {
-        expect(await outcome, `number ${no}`).to.eql({ code: EXPIRED });
-        asked.expired(no);
-      } else if (fate === 'again' && request(no, step).op === 'put') {
-        expect(await outcome, `number ${no}, for another value`).to.eql({ code: REUSED });
-      } else {
-        expect(await outcome, `number ${no}`).to.have.property('answer');
-        if (fate !== 'again') remembered.execute(no);
+  itIfEvery(
+    `row 58: ${STEPS} numbers with gaps, old ones, old ones with another value, and forgotten ones, while leaders die`,
+    async () => {
+      const all = await cluster({ nodes: 3, app: 'kvapp' });
+      const work = load(all);
+      const random = chance(all);
+      await work.more(BETWEEN);
+      const asked = new NumberedRequests(work, await abandonedSession(all));
+      const remembered = new Remembered();
+      const client = all.client({ ...RESTLESS, session: { id: asked.id, no: 1 } });
+      let highest = 0;
+      const request = (no: number, times: number): KvRequest => {
+        const key = `numbers ${no % 40}`;
+        return no % 3 === 0 ? { op: 'get', key } : put(key, `${no}, ${times}`);
+      };
+      const fresh = (): number => (highest += 1 + random.below(MAX_GAP));
+      for (let i = 0; i < HEAD_START; i += AT_ONCE) {
+        const numbers = Array.from({ length: AT_ONCE }, fresh);
+        await Promise.all(numbers.map((no) => asked.insist(client, no, request(no, 0))));
+        for (const no of numbers) remembered.execute(no);
       }
-      await dying?.start();
-    }
-    for (const [kind, count] of Object.entries(seen)) expect(count, kind).to.be.above(0);
-    await expectSound(all, work);
-  });
+      const seen = { fresh: 0, again: 0, gap: 0, expired: 0 };
+      for (let step = 1; step <= STEPS; step++) {
+        // Mostly old ones and gaps: what has been asked for below the highest, and what hasn't.
+        const no = random.chance(0.2) ? fresh() : 1 + random.below(highest);
+        const fate = remembered.fate(no, highest);
+        // It would be forgotten as soon as it is executed: nobody could be told a second time.
+        if (fate === 'fleeting') continue;
+        seen[fate]++;
+        const dying = step % BETWEEN_DEATHS === 0 ? await all.leader() : undefined;
+        const outcome = asked.settle(client, no, request(no, step));
+        await dying?.kill();
+        if (fate === 'expired') {
+          expect(await outcome, `number ${no}`).to.eql({ code: EXPIRED });
+          asked.expired(no);
+        } else if (fate === 'again' && request(no, step).op === 'put') {
+          expect(await outcome, `number ${no}, for another value`).to.eql({ code: REUSED });
+        } else {
+          expect(await outcome, `number ${no}`).to.have.property('answer');
+          if (fate !== 'again') remembered.execute(no);
+        }
+        await dying?.start();
+      }
+      for (const [kind, count] of Object.entries(seen)) expect(count, kind).to.be.above(0);
+      await expectSound(all, work);
+    },
+  );
 
   itIfEvery(
     `row 59: ${INTRUSIONS} requests with the id of somebody else, of a dead connection, of nobody are executed nowhere`,

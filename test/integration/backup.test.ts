@@ -212,7 +212,7 @@ describe('integration: backups', function () {
     },
   );
 
-  it('begin with a snapshot where the log does', async () => {
+  itIfEvery('begin with a snapshot where the log does', async () => {
     const flags = ['--snapshot-log-bytes', '100000', '--app-on', 'all'];
     const all = await cluster({ nodes: 3, app: 'kvapp', flags, segment_bytes: 128 * 1024 });
     const { follower } = await all.roles();

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { spawnSync } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { itIfEvery } from '../faults/support/mode.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { paxosd, type Program } from '../support/process.js';
@@ -87,28 +88,31 @@ describe(`integration: disks and peers at fault${STRACE ? '' : ' (partly skipped
     await expectOnce(all, values);
   });
 
-  it('row 64: leadership lost while the application works: unknown, and asked again it is answered once', async () => {
-    const all = await cluster({ nodes: 3, app: TEST_APP });
-    const { raw, id, leader } = await all.session();
-    const release = join(all.folder, 'released');
-    raw.request(1, 'counted').request(2, `wait ${release}`);
-    expect((await raw.next()).value).to.equal('1:counted');
-    await leader.until('the application at work', ({ app }) => 'unanswered' in app && app.unanswered > 0);
-    leader.process.signal('SIGSTOP');
-    const successor = await all.leader(all.nodes.filter((node) => node !== leader));
-    leader.process.signal('SIGCONT');
-    expect(errorCode(await raw.next('what the deposed leader says'))).to.equal('leadership-lost');
-    await leader.until('its application gone', ({ app }) => app.state === 'stopped');
+  itIfEvery(
+    'row 64: leadership lost while the application works: unknown, and asked again it is answered once',
+    async () => {
+      const all = await cluster({ nodes: 3, app: TEST_APP });
+      const { raw, id, leader } = await all.session();
+      const release = join(all.folder, 'released');
+      raw.request(1, 'counted').request(2, `wait ${release}`);
+      expect((await raw.next()).value).to.equal('1:counted');
+      await leader.until('the application at work', ({ app }) => 'unanswered' in app && app.unanswered > 0);
+      leader.process.signal('SIGSTOP');
+      const successor = await all.leader(all.nodes.filter((node) => node !== leader));
+      leader.process.signal('SIGCONT');
+      expect(errorCode(await raw.next('what the deposed leader says'))).to.equal('leadership-lost');
+      await leader.until('its application gone', ({ app }) => app.state === 'stopped');
 
-    await writeFile(release, '');
-    const again = await all.connect(successor);
-    expect((await again.hello(id)).request?.id).to.equal(id);
-    again.request(2, `wait ${release}`).request(1, 'counted').request(3, 'more');
-    const answers = new Map((await again.take(3)).map(({ request, value }) => [request?.no, value]));
-    expect([...answers].sort()).to.eql([
-      [1, '1:counted'],
-      [2, 'waited, 1 before'],
-      [3, '2:more'],
-    ]);
-  });
+      await writeFile(release, '');
+      const again = await all.connect(successor);
+      expect((await again.hello(id)).request?.id).to.equal(id);
+      again.request(2, `wait ${release}`).request(1, 'counted').request(3, 'more');
+      const answers = new Map((await again.take(3)).map(({ request, value }) => [request?.no, value]));
+      expect([...answers].sort()).to.eql([
+        [1, '1:counted'],
+        [2, 'waited, 1 before'],
+        [3, '2:more'],
+      ]);
+    },
+  );
 });

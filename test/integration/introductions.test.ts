@@ -73,7 +73,7 @@ describe('integration: members who introduce themselves (spec.md, "Greetings")',
     expect(values.map(({ value }) => value)).to.deep.equal(['before the copy', 'paid 100']);
   });
 
-  it('one that was made without the others steps aside, and names who is missing where', async () => {
+  itIfEvery('one that was made without the others steps aside, and names who is missing where', async () => {
     const cluster = await clusters({ nodes: 3, starting: [] });
     const [alone, ...others] = cluster.nodes;
     await replaceDisk(cluster, alone!, [alone!]);

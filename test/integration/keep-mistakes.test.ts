@@ -95,12 +95,14 @@ describe('integration: --keep with mistakes', function () {
     return { all, list: list as [Machine, ...Machine[]] };
   }
 
-  it('survives a long first migration, cp over the database, and edits while it is stopped', async () => {
-    const {
-      all,
-      list: [one],
-    } = await machines(1);
-    one.onStartup(`
+  itIfEvery(
+    'survives a long first migration, cp over the database, and edits while it is stopped',
+    async () => {
+      const {
+        all,
+        list: [one],
+      } = await machines(1);
+      one.onStartup(`
 import pathlib, time
 pathlib.Path(options['path']).touch()
 options['host'] = '${HAS_IPV6 ? '::1' : '127.0.0.1'}'
@@ -110,34 +112,35 @@ if not db.execute('select 1 from sqlite_master').fetchall():
     time.sleep(1)
     db.execute('commit')
 db.close()`);
-    await one.node.start(...one.flags());
-    await one.sql("insert into t values ('monday')");
-    expect(one.node.process.log('keep-restarts')).to.have.length(1);
-    const backup = join(all.folder, 'monday.db');
-    expect(await all.command('copy', one.path, backup)).to.include({ code: 0, stderr: '' });
-    await one.sql("insert into t values ('tuesday')");
-    await eventually('the idle checkpoint', () => readFileSync(one.path).includes('tuesday') || undefined);
+      await one.node.start(...one.flags());
+      await one.sql("insert into t values ('monday')");
+      expect(one.node.process.log('keep-restarts')).to.have.length(1);
+      const backup = join(all.folder, 'monday.db');
+      expect(await all.command('copy', one.path, backup)).to.include({ code: 0, stderr: '' });
+      await one.sql("insert into t values ('tuesday')");
+      await eventually('the idle checkpoint', () => readFileSync(one.path).includes('tuesday') || undefined);
 
-    copyFileSync(backup, one.path);
-    expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
-    expect(one.node.process.log('keep-lost')[0]?.msg).to.include('overwritten directly');
-    expect(readFileSync(`${one.path}.before-1`).equals(readFileSync(backup))).to.equal(true);
+      copyFileSync(backup, one.path);
+      expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
+      expect(one.node.process.log('keep-lost')[0]?.msg).to.include('overwritten directly');
+      expect(readFileSync(`${one.path}.before-1`).equals(readFileSync(backup))).to.equal(true);
 
-    await one.node.process.end('SIGTERM');
-    expect((await one.node.refusal()).text).to.include('Start it with --run, --keep and --front');
-    expect((await one.node.refusal(...one.flags(`${one.path}2`))).text).to.include('--keep-renamed');
-    editByHand(one.path, "insert into t values ('offline')");
-    expect((await one.node.refusal(...one.flags())).text).to.include(
-      'was modified while the node was stopped',
-    );
-    execFileSync('mv', [one.path, `${one.path}.edited`]);
-    await one.node.start(...one.flags());
-    expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
-    const restore =
-      'import sqlite3, sys\nsqlite3.connect(sys.argv[1] + ".edited").backup(sqlite3.connect(sys.argv[1]))';
-    execFileSync('python3', ['-c', restore, one.path]);
-    expect(await one.rows()).to.deep.equal(['monday', 'tuesday', 'offline']);
-  });
+      await one.node.process.end('SIGTERM');
+      expect((await one.node.refusal()).text).to.include('Start it with --run, --keep and --front');
+      expect((await one.node.refusal(...one.flags(`${one.path}2`))).text).to.include('--keep-renamed');
+      editByHand(one.path, "insert into t values ('offline')");
+      expect((await one.node.refusal(...one.flags())).text).to.include(
+        'was modified while the node was stopped',
+      );
+      execFileSync('mv', [one.path, `${one.path}.edited`]);
+      await one.node.start(...one.flags());
+      expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
+      const restore =
+        'import sqlite3, sys\nsqlite3.connect(sys.argv[1] + ".edited").backup(sqlite3.connect(sys.argv[1]))';
+      execFileSync('python3', ['-c', restore, one.path]);
+      expect(await one.rows()).to.deep.equal(['monday', 'tuesday', 'offline']);
+    },
+  );
 
   it('fails at the first start, with advice, if the program cannot work in WAL mode', async () => {
     const {

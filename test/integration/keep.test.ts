@@ -139,7 +139,7 @@ const PLENTY_KIB = 128 * 1024;
 const LITTLE_KIB = 4 * 1024;
 
 const NO_MOUNTS = whyNoMounts();
-const itIfMounts = NO_MOUNTS === undefined ? it : it.skip;
+const itIfMounts = NO_MOUNTS === undefined ? itIfEvery : it.skip;
 
 describe('integration: a program that is kept', function () {
   needsPython();

@@ -90,25 +90,28 @@ describe('integration: members that come and go', function () {
     expect(told).to.include('paxosd.js recover --help');
   });
 
-  it('asked for two at once, gives each an id of its own, or says that the other came first', async () => {
-    const all = await cluster({ nodes: 1 });
-    const [first] = all.nodes;
-    const places = [await all.another(), await all.another(), await all.another()];
-    const answers = await Promise.all(
-      places.map(({ name }) => all.command('add', name, '--learner', '--json', '--ask', first!.name)),
-    );
-    const given = answers.filter(({ code }) => code === 0).map(({ stdout }) => stdout);
-    expect(given).to.not.be.empty;
-    expect(new Set(given).size).to.equal(given.length);
-    for (const { stderr } of answers.filter(({ code }) => code !== 0))
-      expect(stderr).to.equal(
-        'paxosd: change-refused: another membership change was applied first; try again\n',
+  itIfEvery(
+    'asked for two at once, gives each an id of its own, or says that the other came first',
+    async () => {
+      const all = await cluster({ nodes: 1 });
+      const [first] = all.nodes;
+      const places = [await all.another(), await all.another(), await all.another()];
+      const answers = await Promise.all(
+        places.map(({ name }) => all.command('add', name, '--learner', '--json', '--ask', first!.name)),
       );
-    const { stdout } = await all.command('members', first!.name);
-    expect(stdout.match(/ learner /g)).to.have.length(given.length);
-  });
+      const given = answers.filter(({ code }) => code === 0).map(({ stdout }) => stdout);
+      expect(given).to.not.be.empty;
+      expect(new Set(given).size).to.equal(given.length);
+      for (const { stderr } of answers.filter(({ code }) => code !== 0))
+        expect(stderr).to.equal(
+          'paxosd: change-refused: another membership change was applied first; try again\n',
+        );
+      const { stdout } = await all.command('members', first!.name);
+      expect(stdout.match(/ learner /g)).to.have.length(given.length);
+    },
+  );
 
-  it('one that has only followed gets its vote when it is added again', async () => {
+  itIfEvery('one that has only followed gets its vote when it is added again', async () => {
     const all = await cluster({ nodes: 1 });
     const first = all.nodes[0]!;
     const next = await all.another();

@@ -102,7 +102,7 @@ describe('integration: another version of an application', function () {
     expect(await deposits(all, 'ann 0', 'cora 1001')).to.deep.equal(['ann has 1500', 'cora has 1008']);
   });
 
-  it('goes on where all nodes were stopped at once, with what was saved then', async () => {
+  itIfEvery('goes on where all nodes were stopped at once, with what was saved then', async () => {
     const all = await cluster({ nodes: 3, app: withLimit(9999, 'saves'), flags: ['--app-on', 'all'] });
     expect(await deposits(all, 'ann 900', 'ann 600')).to.deep.equal(['ann has 900', 'ann has 1500']);
     await deciding(all);

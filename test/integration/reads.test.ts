@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import type { Answer, Client, ReadOptions } from '../../clients/typescript/index.js';
+import { itIfEvery } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 
@@ -56,51 +57,54 @@ describe('integration: reads off the log', function () {
     );
   });
 
-  it('never go back while one leader after the other is killed, nor do those that are watched', async () => {
-    const all = await cluster(EVERYWHERE);
-    const limits = { silence_ms: 500, greeting_ms: 500 };
-    const writer = all.client(limits);
-    await writer.request(put(0));
-    let written = 0;
-    let reads = 0;
-    let going = true;
-    const write = async (): Promise<void> => {
-      for (let n = 1; going; n++) {
-        await writer.request(put(n), { timeout_ms: 30_000 });
-        written = n;
+  itIfEvery(
+    'never go back while one leader after the other is killed, nor do those that are watched',
+    async () => {
+      const all = await cluster(EVERYWHERE);
+      const limits = { silence_ms: 500, greeting_ms: 500 };
+      const writer = all.client(limits);
+      await writer.request(put(0));
+      let written = 0;
+      let reads = 0;
+      let going = true;
+      const write = async (): Promise<void> => {
+        for (let n = 1; going; n++) {
+          await writer.request(put(n), { timeout_ms: 30_000 });
+          written = n;
+        }
+      };
+      const writing = write();
+      // One of the leader, the others of any node, each beginning with another.
+      const reading = [false, true, true].map(async (anywhere, i) => {
+        const names = all.nodes.map(({ name }) => name);
+        const reader = all.client({ ...limits, servers: [...names.slice(i), ...names.slice(0, i)] });
+        for (let latest = 0; going; reads++) {
+          const least = Math.max(written, latest);
+          latest = await read(reader, { anywhere });
+          expect(latest, 'older than what had been answered before').to.be.at.least(least);
+        }
+      });
+      const watching = all.nodes.map(({ name }, i) => {
+        const others = all.nodes.filter((_, j) => j !== i);
+        return watchAll(all.client({ ...limits, servers: [name, ...others.map((other) => other.name)] }));
+      });
+      const failed = Promise.race([writing, ...reading, ...watching]);
+      for (let round = 0; round < 2; round++) {
+        const leader = await all.leader();
+        for (const kill of [true, false]) {
+          const goal = reads + 50;
+          const look = (): true | undefined => (reads >= goal ? true : undefined);
+          await Promise.race([failed, eventually('more reads', look, { timeout_ms: 30_000 })]);
+          if (kill) await leader.kill();
+        }
+        await leader.start();
       }
-    };
-    const writing = write();
-    // One of the leader, the others of any node, each beginning with another.
-    const reading = [false, true, true].map(async (anywhere, i) => {
-      const names = all.nodes.map(({ name }) => name);
-      const reader = all.client({ ...limits, servers: [...names.slice(i), ...names.slice(0, i)] });
-      for (let latest = 0; going; reads++) {
-        const least = Math.max(written, latest);
-        latest = await read(reader, { anywhere });
-        expect(latest, 'older than what had been answered before').to.be.at.least(least);
-      }
-    });
-    const watching = all.nodes.map(({ name }, i) => {
-      const others = all.nodes.filter((_, j) => j !== i);
-      return watchAll(all.client({ ...limits, servers: [name, ...others.map((other) => other.name)] }));
-    });
-    const failed = Promise.race([writing, ...reading, ...watching]);
-    for (let round = 0; round < 2; round++) {
-      const leader = await all.leader();
-      for (const kill of [true, false]) {
-        const goal = reads + 50;
-        const look = (): true | undefined => (reads >= goal ? true : undefined);
-        await Promise.race([failed, eventually('more reads', look, { timeout_ms: 30_000 })]);
-        if (kill) await leader.kill();
-      }
-      await leader.start();
-    }
-    going = false;
-    await Promise.all([writing, ...reading]);
-    await writer.request(put(LAST), { timeout_ms: 30_000 });
-    for (const told of await Promise.all(watching)) expect(told).to.be.above(10);
-  });
+      going = false;
+      await Promise.all([writing, ...reading]);
+      await writer.request(put(LAST), { timeout_ms: 30_000 });
+      for (const told of await Promise.all(watching)) expect(told).to.be.above(10);
+    },
+  );
 
   it('are answered by every node, as new as by the leader, and older without one', async () => {
     const all = await cluster(EVERYWHERE);

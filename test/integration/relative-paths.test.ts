@@ -1,6 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { expect } from 'chai';
+import { itIfEvery } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually, paxosd, runToEnd } from '../support/process.js';
 import { urlOf } from '../support/project.js';
@@ -20,7 +21,7 @@ describe('integration: an application that changes its working directory', funct
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('saves and loads snapshots although the node and rehearse are given relative paths', async () => {
+  itIfEvery('saves and loads snapshots although the node and rehearse are given relative paths', async () => {
     const app = 'node counter.mjs';
     const flags = ['--snapshot-log-bytes', '100000'];
     const all = await cluster({ nodes: 1, starting: [], app, flags, segment_bytes: 128 * 1024 });

@@ -116,7 +116,7 @@ describe('integration: snapshots on their way to a node that was away', function
     },
   );
 
-  it('are left alone where any node still has the log', async () => {
+  itIfEvery('are left alone where any node still has the log', async () => {
     const flags = ['--app-on', 'all'];
     const all = await cluster({ nodes: 3, app: SAVING_APP, segment_bytes: 32 * 1024, flags, starting: [] });
     const [keeps, cuts, away] = all.nodes as [TestNode, TestNode, TestNode];

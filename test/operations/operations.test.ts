@@ -8,17 +8,17 @@ import { launchSeed, type SeedOptions } from './launch.js';
 const TIMEOUT_MS = 240_000;
 
 /**
- * Short seeds for both modes, with and without a key. Their steps are listed so that a new procedure changes
- * neither their coverage nor their duration. `npm run test:operations` selects steps at random.
+ * The steps of each seed are listed so that a new procedure changes neither its coverage nor its duration.
+ * `npm run test:operations` selects steps at random.
  */
 const SEEDS: readonly Pick<SeedOptions, 'seed' | 'steps'>[] = [
   { seed: 1, steps: ['install', 'edit-on-replica', 'correct-mistake', 'copy'] },
-  { seed: 2, steps: ['install-with-symlink', 'correct-mistake', 'wrong-database-path'] },
-  { seed: 6, steps: ['install', 'restore'] },
 ];
 
-/** These run only with FAULTS=every. */
+/** Both modes, with and without a key. These run only with FAULTS=every. */
 const SLOW_SEEDS: typeof SEEDS = [
+  { seed: 2, steps: ['install-with-symlink', 'correct-mistake', 'wrong-database-path'] },
+  { seed: 6, steps: ['install', 'restore'] },
   { seed: 3, steps: ['install', 'replace', 'missing-service-flags'] },
   { seed: 2, steps: ['install-directory', 'edit-on-replica', 'correct-mistake', 'replace', 'restore'] },
   { seed: 1, steps: ['install', 'migrate-to-directory', 'edit-while-stopped', 'correct-mistake'] },

@@ -5,6 +5,7 @@ import { newAgent } from '../../src/core/agent.js';
 import { config } from '../../src/lab/make.js';
 import { StepRecorder } from '../../src/recording/step-recorder.js';
 import { RecordingWriter } from '../../src/recording/text.js';
+import { itIfEvery } from '../faults/support/mode.js';
 import { browserTitle, describePages, startBrowser } from '../support/browser.js';
 
 /** Of the pages' own world, as much as is looked at from within. */
@@ -140,7 +141,7 @@ describePages(browserTitle('pages: laboratory'), function () {
       return { turns, verdicts, is_over: false };
     }, MAX_STEPS);
 
-  it('has lessons that can all be finished, and mistakes that lose a value', async () => {
+  itIfEvery('has lessons that can all be finished, and mistakes that lose a value', async () => {
     const lessons = page.getByLabel('Lesson');
     const names = await lessons.locator('optgroup:not(:last-child) option').allInnerTexts();
     const losing = await lessons.locator('optgroup:nth-child(2) option').allInnerTexts();

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import type { ClusterView, KeptView } from '../../src/server/monitoring/cluster-view.js';
+import { itIfEvery } from '../faults/support/mode.js';
 import { browserTitle, describePages, startBrowser } from '../support/browser.js';
 import { Cluster, type TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';
@@ -108,7 +109,7 @@ describePages(browserTitle('pages: live'), () => {
     expect([...asked]).to.eql([`${node.address}:${node.http_port}`]);
   });
 
-  it('fits a phone, and says so when its node is gone', async () => {
+  itIfEvery('fits a phone, and says so when its node is gone', async () => {
     const { follower } = await cluster.roles();
     const page = await open(follower, PHONE);
     await page.getByRole('heading', { name: 'Nodes' }).waitFor();

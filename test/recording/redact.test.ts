@@ -4,6 +4,7 @@ import { valueCost } from '../../src/core/types/limits.js';
 import { decreeOfSystemEntry, systemEntryOf } from '../../src/core/types/system-entry.js';
 import { pack } from '../../src/recording/pack.js';
 import { newRedaction } from '../../src/recording/redact.js';
+import { EVERY } from '../faults/support/mode.js';
 import { anyString, valueLike } from '../wire/arbitraries.js';
 
 describe('recordings, the redact over values', () => {
@@ -18,7 +19,7 @@ describe('recordings, the redact over values', () => {
         ];
         expect(weigh(veiled)).to.deep.equal(weigh(value));
       }),
-      { numRuns: 1000 },
+      { numRuns: EVERY ? 1000 : 200 },
     );
   });
 

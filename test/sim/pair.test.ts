@@ -73,7 +73,7 @@ async function simulateWith(mutant: Mutant, plan: Plan): Promise<RunResult> {
 describe('simulator: two machines', function () {
   this.timeout(120_000);
 
-  for (let seed = 1; seed <= (EVERY ? 50 : 3); seed++)
+  for (let seed = 1; seed <= (EVERY ? 50 : 1); seed++)
     it(`is safe and recovers with seed ${seed}`, async () => {
       const { failure } = await simulate(generatePairPlan(seed));
       expect(failure?.message, `npm run sim -- --pair --seed ${seed}`).to.equal(undefined);

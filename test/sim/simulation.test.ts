@@ -2,6 +2,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { EVERY } from '../faults/support/mode.js';
 import { generatePlan } from '../simulator/generate-plan.js';
 import { Counters, ENOUGH_SEEDS, SOMETIMES, unseen } from '../simulator/report/counters.js';
 import { shrink } from '../simulator/shrink.js';
@@ -11,7 +12,9 @@ import { urlOf } from '../support/project.js';
 
 /** Short runs, so that many fit into seconds; `npm run sim` takes longer ones. */
 const LONGEST_MS = 8_000;
-const SEEDS = 120;
+
+/** Coverage is checked from ENOUGH_SEEDS runs on, so only with FAULTS=every. */
+const SEEDS = EVERY ? 120 : 40;
 
 const REGRESSIONS = urlOf('test/sim/regressions/');
 

@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expectSound, load } from '../support/load.js';
 import { done, memberList, prepared } from '../support/member-commands.js';
-import { deep } from '../support/mode.js';
+import { alike, deep } from '../support/mode.js';
 import type { Rows } from '../support/rows.js';
 import { indicesOf, others } from './support.js';
 
@@ -13,7 +13,7 @@ const CUT_MS = deep(1_000, 10_000);
 /** Machines that burn down, one after the other. */
 const FIRES = deep(1, 10);
 
-export const rows: Rows = {
+export const rows: Rows = alike<Rows>({
   'row 81: a machine is replaced, while the new one, the leader and all of them are cut off': async ({
     start,
   }) => {
@@ -56,4 +56,4 @@ export const rows: Rows = {
     }
     await expectSound(all, work);
   },
-};
+});

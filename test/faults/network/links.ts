@@ -32,7 +32,7 @@ async function round(node: TestNode): Promise<number> {
   return (await node.until('its status', () => true)).promised_round;
 }
 
-export const rows: Rows = {
+export const rows: Rows = alike<Rows>({
   'row 20: the leader’s cable flaps every 150 to 450 ms: rounds grow slowly': async ({ start }) => {
     const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: HASTY });
     const work = load(all);
@@ -56,61 +56,59 @@ export const rows: Rows = {
     await expectSound(all, work);
   },
 
-  ...alike({
-    'row 26: no fragment arrives, much is asked, and the leader dies': async ({ start }) => {
-      const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: PATIENT });
-      const leader = await all.leader();
-      await network.loseFragments();
-      const addresses = all.nodes.map(({ name }) => name);
-      const much = new Program('load', [process.execPath, PAXOSD, 'bench', ...addresses, ...MUCH, '--json']);
-      const { entries } = await leader.until(
-        'many answers',
-        ({ entries: { chosen } }) => chosen > 2 * IN_FLIGHT,
-      );
-      await leader.kill();
-      const { code } = await much.ended;
-      expect(code, much.stderr).to.equal(0);
-      const { totals } = JSON.parse(much.stdout) as { totals: { answered: number; unanswered: number } };
-      expect(totals.unanswered).to.equal(0);
-      expect(totals.answered, 'more than the dead leader had chosen and under way').to.be.above(
-        entries.chosen + IN_FLIGHT,
-      );
-      expect((await sameLog(all)).length).to.be.at.least(totals.answered);
-    },
-    'row 26: interfaces that carry no more than 576 bytes at a time, and values of 60,000': async ({
-      start,
-    }) => {
-      const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: PATIENT });
-      for (const host of all.nodes.keys()) await network.setMtu(host, SMALL_MTU_BYTES, { both: true });
-      const work = load(all);
-      await work.more(100);
-      const client = all.client();
-      const value = 'x'.repeat(LARGE_LENGTH);
-      for (const key of ['a', 'b', 'c']) {
-        const { entry } = await client.request(encodeKvRequest({ op: 'put', key: `large ${key}`, value }));
-        expect((await client.query(entry)).value).to.contain(value);
-      }
-      await work.more(100);
-      await expectSound(all, work);
-    },
+  'row 26: no fragment arrives, much is asked, and the leader dies': async ({ start }) => {
+    const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: PATIENT });
+    const leader = await all.leader();
+    await network.loseFragments();
+    const addresses = all.nodes.map(({ name }) => name);
+    const much = new Program('load', [process.execPath, PAXOSD, 'bench', ...addresses, ...MUCH, '--json']);
+    const { entries } = await leader.until(
+      'many answers',
+      ({ entries: { chosen } }) => chosen > 2 * IN_FLIGHT,
+    );
+    await leader.kill();
+    const { code } = await much.ended;
+    expect(code, much.stderr).to.equal(0);
+    const { totals } = JSON.parse(much.stdout) as { totals: { answered: number; unanswered: number } };
+    expect(totals.unanswered).to.equal(0);
+    expect(totals.answered, 'more than the dead leader had chosen and under way').to.be.above(
+      entries.chosen + IN_FLIGHT,
+    );
+    expect((await sameLog(all)).length).to.be.at.least(totals.answered);
+  },
+  'row 26: interfaces that carry no more than 576 bytes at a time, and values of 60,000': async ({
+    start,
+  }) => {
+    const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: PATIENT });
+    for (const host of all.nodes.keys()) await network.setMtu(host, SMALL_MTU_BYTES, { both: true });
+    const work = load(all);
+    await work.more(100);
+    const client = all.client();
+    const value = 'x'.repeat(LARGE_LENGTH);
+    for (const key of ['a', 'b', 'c']) {
+      const { entry } = await client.request(encodeKvRequest({ op: 'put', key: `large ${key}`, value }));
+      expect((await client.query(entry)).value).to.contain(value);
+    }
+    await work.more(100);
+    await expectSound(all, work);
+  },
 
-    'row 26: longer packets than 576 bytes vanish on their way to the one follower that is left': async ({
-      start,
-    }) => {
-      const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: PATIENT });
-      const work = load(all);
-      await work.more(50);
-      const { followers } = await all.roles();
-      const [host] = indicesOf(all, [followers[0]!]);
-      await network.setMtu(host!, SMALL_MTU_BYTES, { both: false });
-      await followers[1]!.kill();
-      // What coalesces is lost; what is sent again comes alone, and passes.
-      await work.more(300);
-      await followers[1]!.start();
-      const large = encodeKvRequest({ op: 'put', key: 'large', value: 'x'.repeat(LARGE_LENGTH) });
-      await all.client().request(large);
-      // The two others choose it, and the third fetches it.
-      await expectSound(all, work);
-    },
-  }),
-};
+  'row 26: longer packets than 576 bytes vanish on their way to the one follower that is left': async ({
+    start,
+  }) => {
+    const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: PATIENT });
+    const work = load(all);
+    await work.more(50);
+    const { followers } = await all.roles();
+    const [host] = indicesOf(all, [followers[0]!]);
+    await network.setMtu(host!, SMALL_MTU_BYTES, { both: false });
+    await followers[1]!.kill();
+    // What coalesces is lost; what is sent again comes alone, and passes.
+    await work.more(300);
+    await followers[1]!.start();
+    const large = encodeKvRequest({ op: 'put', key: 'large', value: 'x'.repeat(LARGE_LENGTH) });
+    await all.client().request(large);
+    // The two others choose it, and the third fetches it.
+    await expectSound(all, work);
+  },
+});

@@ -164,8 +164,8 @@ export const rows: Rows = {
   'row 17: a leader cut off alone acknowledges nothing, the four others go on, and healed they are one': (
     world,
   ) => cutLeaderOff(world, 0),
-  'row 18: a leader that hears and cannot speak gives way for good': (world) => cutLeader(world, 'hear'),
   ...alike({
+    'row 18: a leader that hears and cannot speak gives way for good': (world) => cutLeader(world, 'hear'),
     'rows 56 and 60: the leader hears its clients, and its answers are lost; they ask again': (world) =>
       cutClientsOff(world, 'answers'),
     'row 19: constrained election: the only one that has all is one that fell behind': (world) =>

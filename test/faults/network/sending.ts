@@ -35,7 +35,7 @@ async function expectUnsent(node: TestNode): Promise<void> {
   });
 }
 
-export const rows: Rows = {
+export const rows: Rows = alike<Rows>({
   'row 25: whatever a follower and then the leader sends is refused with ENOBUFS': async ({ start }) => {
     const { all } = await start({ nodes: 3, app: 'kvapp' });
     const work = load(all);
@@ -50,37 +50,35 @@ export const rows: Rows = {
     expect(all.running).to.have.length(3);
   },
 
-  ...alike({
-    'row 25: the leader’s interface goes, and comes back (ENETUNREACH)': async ({ start }) => {
-      const { all, network } = await start({ nodes: 3, app: 'kvapp' });
-      const work = load(all);
-      await work.more(50);
-      const leader = await all.leader();
-      const [host] = indicesOf(all, [leader]);
-      const before = residentBytes(leader);
-      await network.setInterface(host!, 'down');
-      await all.leader(others(all, leader));
-      await work.more(50);
-      await pause(FAILING_MS);
-      expect(residentBytes(leader) - before, 'growth in bytes').to.be.below(MAX_GROWTH_BYTES);
-      await network.setInterface(host!, 'up');
-      await expectUnsent(leader);
-      await expectCalm(all.nodes, work);
-      await expectSound(all, work);
-      expect(all.running).to.have.length(3);
-    },
+  'row 25: the leader’s interface goes, and comes back (ENETUNREACH)': async ({ start }) => {
+    const { all, network } = await start({ nodes: 3, app: 'kvapp' });
+    const work = load(all);
+    await work.more(50);
+    const leader = await all.leader();
+    const [host] = indicesOf(all, [leader]);
+    const before = residentBytes(leader);
+    await network.setInterface(host!, 'down');
+    await all.leader(others(all, leader));
+    await work.more(50);
+    await pause(FAILING_MS);
+    expect(residentBytes(leader) - before, 'growth in bytes').to.be.below(MAX_GROWTH_BYTES);
+    await network.setInterface(host!, 'up');
+    await expectUnsent(leader);
+    await expectCalm(all.nodes, work);
+    await expectSound(all, work);
+    expect(all.running).to.have.length(3);
+  },
 
-    'row 25: every second datagram of the leader is refused with ECONNREFUSED': async ({ start }) => {
-      const { all } = await start({ nodes: 3, app: 'kvapp' });
-      const work = load(all);
-      await work.more(50);
-      const leader = await all.leader();
-      await refuseSends(all, leader, 'ECONNREFUSED:when=1+2');
-      await expectUnsent(leader);
-      await work.more(50);
-      await expectCalm(all.nodes, work);
-      await expectSound(all, work);
-      expect(all.running).to.have.length(3);
-    },
-  }),
-};
+  'row 25: every second datagram of the leader is refused with ECONNREFUSED': async ({ start }) => {
+    const { all } = await start({ nodes: 3, app: 'kvapp' });
+    const work = load(all);
+    await work.more(50);
+    const leader = await all.leader();
+    await refuseSends(all, leader, 'ECONNREFUSED:when=1+2');
+    await expectUnsent(leader);
+    await work.more(50);
+    await expectCalm(all.nodes, work);
+    await expectSound(all, work);
+    expect(all.running).to.have.length(3);
+  },
+});

@@ -36,54 +36,52 @@ async function answersOver({ start }: World, faults: readonly WireFaults[]): Pro
 /** Reigns whose datagrams come again in later ones. */
 const REIGNS = deep(2, 60);
 
-export const rows: Rows = {
+export const rows: Rows = alike<Rows>({
   'row 15: a quarter and more than half of everything between nodes is lost': (world) =>
     answersOver(world, [{ loss: 0.25 }, { loss: 0.6 }]),
 
-  ...alike({
-    // A leader that gets no processor for so long is replaced: nothing else may run beside it.
-    'row 16: one heartbeat lost each second, by the base text’s own times, changes no leader': async ({
-      start,
-    }) => {
-      const { all, network } = await start({ nodes: 3, app: 'kvapp', default_times: true });
-      const wire = await network.carryBadly({ lost_heartbeat_ms: LOSS_INTERVAL_MS });
+  // A leader that gets no processor for so long is replaced: nothing else may run beside it.
+  'row 16: one heartbeat lost each second, by the base text’s own times, changes no leader': async ({
+    start,
+  }) => {
+    const { all, network } = await start({ nodes: 3, app: 'kvapp', default_times: true });
+    const wire = await network.carryBadly({ lost_heartbeat_ms: LOSS_INTERVAL_MS });
+    const leader = await all.leader();
+    await expectSameReign(leader, async () => {
+      const lost = (): number => wire.stdout.split('heartbeat lost').length - 1;
+      await wire.until(
+        'lost heartbeats',
+        () => (lost() >= LOST_HEARTBEATS ? true : undefined),
+        2 * LOST_HEARTBEATS * LOSS_INTERVAL_MS,
+      );
+    });
+    const work = load(all);
+    await work.more(REQUESTS, PROGRESS_MS);
+    const log = await expectSound(all, work);
+    const writes = work.acknowledged.filter(({ read }) => read !== true);
+    expect(writes).not.to.be.empty;
+    expect(log.length).to.be.at.least(writes.length);
+  },
+
+  'rows 21 to 23: half as many datagrams again are old ones, of any time and reign': async ({ start }) => {
+    const { all, network } = await start({ nodes: 3, app: 'kvapp' });
+    await network.carryBadly({ replaying: 0.5, delay_ms: 2 });
+    const work = load(all);
+    for (let reign = 0; reign < REIGNS; reign++) {
       const leader = await all.leader();
-      await expectSameReign(leader, async () => {
-        const lost = (): number => wire.stdout.split('heartbeat lost').length - 1;
-        await wire.until(
-          'lost heartbeats',
-          () => (lost() >= LOST_HEARTBEATS ? true : undefined),
-          2 * LOST_HEARTBEATS * LOSS_INTERVAL_MS,
-        );
-      });
-      const work = load(all);
       await work.more(REQUESTS, PROGRESS_MS);
-      const log = await expectSound(all, work);
-      const writes = work.acknowledged.filter(({ read }) => read !== true);
-      expect(writes).not.to.be.empty;
-      expect(log.length).to.be.at.least(writes.length);
-    },
+      await leader.kill();
+      await work.more(1);
+      await leader.start();
+    }
+    await expectCalm(all.nodes, work);
+    await expectSound(all, work);
+  },
+  'row 15: half of everything comes twice, and overtakes': (world) =>
+    answersOver(world, [
+      { doubling: 0.5, delay_ms: 50 },
+      { doubling: 0.5, delay_ms: 200, loss: 0.1 },
+    ]),
 
-    'rows 21 to 23: half as many datagrams again are old ones, of any time and reign': async ({ start }) => {
-      const { all, network } = await start({ nodes: 3, app: 'kvapp' });
-      await network.carryBadly({ replaying: 0.5, delay_ms: 2 });
-      const work = load(all);
-      for (let reign = 0; reign < REIGNS; reign++) {
-        const leader = await all.leader();
-        await work.more(REQUESTS, PROGRESS_MS);
-        await leader.kill();
-        await work.more(1);
-        await leader.start();
-      }
-      await expectCalm(all.nodes, work);
-      await expectSound(all, work);
-    },
-    'row 15: half of everything comes twice, and overtakes': (world) =>
-      answersOver(world, [
-        { doubling: 0.5, delay_ms: 50 },
-        { doubling: 0.5, delay_ms: 200, loss: 0.1 },
-      ]),
-
-    'row 15: everything takes up to two seconds': (world) => answersOver(world, [{ delay_ms: 2_000 }]),
-  }),
-};
+  'row 15: everything takes up to two seconds': (world) => answersOver(world, [{ delay_ms: 2_000 }]),
+});

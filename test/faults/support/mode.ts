@@ -1,5 +1,5 @@
 /**
- * How much of the faults is run. `npm test` takes one of several tests that are much alike, in `test/integration` too, with short sweeps;
+ * How much of the faults is run. `npm test` takes one of several tests that are much alike, in other directories too, with short sweeps;
  * `npm run test:faults` takes every test; with `-- --deep`, or `FAULTS=deep`, the sweeps are long as well. What is taken
  * in each form is in docs/explanation/testing.md, "Running the checks".
  */

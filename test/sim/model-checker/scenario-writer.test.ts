@@ -31,7 +31,7 @@ describe('explorer: paths as scenarios', function () {
     ...['alone-3-1-2-1', 'remove-2-1-3-1', 'anywhere-2-1-2'],
     ...['alone-3-2-2', 'learners-3-1-2', 'add-3-1-3'],
   ];
-  for (const name of some(3, NAMES)) {
+  for (const name of some(1, NAMES)) {
     it(`the way to states of ${name} can be played, and leads there`, () => {
       const explorer = new ModelChecker(PRESETS[name]!);
       const { states } = explorer.run();
