@@ -201,7 +201,7 @@ export class ProgramData {
   /** Why the program must not run here. */
   get fault(): string | undefined {
     const { primary, epochs } = this.#options.state();
-    const fault = this.#eligibility.disk_problem ?? this.#directory?.disk_problem;
+    const fault = this.#eligibility.disk_problem ?? this.#directory?.shortage;
     if (fault !== undefined) return fault;
     if (primary !== undefined && primary.stage !== 'preparing') return undefined;
     const initial = epochs.has_files ? undefined : this.#initial.problem;

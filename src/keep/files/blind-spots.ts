@@ -68,9 +68,10 @@ export class BlindSpots {
     return names.reduce<Node | undefined>((node, name) => node?.entries?.get(name), this.#tree.root);
   }
 
-  /** Removes the watches of the files that are closed and have no name outside. */
-  releaseWatches(): void {
-    if (this.#watched.size === 0) return;
+  /** Removes the watches of the files that are closed and have no name outside. Returns false if none is. */
+  releaseWatches(): boolean {
+    const before = this.#watched.size;
+    if (before === 0) return false;
     const tree = this.#tree;
     const open = openInodes(this.#pids);
     for (const node of this.#watched) {
@@ -81,6 +82,7 @@ export class BlindSpots {
       // Closing the watch drops its queued events.
       if (stampOf(stats) !== node.stamp) tree.dirty_files.add(node);
     }
+    return this.#watched.size < before;
   }
 
   /** A stamp changes before its event is queued, so only a difference that lasts for two polls counts. */

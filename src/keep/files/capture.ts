@@ -17,7 +17,8 @@ import { Patches } from './patches.js';
 import { lstat, shown, stampOf } from './paths.js';
 import { areStopped } from './program-files.js';
 import { attributesOf, Scanner } from './scanner.js';
-import type { Node, Tree } from './tree.js';
+import { TICK_MS } from './state-directory.js';
+import { WatchLimitError, type Node, type Tree } from './tree.js';
 
 export interface CutRequest {
   /** Whether output waits for this cut. */
@@ -98,6 +99,13 @@ export class Capture {
   readonly #outside_links = new Set<string>();
   /** The bytes staged by the cut in progress. */
   staged_bytes = 0;
+  /** When the last complete cut was requested, in Unix time. A new file that is older was moved in. */
+  #complete_ms = Date.now();
+  #has_imports = false;
+  /** D8: whether the log lacks files that may exist nowhere else, and may lack them for long. */
+  has_only_copies = false;
+  /** Set while the inotify limit blocks the cut, and no watch can be given up. */
+  watch_problem: string | undefined;
 
   constructor(options: CaptureOptions) {
     const { tree, store, log } = options;
@@ -111,7 +119,10 @@ export class Capture {
       tree,
       newId: (path, type) => (type === 'file' && this.#databaseAt(path)) || this.#next_id++,
       isRacy: (node) => this.#racy.has(node),
-      onNewFile: (node, path) => this.#reader.pids.length > 0 && this.#blind.watch(node, path),
+      onNewFile: (node, path, { birthtimeMs }) => {
+        this.#has_imports ||= birthtimeMs < this.#complete_ms - TICK_MS;
+        if (this.#reader.pids.length > 0) this.#blind.watch(node, path);
+      },
       onOutsideLink: (path, target) => this.#noteOutsideLink(path, target),
     });
     if (this.#has_new_settings) tree.markSubtree(tree.root);
@@ -175,6 +186,16 @@ export class Capture {
 
   /** Rejects with a KeepError whose `endsEpoch` is true if the directory can no longer be replicated. */
   async cut(request: CutRequest): Promise<Cut> {
+    const requested_ms = Date.now();
+    if (this.#cut === undefined) this.has_only_copies = this.#has_imports = false;
+    const cut = await this.#attempt(request);
+    if (cut.outcome === 'complete') this.#complete_ms = requested_ms;
+    if (cut.outcome !== 'blocked') this.watch_problem = undefined;
+    this.has_only_copies ||= cut.outcome === 'blocked' || (this.#has_imports && cut.needs_pause);
+    return cut;
+  }
+
+  async #attempt(request: CutRequest): Promise<Cut> {
     this.#settle();
     await this.#tree.drain();
     if (this.#tree.locate(this.#tree.root) === undefined)
@@ -188,7 +209,8 @@ export class Capture {
       if (error instanceof DamagedReplicaError) throw error;
       this.#round = undefined;
       // At the inotify limit, the watches of new files may be all that blocks the cut.
-      if (error instanceof KeepError) this.#blind.releaseWatches();
+      const is_stuck = error instanceof WatchLimitError && !this.#blind.releaseWatches();
+      this.watch_problem = is_stuck ? error.message : undefined;
       const reason =
         error instanceof KeepError
           ? error.message
@@ -296,7 +318,7 @@ export class Capture {
       const text = `${shown(path)} was replicated as an append-only file, but has been overwritten. It is compared in full from now on`;
       this.#options.log('warn', 'keep-unprotected', text);
     }
-    if (stats.nlink > node.links.length && node.watcher === undefined && !mutants.file_unwatched) {
+    if (stats.nlink > node.links.length && !this.#tree.isWatched(node) && !mutants.file_unwatched) {
       this.#blind.watch(node, path);
       this.#tree.dirty_files.add(node);
     }

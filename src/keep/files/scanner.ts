@@ -14,7 +14,7 @@ export interface ScannerOptions {
   readonly newId: (path: string, type: FileType) => number;
   /** Whether a file may have changed although its stamp has not. */
   readonly isRacy: (node: Node) => boolean;
-  readonly onNewFile: (node: Node, path: string) => void;
+  readonly onNewFile: (node: Node, path: string, stats: BigIntStats) => void;
   readonly onOutsideLink: (path: string, target: string) => void;
 }
 
@@ -114,7 +114,7 @@ export class Scanner {
       if (known === undefined || has_event || node.stamp !== stampOf(stats) || isRacy(node))
         tree.dirty_files.add(node);
       // Last, because it throws at the inotify limit.
-      if (known === undefined) onNewFile(node, path);
+      if (known === undefined) onNewFile(node, path, stats);
     }
   }
 

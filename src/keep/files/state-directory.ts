@@ -85,7 +85,7 @@ export function extendDirectoryMarker(state_path: string): void {
 /** Activity is recorded this far ahead, so that the marker need not be written for each change. */
 const LEASE_MS = 2_000;
 /** File timestamps lag behind the clock by up to one tick. */
-const TICK_MS = 20;
+export const TICK_MS = 20;
 const MAX_PERIODS = 8;
 
 /** Records in the marker that changes to the directory come from the checkout or from the primary's program. */
@@ -96,6 +96,7 @@ export class MarkerKeeper {
   #earlier: DirectoryMarker['periods'];
   #since_ms = Date.now() - TICK_MS;
   #until_ms = 0;
+  #is_suspended = false;
   owner: Pick<DirectoryMarker, 'journal' | 'entry'>;
 
   constructor(
@@ -119,6 +120,13 @@ export class MarkerKeeper {
     this.touch();
   }
 
+  /** While it is suspended the marker covers no file, so a rollback sets files aside and discards none. */
+  suspend(is_suspended: boolean): void {
+    if (is_suspended === this.#is_suspended) return;
+    [this.#is_suspended, this.#until_ms] = [is_suspended, 0];
+    this.touch();
+  }
+
   /** The directory is changing now. */
   touch(lease_ms = LEASE_MS): void {
     if (Date.now() + lease_ms / 2 < this.#until_ms) return;
@@ -127,7 +135,7 @@ export class MarkerKeeper {
       ...this.owner,
       top: this.#tree.root.identity,
       ignore: this.#ignore,
-      periods: [...this.#earlier, [this.#since_ms, this.#until_ms]],
+      periods: this.#is_suspended ? [] : [...this.#earlier, [this.#since_ms, this.#until_ms]],
     };
     writeDirectoryMarker(this.#state_path, marker, 'marker.new');
   }

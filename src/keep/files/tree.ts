@@ -16,7 +16,6 @@ export interface Node {
   readonly identity: string;
   links: readonly Link[];
   readonly entries: Map<string, Node> | undefined;
-  watcher: FSWatcher | undefined;
   stamp: string;
   /** Identifies the replicated contents that the file had at `stamp`; undefined if that is not known. */
   content: string | undefined;
@@ -55,7 +54,8 @@ export class Tree {
   readonly dirty_files = new Set<Node>();
   /** The directories that must be watched and listed again. */
   readonly unlisted = new Set<Node>();
-  watches = 0;
+  /** `names`: libuv reports an event about a watched node itself under the name that its first watch had. */
+  readonly #watches = new Map<Node, { readonly watcher: FSWatcher; readonly names: readonly string[] }>();
   readonly max_watches = inotifyLimit('max_user_watches', Infinity);
   readonly #half_queue = Math.ceil(inotifyLimit('max_queued_events', 16_384) / 2);
   /** The events in this turn of the event loop, and the watches closed in it. */
@@ -74,6 +74,10 @@ export class Tree {
 
   get size(): number {
     return this.#by_identity.size;
+  }
+
+  get watches(): number {
+    return this.#watches.size;
   }
 
   get nodes(): MapIterator<Node> {
@@ -101,7 +105,6 @@ export class Tree {
       identity: identityOf(stats),
       links: [],
       entries: type === 'directory' ? new Map<string, Node>() : undefined,
-      watcher: undefined,
       stamp: stampOf(stats),
       content: undefined,
     };
@@ -204,27 +207,28 @@ export class Tree {
   /** Starts or renews the watch on a node. It follows the inode, wherever that is moved. */
   watch(node: Node, path: string): void {
     const own_name = path.slice(path.lastIndexOf('/') + 1);
+    // If the inode number was reused, this is the first watch of another inode.
+    const names = [...new Set([this.#watches.get(node)?.names[0] ?? own_name, own_name])];
     let watcher: FSWatcher;
     try {
       watcher = watch(raw(path), { encoding: 'latin1', persistent: false }, (kind, name) => {
         this.#count();
         if (node.entries === undefined) this.dirty_files.add(node);
-        this.onEvent(node.entries === undefined || this.#note(node, name ?? '', kind === 'change', own_name));
+        this.onEvent(node.entries === undefined || this.#note(node, name ?? '', kind === 'change', names));
       });
     } catch (error) {
       // The event that reports the removal brings the caller back here.
       if (isGone(error)) return;
-      throw hasCode(error, 'ENOSPC') || hasCode(error, 'EMFILE') ? exhausted(path, error) : error;
+      throw hasCode(error, 'ENOSPC') || hasCode(error, 'EMFILE') ? new WatchLimitError(path, error) : error;
     }
     this.unwatch(node);
-    node.watcher = watcher.on('error', () => this.markSubtree(this.root));
-    this.watches++;
+    this.#watches.set(node, { watcher: watcher.on('error', () => this.markSubtree(this.root)), names });
   }
 
   /** Returns false for an ignored path. */
-  #note(directory: Node, name: string, is_write: boolean, own_name: string): boolean {
+  #note(directory: Node, name: string, is_write: boolean, own_names: readonly string[]): boolean {
     // An event about the directory itself has its name. If it was deleted, another may have its identity.
-    if (name === own_name) this.unlisted.add(directory);
+    if (own_names.includes(name)) this.unlisted.add(directory);
     const child = directory.entries?.get(name);
     if (child === undefined && this.isIgnored(`${this.pathOf(directory) ?? ''}/${name}`)) return false;
     if (is_write && child?.type === 'file') this.dirty_files.add(child);
@@ -232,11 +236,13 @@ export class Tree {
     return true;
   }
 
+  isWatched(node: Node): boolean {
+    return this.#watches.has(node);
+  }
+
   unwatch(node: Node): void {
-    if (node.watcher === undefined) return;
-    node.watcher.close();
-    node.watcher = undefined;
-    this.watches--;
+    this.#watches.get(node)?.watcher.close();
+    if (!this.#watches.delete(node)) return;
     // Closing a watch queues an event that libuv does not pass on.
     this.#count();
   }
@@ -263,15 +269,17 @@ export class Tree {
 
   close(): void {
     this.onEvent = () => undefined;
-    for (const node of this.nodes) node.watcher?.close();
+    for (const { watcher } of this.#watches.values()) watcher.close();
   }
 }
 
-function exhausted(path: string, cause: unknown): KeepError {
-  const limit = hasCode(cause, 'ENOSPC') ? 'max_user_watches=1048576' : 'max_user_instances=1024';
-  return new KeepError(
-    'unreadable',
-    `cannot watch ${shown(path)}: the inotify limit is reached. Raise it as root: sysctl -w fs.inotify.${limit}`,
-    { cause },
-  );
+export class WatchLimitError extends KeepError {
+  constructor(path: string, cause: unknown) {
+    const limit = hasCode(cause, 'EMFILE') ? 'max_user_instances=1024' : 'max_user_watches=1048576';
+    super(
+      'unreadable',
+      `cannot watch ${shown(path)}: the inotify limit is reached. Raise it as root: sysctl -w fs.inotify.${limit}`,
+      { cause },
+    );
+  }
 }

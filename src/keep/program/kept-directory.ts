@@ -1,4 +1,4 @@
-import { closeSync, constants, existsSync, mkdirSync, openSync } from 'node:fs';
+import { accessSync, closeSync, constants, existsSync, mkdirSync, openSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
@@ -157,7 +157,12 @@ export class KeptDirectory {
   }
 
   #claim(): string | undefined {
-    const lock = join(this.#stateDirectory(), 'node.lock');
+    const state_path = this.#stateDirectory();
+    const lock = join(state_path, 'node.lock');
+    // The checkout restores the owner's access to a directory whose replicated mode denies it.
+    const is_repairable =
+      statSync(this.path).uid === process.getuid?.() && existsSync(join(state_path, 'marker'));
+    if (!is_repairable) accessSync(this.path, constants.R_OK | constants.W_OK | constants.X_OK);
     if (this.#options.is_shared || this.#owner?.path === lock) return undefined;
     const fd = openLocked(lock);
     if (fd === undefined)
@@ -272,12 +277,13 @@ export class KeptDirectory {
     }
     if (this.#has_warned || max_watches === null || watches < MAX_WATCH_SHARE * max_watches) return;
     this.#has_warned = true;
-    const text = `${path} uses ${watches} of ${max_watches} inotify watches; responses are withheld when they run out. Raise the limit as root: sysctl -w fs.inotify.max_user_watches=${4 * max_watches}`;
+    const text = `${path} uses ${watches} of ${max_watches} inotify watches; this node cannot be the primary when they run out. Raise the limit as root: sysctl -w fs.inotify.max_user_watches=${4 * max_watches}`;
     log('warn', 'keep-watches', text);
   }
 
-  get disk_problem(): string | undefined {
-    return this.#space.problem;
+  /** A full volume or the inotify limit, which are reasons to fail over from the primary too. */
+  get shortage(): string | undefined {
+    return this.#space.problem ?? (this.#has_tree ? this.#status?.watch_problem : undefined);
   }
 
   /** Why this node's directory cannot be brought up to date. */

@@ -38,6 +38,8 @@ export interface DirectoryStatus {
   readonly costly: readonly string[];
   readonly staged_bytes: number;
   readonly adopted_bytes?: number | undefined;
+  /** On the primary: set while the inotify limit blocks all cuts. */
+  readonly watch_problem?: string | undefined;
 }
 
 export interface Methods {

@@ -282,6 +282,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     const cut = await this.#guard(primary.capture.cut(request));
     if (primary !== this.#primary) throw new Error('the epoch has ended');
     primary.chunks += cut.chunks.length;
+    if (replica.epochs.has_tree) this.#session?.marker.suspend(primary.capture.has_only_copies);
     return cut;
   }
 
@@ -310,6 +311,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       is_ready: primary !== undefined || follower?.is_ready === true,
       problem: follower?.problem,
       costly: primary?.capture.costs.warnings ?? [],
+      watch_problem: primary?.capture.watch_problem,
       staged_bytes: primary?.capture.staged_bytes ?? 0,
       adopted_bytes: store.has_tree ? undefined : primary?.capture.local_bytes,
     };

@@ -1,9 +1,11 @@
 import { expect } from 'chai';
+import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { NO_EPOCH } from '../../../src/keep/common/log-entries.js';
 import { KeptDirectory } from '../../../src/keep/program/kept-directory.js';
 import { ControlClient } from '../../../src/keep/replica/control.js';
+import { PROJECT } from '../../support/process.js';
 import { usePair, type Machine } from './support.js';
 
 const NOBODY = 65_534;
@@ -42,6 +44,24 @@ describe('keep, directory: the node', () => {
     fs.chmodSync(primary.at('uploads'), 0o700);
     expect(node.report).to.equal('files');
   });
+
+  it('refuses a directory that it cannot write, although it can write the parent', () => {
+    const pair = newPair();
+    const { primary } = pair;
+    for (const path of [pair.top, primary.state, join(primary.path, '..')]) fs.chmodSync(path, 0o777);
+    fs.chmodSync(primary.path, 0o555);
+    const is_root = process.geteuid?.() === 0;
+    // `access` checks the real user ID, which cannot be changed back.
+    const script = `
+      const { KeptDirectory } = await import('${PROJECT}dist/src/keep/program/kept-directory.js');
+      if (${is_root}) process.setuid(${NOBODY});
+      const [path, folder] = process.argv.slice(1);
+      console.log(new KeptDirectory({ path, folder, databases: [], patterns: [] }).check());`;
+    const words = ['--input-type=module', '-e', script, primary.path, primary.folder];
+    expect(execFileSync(process.execPath, words, { encoding: 'utf8' }))
+      .to.include(`cannot write to ${primary.path}`)
+      .and.include('Give the node write access');
+  }).timeout(60_000);
 
   it('abandons a migration after three interrupted copies', async () => {
     const { primary } = newPair();

@@ -2,9 +2,8 @@ import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { KeepError } from '../../../src/keep/common/errors.js';
 import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
-import { Tree } from '../../../src/keep/files/tree.js';
+import { Tree, WatchLimitError } from '../../../src/keep/files/tree.js';
 import { changeSomething, generator, linkSomething } from './operations.js';
 import { describeTree, itDetecting, usePair, type Machine } from './support.js';
 
@@ -21,6 +20,16 @@ async function untilLater(machine: Machine): Promise<void> {
     await new Promise(setImmediate);
     fs.writeFileSync(probe, 'x');
   } while (fs.statSync(probe).ctimeMs <= periods.at(-1)![1]! + 1);
+}
+
+/** Simulates an inotify limit of 8 watches during `act`. */
+async function withWatchLimit(act: () => Promise<void>): Promise<void> {
+  const watch = Object.getOwnPropertyDescriptor(Tree.prototype, 'watch')!;
+  Tree.prototype.watch = function (node, path) {
+    if (this.watches >= 8 && !this.isWatched(node)) throw new WatchLimitError(path, { code: 'ENOSPC' });
+    (watch.value as Tree['watch']).call(this, node, path);
+  };
+  await act().finally(() => Object.defineProperty(Tree.prototype, 'watch', watch));
 }
 
 describe('keep, directory: replication', function () {
@@ -219,22 +228,78 @@ describe('keep, directory: replication', function () {
     await pair.cut();
     // No process has this ID, so the program has no open files.
     await primary.service.status({ pids: [2 ** 30], entry: 0 });
-    const watch = Object.getOwnPropertyDescriptor(Tree.prototype, 'watch')!;
-    Tree.prototype.watch = function (node, path) {
-      if (this.watches >= 8 && node.watcher === undefined) throw new KeepError('unreadable', 'the limit');
-      (watch.value as Tree['watch']).call(this, node, path);
-    };
-    try {
+    await withWatchLimit(async () => {
       for (let i = 0; i < 3; i++) {
         fs.mkdirSync(primary.at(`${i}/below`), { recursive: true });
         for (let j = 0; j < 4; j++) fs.writeFileSync(primary.at(`${i}/${j}`), 'upload');
       }
       let steps = 0;
       while ((await pair.step()).outcome !== 'complete') expect(++steps, 'blocked cuts').to.be.below(30);
-    } finally {
-      Object.defineProperty(Tree.prototype, 'watch', watch);
-    }
+    });
     expect(await pair.replicated()).to.deep.equal(describeTree(primary.path));
+  });
+
+  it('reports the inotify limit on the primary for as long as it blocks the cut', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    const limit = async (): Promise<unknown> =>
+      (await primary.service.status({ pids: [], entry: 0 })).watch_problem;
+    await pair.promote();
+    await pair.cut();
+    await withWatchLimit(async () => {
+      for (let i = 0; i < 8; i++) fs.mkdirSync(primary.at(`${i}`));
+      expect(await pair.cut().catch(String)).to.include('the inotify limit is reached');
+      expect(await limit()).to.include('sysctl -w fs.inotify.max_user_watches');
+    });
+    await pair.cut();
+    expect(await limit()).to.equal(undefined);
+  });
+
+  it('follows the mode of a directory after it was renamed', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    fs.mkdirSync(primary.at('old'));
+    await pair.promote();
+    await pair.cut();
+    fs.renameSync(primary.at('old'), primary.at('new'));
+    await pair.cut();
+    fs.chmodSync(primary.at('new'), 0o700);
+    expect(await pair.replicated()).to.deep.equal(describeTree(primary.path));
+  });
+
+  for (const [origin, place] of [
+    ['moved in', 'before-1'],
+    ['created', 'discarded'],
+  ] as const) {
+    it(`moves a file that was ${origin} and only partly replicated to ${place}`, async () => {
+      const pair = newPair();
+      const { primary } = pair;
+      const outside = join(pair.top, 'archive');
+      fs.writeFileSync(outside, randomBytes(6 * MIB));
+      await pair.promote();
+      do await pair.cut();
+      while (Date.now() < fs.statSync(outside).birthtimeMs + 100);
+      (origin === 'created' ? fs.copyFileSync : fs.renameSync)(outside, primary.at('archive'));
+      for (const { sent } = pair; pair.sent === sent;) await pair.step();
+      await pair.promote(pair.replica);
+      await primary.follow();
+      expect(primary.displaced(place)).to.have.keys('archive');
+    });
+  }
+
+  it('sets aside the files that a blocked primary could not replicate', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    await pair.promote();
+    await pair.cut();
+    await withWatchLimit(async () => {
+      for (let i = 0; i < 8; i++) fs.mkdirSync(primary.at(`${i}`));
+      fs.writeFileSync(primary.at('7/photo'), 'the only copy');
+      await pair.cut().catch(String);
+    });
+    await pair.promote(pair.replica);
+    await primary.follow();
+    expect(primary.displaced('before-1')).to.deep.equal({ '7/photo': 'the only copy' });
   });
 
   it('neither replicates nor touches ignored paths, and takes the patterns from the log', async () => {
