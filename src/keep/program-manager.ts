@@ -182,6 +182,7 @@ export class ProgramManager {
       upstream: (front) => this.#upstream(front),
       isProgram: (front) => this.#epoch?.health?.ownsPort(front) === true,
       onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
+      isPaced: () => this.#epoch?.directory !== undefined,
       peers: () => this.#peers,
     });
   }

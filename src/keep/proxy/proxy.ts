@@ -47,7 +47,7 @@ export interface ProxySettings {
 }
 
 export interface ProxyOptions
-  extends ProxySettings, Pick<RouterOptions, 'upstream' | 'isProgram' | 'onOutput' | 'peers'> {
+  extends ProxySettings, Pick<RouterOptions, 'upstream' | 'isProgram' | 'onOutput' | 'isPaced' | 'peers'> {
   /** By front. */
   readonly listen: readonly Address[];
   readonly max_connections: number;

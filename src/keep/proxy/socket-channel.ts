@@ -12,11 +12,19 @@ const READ_OVERHEAD_BYTES = 256;
 /** All outgoing connections read into this buffer. Each read is copied from it into pooled memory. */
 const READ_BUFFER = Buffer.allocUnsafeSlow(BLOCK_BYTES);
 
+/**
+ * Socket buffers hold about 10 MB, which a program writes to disk faster than it can be paused. All responses
+ * would wait for that backlog, so a paced connection sends this much and then waits for the gate.
+ */
+export const PACED_BYTES = 512 * 1024;
+
 /** The output gate, and the limits on the output that waits in it. */
 export interface Gate {
   readonly limits: ProxyLimits;
   /** Called for each read, and with 0 bytes for the end or a reset. `send` passes it on. */
   readonly onOutput: (bytes: number, send: () => void) => void;
+  /** Whether the data that clients send to the program is paced by replication. */
+  readonly isPaced?: () => boolean;
 }
 
 /**
@@ -29,6 +37,9 @@ export class SocketChannel extends Channel {
   /** Input that waits in the gate or for the listener. */
   #buffered_bytes = 0;
   #written_ms = -Infinity;
+  /** The bytes sent since the last wait for the gate, and whether such a wait is in progress. */
+  #paced_bytes = 0;
+  #is_pacing = false;
   #write_error: string | undefined;
   #input: 'open' | 'end' | 'reset' = 'open';
 
@@ -49,7 +60,7 @@ export class SocketChannel extends Channel {
     });
     socket.on('error', () => this.#onReset());
     socket.on('end', () => this.#onEnd());
-    socket.on('drain', () => this.drained());
+    socket.on('drain', () => this.#is_pacing || this.drained());
     this.onClosed(() => this.#account(-this.#buffered_bytes));
   }
 
@@ -97,7 +108,19 @@ export class SocketChannel extends Channel {
       socket.cork();
       process.nextTick(uncork, socket);
     }
-    return socket.write(chunk, freeAfterWrite(chunk)) || socket.writableLength === 0;
+    this.#pace(chunk.length);
+    return (socket.write(chunk, freeAfterWrite(chunk)) || socket.writableLength === 0) && !this.#is_pacing;
+  }
+
+  #pace(bytes: number): void {
+    if ((this.#paced_bytes += bytes) < PACED_BYTES || this.#is_pacing) return;
+    this.#paced_bytes = 0;
+    if (this.#gate?.isPaced?.() !== true) return;
+    this.#is_pacing = true;
+    this.#gate.onOutput(1, () => {
+      this.#is_pacing = false;
+      if (!this.#socket.writableNeedDrain) this.drained();
+    });
   }
 
   protected sendEnd(): void {
