@@ -118,13 +118,9 @@ export class ObjectDirectory {
       if (files.has(name)) await removeIfExists(storage, this.path(name));
   }
 
-  /**
-   * Removes partial downloads and the objects that are not in `used`, for as long as `mayContinue` holds.
-   * Other files remain.
-   */
-  async collect(used: ReadonlySet<string>, mayContinue: () => boolean): Promise<void> {
-    for (const file of await this.list()) {
-      if (used.has(file)) continue;
+  /** Removes the objects and partial downloads among `unused`, for as long as `mayContinue` holds. */
+  async collect(unused: ReadonlySet<string>, mayContinue: () => boolean): Promise<void> {
+    for (const file of unused) {
       const name = file.endsWith(PARTIAL_SUFFIX) ? file.slice(0, -PARTIAL_SUFFIX.length) : file;
       if (parseObjectName(name) === undefined) continue;
       if (!mayContinue()) return;

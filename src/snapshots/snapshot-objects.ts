@@ -49,15 +49,15 @@ export class SnapshotObjects {
     await visitObjectList(this.storage, appPath(this.directory, snapshot), visit);
   }
 
-  /** The names of the objects of `snapshots`. `fault` is set if one of the lists is damaged. */
-  async #namesIn(snapshots: readonly string[]): Promise<{ names: Set<string>; fault?: string }> {
-    const found: { names: Set<string>; fault?: string } = { names: new Set() };
+  /** Removes the objects of `snapshots` from `files`. Resolves to the damage, if one of the lists has any. */
+  async #subtract(files: Set<string>, snapshots: readonly string[]): Promise<string | undefined> {
+    let damage: string | undefined;
     for (const snapshot of snapshots) {
       const fault = await this.faultOf(snapshot);
-      if (fault !== undefined) found.fault = `the snapshot ${snapshot} is damaged: ${fault}`;
-      else await this.#visit(snapshot, (name) => found.names.add(name));
+      if (fault !== undefined) damage = `the snapshot ${snapshot} is damaged: ${fault}`;
+      else await this.#visit(snapshot, (name) => files.delete(name));
     }
-    return found;
+    return damage;
   }
 
   /**
@@ -65,16 +65,17 @@ export class SnapshotObjects {
    * snapshots names them, or they were found damaged since.
    */
   async survey(snapshot: string, earlier: readonly string[] = []): Promise<Survey> {
-    const { names: verified } = await this.#namesIn(earlier);
     const files = await this.files.list();
+    const unverified = new Set(files);
+    await this.#subtract(unverified, earlier);
     for (const file of files)
-      if (file.endsWith(DAMAGED_SUFFIX)) verified.delete(file.slice(0, -DAMAGED_SUFFIX.length));
+      if (file.endsWith(DAMAGED_SUFFIX)) unverified.add(file.slice(0, -DAMAGED_SUFFIX.length));
     const found: Survey = { count: 0, bytes: 0, missing: [], unverified: [] };
     await this.#visit(snapshot, (name) => {
       found.count++;
       found.bytes += sizeInName(name);
       if (!files.has(name)) found.missing.push(name);
-      else if (!verified.has(name)) found.unverified.push(name);
+      else if (unverified.has(name)) found.unverified.push(name);
     });
     return found;
   }
@@ -119,9 +120,10 @@ export class SnapshotObjects {
   /** Removes the objects that none of `snapshots` names. Removes nothing unless every list is readable. */
   async collect(snapshots: readonly string[], mayContinue: () => boolean): Promise<void> {
     try {
-      const { names, fault } = await this.#namesIn(snapshots);
+      const unused = await this.files.list();
+      const fault = await this.#subtract(unused, snapshots);
       if (fault !== undefined) throw new Error(fault);
-      await this.files.collect(names, mayContinue);
+      await this.files.collect(unused, mayContinue);
     } catch (error) {
       this.log('warn', 'snapshot-left', `cannot remove unused snapshot objects: ${describeError(error)}`);
     }

@@ -2,6 +2,7 @@ import { closeSync, openSync, readSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 
 const PIECE_BYTES = 1 << 20;
+const WRITE_BYTES = 1 << 15;
 
 /** Lazily yields the complete lines of a file that may exceed memory. A missing file has no lines. */
 export function* linesOf(path: string): Generator<string> {
@@ -23,4 +24,16 @@ export function* linesOf(path: string): Generator<string> {
   } finally {
     closeSync(file);
   }
+}
+
+/** Joins lines into pieces, so that a long file is written with little memory and few system calls. */
+export function* piecesOf(lines: Iterable<string>): Generator<string> {
+  let piece = '';
+  for (const line of lines) {
+    piece += `${line}\n`;
+    if (piece.length < WRITE_BYTES) continue;
+    yield piece;
+    piece = '';
+  }
+  yield piece;
 }

@@ -9,11 +9,11 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import writeFileAtomic from 'write-file-atomic';
-import { linesOf } from '../common/lines.js';
+import { linesOf, piecesOf } from '../common/lines.js';
 import { isMountPoint } from '../sqlite/paths.js';
-import { flushFiles } from '../store/flush.js';
+import { flushFile, flushFiles } from '../store/flush.js';
 import { raw } from './paths.js';
 import type { Node, Tree } from './tree.js';
 
@@ -156,13 +156,12 @@ export function addKnownFiles(known: KnownFiles, tree: Tree, isProven: (node: No
       known.set(node.identity, `${node.stamp} ${node.content}`);
 }
 
-export function loadKnownFiles(state_path: string): KnownFiles {
-  const known: KnownFiles = new Map();
+/** Adds the saved files that are not in `known`. */
+export function loadKnownFiles(known: KnownFiles, state_path: string): void {
   for (const line of linesOf(join(state_path, 'known'))) {
     const space = line.indexOf(' ');
-    known.set(line.slice(0, space), line.slice(space + 1));
+    if (!known.has(line.slice(0, space))) known.set(line.slice(0, space), line.slice(space + 1));
   }
-  return known;
 }
 
 /** Empties a state directory of what another cluster, or a later state of this one, has recorded. */
@@ -181,14 +180,19 @@ export async function saveKnownFiles(
   isProven: (node: Node) => boolean,
   flushed_ms: number,
 ): Promise<void> {
-  const lines: string[] = [];
-  const unflushed: Buffer[] = [];
-  for (const node of tree.nodes) {
-    if (node.content === undefined || !isProven(node)) continue;
-    lines.push(`${node.identity} ${node.stamp} ${node.content}\n`);
-    const ctime_ms = Number(node.stamp.slice(node.stamp.lastIndexOf('/') + 1)) / 1e6;
-    if (node.type === 'file' && ctime_ms >= flushed_ms) unflushed.push(raw(tree.pathOf(node) ?? ''));
+  const unflushed: Node[] = [];
+  function* lines(): Generator<string> {
+    for (const node of tree.nodes) {
+      if (node.content === undefined || !isProven(node)) continue;
+      const ctime_ms = Number(node.stamp.slice(node.stamp.lastIndexOf('/') + 1)) / 1e6;
+      if (node.type === 'file' && ctime_ms >= flushed_ms) unflushed.push(node);
+      yield `${node.identity} ${node.stamp} ${node.content}`;
+    }
   }
-  await flushFiles(state_path, unflushed);
-  await writeFileAtomic(join(state_path, 'known'), lines.join(''), { mode: 0o600 });
+  const draft = join(state_path, 'known.new');
+  await rm(draft, { force: true });
+  await writeFile(draft, piecesOf(lines()), { flag: 'wx', mode: 0o600 });
+  await flushFiles(state_path, unflushed, (node) => raw(tree.pathOf(node) ?? ''));
+  await flushFile(draft);
+  await rename(draft, join(state_path, 'known'));
 }

@@ -9,22 +9,44 @@ import type { IgnoreRules } from './ignore.js';
 import { identityOf, isGone, lstat, raw, shown, stampOf, typeOf } from './paths.js';
 
 /** A file, directory or link in the local directory, as last seen. */
-export interface Node {
+export class Node {
   /** Its inode in the store; 0 if it has none. */
   id: number;
   readonly type: FileType;
   readonly identity: string;
-  links: readonly Link[];
   readonly entries: Map<string, Node> | undefined;
   stamp: string;
   /** Identifies the replicated contents that the file had at `stamp`; undefined if that is not known. */
   content: string | undefined;
+  /** A single name is stored without an array, which would double the size of most nodes. */
+  #parent: Node | readonly Link[] = NO_LINKS;
+  #name = '';
+
+  constructor(id: number, stats: BigIntStats) {
+    this.id = id;
+    this.type = typeOf(stats) ?? 'file';
+    this.identity = identityOf(stats);
+    this.entries = this.type === 'directory' ? new Map<string, Node>() : undefined;
+    this.stamp = stampOf(stats);
+  }
+
+  get links(): readonly Link[] {
+    return this.#parent instanceof Node ? [{ directory: this.#parent, name: this.#name }] : this.#parent;
+  }
+
+  set links(links: readonly Link[]) {
+    const only = links.length === 1 ? links[0] : undefined;
+    this.#parent = only?.directory ?? links;
+    this.#name = only?.name ?? '';
+  }
 }
 
 export interface Link {
   readonly directory: Node;
   readonly name: string;
 }
+
+const NO_LINKS: readonly Link[] = [];
 
 /** Only a tree that is being rearranged has longer chains, which may be cycles. */
 const MAX_DEPTH = 2_048;
@@ -98,19 +120,10 @@ export class Tree {
 
   /** Adds a node without a name. A directory is listed later. */
   add(id: number, stats: BigIntStats): Node {
-    const type = typeOf(stats) ?? 'file';
-    const node: Node = {
-      id,
-      type,
-      identity: identityOf(stats),
-      links: [],
-      entries: type === 'directory' ? new Map<string, Node>() : undefined,
-      stamp: stampOf(stats),
-      content: undefined,
-    };
+    const node = new Node(id, stats);
     this.#by_identity.set(node.identity, node);
     this.#by_id.set(id, node);
-    if (type === 'directory') this.unlisted.add(node);
+    if (node.type === 'directory') this.unlisted.add(node);
     return node;
   }
 

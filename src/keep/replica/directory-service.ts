@@ -88,7 +88,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   /** The session of an epoch that has ended, until the node releases it. */
   #ended: Session | undefined;
   /** The proven files of the last session. */
-  readonly #known: KnownFiles = new Map();
+  #known: KnownFiles = new Map();
   #onApplied: (() => void) | undefined;
 
   constructor(options: DirectoryServiceOptions) {
@@ -177,10 +177,9 @@ export class DirectoryService implements Methods, ReplicaListener {
     const found = readDirectoryMarker(state_path);
     const earlier = found?.top === tree.root.identity ? found : undefined;
     const marker = new MarkerKeeper(state_path, tree, { journal, entry }, earlier);
-    const known = is_own
-      ? new Map([...loadKnownFiles(state_path), ...this.#known])
-      : new Map<string, string>();
-    this.#known.clear();
+    const known = is_own ? this.#known : new Map<string, string>();
+    this.#known = new Map();
+    if (is_own) loadKnownFiles(known, state_path);
     const follower =
       replica.epochs.has_tree &&
       new Follower({

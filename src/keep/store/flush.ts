@@ -7,11 +7,15 @@ import { hasCode } from '../../common/errors.js';
 const MAX_SINGLE_FLUSHES = 200;
 
 /** Makes files durable. All are on the file system of `directory`. Those deleted meanwhile are skipped. */
-export async function flushFiles(directory: string, paths: readonly (string | Buffer)[]): Promise<void> {
-  if (paths.length > MAX_SINGLE_FLUSHES && (await flushFileSystem(directory))) return;
-  for (const path of paths) {
+export async function flushFiles<T>(
+  directory: string,
+  files: readonly T[],
+  pathOf: (file: T) => string | Buffer,
+): Promise<void> {
+  if (files.length > MAX_SINGLE_FLUSHES && (await flushFileSystem(directory))) return;
+  for (const file of files) {
     try {
-      await flushFile(path);
+      await flushFile(pathOf(file));
     } catch (error) {
       if (!hasCode(error, 'ENOENT')) throw error;
     }

@@ -2,6 +2,7 @@ import {
   appendFileSync,
   closeSync,
   constants,
+  existsSync,
   linkSync,
   openSync,
   readSync,
@@ -11,14 +12,8 @@ import {
 import { copyFile, mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
-import {
-  formatObjectList,
-  OBJECT_LIST_MAGIC,
-  objectName,
-  objectsDirectory,
-  parseObjectName,
-} from '../../snapshots/objects.js';
-import { linesOf } from '../common/lines.js';
+import { OBJECT_LIST_MAGIC, objectName, objectsDirectory, parseObjectName } from '../../snapshots/objects.js';
+import { linesOf, piecesOf } from '../common/lines.js';
 import { loadEpochs, saveEpochs, type Epochs } from '../common/log-entries.js';
 import { directoryMutants as mutants } from '../common/mutants.js';
 import { runSliced } from '../common/work.js';
@@ -52,32 +47,34 @@ export function isManifest(path: string): boolean {
 export async function saveManifest(path: string, store: Store, epochs: Epochs): Promise<void> {
   const directory = objectsDirectory(path);
   await mkdir(directory, { recursive: true, mode: 0o700 });
-  const names: string[] = [];
-  /** The path of each new object, by the path of its contents. */
-  const added = new Map<string, string>();
   // Every replica must save the same bytes for the same state, because backup verification compares them.
-  for (const [id, content] of [...store.contents.all()].sort(([a], [b]) => a - b)) {
-    if (content.size === 0) continue;
-    if (content.is_unverified === true) await runSliced(store.contents.verify(id));
-    const name = objectName({ id, ...content });
-    if (names.push(name) % FILES_PER_TURN === 0) await turn();
-    const [from, to] = [store.contents.path(id), join(directory, name)];
-    if (statSync(to, { throwIfNoEntry: false }) === undefined) added.set(from, to);
+  const ids = Array.from(store.contents.all(), ([id]) => id)
+    .filter((id) => store.contents.sizeOf(id) > 0)
+    .sort((a, b) => a - b);
+  const added: number[] = [];
+  for (const [i, id] of ids.entries()) {
+    if (i % FILES_PER_TURN === 0) await turn();
+    if (store.contents.get(id)?.is_unverified === true) await runSliced(store.contents.verify(id));
+    if (!existsSync(`${directory}/${objectOf(store, id)}`)) added.push(id);
   }
-  await addObjects(store, added);
+  await addObjects(store, added, directory);
   await flushFile(directory);
-  await writeFile(path, manifestLines(names, store, epochs), { mode: 0o600 });
+  await writeFile(path, piecesOf(manifestLines(ids, store, epochs)), { mode: 0o600 });
+}
+
+function objectOf({ contents }: Store, id: number): string {
+  const { version, size, checksum } = contents.get(id) as Content;
+  return objectName({ id, version, size, checksum });
 }
 
 /** An object gets its name only when it is durable, because an existing object is never written again. */
-async function addObjects(store: Store, added: ReadonlyMap<string, string>): Promise<void> {
-  await flushFiles(dirname(store.spool_path), [...added.keys()]);
-  let count = 0;
-  for (const [id, content] of store.contents.all()) {
-    const from = store.contents.path(id);
-    const to = added.get(from);
-    if (to === undefined) continue;
-    if (++count % FILES_PER_TURN === 0) await turn();
+async function addObjects(store: Store, added: readonly number[], directory: string): Promise<void> {
+  const { contents } = store;
+  await flushFiles(dirname(store.spool_path), added, (id) => contents.path(id));
+  for (const [i, id] of added.entries()) {
+    const [from, to] = [contents.path(id), `${directory}/${objectOf(store, id)}`];
+    const content = contents.get(id) as Content;
+    if (i % FILES_PER_TURN === 0) await turn();
     // A file that keeps changing is copied now, because copying it at its next write would block the replica.
     if (content.sharing !== 'rewritten' && share(id, content, from, to)) continue;
     const temporary = `${to}.new`;
@@ -104,11 +101,13 @@ function share(id: number, content: Content, from: string, to: string): boolean 
   return true;
 }
 
-function* manifestLines(names: readonly string[], store: Store, epochs: Epochs): Generator<string> {
-  yield `${formatObjectList(names)}${saveEpochs(epochs)}\n${store.table.next_id}\n`;
-  for (const chunk of encodeRecords(recordsOf(store))) yield `${chunk}\n`;
-  yield '\n';
-  for (const chunk of linesOf(store.spool_path)) yield `${chunk}\n`;
+function* manifestLines(ids: readonly number[], store: Store, epochs: Epochs): Generator<string> {
+  yield OBJECT_LIST_MAGIC.trimEnd();
+  for (const id of ids) yield objectOf(store, id);
+  yield* ['', saveEpochs(epochs), String(store.table.next_id)];
+  yield* encodeRecords(recordsOf(store));
+  yield '';
+  yield* linesOf(store.spool_path);
 }
 
 function* recordsOf({ table, ignore }: Store): Generator<ChangeRecord> {

@@ -199,7 +199,9 @@ class FieldReader {
   }
 
   number(length: number): number {
-    return this.take(length).readUIntLE(0, length);
+    const value = this.take(length).readUIntLE(0, length);
+    // A number of six bytes is a double, which V8 would allocate separately for each field of each inode.
+    return value < 2 ** 31 ? value | 0 : value;
   }
 
   payload(): Buffer {
