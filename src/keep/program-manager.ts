@@ -445,7 +445,9 @@ export class ProgramManager {
     }
     const started_ms = performance.now();
     this.#stats.started();
-    if (epoch.directory === undefined) this.#unreplicated.started(this.#state.primary?.is_first === true);
+    const path = epoch.directory && this.#options.directory?.path;
+    const directory = path ? { path, pids: () => this.#program.serverPids() } : undefined;
+    this.#unreplicated.started(this.#state.primary?.is_first === true, directory);
     log('info', 'keep-starts', `starting ${run} (epoch ${epoch.number})`);
     epoch.started({
       ports: fronts.map(({ port }) => port),

@@ -1,4 +1,15 @@
-import { mkdirSync, mkdtempSync, rmSync, truncateSync, utimesSync, writeFileSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  mkdirSync,
+  openSync,
+  closeSync,
+  mkdtempSync,
+  rmSync,
+  truncateSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -56,6 +67,34 @@ describe("keep: what of a program isn't kept", () => {
     unkept.started(false);
     expect(lines).to.eql([]);
   });
+
+  for (const cwd of ['project', 'elsewhere']) {
+    it(`is reported outside the directory of --keep DIR, with the working directory ${cwd}`, async () => {
+      for (const name of ['project/files', 'project/media', 'elsewhere'])
+        mkdirSync(file(name), { recursive: true });
+      const databases = ['project/files/kept.db', 'outside.db', 'read-only.db'];
+      for (const name of databases) writeFileSync(file(name), 'SQLite format 3\0');
+      const fds = databases.map((name) => openSync(file(name), name === 'read-only.db' ? 'r' : 'r+'));
+      const program = spawn('cat', { cwd: file(cwd), stdio: ['pipe', 'ignore', 'ignore', ...fds] });
+      for (const fd of fds) closeSync(fd);
+      try {
+        await once(program, 'spawn');
+        unkept.started(false, { path: file('project/files'), pids: () => [program.pid!] });
+        for (const name of [
+          ...databases.map((one) => `${one}-wal`),
+          'project/media/photo',
+          'project/app.log',
+        ])
+          write(name);
+        await unkept.poll(Date.now() + MINUTE_MS);
+      } finally {
+        program.kill();
+      }
+      const reported = [...(cwd === 'project' ? ['project/media/photo'] : []), 'outside.db'];
+      expect(lines.map((line) => line.split(' is not replicated')[0])).to.eql(reported.map(file));
+      expect(lines[0]).to.include(`Move it into ${file('project/files')}`);
+    });
+  }
 
   it('is everything if the program makes its database elsewhere', async () => {
     unkept.started(false);

@@ -1,7 +1,10 @@
-import { statSync, type Dirent, type Stats } from 'node:fs';
+import { existsSync, statSync, type Dirent, type Stats } from 'node:fs';
 import { lstat, readdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import type { Log } from '../../common/logging.js';
+import { isWithin } from '../files/paths.js';
+import { resolveLinks } from '../sqlite/paths.js';
+import { filesOpenForWriting, isTransient, projectDirectory } from './outside-files.js';
 
 /** The minimum interval between scans, and the ratio of that interval to the duration of a scan. */
 const SCAN_MS = 5_000;
@@ -43,6 +46,12 @@ export interface UnreplicatedFilesOptions {
   readonly log: Log;
 }
 
+/** The directory of `--keep DIR`, and the processes of the program. */
+export interface ReplicatedDirectory {
+  readonly path: string;
+  readonly pids: () => readonly number[];
+}
+
 interface Database {
   readonly file: string;
   readonly name: string;
@@ -53,12 +62,13 @@ interface Database {
 }
 
 /**
- * Warns about data of the running program that is not replicated, such as other files below the databases'
- * directories.
+ * Warns about data of the running program that is not replicated: other files below the databases'
+ * directories, or files outside the directory of `--keep DIR`.
  */
 export class UnreplicatedFiles {
   readonly #options: UnreplicatedFilesOptions;
-  readonly #databases: readonly Database[];
+  #databases: readonly Database[] = [];
+  #directory: ReplicatedDirectory | undefined;
   /** The current warnings, by subject. */
   readonly #warnings = new Map<string, string>();
   #started_ms = 0;
@@ -67,9 +77,6 @@ export class UnreplicatedFiles {
 
   constructor(options: UnreplicatedFilesOptions) {
     this.#options = options;
-    this.#databases = options.files.map((file, i) => {
-      return { file, name: options.names[i] ?? file, open_ms: undefined, written_ms: 0 };
-    });
   }
 
   get lines(): readonly string[] {
@@ -77,9 +84,15 @@ export class UnreplicatedFiles {
   }
 
   /** `is_first`: this is the first start of the program in this cluster. */
-  started(is_first: boolean): void {
-    const { run, log } = this.#options;
+  started(is_first: boolean, directory?: ReplicatedDirectory): void {
+    const { run, files, names, log } = this.#options;
     this.ended();
+    // A migration has replicated the files that were reported until now.
+    if (directory !== undefined && this.#directory === undefined) this.#warnings.clear();
+    this.#directory = directory && { ...directory, path: resolveLinks(directory.path) };
+    this.#databases = (directory === undefined ? files : []).map((file, i) => {
+      return { file, name: names[i] ?? file, open_ms: undefined, written_ms: 0 };
+    });
     if (is_first && this.#started_ms === 0)
       log('info', 'keep-calls', `email and other outbound calls of ${run} do not wait for replication`);
     // Files that the first start creates count, although the program is restarted afterwards.
@@ -115,8 +128,27 @@ export class UnreplicatedFiles {
       this.#databases.map(({ file, name }) => [dirname(file), dirname(name)]),
     ))
       await this.#scan(root, named);
+    if (this.#directory !== undefined) await this.#scanOutside(this.#directory);
     const idle_ms = (performance.now() - start_ms) * IDLE_RATIO;
     this.#next_scan_ms = idle_ms > SCAN_MS ? now_ms + idle_ms : 0;
+  }
+
+  async #scanOutside({ path, pids }: ReplicatedDirectory): Promise<void> {
+    const processes = pids();
+    const project = projectDirectory(processes[0], path);
+    if (project !== undefined) await this.#scan(project, project);
+    for (const file of await filesOpenForWriting(processes)) {
+      if (this.#isOwn(file) || (project !== undefined && isWithin(file, project))) continue;
+      const written_ms = Math.max(...[file, `${file}-wal`].map((one) => statOf(one)?.mtimeMs ?? 0));
+      if (written_ms > this.#started_ms && this.#warnings.size < MAX_WARNINGS) this.#warnFile(file, file);
+    }
+  }
+
+  #warnFile(subject: string, name: string): void {
+    const remedy = this.#directory
+      ? `. Move it into ${this.#directory.path}, or add it to --keep-ignore`
+      : '';
+    this.#warn(subject, `${name} is not replicated: after a failover it is missing or outdated${remedy}`);
   }
 
   #warn(subject: string, text: string): void {
@@ -184,16 +216,19 @@ export class UnreplicatedFiles {
         }
         if (entry.isDirectory()) directories.push(path);
         else if (((await lstat(path).catch(() => undefined))?.mtimeMs ?? 0) > this.#started_ms)
-          this.#warn(
-            subject,
-            `${join(named, relative(root, path))} is not replicated: after a failover it is missing or outdated`,
-          );
+          this.#warnFile(subject, join(named, relative(root, path)));
       }
     }
   }
 
   #isOwn(path: string): boolean {
     if (path === dirname(resolve(this.#options.folder))) return true;
+    const directory = this.#directory?.path;
+    if (directory !== undefined) {
+      // Another node on this machine may replicate a directory next to this one.
+      const is_other = path.endsWith('.paxosd') || existsSync(`${path}.paxosd`);
+      if (is_other || isWithin(path, directory) || isTransient(path)) return true;
+    }
     return [...this.#options.files, ...(this.#options.ignored ?? [])].some(
       (file) => path.startsWith(file) && OWN_SUFFIX.test(path.slice(file.length)),
     );

@@ -1,0 +1,61 @@
+import { lstat, readdir, readlink } from 'node:fs/promises';
+import { homedir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { linkTarget } from '../common/processes.js';
+import { isDatabase } from '../files/ignore.js';
+import { isWithin, toBytePath } from '../files/paths.js';
+
+/** Descriptors below this are the standard streams, which the program has inherited. */
+const FIRST_OWN_DESCRIPTOR = 3;
+const MAX_DESCRIPTORS = 2_000;
+
+/** Files that describe one run of the program, and places that never have its data. */
+const TRANSIENT = /^\/(dev|proc|run|sys|var\/(cache|log))\/|\.(lock|log|pid)$| \(deleted\)$/;
+const TEMPORARY = /^(\/var)?\/tmp\//;
+
+export function isTransient(path: string): boolean {
+  return TRANSIENT.test(path);
+}
+
+/**
+ * Returns the files that the processes have open for writing, with each SQLite database in place of its
+ * journal. Of temporary files, only databases count.
+ */
+export async function filesOpenForWriting(pids: readonly number[]): Promise<Set<string>> {
+  const files = new Set<string>();
+  let count = 0;
+  for (const pid of pids) {
+    for (const name of await readdir(`/proc/${pid}/fd`).catch((): string[] => [])) {
+      if (++count > MAX_DESCRIPTORS) return files;
+      const file = Number(name) >= FIRST_OWN_DESCRIPTOR && (await writtenFile(`/proc/${pid}/fd/${name}`));
+      if (file) files.add(file);
+    }
+  }
+  return files;
+}
+
+async function writtenFile(descriptor: string): Promise<string | undefined> {
+  try {
+    const path = await readlink(descriptor);
+    // The mode of the link is the access mode of the descriptor.
+    if (!path.startsWith('/') || isTransient(path) || ((await lstat(descriptor)).mode & 0o200) === 0)
+      return undefined;
+    if (!(await lstat(path)).isFile()) return undefined;
+    const database = path.replace(/-(wal|shm|journal)$/, '');
+    if (isDatabase(toBytePath(database))) return database;
+    return TEMPORARY.test(path) ? undefined : path;
+  } catch {
+    // The descriptor was closed.
+    return undefined;
+  }
+}
+
+/**
+ * Returns the working directory of a process if it is the program's own: it contains the replicated
+ * `directory`, and is neither a top-level directory nor the home directory.
+ */
+export function projectDirectory(pid: number | undefined, directory: string): string | undefined {
+  const cwd = pid === undefined ? undefined : linkTarget(join('/proc', String(pid), 'cwd'));
+  const is_own = cwd && isWithin(dirname(directory), cwd) && dirname(cwd) !== '/' && cwd !== homedir();
+  return is_own ? cwd : undefined;
+}
