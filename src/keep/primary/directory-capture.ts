@@ -7,8 +7,11 @@ import type { ControlClient } from '../replica/control.js';
 /** The reason for blocked cuts is reported once it has lasted this long. */
 const REPORT_MS = 2_000;
 
+/** Without output or events, a cut is requested this often, for the changes that periodic checks find. */
+const IDLE_CUT_MS = 1_000;
+
 export interface DirectoryCaptureOptions {
-  readonly control: Pick<ControlClient, 'request'>;
+  readonly control: Pick<ControlClient, 'request' | 'has_changes'>;
   readonly program: Pick<Program, 'freeze' | 'thaw' | 'pids'>;
   /** Whether the next cut must also compare the files that change without events. */
   readonly hasOutput: () => boolean;
@@ -27,6 +30,8 @@ export class DirectoryCapture {
   #paused: readonly number[] | undefined;
   #blocked: { readonly since_ms: number; readonly reason: string; is_logged: boolean } | undefined;
   #is_stopped = false;
+  /** When the last cut was requested, if it had no output to cover and found nothing. */
+  #idle_ms = -Infinity;
   /** Whether the last poll only staged data, so that its chunks neither commit nor release output. */
   is_partial = false;
 
@@ -44,6 +49,10 @@ export class DirectoryCapture {
     const { control, hasOutput, hasLeft, whyHeld, onLost, log } = this.#options;
     try {
       const held = await whyHeld();
+      const now_ms = performance.now();
+      const is_quiet = held === undefined && this.#paused === undefined && !hasOutput();
+      if (is_quiet && !control.has_changes && now_ms - this.#idle_ms < IDLE_CUT_MS) return 0;
+      control.has_changes = false;
       const request = {
         has_output: hasOutput(),
         paused: this.#paused,
@@ -53,6 +62,7 @@ export class DirectoryCapture {
       const { outcome, chunks, needs_pause, reason } = await control.request('cut', request);
       if (this.#is_stopped) return undefined;
       this.#chunks = chunks;
+      this.#idle_ms = is_quiet && outcome === 'complete' && chunks.length === 0 ? now_ms : -Infinity;
       this.is_partial = outcome !== 'complete';
       this.#pause(needs_pause && (this.is_partial || chunks.length > 0));
       if (outcome === 'blocked') this.#block(held ?? reason ?? '');

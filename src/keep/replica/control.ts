@@ -59,9 +59,12 @@ export interface Methods {
 type Request<M extends keyof Methods> = Parameters<Methods[M]>[0];
 type Result<M extends keyof Methods> = Awaited<ReturnType<Methods[M]>>;
 
-/** `busy`: the program is changing many files, so a cut is due without waiting for output. With a backlog, the program must also be paused.
+/**
+ * `changed`: the first event since a cut without output. `busy`: the program is changing many files, so a cut
+ * is due without waiting for output. With a backlog, the program must also be paused.
  */
 export type Notice =
+  | { readonly type: 'changed' }
   | { readonly type: 'busy'; readonly has_backlog: boolean }
   | { readonly type: 'log'; readonly level: LogLevel; readonly code: string; readonly text: string };
 
@@ -126,6 +129,8 @@ export class ControlClient {
   readonly #pending = new Map<number, { resolve: (result: never) => void; reject: (error: Error) => void }>();
   #socket: Socket | undefined;
   #id = 0;
+  /** Set by a `changed` notice. */
+  has_changes = false;
   onBusy: (has_backlog: boolean) => void = () => undefined;
 
   constructor(folder: string, log: Log) {
@@ -156,6 +161,7 @@ export class ControlClient {
 
   #receive(line: string): void {
     const response = JSON.parse(line) as Response;
+    if (response.type === 'changed') return void (this.has_changes = true);
     if (response.type === 'busy') return this.onBusy(response.has_backlog);
     if (response.type === 'log') return this.#log(response.level, response.code, response.text);
     const pending = this.#pending.get(response.id);

@@ -56,6 +56,8 @@ interface Primary {
   chunks: number;
   /** The events since the last cut. */
   events: number;
+  /** Whether the node may skip its polls until it is notified of an event. */
+  is_idle: boolean;
   /** When the backlog was last estimated. */
   checked_ms: number;
   failure: Error | undefined;
@@ -221,6 +223,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       pins,
       chunks: 0,
       events: 0,
+      is_idle: false,
       checked_ms: -Infinity,
       failure: undefined,
     };
@@ -237,6 +240,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   /** A program can write far more than a batch while one is read, so it is paused before the cut begins. */
   #noteEvent(primary: Primary): void {
     const { notify } = this.#options;
+    if (primary.events === 0 && primary.is_idle) notify({ type: 'changed' });
     if (++primary.events === BUSY_EVENTS) notify({ type: 'busy', has_backlog: false });
     if (performance.now() - primary.checked_ms < BACKLOG_CHECK_MS) return;
     primary.checked_ms = performance.now();
@@ -278,6 +282,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     if (replica.epochs.no < primary.chunks)
       return { outcome: 'partial', chunks: [], needs_pause: request.paused !== undefined };
     primary.events = 0;
+    primary.is_idle = !request.has_output;
     const cut = await this.#guard(primary.capture.cut(request));
     if (primary !== this.#primary) throw new Error('the epoch has ended');
     primary.chunks += cut.chunks.length;

@@ -3,7 +3,9 @@ import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { NO_EPOCH } from '../../../src/keep/common/log-entries.js';
+import { DirectoryCapture } from '../../../src/keep/primary/directory-capture.js';
 import { KeptDirectory } from '../../../src/keep/program/kept-directory.js';
+import type { CutRequest } from '../../../src/keep/files/capture.js';
 import { ControlClient } from '../../../src/keep/replica/control.js';
 import { PROJECT } from '../../support/process.js';
 import { usePair, type Machine } from './support.js';
@@ -62,6 +64,34 @@ describe('keep, directory: the node', () => {
       .to.include(`cannot write to ${primary.path}`)
       .and.include('Give the node write access');
   }).timeout(60_000);
+
+  it('requests no cuts from an idle directory, except for output', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    await pair.promote();
+    await pair.cut();
+    let [cuts, has_output] = [0, false];
+    const request = (_: string, cut: CutRequest): unknown => (cuts++, primary.service.cut(cut));
+    const capture = new DirectoryCapture({
+      control: Object.assign(primary.control, { request: request as ControlClient['request'] }),
+      program: { freeze: () => undefined, thaw: () => undefined, pids: () => [] },
+      hasOutput: () => has_output,
+      hasLeft: () => false,
+      whyHeld: () => Promise.resolve(undefined),
+      onLost: () => undefined,
+      log: () => undefined,
+    });
+    for (let i = 0; i < 100; i++) await capture.poll();
+    expect(cuts).to.be.below(10);
+    [cuts, has_output] = [0, true];
+    await capture.poll();
+    expect(cuts).to.equal(1);
+    has_output = false;
+    await capture.poll();
+    fs.writeFileSync(primary.at('file'), 'written in the background');
+    await primary.service.isLatest();
+    expect(await capture.poll()).to.equal(1);
+  });
 
   it('abandons a migration after three interrupted copies', async () => {
     const { primary } = newPair();

@@ -34,6 +34,8 @@ export class Machine {
   ignore: string[] = [];
   /** Whether the node was asked to pause the program ahead of a cut. */
   has_backlog = false;
+  /** The node's end of the control socket. */
+  readonly control = { has_changes: false };
 
   constructor(
     top: string,
@@ -52,7 +54,8 @@ export class Machine {
       replica: this.replica,
       notify: (notice) => {
         if (notice.type === 'log') this.logged.push(`${notice.code}: ${notice.text}`);
-        else this.has_backlog ||= notice.has_backlog;
+        else if (notice.type === 'busy') this.has_backlog ||= notice.has_backlog;
+        else this.control.has_changes = true;
       },
       onDamaged: ({ message }) => this.damage.push(message),
     });
