@@ -71,6 +71,7 @@ export class Node implements StatusSource {
   readonly #callbacks: NodeCallbacks;
   readonly #refused = new Counters<string>();
   readonly #socket: AgentSocket;
+  #has_begun = false;
   readonly #peers: Peers;
   readonly #monitor: Monitor;
   readonly #driver: Driver;
@@ -218,6 +219,7 @@ export class Node implements StatusSource {
 
   /** Starts participating in the cluster. */
   begin(): void {
+    this.#has_begun = true;
     this.#peers.start();
     this.#driver.dispatch({ type: 'start' });
     this.#driver.dispatch({ type: 'app-version', version: this.#recovered.application.version });
@@ -293,6 +295,7 @@ export class Node implements StatusSource {
       },
       onStranger: (from, greeting) => this.#peers.met(from, greeting),
       onDone: (from) => this.#onPeerDone(from),
+      isReady: () => this.#has_begun,
       onDropped: (code) => this.#refused.count(code),
       together: (handle) => this.#driver.together(handle),
       log,

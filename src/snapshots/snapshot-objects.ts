@@ -1,7 +1,7 @@
 import { describeError } from '../common/errors.js';
 import type { Log } from '../journal/log.js';
 import type { Storage } from '../journal/storage.js';
-import { appPath, objectsPath, readSnapshot } from './files.js';
+import { appPath, objectsPath, readSnapshot, snapshotsPath } from './files.js';
 import { DAMAGED_SUFFIX, ObjectDirectory } from './object-directory.js';
 import type { DownloadOptions, ObjectSource } from './object-download.js';
 import type { ObjectFault } from './object-reader.js';
@@ -120,6 +120,8 @@ export class SnapshotObjects {
   /** Removes the objects that none of `snapshots` names. Removes nothing unless every list is readable. */
   async collect(snapshots: readonly string[], mayContinue: () => boolean): Promise<void> {
     try {
+      // Removed snapshots must not reappear without their objects after a crash.
+      await this.storage.syncDirectory(snapshotsPath(this.directory));
       const unused = await this.files.list();
       const fault = await this.#subtract(unused, snapshots);
       if (fault !== undefined) throw new Error(fault);

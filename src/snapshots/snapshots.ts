@@ -422,9 +422,13 @@ export class Snapshots {
 
   /**
    * Keeps only the newest snapshots and those in use, and none before `first`, the first entry of the log.
-   * Then removes the objects that no remaining snapshot names.
+   * With `collects`, then removes the objects that no remaining snapshot names.
    */
-  async prune(first: Entry, isInUse: (entry: Entry) => boolean = () => false): Promise<void> {
+  async prune(
+    first: Entry,
+    isInUse: (entry: Entry) => boolean = () => false,
+    collects = true,
+  ): Promise<void> {
     const has_objects = this.has_objects;
     const newest = this.#whole.slice(-KEPT_SNAPSHOTS);
     const kept = this.#whole.filter(
@@ -438,19 +442,20 @@ export class Snapshots {
     for (const name of this.#refused.keys())
       if (oldest !== undefined && entryOfName(name) < oldest.entry && this.#refused.delete(name))
         await this.#remove(name);
-    if (has_objects) await this.#collect();
+    if (has_objects && collects) await this.collect();
   }
 
-  async #collect(): Promise<void> {
+  /** Removes the objects that no snapshot names. That takes time in proportion to their number. */
+  async collect(signal?: AbortSignal): Promise<void> {
+    while (this.#collecting !== undefined) await this.#collecting;
     const whole = this.#whole;
     // Only the complete snapshots are listed, so nothing else may depend on an object.
     const isSafe = (): boolean =>
+      signal?.aborted !== true &&
       this.#whole === whole &&
       whole.length > 0 &&
       this.#drafts.size + this.#incoming.size + this.#left.length + this.#refused.size + this.#repairs === 0;
-    if (this.#collecting !== undefined || !isSafe()) return;
-    // The removed snapshots must not reappear without their objects after a crash.
-    await this.options.storage.syncDirectory(snapshotsPath(this.options.directory));
+    if (!isSafe()) return;
     this.#collecting = this.objects.collect(this.#with_objects, isSafe);
     await this.#collecting;
     this.#collecting = undefined;

@@ -61,6 +61,8 @@ export interface AgentSocketOptions {
   readonly onStranger?: OnUnknownSender;
   /** A peer sent Done. */
   onDone(from: AgentIndex): void;
+  /** Datagrams are dropped while this returns false. */
+  readonly isReady?: () => boolean;
   /** Counts a dropped datagram or message. */
   onDropped(code: DropCode): void;
   /** Wraps the handling of the messages of one datagram. Defaults to `unbatched`. */
@@ -307,7 +309,7 @@ class UdpAgentSocket implements AgentSocket {
 
   #receive(bytes: Buffer, source: RemoteInfo): void {
     this.#received++;
-    if (this.#state !== 'bound') return;
+    if (this.#state !== 'bound' || this.#options.isReady?.() === false) return;
     const peer = this.#peers.at(source);
     if (peer === undefined) {
       this.#receiveUnknown(bytes, { address: plainHost(source.address), port: String(source.port) });

@@ -88,6 +88,7 @@ export class NodeSnapshots {
   readonly #stopping = new AbortController();
   readonly #repair: SnapshotRepair;
   #deps: SnapshotDeps | undefined;
+  #collecting: Promise<void> | undefined;
   #scheduler: SnapshotScheduler | undefined;
 
   private constructor(
@@ -177,7 +178,9 @@ export class NodeSnapshots {
       durable: (known) => this.#flushes.until(known),
     });
     // The previous incarnation may have crashed between saving a snapshot and compacting the log.
-    await this.#scheduler.compact();
+    await this.#scheduler.compact(false);
+    // An interrupted transfer can leave any number of objects, so the start does not wait for their removal.
+    if (this.snapshots.has_objects) this.#collecting = this.snapshots.collect(this.#stopping.signal);
   }
 
   /** The entries of the local snapshots, oldest first. */
@@ -321,6 +324,7 @@ export class NodeSnapshots {
     this.#flushes.end();
     await this.#scheduler?.stop();
     await this.#repair.settled();
+    if (this.#collecting !== undefined) await this.#collecting;
     await this.transfer.stop();
   }
 }

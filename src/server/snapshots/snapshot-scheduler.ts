@@ -240,16 +240,20 @@ export class SnapshotScheduler {
 
   /**
    * Compacts the log up to the oldest retained snapshot. The newest two are retained, plus any that are on
-   * hold.
+   * hold. See `Snapshots.prune` for `collects`.
    */
-  async compact(): Promise<void> {
+  async compact(collects = true): Promise<void> {
     const { state, journal, snapshots, app, dispatch, now_ms } = this.#options;
     if (this.#loaded !== undefined && app.is_loading === true) this.hold(this.#loaded);
     for (const [entry, { until_ms }] of this.#held) if (until_ms < now_ms()) this.#held.delete(entry);
     const needed = this.#options.needed?.() ?? Infinity;
     // The log must start at a snapshot, so the backup retains the last one before the entry that it needs.
     const anchor = snapshots.whole.findLast(({ entry }) => entry <= needed)?.entry;
-    await snapshots.prune(state.learner.first, (entry) => this.#held.has(entry) || entry === anchor);
+    await snapshots.prune(
+      state.learner.first,
+      (entry) => this.#held.has(entry) || entry === anchor,
+      collects,
+    );
     const [oldest, newer] = snapshots.whole;
     if (oldest === undefined || newer === undefined) return;
     const { entry: first } = oldest;

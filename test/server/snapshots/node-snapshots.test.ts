@@ -8,7 +8,8 @@ import { readBase } from '../../../src/journal/base.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import { ANY_SNAPSHOT } from '../../../src/net/log/snapshot-stream.js';
 import { NodeSnapshots } from '../../../src/server/snapshots/node-snapshots.js';
-import { entriesOfSnapshots, entryOfName, partOf } from '../../../src/snapshots/files.js';
+import { entriesOfSnapshots, entryOfName, objectsPath, partOf } from '../../../src/snapshots/files.js';
+import { formatObjectList } from '../../../src/snapshots/objects.js';
 import { systemError, type MemoryStorage } from '../../journal/memory-storage.js';
 import {
   accepted,
@@ -21,6 +22,7 @@ import {
   SELF,
 } from '../../journal/support.js';
 import { config, decree } from '../../support/make.js';
+import { eventually } from '../../support/process.js';
 
 /** Every so many entries a snapshot is due. */
 const DUE = 10;
@@ -46,6 +48,8 @@ class Follower {
   /** Where its log begins. */
   first = 0;
   readonly installed: Entry[] = [];
+  /** The contents of the application's snapshot file. */
+  saved = 'state';
 
   constructor(
     readonly storage: MemoryStorage,
@@ -69,7 +73,7 @@ class Follower {
       return Promise.resolve();
     };
     const save = (_at: Entry, path: string): Promise<readonly PendingAction[]> => {
-      this.storage.put(path, Buffer.from('state'));
+      this.storage.put(path, Buffer.from(this.saved));
       return Promise.resolve([]);
     };
     await this.snapshots.attach({
@@ -126,6 +130,22 @@ describe('server, the snapshots of a node (spec.md, "Snapshots")', () => {
     clock.ms += 11 * 60_000;
     await node.grow(DUE);
     expect(node.first).to.be.above(lent.entry);
+  });
+
+  it('removes unused objects after the start, without delaying it', async () => {
+    const before = await (await follower()).attach();
+    before.saved = formatObjectList([]);
+    await before.grow(DUE);
+    const storage = before.storage.clone();
+    await storage.makeDirectory(objectsPath(DIRECTORY));
+    for (let id = 0; id < 100; id++)
+      storage.put(`${objectsPath(DIRECTORY)}/${id}-1-0-0000000000000000`, Buffer.alloc(0));
+    const node = await follower(undefined, storage);
+    node.learn(DUE);
+    await node.attach();
+    const unused = (): number => storage.paths().filter((path) => path.includes('/objects/')).length;
+    expect(unused()).to.equal(100);
+    await eventually('the removal', () => unused() === 0 || undefined);
   });
 
   it('begins with what came whole before the last life could, and gives up what that had no time to', async () => {
