@@ -144,5 +144,54 @@ describe('object store', () => {
       proxy.fault = () => ({ status: 400, code: 'ExpiredToken' });
       expect((await failure(store.list(''))).message).to.include('Renew the credentials');
     });
+
+    it('signs with a session token, and repeats a rejected request with renewed credentials', async () => {
+      const file = join(folder, 'credentials');
+      const [first, second] = [await minio.assumeRole(), await minio.assumeRole()];
+      await writeFile(file, JSON.stringify(first));
+      const store = openStore(minio.url('temporary', proxy), { PAXOSD_S3_CREDENTIALS_FILE: file });
+      await checkOperations(store);
+      await writeFile(file, JSON.stringify(second));
+      // MinIO forgets a key when it expires.
+      const expired = { status: 403, code: 'InvalidAccessKeyId' };
+      proxy.fault = ({ headers }) =>
+        headers['x-amz-security-token'] === first['SessionToken'] ? expired : undefined;
+      expect(String(await store.get('b'))).to.equal('b');
+      proxy.fault = () => expired;
+      const before = store.requests.get;
+      expect((await failure(store.get('b'))).message).to.include('Renew the credentials');
+      expect(store.requests.get).to.equal(before + 1);
+    });
+
+    it('classifies the documented errors, including those with status 200', async () => {
+      const store = openStore(minio.url('errors', proxy), S3_ENV);
+      const put = (): Promise<unknown> => store.put('a', Buffer.from('data'), { if_absent: true });
+      const cases = [
+        [200, 'InternalError', put, true],
+        [200, 'SlowDown', () => store.delete('a'), true],
+        [200, 'InternalError', () => store.list(''), true],
+        [409, 'ConditionalRequestConflict', put, true],
+        [400, 'BadDigest', put, true],
+        [307, 'TemporaryRedirect', put, /Check the endpoint and the region/],
+        [403, 'InvalidObjectState', () => store.get('a'), /archived/],
+      ] as const;
+      for (const [status, code, request, expected] of cases) {
+        proxy.fault = () => ({ status, code });
+        const error = await failure(request());
+        expect(error, code).to.include({ code, is_transient: expected === true });
+        if (expected !== true) expect(error.message).to.match(expected);
+      }
+    });
+
+    it('allows a large object more time than the deadline of a small one', async () => {
+      const store = openStore(minio.url('slow', proxy), S3_ENV);
+      // The earlier of two timers fires first, so the upload is released after its base deadline.
+      proxy.fault = async ({ method }) => {
+        if (method === 'GET') return 'hang';
+        await failure(store.get('a', { timeout_ms: 20 }));
+        return undefined;
+      };
+      expect(await store.put('a', Buffer.alloc(1 << 20), { timeout_ms: 20 })).to.equal('stored');
+    });
   });
 });

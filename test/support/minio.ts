@@ -1,3 +1,4 @@
+import { AwsClient } from 'aws4fetch';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
@@ -67,6 +68,20 @@ export class Minio {
   /** The URL of a prefix in the bucket, reached directly or through a proxy. */
   url(prefix: string, proxy?: FaultProxy): string {
     return `s3://${BUCKET}/${prefix}?endpoint=${proxy?.endpoint ?? `http://${LOOPBACK}:${this.port}`}`;
+  }
+
+  /** Issues temporary credentials, with the fields of `credential_process`. 15 minutes is the minimum. */
+  async assumeRole(): Promise<Record<string, string>> {
+    const { PAXOSD_S3_ACCESS_KEY_ID: accessKeyId, PAXOSD_S3_SECRET_ACCESS_KEY: secretAccessKey } = S3_ENV;
+    const sts = new AwsClient({ accessKeyId, secretAccessKey, service: 'sts', region: 'us-east-1' });
+    const response = await sts.fetch(`http://${LOOPBACK}:${this.port}/`, {
+      headers: { 'content-type': 'application/x-www-form-urlencoded' },
+      body: 'Action=AssumeRole&Version=2011-06-15&DurationSeconds=900',
+    });
+    const xml = await response.text();
+    if (!response.ok) throw new Error(`AssumeRole failed: ${xml}`);
+    const fields = xml.matchAll(/<(AccessKeyId|SecretAccessKey|SessionToken|Expiration)>([^<]*)/g);
+    return Object.fromEntries([...fields].map(([, name = '', value = '']) => [name, value]));
   }
 
   /** Starts a proxy in front of the server. `stop` closes it. */

@@ -86,9 +86,7 @@ export class Archive {
         return await request();
       } catch (error) {
         const delay_ms = this.delays_ms[attempt];
-        // The store reloads expired credentials for the next request.
-        const is_transient =
-          error instanceof StoreError && (error.is_transient || error.code === 'ExpiredToken');
+        const is_transient = error instanceof StoreError && error.is_transient;
         if (delay_ms === undefined || !is_transient) throw error;
         await setTimeout(delay_ms);
       }

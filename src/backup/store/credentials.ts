@@ -23,6 +23,8 @@ const AWS_SECRETS = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY', 'AWS_SESSION_
 const COMMAND_TIMEOUT_MS = 30_000;
 /** Credentials are loaded again this often, so that a rotated file takes effect without a restart. */
 const RELOAD_MS = 5 * 60_000;
+/** A source may return the same credentials until they expire, and is not run for every request. */
+const MIN_RELOAD_MS = 10_000;
 /** Temporary credentials are replaced this long before they expire. */
 const EXPIRY_MARGIN_MS = 60_000;
 
@@ -54,19 +56,37 @@ export function hideCredentials(uses_s3: boolean): boolean {
 /** Caches credentials until they are about to expire or the store rejects them. */
 export class CredentialSource {
   #cached: { readonly credentials: S3Credentials; readonly until_ms: number } | undefined;
+  #loading: Promise<S3Credentials> | undefined;
 
-  constructor(private readonly env: Environment) {}
+  constructor(
+    private readonly env: Environment,
+    private readonly time_ms: () => number = Date.now,
+  ) {}
 
-  async get(): Promise<S3Credentials> {
-    if (this.#cached !== undefined && Date.now() < this.#cached.until_ms) return this.#cached.credentials;
-    const credentials = await load(this.env);
-    const { expires_ms = Infinity } = credentials;
-    this.#cached = { credentials, until_ms: Math.min(Date.now() + RELOAD_MS, expires_ms - EXPIRY_MARGIN_MS) };
-    return credentials;
+  get(): Promise<S3Credentials> {
+    const cached = this.#cached;
+    if (cached !== undefined && this.time_ms() < cached.until_ms) return Promise.resolve(cached.credentials);
+    return (this.#loading ??= this.#reload().finally(() => (this.#loading = undefined)));
   }
 
-  invalidate(): void {
-    this.#cached = undefined;
+  /** Call when the store has rejected credentials. Resolves to whether the source now provides others. */
+  async renew(rejected: S3Credentials): Promise<boolean> {
+    if (this.#cached?.credentials === rejected) this.#cached = undefined;
+    return JSON.stringify(await this.get()) !== JSON.stringify(rejected);
+  }
+
+  async #reload(): Promise<S3Credentials> {
+    const credentials = await load(this.env).catch((error: unknown) => {
+      // An outage of the issuer must not prevent a failover while the last credentials are valid.
+      const last = this.#cached?.credentials;
+      if (last?.expires_ms === undefined || last.expires_ms <= this.time_ms()) throw error;
+      return last;
+    });
+    const { expires_ms = Infinity } = credentials;
+    const left_ms = expires_ms - EXPIRY_MARGIN_MS - this.time_ms();
+    const until_ms = this.time_ms() + Math.max(MIN_RELOAD_MS, Math.min(RELOAD_MS, left_ms));
+    this.#cached = { credentials, until_ms };
+    return credentials;
   }
 }
 

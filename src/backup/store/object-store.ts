@@ -22,7 +22,7 @@ export type RequestCounts = Record<Operation, number>;
 export type PutResult = 'stored' | 'exists' | 'unsupported';
 
 export interface RequestOptions {
-  /** The deadline of one request, including its body. Default: `REQUEST_TIMEOUT_MS`. */
+  /** The deadline of one request, which S3 extends for a large body. Default: `REQUEST_TIMEOUT_MS`. */
   readonly timeout_ms?: number;
   readonly signal?: AbortSignal;
 }
@@ -42,10 +42,9 @@ export interface Listing {
   readonly date_ms: number | undefined;
 }
 
-/** Enough for an object of 8 MiB at about 1 Mbit/s. */
 export const REQUEST_TIMEOUT_MS = 60_000;
 
-/** A failed request. A store never retries; `is_transient` shows whether a retry may succeed. */
+/** A failed request. `is_transient` shows whether a retry may succeed. */
 export class StoreError extends Error {
   constructor(
     message: string,

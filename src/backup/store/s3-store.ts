@@ -4,7 +4,7 @@ import { request as httpRequest, type IncomingHttpHeaders } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 
 import { errorCode } from '../../common/errors.js';
-import { CredentialSource, type Environment } from './credentials.js';
+import { CredentialSource, type Environment, type S3Credentials } from './credentials.js';
 import { isRegion, type S3Location } from './location.js';
 import {
   checkKey,
@@ -33,14 +33,21 @@ interface Response {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: Buffer;
+  /** Whether the request had a session token. */
+  readonly is_temporary: boolean;
 }
 
 const METHODS = { put: 'PUT', get: 'GET', list: 'GET', delete: 'DELETE' } as const;
 /** Bounds memory if the URL names foreign objects. */
 const MAX_RESPONSE_BYTES = 256 << 20;
+/** A body extends the deadline by its transfer time at this rate, so that a slow link still makes progress. */
+const MIN_BYTES_PER_MS = 32;
+/** The signer adds a key for each day and each secret. */
+const MAX_SIGNING_KEYS = 8;
 
 const CHECK_KEYS = 'Check the access key ID and the secret access key';
-const RENEW = 'Renew the credentials';
+const RENEW = 'Renew the credentials. A file or a command is read again without a restart';
+const CHECK_ADDRESS = 'Check the endpoint and the region in the URL';
 const REMEDIES: Readonly<Record<string, string>> = {
   AccessDenied: 'Allow s3:PutObject, s3:GetObject, s3:DeleteObject and s3:ListBucket for these credentials',
   InvalidAccessKeyId: CHECK_KEYS,
@@ -48,6 +55,10 @@ const REMEDIES: Readonly<Record<string, string>> = {
   ExpiredToken: RENEW,
   InvalidToken: RENEW,
   InvalidTokenId: RENEW,
+  TokenRefreshRequired: RENEW,
+  AuthorizationHeaderMalformed: CHECK_ADDRESS,
+  IllegalLocationConstraintException: CHECK_ADDRESS,
+  InvalidObjectState: 'The object is archived. Restore it, and exclude the prefix from lifecycle rules',
   NoSuchBucket: 'Create the bucket, or correct its name',
   RequestTimeTooSkewed: "Correct this machine's clock",
 };
@@ -56,6 +67,10 @@ const TRANSIENT_CODES = [
   'ConditionalRequestConflict',
   'OperationAborted',
   'IncompleteBody',
+  'BadDigest',
+  'InternalError',
+  'ServiceUnavailable',
+  'SlowDown',
 ];
 
 export class S3Store implements ObjectStore {
@@ -90,7 +105,7 @@ export class S3Store implements ObjectStore {
     const request: Request = { ...options, operation: 'put', key: checkKey(key), body, headers };
     const response = await this.#send(request);
     // The ETag distinguishes the store from a web server that returns 200 for everything.
-    if (response.status === 200 && response.headers.etag !== undefined) return 'stored';
+    if (isSuccess(response) && response.headers.etag !== undefined) return 'stored';
     if (if_absent && response.status === 412) return 'exists';
     if (if_absent && response.status === 501) return 'unsupported';
     throw this.#rejection(request, response);
@@ -107,8 +122,7 @@ export class S3Store implements ObjectStore {
   async delete(key: string, options: RequestOptions = {}): Promise<void> {
     const request: Request = { ...options, operation: 'delete', key: checkKey(key) };
     const response = await this.#send(request);
-    if (response.status !== 204 && response.status !== 200 && !isNoSuchKey(response))
-      throw this.#rejection(request, response);
+    if (!isSuccess(response) && !isNoSuchKey(response)) throw this.#rejection(request, response);
   }
 
   async list(prefix: string, options: RequestOptions = {}): Promise<Listing> {
@@ -122,7 +136,7 @@ export class S3Store implements ObjectStore {
       const query = token === undefined ? first : { ...first, 'continuation-token': token };
       const request: Request = { ...options, operation: 'list', key: prefix, query };
       const response = await this.#send(request);
-      if (response.status !== 200) throw this.#rejection(request, response);
+      if (!isSuccess(response)) throw this.#rejection(request, response);
       const xml = response.body.toString();
       const incomplete = this.#error(request, 'the listing is incomplete', 'BadResponse', true);
       if (!/<\/ListBucketResult>\s*$/.test(xml)) throw incomplete;
@@ -135,7 +149,7 @@ export class S3Store implements ObjectStore {
         });
       }
       if (element(xml, 'IsTruncated') === 'false') {
-        // Directory buckets do not sort their listings.
+        // Not every provider sorts its listings.
         objects.sort((a, b) => (a.key < b.key ? -1 : 1));
         return { objects, date_ms: Date.parse(response.headers.date ?? '') || undefined };
       }
@@ -145,14 +159,24 @@ export class S3Store implements ObjectStore {
     }
   }
 
+  /** A request that was rejected for its credentials had no effect, so it is repeated with new ones. */
   async #send(request: Request): Promise<Response> {
+    const credentials = await this.#credentials.get();
+    const response = await this.#sendAs(credentials, request);
+    const is_renewed =
+      [400, 401, 403].includes(response.status) && (await this.#credentials.renew(credentials));
+    return is_renewed ? this.#sendAs(await this.#credentials.get(), request) : response;
+  }
+
+  async #sendAs(credentials: S3Credentials, request: Request): Promise<Response> {
     const { operation, key, query = {}, body = new Uint8Array() } = request;
     const search = Object.entries(query).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
     const path = operation === 'list' ? `?${search.join('&')}` : this.location.prefix + key;
     // Loaded on first use, because it loads the fetch implementation, which most nodes never need.
     const { AwsV4Signer } = await import('aws4fetch');
+    if (this.#signingKeys.size > MAX_SIGNING_KEYS) this.#signingKeys.clear();
     const signed = await new AwsV4Signer({
-      ...(await this.#credentials.get()),
+      ...credentials,
       method: METHODS[operation],
       url: `${this.#base}/${path}`,
       headers: {
@@ -175,12 +199,14 @@ export class S3Store implements ObjectStore {
   }
 
   /** Only the code is taken from the response, because its other fields can quote the credentials. */
-  #rejection(request: Request, { status, headers, body }: Response): StoreError {
+  #rejection(request: Request, { status, headers, body, is_temporary }: Response): StoreError {
     const code = /^[\w.]{1,64}$/.exec(element(body.toString(), 'Code') ?? '')?.[0] ?? 'BadResponse';
-    if (status === 400 || status === 401 || status === 403) this.#credentials.invalidate();
     const region = headers['x-amz-bucket-region'] ?? element(body.toString(), 'Region');
     const is_elsewhere = typeof region === 'string' && isRegion(region) && region !== this.#region;
-    const remedy = is_elsewhere ? `Add region=${region} to the URL's parameters` : REMEDIES[code];
+    let remedy = status >= 300 && status < 400 ? CHECK_ADDRESS : REMEDIES[code];
+    // MinIO reports an expired key as unknown.
+    if (is_temporary && code === 'InvalidAccessKeyId') remedy = RENEW;
+    if (is_elsewhere) remedy = `Add region=${region} to the URL's parameters`;
     const is_transient = status >= 500 || status === 429 || status === 408 || TRANSIENT_CODES.includes(code);
     return this.#error(request, `HTTP ${status} ${code}${remedy ? `. ${remedy}` : ''}`, code, is_transient);
   }
@@ -196,6 +222,11 @@ export function bucketUrl({ bucket, endpoint }: S3Location, region: string): str
   if (endpoint !== undefined) return `${endpoint}/${bucket}`;
   const host = `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
   return /^[a-z\d-]+$/.test(bucket) ? `https://${bucket}.${host}` : `https://${host}/${bucket}`;
+}
+
+/** S3 may send an error document with status 200, except in response to GetObject. */
+function isSuccess({ status, body }: Response): boolean {
+  return (status === 200 || status === 204) && !/^\s*(<\?xml[^>]*>\s*)?<Error[\s>]/.test(body.toString());
 }
 
 function isNoSuchKey({ status, body }: Response): boolean {
@@ -235,11 +266,16 @@ function exchange(
       reject(error);
       request.destroy();
     };
-    const timer = setTimeout(
-      () => fail(Object.assign(new Error(`no response within ${timeout_ms} ms`), { code: 'Timeout' })),
-      timeout_ms,
-    );
+    const deadline = (bytes: number): NodeJS.Timeout => {
+      const ms = timeout_ms + Math.floor(Math.min(bytes, MAX_RESPONSE_BYTES) / MIN_BYTES_PER_MS);
+      const expire = (): void =>
+        fail(Object.assign(new Error(`no response within ${ms} ms`), { code: 'Timeout' }));
+      return setTimeout(expire, ms);
+    };
+    let timer = deadline(body?.length ?? 0);
     request.on('error', fail).on('response', (response) => {
+      clearTimeout(timer);
+      timer = deadline(Number(response.headers['content-length']) || 0);
       const chunks: Buffer[] = [];
       let bytes = 0;
       response.on('error', fail).on('data', (chunk: Buffer) => {
@@ -249,7 +285,13 @@ function exchange(
       });
       response.on('end', () => {
         clearTimeout(timer);
-        resolve({ status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(chunks) });
+        const is_temporary = 'x-amz-security-token' in headers;
+        resolve({
+          status: response.statusCode ?? 0,
+          headers: response.headers,
+          body: Buffer.concat(chunks),
+          is_temporary,
+        });
       });
     });
     request.end(body);
