@@ -16,6 +16,7 @@ import { crowd } from './measures/crowd.js';
 import { failover } from './measures/failover.js';
 import { fill, history } from './measures/history.js';
 import { half } from './measures/half.js';
+import { backupMemory } from './measures/backup-memory.js';
 import { backup } from './measures/backup.js';
 import { keptDirectory } from './measures/kept-directory.js';
 import { keptLarge } from './measures/kept-large.js';
@@ -51,6 +52,7 @@ const OTHERS: readonly Measure[] = [
   keptHttp,
   keptLarge,
   backup,
+  backupMemory,
   keptDirectory,
   core,
 ];

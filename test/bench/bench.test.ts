@@ -219,9 +219,11 @@ describe('bench', function () {
   });
 
   itIfEvery('reports the cost of a backup, which uploads nothing while idle', async () => {
-    const { text } = await report({ only: ['backup'] });
+    const { text } = await report({ only: ['backup', 'backup-memory'] });
     expect(text).to.match(/cost, % .*\n.*\n(\| -?[\d,.]+ ){3}\|/);
-    expect(text.match(/^\| [\d.]+ (\| [\d,.]*[1-9][\d,.]* ){4}\| 0 \|$/gm), text).to.have.length(2);
+    expect(text.match(/^\| [\d.]+ (\| [\d,.]*[1-9][\d,.]* ){2}\| 0 \|$/gm), text).to.have.length(1);
+    expect(text).to.match(/^\| none \| 0 \|.*\n\| every 60 s .* \| \d{3} \|$/m);
+    expect(text).to.match(/restore, MiB .*\n.*(\n(\| [1-9]\d* ){4}\|){2}/);
   });
 
   itIfEvery('reports the rate of outbound calls', async () => {
