@@ -19,7 +19,7 @@ import { addressAt } from '../core/types/membership.js';
 import { mutants } from '../core/types/mutants.js';
 import { MessageType, type ClientConnectRequest, type ClientRequest } from '../core/types/message.js';
 import type { Driver } from './driver.js';
-import type { ClientPort } from './ports.js';
+import type { ClientPort, ReplyGate } from './ports.js';
 import { WatchPoller, type WatchPollerOptions } from './watch-poller.js';
 
 /** Watches per node. Each needs a client connection and a few hundred bytes. */
@@ -56,6 +56,7 @@ export interface WatchesOptions extends Omit<WatchPollerOptions, 'onAnswer' | 'o
   /** The node's limit on connections of all kinds. */
   readonly max_connections?: number;
   readonly driver: Pick<Driver, 'dispatchClient' | 'clientEnded' | 'clientClosed'>;
+  readonly replies?: ReplyGate | undefined;
   /** A watch was rejected or ended by this node; for metrics. */
   onNote(code: ErrorCode): void;
 }
@@ -125,7 +126,7 @@ export class Watches {
     this.#options = options;
     this.#poller = new WatchPoller({
       ...options,
-      onAnswer: (value, answer, entry) => this.#publish(value, answer, entry),
+      onAnswer: (value, answer, entry) => this.#onAnswer(value, answer, entry),
       onTimeout: (value) => this.#onTimeout(value),
     });
   }
@@ -291,6 +292,16 @@ export class Watches {
   }
 
   /* --- responses ---------------------------------------------------------------------------------------- */
+
+  #onAnswer(value: string, answer: Value | undefined, entry: Entry): void {
+    const { replies } = this.#options;
+    if (replies === undefined) return this.#publish(value, answer, entry);
+    replies.defer(answer?.length ?? 0, (may_send) => {
+      if (may_send) return this.#publish(value, answer, entry);
+      for (const watcher of [...(this.#watchers.get(value) ?? [])])
+        this.#end(watcher, 'timeout', 'the backup has not received the latest writes; resume the watch');
+    });
+  }
 
   #publish(value: string, answer: Value | undefined, entry: Entry): void {
     const text = answer && textOf(answer);

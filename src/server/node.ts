@@ -450,6 +450,7 @@ export class Node implements StatusSource {
       clock,
       after: afterTimeout,
       driver: this.#driver,
+      replies: this.#backup_sync,
       ask: (index, reads) => application.read(index, reads),
       onNote: (code) => this.#refused.count(code),
     });
@@ -505,7 +506,8 @@ export class Node implements StatusSource {
         (this.#versions.appReport.standby !== undefined ||
           whyNoSubstitute(application.summary, { follows: application.is_everywhere, is_compared: true }) ===
             undefined),
-      backup: () => backupCopyText(this.#backup.status, options.backup_sync === true),
+      backup: () => backupCopyText(this.#backup.status, this.#backup.is_sync),
+      syncObstacle: () => this.#backup.sync_obstacle,
       command: this.#peers.command,
       drawHex,
       after: afterTimeout,

@@ -61,7 +61,7 @@ async function open(): Promise<Uploader> {
     source,
     settings.data_dir,
   );
-  const maintenance = new Maintenance(uploader, settings);
+  const maintenance = new Maintenance(uploader, settings.replica);
   uploader.onProgress = () => report();
   running = { uploader, maintenance };
   void (async () => {
@@ -99,8 +99,5 @@ if (!process.connected) process.exit(0);
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
 setInterval(report, REPORT_MS);
 hideCredentials(true);
-try {
-  setPriority(NICENESS);
-} catch {
-  // The node already runs with a lower priority.
-}
+// With --backup-sync the uploader is on the write path. A node that has a lower priority cannot raise it.
+started.then(([{ settings }]) => settings.is_sync || setPriority(NICENESS)).catch(() => undefined);

@@ -1,6 +1,5 @@
 import { join } from 'node:path';
 import { describeError } from '../../common/errors.js';
-import type { BackupOptions } from '../../server/common/backup-options.js';
 import { VERIFICATION_DIRECTORY } from '../../server/backup/protocol.js';
 import { DAY_MS } from '../../server/backup/status.js';
 import { logBytes } from './download.js';
@@ -18,6 +17,9 @@ const HOUR_MS = 3_600_000;
 /** A snapshot is uploaded when the log since the last one exceeds both this and that snapshot's size. */
 const SNAPSHOT_LOG_BYTES = 64 << 20;
 
+/** Limits the periodic listing to a page a minute on average, however large the backup grows. */
+const LISTING_MS_PER_OBJECT = 60;
+
 type Task = 'merging' | 'uploading a snapshot' | 'verification' | 'retention';
 
 /** The periodic work on a backup. It runs concurrently with uploads, which it never delays for long. */
@@ -31,7 +33,8 @@ export class Maintenance {
 
   constructor(
     private readonly uploader: Uploader,
-    private readonly options: Pick<BackupOptions, 'retain_ms' | 'replica'>,
+    /** See `VerifyOptions.replica`. */
+    private readonly replica: string | undefined,
     private readonly now_ms: () => number = () => performance.now(),
   ) {}
 
@@ -99,7 +102,7 @@ export class Maintenance {
     const [base] = bases.slice((bases.at(-1)?.time_ms ?? 0) > last_ms ? -2 : -1);
     if (base === undefined) return;
     const directory = join(data_dir, VERIFICATION_DIRECTORY);
-    await verify(archive, { history, base, directory, replica: this.options.replica });
+    await verify(archive, { history, base, directory, replica: this.replica });
     const { time_ms } = await source.state();
     // The next leader learns the time from this record. Only an idle cluster does not repeat it.
     if (!isVerified(base.entry) || base !== bases.at(-1)) {
@@ -115,9 +118,10 @@ export class Maintenance {
     const { timelines, date_ms } = await this.uploader.relist();
     const { current } = this.uploader;
     // Both clocks must agree that an object is old, so one that jumps forward expires nothing.
-    const now_ms = Math.min((await source.state()).time_ms, date_ms ?? -Infinity);
-    if (current !== undefined)
-      await expire(archive, { ...current, timelines, now_ms, retain_ms: this.options.retain_ms });
-    this.#paused.set('retention', this.now_ms() + HOUR_MS);
+    const { time_ms, retain_ms } = await source.state();
+    const now_ms = Math.min(time_ms, date_ms ?? -Infinity);
+    if (current !== undefined) await expire(archive, { ...current, timelines, now_ms, retain_ms });
+    const objects = timelines.reduce((sum, { segments, chunks }) => sum + segments.length + chunks.length, 0);
+    this.#paused.set('retention', this.now_ms() + Math.max(HOUR_MS, objects * LISTING_MS_PER_OBJECT));
   }
 }

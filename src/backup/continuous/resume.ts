@@ -30,7 +30,7 @@ export async function findResumable(
   timelines: readonly Timeline[],
 ): Promise<Resumable | TimelineReason> {
   const { origin } = await source.cluster();
-  const { timeline: noted, was_interrupted } = await source.state();
+  const { timeline: noted, was_interrupted, is_stored } = await source.state();
   let reason: TimelineReason | undefined;
   for (const timeline of timelines.toReversed()) {
     const info = await infoIfIntact(archive, timeline.id);
@@ -46,7 +46,7 @@ export async function findResumable(
     // Earlier timelines were abandoned for a reason.
     if (timeline.id === noted) break;
   }
-  return reason ?? 'first';
+  return reason ?? (is_stored ? 'damaged' : 'first');
 }
 
 async function compare(

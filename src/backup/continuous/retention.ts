@@ -23,7 +23,6 @@ export interface RetentionOptions {
 export async function expire(archive: Archive, options: RetentionOptions): Promise<void> {
   const { history, info, timelines, retain_ms, now_ms } = options;
   const { timeline, path } = history;
-  if (retain_ms === Infinity) return;
   const on_path = new Set(path);
   const merged = timeline.segments.filter(
     (one) =>
@@ -32,7 +31,10 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
       one.end <= history.end &&
       one.time_ms < now_ms - MERGED_GRACE_MS,
   );
-  await remove(archive, timeline.segments, merged);
+  const removal = remove(archive, timeline.segments, merged);
+  // Unlimited retention is also meant for credentials that cannot delete.
+  if (retain_ms === Infinity) return removal.catch(() => undefined);
+  await removal;
   const oldest = oldestNeeded(history, now_ms - retain_ms - DAY_MS);
   if (oldest === undefined) return;
   const isOlder = ({ entry }: { readonly entry: number }): boolean => entry < oldest.entry;

@@ -88,9 +88,16 @@ export class Uploader {
   }
 
   /** Lists the store and compares it with the log again, which detects deleted objects and a second writer. */
-  relist(): Promise<Listed> {
+  async relist(): Promise<Listed> {
+    const own = this.#cursor?.timeline;
+    const known = own?.segments.length;
+    // Uploads continue during the listing, which may be long, because responses may wait for them.
+    const early = await this.archive.list();
     return this.#serial(async () => {
-      const listed = await this.archive.list();
+      const listed = this.#cursor?.timeline === own ? early : await this.archive.list();
+      const { segments } = listed.timelines.find(({ id }) => id === own?.id) ?? {};
+      const keys = new Set(segments?.map(({ key }) => key));
+      for (const added of own?.segments.slice(known) ?? []) if (!keys.has(added.key)) segments?.push(added);
       await this.#attach(listed);
       await this.#append();
       return listed;
@@ -135,17 +142,14 @@ export class Uploader {
   }
 
   async #attach({ timelines }: Listed): Promise<void> {
-    const previous = this.#cursor;
     const found = this.#abandoned ?? (await findResumable(this.archive, this.source, timelines));
     if (typeof found !== 'string') {
       const { history, info, next } = found;
       this.#cursor = { timeline: history.timeline, info, next, needed: history.path.at(-1)?.first };
       return;
     }
-    // A timeline that was in use a moment ago and is not listed has been deleted.
-    const reason = found === 'first' && previous?.needed !== undefined ? 'damaged' : found;
     this.#cursor = undefined;
-    this.#cursor = await this.#create(reason, timelines);
+    this.#cursor = await this.#create(found, timelines);
     this.#abandoned = undefined;
   }
 

@@ -103,6 +103,12 @@ const ROLLOUT = {
 const BACKUP = {
   /** A digest of the store's URL. */
   target: TEXT,
+  /** A digest of the encryption key; empty without one. */
+  key: TEXT,
+  /** The retention period in seconds; 0 for forever. */
+  retain_s: counter(),
+  /** The sender runs with `--backup-sync`. */
+  sync: FLAG,
   /** The timeline being written, why it was started and when; empty until it is restorable. */
   timeline: TEXT,
   reason: TEXT,

@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { noRequests, type Operation } from '../../backup/store/object-store.js';
@@ -8,7 +7,6 @@ import { servesReads } from '../../core/clients/reads.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import type { Decree } from '../../core/types/decree.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
-import { memberAt } from '../../core/types/membership.js';
 import {
   MessageType,
   type ClientConnectRequest,
@@ -18,6 +16,7 @@ import {
 import type { Journal } from '../../journal/journal.js';
 import { spareBytes } from './disk-space.js';
 import { UploadLag } from './lag.js';
+import { MemberSettings } from './member-settings.js';
 import { readBackupNote, writeBackupNote, type BackupNote } from './note.js';
 import type { BackupOptions } from '../common/backup-options.js';
 import { VERIFICATION_DIRECTORY, type BackupProgress, type UploaderReport } from './protocol.js';
@@ -34,6 +33,8 @@ const CLUSTER_INTERVAL_MS = 10_000;
 /** The delay after a failure doubles between these bounds. */
 const RETRY_MIN_MS = 500;
 const RETRY_MAX_MS = 30_000;
+/** The upper bound while responses wait for the backup. */
+const SYNC_RETRY_MS = 1_000;
 /** The uploader outlives its leader's term by this time, because a change of voters starts a new term. */
 const LINGER_MS = 3_000;
 const LAST_UPLOAD_MS = 10_000;
@@ -68,13 +69,10 @@ export interface NodeBackupOptions extends UploadSourceOptions {
 export class NodeBackup {
   readonly #node: NodeBackupOptions;
   readonly #settings: BackupOptions | undefined;
-  /** A digest of the URL, by which members detect different settings. */
-  readonly #target: string;
+  readonly #members: MemberSettings;
   readonly #lag = new UploadLag();
   readonly #requests = noRequests();
   readonly #listeners = new Set<(uploaded: Entry) => void>();
-  /** The members that were started with another URL or none. */
-  readonly #differing = new Set<AgentIndex>();
   #note: BackupNote = {};
   #noting: Promise<void> = Promise.resolve();
   #progress = NO_PROGRESS;
@@ -95,10 +93,7 @@ export class NodeBackup {
   constructor(node: NodeBackupOptions) {
     this.#node = node;
     this.#settings = node.options.backup;
-    this.#target = createHash('sha256')
-      .update(this.#settings?.url ?? '')
-      .digest('hex')
-      .slice(0, 8);
+    this.#members = new MemberSettings(node.state, node.options);
   }
 
   /** The store has acknowledged all entries below this one, and can restore them. */
@@ -124,11 +119,14 @@ export class NodeBackup {
     const url = this.#settings?.url;
     if (url !== undefined) {
       const is_moved = note.url !== undefined && note.url !== url;
-      this.#setNote(is_moved ? { url, timeline: undefined, was_interrupted: false } : { url });
+      this.#setNote(
+        is_moved ? { url, timeline: undefined, is_stored: false, was_interrupted: false } : { url },
+      );
     } else if (note.url !== undefined && note.was_interrupted !== true) {
       log('warn', 'backup-off', `this node was backed up to ${note.url}, but now runs without --backup-to`);
       this.#setNote({ was_interrupted: true });
     }
+    await this.#members.open();
     await this.#noting;
     await this.#removeTemporaryFiles();
   }
@@ -158,21 +156,35 @@ export class NodeBackup {
 
   get greeting(): Pick<Greeting, 'backup'> {
     if (this.#settings === undefined) return {};
-    return { backup: { ...this.#progress, target: this.#target, error: this.#error } };
+    return { backup: { ...this.#progress, ...this.#members.own, error: this.#error } };
   }
 
   /** Call for each greeting from an accepted member. */
-  greeted(from: AgentIndex, { backup, witness }: Pick<Greeting, 'backup' | 'witness'>): void {
+  greeted(from: AgentIndex, greeting: Pick<Greeting, 'backup' | 'witness'>): void {
     if (this.#settings === undefined) return;
-    // A witness never leads, so it needs no backup settings.
-    if (backup?.target === this.#target || witness === true) this.#differing.delete(from);
-    else this.#differing.add(from);
+    this.#members.greeted(from, greeting);
+    const { backup } = greeting;
     if (from !== knownLeader(this.#node.state)) return;
     if (backup === undefined) return this.#setNote({ was_interrupted: true });
-    const { target, error, ...progress } = backup;
-    if (target !== this.#target) return;
-    this.#error = error;
-    if (progress.timeline !== '') this.#advance(progress);
+    if (backup.target !== this.#members.own.target) return;
+    this.#error = backup.error;
+    // The leader's settings are replaced by this node's in `greeting`.
+    if (backup.timeline !== '') this.#advance(backup);
+  }
+
+  /** Whether the sole voter runs with `--backup-sync`. */
+  get is_sync(): boolean {
+    const { learner, config } = this.#node.state;
+    return this.#members.of(learner.membership.voters[0] ?? config.self)?.sync === true;
+  }
+
+  /** Why a node that continued alone now could not respond, because of `--backup-sync`. */
+  get sync_obstacle(): string | undefined {
+    const { voters } = this.#node.state.learner.membership;
+    if (!voters.some((voter) => this.#members.of(voter)?.sync === true)) return undefined;
+    if (this.#progress.timeline === '') return 'the backup is not restorable yet';
+    const is_stuck = this.#error !== '' && this.#lag.lag_ms(this.#node.now_ms()) > this.#interval_ms;
+    return is_stuck ? 'the backup is failing' : undefined;
   }
 
   /** The first entry that compaction must retain; undefined if there is none or it costs too much space. */
@@ -245,21 +257,24 @@ export class NodeBackup {
   #upload(): void {
     const { state } = this.#node;
     const now_ms = this.#node.now_ms();
-    if (this.#timer === undefined || this.#is_uploading || now_ms < this.#retry_ms) return;
+    const is_awaited = state.learner.membership.voters.length === 1 && this.#members.own.sync;
+    const retry_ms = Math.min(this.#retry_ms, is_awaited ? this.#upload_ms + SYNC_RETRY_MS : Infinity);
+    if (this.#timer === undefined || this.#is_uploading || now_ms < retry_ms) return;
     const is_due = this.#is_urgent || now_ms - this.#upload_ms >= this.#interval_ms;
     const is_new = this.#uploader === undefined;
     if (!is_new && this.#failures === 0 && !(is_due && this.uploaded < state.learner.committed)) return;
+    this.#upload_ms = now_ms;
     if (is_new && state.proposer.reign !== undefined) this.#startUploader();
     if (this.#uploader === undefined) return;
     this.#is_uploading = true;
     this.#is_urgent = false;
-    this.#upload_ms = now_ms;
     this.#uploader.upload();
   }
 
   #startUploader(): void {
     if (this.#settings === undefined) return;
-    const settings = { ...this.#settings, data_dir: resolve(this.#node.options.data_dir) };
+    const data_dir = resolve(this.#node.options.data_dir);
+    const settings = { ...this.#settings, data_dir, is_sync: this.#members.own.sync };
     const onExit = (cause: string): void => {
       this.#uploader = undefined;
       this.#error = cause;
@@ -275,7 +290,7 @@ export class NodeBackup {
       if (outcome !== undefined) this.#finish(outcome === 'failed');
     };
     try {
-      const source = uploadSource(this.#node, () => this.#note);
+      const source = uploadSource(this.#node, () => ({ ...this.#note, retain_ms: this.#members.retain_ms }));
       this.#uploader = new UploaderProcess(settings, source, { onReport, onExit });
     } catch (error) {
       onExit(`the uploader process could not start: ${describeError(error)}`);
@@ -315,7 +330,7 @@ export class NodeBackup {
       verified_ms: Math.max(progress.verified_ms, is_same ? before.verified_ms : 0),
     };
     if (timeline !== this.#note.timeline || (is_same && uploaded > before.uploaded))
-      this.#setNote({ timeline, was_interrupted: false });
+      this.#setNote({ timeline, is_stored: true, was_interrupted: false });
     if (!is_same)
       this.#node.log('info', 'backup-timeline', `backing up to timeline ${timeline}`, { reason, uploaded });
     if (uploaded === before.uploaded) return;
@@ -336,7 +351,7 @@ export class NodeBackup {
 
   /** The current problems, by a key that stays the same while a problem lasts. */
   #problems(): Map<string, BackupProblem> {
-    const { state, now_ms, time_ms } = this.#node;
+    const { now_ms, time_ms } = this.#node;
     const { reason, started_ms, verified_ms } = this.#progress;
     const found = new Map<string, BackupProblem>();
     if (this.#error !== '')
@@ -358,12 +373,7 @@ export class NodeBackup {
       });
     const restart = TIMELINE_PROBLEMS[reason];
     if (restart !== undefined && time_ms() - started_ms < DAY_MS) found.set(reason, restart);
-    for (const peer of this.#differing)
-      if ((memberAt(state.learner.membership, peer)?.role ?? 'gone') !== 'gone')
-        found.set(`member ${peer}`, {
-          text: `Node ${peer + 1} has a different --backup-to, or none.`,
-          advice: 'This backup stops while that node leads. Start all nodes with the same backup flags.',
-        });
+    for (const [key, problem] of this.#members.problems) found.set(key, problem);
     return found;
   }
 

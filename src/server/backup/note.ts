@@ -8,6 +8,8 @@ export interface BackupNote {
   readonly url?: string | undefined;
   /** The timeline last seen in use, or restored from. */
   readonly timeline?: string | undefined;
+  /** Whether that timeline was in the store at `url`. One that it was restored from may be elsewhere. */
+  readonly is_stored?: boolean;
   /** Whether entries were logged without timestamps since then. */
   readonly was_interrupted?: boolean;
 }

@@ -32,6 +32,10 @@ export interface LogState {
   readonly timeline: string | undefined;
   /** Whether entries were logged without timestamps since then. */
   readonly was_interrupted: boolean;
+  /** Whether that timeline has been in this store. */
+  readonly is_stored: boolean;
+  /** The longest retention period of the members. */
+  readonly retain_ms: number;
 }
 
 export interface LocalSnapshot {
@@ -73,6 +77,8 @@ export interface BackupProgress {
 
 export interface UploaderSettings extends BackupOptions {
   readonly data_dir: string;
+  /** Whether responses may wait for uploads. */
+  readonly is_sync: boolean;
 }
 
 export type NodeMessage =

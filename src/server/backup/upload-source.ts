@@ -34,7 +34,10 @@ export interface UploadSourceOptions {
 }
 
 /** Serves the uploader's calls from a running node. */
-export function uploadSource(node: UploadSourceOptions, note: () => BackupNote): UploadSource {
+export function uploadSource(
+  node: UploadSourceOptions,
+  known: () => BackupNote & { readonly retain_ms: number },
+): UploadSource {
   const { options, state, identity, entries, snapshots } = node;
   const { learner } = state;
   return {
@@ -44,8 +47,10 @@ export function uploadSource(node: UploadSourceOptions, note: () => BackupNote):
         committed: learner.committed,
         time_ms: node.time_ms(),
         version_from: learner.deciding?.from ?? 0,
-        timeline: note().timeline,
-        was_interrupted: note().was_interrupted === true,
+        timeline: known().timeline,
+        was_interrupted: known().was_interrupted === true,
+        is_stored: known().is_stored === true,
+        retain_ms: known().retain_ms,
       }),
     cluster: () =>
       Promise.resolve({

@@ -38,7 +38,11 @@ export class UploaderProcess {
       serialization: 'advanced',
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     }));
-    this.#watchdog = setTimeout(() => child.kill('SIGKILL'), SILENCE_MS).unref();
+    let is_hung = false;
+    this.#watchdog = setTimeout(() => {
+      is_hung = true;
+      child.kill('SIGKILL');
+    }, SILENCE_MS).unref();
     this.#exited = new Promise<string>((resolve) => {
       child.on('error', (error) => child.pid === undefined && resolve(`could not start: ${error.message}`));
       child.once('exit', (code, signal) =>
@@ -46,7 +50,8 @@ export class UploaderProcess {
       );
     }).then((cause) => {
       clearTimeout(this.#watchdog);
-      if (!this.#is_stopped) callbacks.onExit(`the uploader process ${cause}`);
+      const silence = is_hung ? `sent no message for ${SILENCE_MS / 1000} s and ` : '';
+      if (!this.#is_stopped) callbacks.onExit(`the uploader process ${silence}${cause}`);
     });
     child.on('message', (message: UploaderMessage) => {
       if (this.#is_stopped) return;

@@ -3,7 +3,7 @@ export interface BackupOptions {
   readonly url: string;
   /** Interval between uploads. Default: 1 s with one voter, otherwise 10 s. */
   readonly interval_ms?: number | undefined;
-  /** The period that must stay restorable; Infinity to delete nothing. */
+  /** The period that must stay restorable; Infinity to expire nothing. */
   readonly retain_ms: number;
   /** Path of the encryption key. */
   readonly key_file?: string | undefined;

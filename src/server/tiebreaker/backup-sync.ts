@@ -25,9 +25,10 @@ export interface BackupSyncOptions {
 }
 
 interface Held {
-  readonly port: ClientPort;
-  /** Undefined closes the connection. */
-  readonly reply: ClientReply | undefined;
+  /** Items with the same queue are released in order. */
+  readonly queue: object;
+  readonly length: number;
+  readonly release: (is_copied: boolean) => void;
   /** The entries below this one must have a second copy first. */
   readonly needed: number;
   readonly deadline_ms: number;
@@ -41,8 +42,8 @@ export class BackupSync implements ReplyGate {
   readonly #options: BackupSyncOptions;
   #held: Held[] = [];
   #held_length = 0;
-  /** The number of held items of each connection, whose later replies must not overtake them. */
-  readonly #counts = new Map<ClientPort, number>();
+  /** The number of held items of each queue, whose later items must not overtake them. */
+  readonly #counts = new Map<object, number>();
   /** Entries below this may have been chosen by this node alone. After a restart, that is all of them. */
   #exposed: number;
   #was_alone = false;
@@ -62,15 +63,17 @@ export class BackupSync implements ReplyGate {
   }
 
   pass(port: ClientPort, reply: ClientReply | undefined): void {
-    const { state, backup, now_ms } = this.#options;
-    this.#update();
-    const needed = reply?.type === MessageType.ClientResponse ? this.#exposed : 0;
-    if (needed <= this.#copied && !this.#counts.has(port)) return deliver(port, reply);
-    this.#held.push({ port, reply, needed, deadline_ms: now_ms() + state.config.request_timeout_ms });
-    this.#held_length += lengthOf(reply);
-    this.#counts.set(port, (this.#counts.get(port) ?? 0) + 1);
-    backup.flush();
-    this.poll();
+    if (reply?.type !== MessageType.ClientResponse)
+      return this.#hold(port, 0, false, () => (reply === undefined ? port.close() : port.send(reply)));
+    this.#hold(port, reply.value.length, true, (is_copied) => {
+      if (is_copied) return port.send(reply);
+      const error = errorText('timeout', `${BLOCKED}; the request may have been executed`);
+      port.send({ type: MessageType.Error, error, request: reply.request, entry: entryOf(0) });
+    });
+  }
+
+  defer(length: number, release: (is_copied: boolean) => void): void {
+    this.#hold(this, length, true, release);
   }
 
   /** Call when the commit index, the uploaded position or a peer's commit index advances. */
@@ -81,9 +84,9 @@ export class BackupSync implements ReplyGate {
     const copied = this.#copied;
     const at_ms = now_ms();
     let count = 0;
-    for (const { reply, needed, deadline_ms } of this.#held) {
+    for (const { length, needed, deadline_ms } of this.#held) {
       if (needed > copied && at_ms < deadline_ms && this.#held_length <= MAX_HELD_LENGTH) break;
-      this.#held_length -= lengthOf(reply);
+      this.#held_length -= length;
       count++;
     }
     // A delivery may submit the next request, so the state is updated first.
@@ -102,14 +105,31 @@ export class BackupSync implements ReplyGate {
     this.#held = [];
   }
 
-  #release({ port, reply, needed }: Held, is_copied: boolean): void {
-    const left = (this.#counts.get(port) ?? 1) - 1;
-    if (left > 0) this.#counts.set(port, left);
-    else this.#counts.delete(port);
-    if (is_copied || reply?.type !== MessageType.ClientResponse) return deliver(port, reply);
-    this.#overdue = needed;
-    const error = errorText('timeout', `${BLOCKED}; the request may have been executed`);
-    port.send({ type: MessageType.Error, error, request: reply.request, entry: entryOf(0) });
+  #hold(queue: object, value_length: number, has_data: boolean, release: Held['release']): void {
+    const { state, backup, now_ms } = this.#options;
+    this.#update();
+    const needed = has_data ? this.#exposed : 0;
+    if (needed <= this.#copied && !this.#counts.has(queue)) return release(true);
+    const length = REPLY_OVERHEAD + value_length;
+    this.#held.push({
+      queue,
+      length,
+      release,
+      needed,
+      deadline_ms: now_ms() + state.config.request_timeout_ms,
+    });
+    this.#held_length += length;
+    this.#counts.set(queue, (this.#counts.get(queue) ?? 0) + 1);
+    backup.flush();
+    this.poll();
+  }
+
+  #release({ queue, needed, release }: Held, is_copied: boolean): void {
+    const left = (this.#counts.get(queue) ?? 1) - 1;
+    if (left > 0) this.#counts.set(queue, left);
+    else this.#counts.delete(queue);
+    if (!is_copied) this.#overdue = needed;
+    release(is_copied);
   }
 
   #update(): void {
@@ -140,13 +160,4 @@ export function openBackupSync(
   const sync = new BackupSync({ state, backup, peers, after: afterTimeout, now_ms: () => performance.now() });
   backup.onUploaded(() => sync.poll());
   return sync;
-}
-
-function deliver(port: ClientPort, reply: ClientReply | undefined): void {
-  if (reply === undefined) port.close();
-  else port.send(reply);
-}
-
-function lengthOf(reply: ClientReply | undefined): number {
-  return REPLY_OVERHEAD + (reply?.type === MessageType.ClientResponse ? reply.value.length : 0);
 }

@@ -26,6 +26,8 @@ export interface PairFacts {
   readonly is_peer_current: boolean;
   /** The result of `backupCopyText`. */
   readonly backup: string;
+  /** Why `--backup-sync` would hold all responses of a node that runs alone. */
+  readonly sync_obstacle?: string | undefined;
   readonly command: CommandLine;
 }
 
@@ -128,6 +130,8 @@ function whyUnprotected(facts: PairFacts): readonly [string, string] | undefined
   if (own.problem !== '')
     return [`member ${state.config.self + 1} cannot use the bucket: ${own.problem}`, access];
   if (theirs.problem !== '') return [`member ${other.id} cannot use the bucket: ${theirs.problem}`, access];
+  if (facts.sync_obstacle !== undefined)
+    return [`${facts.sync_obstacle}, and --backup-sync waits for it`, 'See the backup in "paxosd status".'];
   const soon =
     'The leader corrects this within seconds, provided that all members are up and run this release.';
   if (is_spent) return ['the claim of the tiebreaker is taken and must be renewed', soon];

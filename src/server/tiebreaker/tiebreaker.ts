@@ -42,6 +42,8 @@ export interface TiebreakerOptions {
   readonly isFit: () => boolean;
   /** See `PairFacts.backup`. */
   readonly backup: () => string;
+  /** See `PairFacts.sync_obstacle`. */
+  readonly syncObstacle?: () => string | undefined;
   readonly command: CommandLine;
   readonly drawHex: (bytes: number) => string;
   readonly after: After;
@@ -171,6 +173,7 @@ export class Tiebreaker {
       is_peer_current:
         this.#applied.no === this.#membership.no && (peer.committed ?? 0) >= this.#applied.committed,
       backup: backup(),
+      sync_obstacle: this.#options.syncObstacle?.(),
       command,
     });
   }

@@ -94,6 +94,30 @@ describe('continuous backup', () => {
       expect(reason()).to.equal('diverged');
     });
 
+    it('reports a store that was emptied while no uploader ran', async () => {
+      await node.upload('a');
+      store.objects.clear();
+      node.restartUploader();
+      await node.upload('b');
+      expect([reason(), await restored()]).to.deep.equal(['damaged', 'ab']);
+    });
+
+    it('continues while the hourly listing is in progress', async () => {
+      const list = store.list.bind(store);
+      const uploaded: number[] = [];
+      store.list = async (prefix) => {
+        const listing = await list(prefix);
+        store.list = list;
+        await node.upload('a');
+        uploaded.push(store.requests.put);
+        return listing;
+      };
+      await node.uploader.relist();
+      expect([[store.requests.put], node.uploader.progress?.uploaded]).to.deep.equal([uploaded, 3]);
+      await node.upload('b');
+      expect([await restored(), timelines()]).to.deep.equal(['ab', 1]);
+    });
+
     it('writes a manifest only after its chunks, and resumes an interrupted snapshot', async () => {
       await node.upload('a');
       store.fault = (_, key) =>
@@ -259,6 +283,17 @@ describe('continuous backup', () => {
       expect(entries).to.equal(node.log.length);
       expect(await restored({ at_ms: history.timeline.started_ms + 100_500 })).to.have.length(100);
     });
+
+    for (const may_delete of [true, false])
+      it(`retains every moment forever, ${may_delete ? 'in merged segments' : 'without permission to delete'}`, async () => {
+        node.retain_ms = Infinity;
+        store.fault = (operation) => (operation === 'delete' && !may_delete ? 'refused' : undefined);
+        const at_ms = await node.upload('a');
+        for (const value of 'bcd') await node.upload(value);
+        await node.maintain(2 * HOUR_MS);
+        expect([node.maintenance.error, store.keys('/log/').length]).to.deep.equal(['', may_delete ? 1 : 6]);
+        expect([await restored({ at_ms }), await restored()]).to.deep.equal(['a', 'abcd']);
+      });
 
     it('keeps the retention period restorable, including reused chunks, and deletes the rest', async () => {
       store.objects.set('tiebreaker/marker', Buffer.alloc(1));

@@ -91,6 +91,7 @@ export class FakeNode implements UploadSource {
   origin = '127.0.0.1:7001';
   timeline: string | undefined;
   was_interrupted = false;
+  is_stored = false;
   is_deposed = false;
   can_save = true;
   /** The offset of its clock from the store's. */
@@ -119,7 +120,7 @@ export class FakeNode implements UploadSource {
 
   restartUploader(): void {
     this.uploader = new Uploader(this.archive, this, this.directory);
-    this.maintenance = new Maintenance(this.uploader, this, () => this.store.time_ms);
+    this.maintenance = new Maintenance(this.uploader, undefined, () => this.store.time_ms);
   }
 
   /** Another node with the same log and snapshots. */
@@ -144,7 +145,8 @@ export class FakeNode implements UploadSource {
     const time_ms = this.write(...values);
     await this.uploader.upload();
     const { timeline } = this.uploader.progress!;
-    if (timeline !== this.timeline) Object.assign(this, { timeline, was_interrupted: false });
+    if (timeline !== this.timeline)
+      Object.assign(this, { timeline, was_interrupted: false, is_stored: true });
     return time_ms;
   }
 
@@ -209,9 +211,18 @@ export class FakeNode implements UploadSource {
   }
 
   readonly state: UploadSource['state'] = () => {
-    const { first, timeline, was_interrupted } = this;
+    const { first, timeline, was_interrupted, is_stored, retain_ms } = this;
     const [committed, time_ms] = [this.log.length - this.unchosen, this.store.time_ms + this.skew_ms];
-    return Promise.resolve({ first, committed, time_ms, version_from: 0, timeline, was_interrupted });
+    return Promise.resolve({
+      first,
+      committed,
+      time_ms,
+      version_from: 0,
+      timeline,
+      was_interrupted,
+      is_stored,
+      retain_ms,
+    });
   };
 
   readonly cluster: UploadSource['cluster'] = () =>

@@ -56,6 +56,19 @@ describe('--backup-sync', () => {
     expect(seen).to.deep.equal(['response 0', 'response 1', 'close', 'response 1']);
   });
 
+  it('delays watch updates in order, and fails those that time out', () => {
+    const { state, world, seen, sync, upload } = setUp(1);
+    for (const committed of [1, 2]) {
+      state.learner.committed = entry(committed);
+      sync.defer(0, (is_copied) => seen.push(`${committed} ${is_copied}`));
+    }
+    expect(seen).to.deep.equal([]);
+    upload(1);
+    world.now_ms = state.config.request_timeout_ms;
+    sync.poll();
+    expect(seen).to.deep.equal(['1 true', '2 false']);
+  });
+
   it('holds nothing that two voters have chosen', () => {
     const { backup, seen, respond } = setUp(2);
     respond(0);

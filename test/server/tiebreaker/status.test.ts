@@ -2,6 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { expect } from 'chai';
 import { NOTHING_REPORTED, type PeerState } from '../../../src/server/members/peer-state.js';
 import { markerKey } from '../../../src/server/tiebreaker/claim.js';
+import { bucketDigest } from '../../../src/server/tiebreaker/pair-status.js';
 import type { TiebreakerStore } from '../../../src/server/tiebreaker/store-probe.js';
 import { Tiebreaker } from '../../../src/server/tiebreaker/tiebreaker.js';
 import { OneAgent } from '../../support/one-agent.js';
@@ -9,7 +10,7 @@ import { OneAgent } from '../../support/one-agent.js';
 const PRESENT: PeerState = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
 
 /** The leader of an armed pair, with a manual clock and a store on which a claim hangs until it is failed. */
-function setUp(peer: PeerState) {
+function setUp(peer: PeerState, sync_obstacle?: string) {
   const { state } = new OneAgent(0, 2).lead();
   const logged = { url: 's3://test', marker: 'm', armed: true } as const;
   state.learner.membership = { ...state.learner.membership, tiebreaker: logged };
@@ -34,6 +35,7 @@ function setUp(peer: PeerState) {
     dispatch: () => undefined,
     isFit: () => true,
     backup: () => '',
+    syncObstacle: () => sync_obstacle,
     command: (words) => words,
     drawHex: () => 'random',
     after(ms, done) {
@@ -68,6 +70,14 @@ describe("the tiebreaker's status", () => {
     expect(tiebreaker.report.problem).to.include('connection reset');
     await run(3_000);
     expect(tiebreaker.report.problem).to.equal('');
+  });
+
+  it('is unprotected while --backup-sync would block the survivor', async () => {
+    const report = { bucket: bucketDigest('s3://test'), problem: '', claimed: 0 };
+    const { tiebreaker, run } = setUp({ ...PRESENT, tiebreaker: report }, 'the backup is failing');
+    await run(200);
+    expect(tiebreaker.status?.state).to.equal('unprotected');
+    expect(tiebreaker.status?.text).to.include('the backup is failing, and --backup-sync waits for it');
   });
 
   it('does not recommend --tiebreaker for a witness, which refuses that flag', async () => {

@@ -1,0 +1,92 @@
+import { createHash } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import type { AgentState } from '../../core/state/state.js';
+import type { AgentIndex } from '../../core/types/ids.js';
+import { memberAt } from '../../core/types/membership.js';
+import type { Greeting } from '../../core/types/message.js';
+import type { AgentOptions } from '../common/options.js';
+import type { BackupProblem } from './status.js';
+
+/** The backup flags on which all members must agree, because any of them may lead. */
+export type SharedSettings = Pick<NonNullable<Greeting['backup']>, 'target' | 'key' | 'retain_s' | 'sync'>;
+
+const SAME_FLAGS = 'Start all nodes with the same backup flags.';
+
+const digest = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 8);
+
+/** Compares this node's backup flags with those in the greetings of the other members. */
+export class MemberSettings {
+  #own: SharedSettings;
+  /** Undefined for a member without a backup. */
+  readonly #peers = new Map<AgentIndex, SharedSettings | undefined>();
+
+  constructor(
+    private readonly state: AgentState,
+    private readonly options: Pick<AgentOptions, 'backup' | 'backup_sync'>,
+  ) {
+    const { url = '', retain_ms = Infinity } = options.backup ?? {};
+    const retain_s = retain_ms === Infinity ? 0 : Math.ceil(retain_ms / 1000);
+    this.#own = { target: digest(url), key: '', retain_s, sync: options.backup_sync === true };
+  }
+
+  get own(): SharedSettings {
+    return this.#own;
+  }
+
+  /** Reads the key. If that fails, the uploader reports the cause. */
+  async open(): Promise<void> {
+    const { key_file } = this.options.backup ?? {};
+    if (key_file === undefined) return;
+    const secret = await readFile(key_file, 'latin1').catch(() => '');
+    this.#own = { ...this.#own, key: digest(`paxosd-backup-key ${secret.trim()}`) };
+  }
+
+  greeted(from: AgentIndex, { backup, witness }: Pick<Greeting, 'backup' | 'witness'>): void {
+    // A witness never leads, so it needs no backup settings.
+    if (witness === true) this.#peers.delete(from);
+    else this.#peers.set(from, backup);
+  }
+
+  /** The settings of a member; undefined if it has no backup, or has not reported them. */
+  of(member: AgentIndex): SharedSettings | undefined {
+    return member === this.state.config.self ? this.#own : this.#peers.get(member);
+  }
+
+  /** The longest retention of any member, so that a node with a forgotten flag deletes no history. */
+  get retain_ms(): number {
+    const all = [this.#own, ...this.#members.map(([, theirs]) => theirs)];
+    const same = all.flatMap((one) => (one?.target === this.#own.target ? [one.retain_s || Infinity] : []));
+    return Math.max(...same) * 1000;
+  }
+
+  /** One problem for each member whose flags differ. */
+  get problems(): [key: string, BackupProblem][] {
+    return this.#members.flatMap(([peer, theirs]) => {
+      const [text, effect] = this.#difference(theirs) ?? [];
+      if (text === undefined) return [];
+      const problem = { text: `Node ${peer + 1} ${text}.`, advice: `${effect}. ${SAME_FLAGS}` };
+      return [[problem.text, problem]];
+    });
+  }
+
+  get #members(): [AgentIndex, SharedSettings | undefined][] {
+    const { membership } = this.state.learner;
+    return [...this.#peers].filter(([peer]) => (memberAt(membership, peer)?.role ?? 'gone') !== 'gone');
+  }
+
+  #difference(theirs: SharedSettings | undefined): readonly [text: string, effect: string] | undefined {
+    const own = this.#own;
+    if (theirs?.target !== own.target)
+      return ['has a different --backup-to, or none', 'This backup stops while that node leads'];
+    if (theirs.key !== own.key)
+      return ['has a different --backup-key', 'The backup fails while a node with the wrong key leads'];
+    if (theirs.sync !== own.sync && this.state.learner.membership.voters.length <= 2)
+      return [
+        theirs.sync ? 'runs with --backup-sync, but this node does not' : 'runs without --backup-sync',
+        'While the node without it runs alone, the loss of its disk can lose acknowledged writes',
+      ];
+    if (theirs.retain_s !== own.retain_s)
+      return ['has a different --backup-retain', 'The leader applies the longest period that it knows of'];
+    return undefined;
+  }
+}

@@ -1,0 +1,35 @@
+import { expect } from 'chai';
+import { agentIndex } from '../../../src/core/types/ids.js';
+import type { Greeting } from '../../../src/core/types/message.js';
+import { MemberSettings, type SharedSettings } from '../../../src/server/backup/member-settings.js';
+import { DAY_MS } from '../../../src/server/backup/status.js';
+import { OneAgent } from '../../support/one-agent.js';
+
+/** The settings of a node with `--backup-sync` that a peer with these differences has greeted. */
+function greetedBy(changes: Partial<SharedSettings>, voters = 2): MemberSettings {
+  const backup = { url: 's3://acme/notes', retain_ms: 7 * DAY_MS };
+  const settings = new MemberSettings(new OneAgent(0, voters).state, { backup, backup_sync: true });
+  settings.greeted(agentIndex(1), { backup: { ...settings.own, ...changes } } as Greeting);
+  return settings;
+}
+
+const problems = (settings: MemberSettings): string[] => settings.problems.map(([, { text }]) => text);
+
+describe('continuous backup: the flags of other members', () => {
+  it('reports each difference that matters after a failover', () => {
+    const differences = [{}, { target: 'other' }, { key: 'other' }, { sync: false }, { retain_s: 1 }];
+    expect(differences.map((changes) => problems(greetedBy(changes)))).to.deep.equal([
+      [],
+      ['Node 2 has a different --backup-to, or none.'],
+      ['Node 2 has a different --backup-key.'],
+      ['Node 2 runs without --backup-sync.'],
+      ['Node 2 has a different --backup-retain.'],
+    ]);
+    expect(problems(greetedBy({ sync: false }, 3))).to.deep.equal([]);
+  });
+
+  it('applies the longest retention of the members that use the same store', () => {
+    const peers = [{ retain_s: 1 }, { retain_s: 30 * 86_400 }, { retain_s: 0 }, { retain_s: 0, target: 'x' }];
+    expect(peers.map((changes) => greetedBy(changes).retain_ms / DAY_MS)).to.deep.equal([7, 30, Infinity, 7]);
+  });
+});
