@@ -1,41 +1,38 @@
 import { Duplex } from 'node:stream';
-import type { Channel } from './channel.js';
+import type { Channel, ChannelListener } from './channel.js';
 
-/** Presents a channel as a stream, for the HTTP parser. A reset appears as the end, with `was_reset` set. */
-export class ChannelStream extends Duplex {
-  /** Whether the channel has delivered all its input. */
-  is_over = false;
+/** Presents a channel as a stream. A reset appears as the end, with `was_reset` set. */
+export class ChannelStream extends Duplex implements ChannelListener {
   was_reset = false;
   readonly #channel: Channel;
-  #onDrain: (() => void) | undefined;
+  #is_over = false;
+  #writeCallback: (() => void) | undefined;
 
   constructor(channel: Channel) {
     super({ allowHalfOpen: true });
     this.#channel = channel;
     this.on('error', () => undefined);
-    const drain = (): void => {
-      const callback = this.#onDrain;
-      this.#onDrain = undefined;
-      callback?.();
-    };
-    const end = (was_reset: boolean): void => {
-      if (this.is_over) return;
-      [this.is_over, this.was_reset] = [true, was_reset];
-      this.push(null);
-    };
-    channel.start({
-      onData: (chunk) => {
-        if (!this.push(chunk)) channel.pause();
-      },
-      onEnd: () => end(false),
-      onReset: () => end(true),
-      onDrain: drain,
-    });
+    channel.start(this);
   }
 
-  /** `http.Agent` calls this when it reuses a connection. */
-  ref(): this {
-    return this;
+  onData(chunk: Buffer): void {
+    if (!this.push(chunk)) this.#channel.pause();
+  }
+
+  onEnd(): void {
+    if (!this.#is_over) this.push(null);
+    this.#is_over = true;
+  }
+
+  onReset(): void {
+    this.was_reset ||= !this.#is_over;
+    this.onEnd();
+  }
+
+  onDrain(): void {
+    const callback = this.#writeCallback;
+    this.#writeCallback = undefined;
+    callback?.();
   }
 
   override _read(): void {
@@ -44,7 +41,7 @@ export class ChannelStream extends Duplex {
 
   override _write(chunk: Buffer, _: BufferEncoding, callback: () => void): void {
     if (chunk.length === 0 || this.#channel.write(chunk)) callback();
-    else this.#onDrain = callback;
+    else this.#writeCallback = callback;
   }
 
   override _final(callback: () => void): void {

@@ -1,10 +1,9 @@
-import { STATUS_CODES, type ClientRequest, type IncomingMessage, type ServerResponse } from 'node:http';
-import { setTimeout as pause } from 'node:timers/promises';
-import { errorCode } from '../../common/errors.js';
+import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Log } from '../../common/logging.js';
 import type { ChannelStream } from './channel-stream.js';
-import { hasBody, isUpgrade, responseHeaders, upgradeHead } from './http-headers.js';
-import type { HttpUpstream } from './http-upstream.js';
+import { hasBody, isUpgrade, responseHeaders, WITHOUT_BODY } from './http-headers.js';
+import type { ResponseHead } from './http-response-parser.js';
+import type { HttpUpstream, UpstreamListener } from './http-upstream.js';
 import type { ProxyCounts } from './limits.js';
 
 /** RFC 9110, section 9.2.2. */
@@ -26,22 +25,20 @@ const RETRY_PAUSE_MS = 100;
 /** After an early response, the rest of the request body is discarded for this long. */
 const DISCARD_MS = 5_000;
 
+/** Retained chunks are joined at this number, because each costs far more memory than one byte. */
+const MAX_RETAINED_CHUNKS = 64;
+
 const EMPTY = Buffer.alloc(0);
+const CRLF = Buffer.from('\r\n');
+const LAST_CHUNK = Buffer.from('0\r\n\r\n');
 
 const UNKNOWN = 'The outcome is unknown: the request may or may not have been executed.';
 const FAILURES = {
   lost: [502, 'unknown', `the connection to the program was lost before it responded. ${UNKNOWN}`],
   invalid: [502, 'unknown', `the program sent an invalid HTTP response. ${UNKNOWN}`],
   unavailable: [503, 'not-executed', 'the program is unavailable. The request was not executed; try again.'],
-  malformed: [
-    400,
-    'not-executed',
-    'the request cannot be forwarded, because it contains invalid characters.',
-  ],
+  malformed: [400, 'not-executed', 'the request cannot be forwarded, because its head is invalid.'],
 } as const;
-
-/** `done`: nothing is left to do. Otherwise the client has received nothing yet. */
-type Outcome = 'done' | keyof typeof FAILURES;
 
 /** The client connection on which a request arrived. */
 export interface ExchangeContext {
@@ -60,29 +57,35 @@ export interface ExchangeContext {
 }
 
 /** Forwards one HTTP request and its response, and retries it if that is safe. */
-export class HttpExchange {
+export class HttpExchange implements UpstreamListener {
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
-  readonly #headers: readonly string[];
   readonly #context: ExchangeContext;
+  #request_head: Buffer = EMPTY;
   /** The body sent so far; undefined if the request cannot be retried. */
   #retained: Buffer[] | undefined;
   #retained_bytes = 0;
+  /** The epochs in which the request was sent, and the number of new connections that it has used. */
+  readonly #epochs: number[] = [];
+  #attempts = 0;
   #has_continued = false;
   #is_active = true;
   #is_closed = false;
-  /** Ends the current attempt. */
-  #cancel: (() => void) | undefined;
 
-  constructor(
-    request: IncomingMessage,
-    response: ServerResponse,
-    headers: readonly string[],
-    context: ExchangeContext,
-  ) {
+  /** The state of the current attempt. */
+  #upstream: HttpUpstream | undefined;
+  #leaveDrain: (() => void) | undefined;
+  /** Set until the whole request has been sent. */
+  #stopBody: (() => void) | undefined;
+  /** The part of the response that the client has not received. */
+  #head: ResponseHead | undefined;
+  #chunks: Buffer[] = [];
+  #left_bytes = 0;
+  #is_response_retained = false;
+
+  constructor(request: IncomingMessage, response: ServerResponse, context: ExchangeContext) {
     this.#request = request;
     this.#response = response;
-    this.#headers = headers;
     this.#context = context;
     this.#retained = IDEMPOTENT.has(request.method ?? '') ? [] : undefined;
     context.counts.requests_total++;
@@ -91,35 +94,83 @@ export class HttpExchange {
     response.on('close', () => {
       this.#is_closed = true;
       this.#deactivate();
-      this.#cancel?.();
+      this.#endAttempt()?.close();
     });
   }
 
-  async run(): Promise<void> {
-    const outcome = await this.#attemptRepeatedly();
-    if (outcome !== 'done' && !this.#is_closed) this.#fail(outcome);
+  /** `head` is the result of `requestHead`. */
+  start(head: Buffer | undefined): void {
+    if (head === undefined) return this.#fail('malformed');
+    this.#request_head = head;
+    const reused = this.#context.reuse();
+    if (reused === undefined) this.#connect();
+    else this.#send(reused);
   }
 
-  async #attemptRepeatedly(): Promise<Outcome> {
-    const { counts, reuse, connect } = this.#context;
-    const epochs = new Set<number>();
-    let attempts = 0;
-    for (;;) {
-      const reused = reuse();
-      const upstream = reused ?? (await connect());
-      if (upstream === undefined) return epochs.size === 0 ? 'unavailable' : 'lost';
-      const is_retry = epochs.size > 0;
-      epochs.add(upstream.epoch);
-      if (this.#is_closed || attempts >= MAX_ATTEMPTS + Math.min(MAX_FAILOVERS, epochs.size - 1)) {
+  #connect(): void {
+    const { counts, connect, abort } = this.#context;
+    const epochs = this.#epochs;
+    const onConnected = (upstream: HttpUpstream | undefined): void => {
+      if (upstream === undefined) return this.#fail(epochs.length === 0 ? 'unavailable' : 'lost');
+      const failovers = new Set([...epochs, upstream.epoch]).size - 1;
+      if (this.#is_closed || this.#attempts++ >= MAX_ATTEMPTS + Math.min(MAX_FAILOVERS, failovers)) {
         upstream.close();
-        return 'lost';
+        return this.#fail('lost');
       }
-      if (is_retry) counts.retried_total++;
-      if (reused === undefined) attempts++;
-      const outcome = await this.#attempt(upstream);
-      if (outcome !== 'lost' || this.#retained === undefined) return outcome;
-      await pause(RETRY_PAUSE_MS);
-    }
+      if (epochs.length > 0) counts.retried_total++;
+      this.#send(upstream);
+    };
+    connect().then(onConnected).catch(abort);
+  }
+
+  #send(upstream: HttpUpstream): void {
+    const request = this.#request;
+    this.#upstream = upstream;
+    this.#epochs.push(upstream.epoch);
+    this.#leaveDrain = upstream.drain.enter();
+    const has_body = hasBody(request);
+    // In this order, a body that has arrived with the head leaves in the same system call.
+    if (has_body) request.resume();
+    upstream.send(request.method ?? '', this.#request_head, this);
+    if (has_body) this.#sendBody(upstream);
+  }
+
+  /** Sends the retained part of the body and then the rest. */
+  #sendBody({ channel }: HttpUpstream): void {
+    const request = this.#request;
+    const is_chunked = request.headers['transfer-encoding'] !== undefined;
+    let left_bytes = Number(request.headers['content-length'] ?? Infinity);
+    const write = (chunk: Buffer): void => {
+      if (chunk.length === 0) return;
+      const size = is_chunked ? Buffer.from(`${chunk.length.toString(16)}\r\n`) : undefined;
+      if (!channel.write(size === undefined ? chunk : Buffer.concat([size, chunk, CRLF]))) request.pause();
+      left_bytes -= chunk.length;
+      if (left_bytes === 0) onEnd();
+    };
+    const onData = (chunk: Buffer): void => {
+      this.#retained_bytes += chunk.length;
+      if (this.#retained_bytes > MAX_RETAINED_BYTES) this.#retained = undefined;
+      if (this.#retained !== undefined) retain(this.#retained, chunk);
+      write(chunk);
+    };
+    const onEnd = (): void => {
+      if (is_chunked) channel.write(LAST_CHUNK);
+      request.off('data', onData).off('end', onEnd);
+      this.#stopBody = undefined;
+    };
+    this.#stopBody = () => request.off('data', onData).off('end', onEnd).pause();
+    request.on('data', onData).on('end', onEnd);
+    for (const chunk of this.#retained ?? []) write(chunk);
+    if (is_chunked && request.readableEnded) onEnd();
+  }
+
+  /** Returns the upstream of the attempt, which the caller must release or close. */
+  #endAttempt(): HttpUpstream | undefined {
+    const upstream = this.#upstream;
+    this.#stopBody?.();
+    this.#leaveDrain?.();
+    this.#upstream = this.#stopBody = this.#leaveDrain = undefined;
+    return upstream;
   }
 
   #deactivate(): void {
@@ -127,120 +178,79 @@ export class HttpExchange {
     this.#is_active = false;
   }
 
-  #attempt(upstream: HttpUpstream): Promise<Outcome> {
-    const { method = '', url = '' } = this.#request;
-    let outgoing: ClientRequest;
-    try {
-      outgoing = upstream.send(method, url, this.#headers);
-    } catch {
-      upstream.close();
-      return Promise.resolve('malformed');
-    }
-    const leaveDrain = upstream.drain.enter();
-    const stopBody = this.#sendBody(outgoing);
-    return new Promise((resolve) => {
-      let is_settled = false;
-      const settle = (outcome: Outcome, keeps_upstream = false): void => {
-        if (is_settled) return;
-        is_settled = true;
-        this.#cancel = undefined;
-        stopBody();
-        leaveDrain();
-        if (!keeps_upstream) upstream.close();
-        if (outcome === 'done' || !this.#response.headersSent) return resolve(outcome);
-        this.#report('the response of the program is incomplete');
-        this.#context.abort();
-        resolve('done');
-      };
-      this.#cancel = () => settle('done');
-      let incoming: IncomingMessage | undefined;
-      outgoing.on('error', (error) => {
-        // Surplus bytes after a complete response do not invalidate it.
-        if (incoming?.complete !== true) settle(errorCode(error).startsWith('HPE_') ? 'invalid' : 'lost');
-      });
-      outgoing.on('continue', () => {
-        if (!this.#has_continued && this.#request.httpVersion !== '1.0') this.#response.writeContinue();
-        this.#has_continued = true;
-      });
-      outgoing.on('upgrade', (response, _, head) => {
-        if (!isUpgrade(this.#request)) return settle('invalid');
-        settle('done', true);
-        this.#deactivate();
-        this.#context.upgrade(upstream.stream, Buffer.concat([upgradeHead(response), head]));
-      });
-      outgoing.on('response', (response) => {
-        incoming = response;
-        // An event stream never finishes, so neither a switchover nor a shutdown waits for it.
-        if (/^text\/event-stream/i.test(response.headers['content-type'] ?? '')) {
-          leaveDrain();
-          this.#deactivate();
-        }
-        this.#receive(response, upstream.stream, (outcome) =>
-          settle(outcome, outcome === 'done' && outgoing.writableEnded),
-        );
-      });
-    });
+  onDrain(): void {
+    this.#request.resume();
   }
 
-  /** Sends the retained part of the body and then the rest. Returns the function that stops sending. */
-  #sendBody(outgoing: ClientRequest): () => void {
-    const request = this.#request;
-    for (const chunk of this.#retained ?? []) outgoing.write(chunk);
-    if (!hasBody(request) || request.readableEnded) {
-      outgoing.end();
-      return () => undefined;
-    }
-    const onData = (chunk: Buffer): void => {
-      this.#retained_bytes += chunk.length;
-      if (this.#retained_bytes > MAX_RETAINED_BYTES) this.#retained = undefined;
-      this.#retained?.push(chunk);
-      if (!outgoing.write(chunk)) request.pause();
-    };
-    const onEnd = (): void => void outgoing.end();
-    const onDrain = (): void => void request.resume();
-    // Sends the head, on which the program may respond before the body arrives.
-    outgoing.on('drain', onDrain).write(EMPTY);
-    request.on('data', onData).on('end', onEnd).resume();
-    return () => {
-      outgoing.off('drain', onDrain);
-      request.off('data', onData).off('end', onEnd).pause();
-    };
+  onContinue(): void {
+    if (!this.#has_continued && this.#request.httpVersion !== '1.0') this.#response.writeContinue();
+    this.#has_continued = true;
   }
 
-  #receive(incoming: IncomingMessage, stream: ChannelStream, settle: (outcome: Outcome) => void): void {
-    const response = this.#response;
-    const { 'content-length': length, 'transfer-encoding': coding } = incoming.headers;
-    const is_retained = this.#retained !== undefined && Number(length) <= MAX_RETAINED_BYTES;
-    const chunks: Buffer[] = [];
-    const writeHead = (): boolean => {
-      if (this.#cancel === undefined) return false;
-      try {
-        if (!response.headersSent)
-          this.#writeHead(incoming.statusCode ?? 0, incoming.statusMessage, responseHeaders(incoming));
-        return true;
-      } catch {
-        settle('invalid');
-        return false;
-      }
-    };
-    incoming.on('error', () => settle('lost'));
-    response.on('drain', () => incoming.resume());
+  onUpgrade(bytes: Buffer): void {
+    if (!isUpgrade(this.#request)) return this.onFailure('invalid');
+    const upstream = this.#endAttempt();
+    this.#deactivate();
+    if (upstream !== undefined) this.#context.upgrade(upstream.upgrade(), bytes);
+  }
+
+  onHead(head: ResponseHead): void {
+    this.#head = head;
+    this.#chunks = [];
+    this.#left_bytes = Number(head.content_length ?? Infinity);
+    this.#is_response_retained = this.#retained !== undefined && this.#left_bytes <= MAX_RETAINED_BYTES;
+    // An event stream never finishes, so neither a switchover nor a shutdown waits for it.
+    if (head.content_type?.startsWith('text/event-stream') === true) {
+      this.#leaveDrain?.();
+      this.#deactivate();
+    }
     // The body of a stream may begin much later. Otherwise the head leaves together with the first bytes.
-    if (length === undefined && writeHead()) response.write(EMPTY);
-    incoming.on('data', (chunk: Buffer) => {
-      if (is_retained) chunks.push(chunk);
-      else if (writeHead() && !response.write(chunk)) incoming.pause();
-    });
-    incoming.on('end', () => {
-      // Without a length, only a normal end of the connection shows that the body is complete.
-      const is_delimited =
-        length !== undefined || coding !== undefined || !mayHaveBody(this.#request, incoming);
-      if (stream.was_reset && !is_delimited) return settle('lost');
-      if (!writeHead()) return;
-      settle('done');
-      if (incoming.rawTrailers.length > 0) response.addTrailers(incoming.trailers);
-      this.#end(chunks.length > 1 ? Buffer.concat(chunks) : chunks[0]);
-    });
+    if (head.content_length === undefined) this.#write(EMPTY);
+  }
+
+  onBody(chunk: Buffer): void {
+    this.#left_bytes -= chunk.length;
+    if (this.#is_response_retained || this.#left_bytes === 0) retain(this.#chunks, chunk);
+    else this.#write(chunk);
+  }
+
+  onComplete(trailers: readonly string[]): void {
+    const request = this.#request;
+    const chunks = this.#chunks;
+    this.#flushHead();
+    if (trailers.length > 0)
+      this.#response.addTrailers(
+        trailers.flatMap((name, i): [string, string][] =>
+          i % 2 === 0 ? [[name, trailers[i + 1] ?? '']] : [],
+        ),
+      );
+    if (this.#stopBody !== undefined) this.#endAttempt()?.close();
+    // A program that has ignored the body would parse it as further requests, and respond to them.
+    else this.#endAttempt()?.release(!WITHOUT_BODY.has(request.method ?? '') || !hasBody(request));
+    this.#end(chunks.length > 1 ? Buffer.concat(chunks) : chunks[0]);
+  }
+
+  onFailure(failure: 'lost' | 'invalid'): void {
+    this.#endAttempt()?.close();
+    if (this.#response.headersSent) {
+      this.#report('the response of the program is incomplete');
+      this.#context.abort();
+    } else if (failure === 'invalid' || this.#retained === undefined) this.#fail(failure);
+    else setTimeout(() => this.#connect(), RETRY_PAUSE_MS);
+  }
+
+  #write(chunk: Buffer): void {
+    const response = this.#response;
+    if (this.#flushHead()) response.on('drain', () => this.#upstream?.channel.resume());
+    if (!response.write(chunk)) this.#upstream?.channel.pause();
+  }
+
+  /** Returns false if the head of the response has been written before. */
+  #flushHead(): boolean {
+    const head = this.#head;
+    this.#head = undefined;
+    if (head !== undefined) this.#writeHead(head.status, head.reason, responseHeaders(head));
+    return head !== undefined;
   }
 
   #writeHead(status: number, reason: string | undefined, headers: string[]): void {
@@ -259,6 +269,7 @@ export class HttpExchange {
   }
 
   #fail(failure: keyof typeof FAILURES): void {
+    if (this.#is_closed) return;
     const [status, outcome, text] = FAILURES[failure];
     const body = Buffer.from(`paxosd: ${text}\n`);
     this.#report(`status ${status}: ${text}`);
@@ -277,6 +288,6 @@ export class HttpExchange {
   }
 }
 
-function mayHaveBody({ method }: IncomingMessage, { statusCode }: IncomingMessage): boolean {
-  return method !== 'HEAD' && statusCode !== 204 && statusCode !== 304;
+function retain(chunks: Buffer[], chunk: Buffer): void {
+  if (chunks.push(chunk) >= MAX_RETAINED_CHUNKS) chunks.push(Buffer.concat(chunks.splice(0)));
 }

@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { formatAddress } from '../../core/types/address.js';
 import { plainHost } from '../../net/common/hosts.js';
+import { hasToken, type ResponseHead } from './http-response-parser.js';
 import type { Endpoints } from './proxy-protocol.js';
 import type { TrustedHosts } from './trusted-hosts.js';
 
@@ -15,8 +16,15 @@ const FRAMING = new Set(['host', 'content-length', 'transfer-encoding']);
 const FORWARDING =
   /^(x[-_]forwarded([-_].*)?|forwarded([-_]for)?|(x[-_])?(real|client|true[-_]client|cluster[-_]client|cf[-_]connecting)[-_]ip)$/;
 
-/** Node.js sends a request with another method and no length in chunks, which some servers reject. */
-const WITHOUT_BODY = new Set(['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE']);
+/** The headers that a trusted load balancer may pass to the program. */
+const TRUSTED = /^(forwarded|x-forwarded-(?!for$|proto$)[a-z-]+)$/;
+
+/** Programs expect no body with these methods. With the others, some require a length. */
+export const WITHOUT_BODY = new Set(['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE']);
+
+const TOKEN = /^[\w!#$%&'*+.^`|~-]+$/;
+const TARGET = /^[!-\xff]+$/;
+const VALUE = /^[\t -~\x80-\xff]*$/;
 
 export function hasBody({ headers }: IncomingMessage): boolean {
   return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
@@ -32,40 +40,47 @@ export function isUpgrade(request: IncomingMessage): boolean {
   return !hasBody(request) && !/\b(h2c?|http|tls)\b/i.test(upgrade);
 }
 
-/** Returns the end-to-end headers for which `isKept` is true, as a flat list of names and values. */
-function endToEnd(message: IncomingMessage, isKept: (name: string) => boolean): string[] {
-  const { rawHeaders: raw, headers } = message;
-  const listed = headers.connection?.toLowerCase().split(/\s*,\s*/) ?? [];
-  const kept: string[] = [];
-  for (let i = 0; i < raw.length; i += 2) {
-    const name = raw[i] ?? '';
-    const lower = name.toLowerCase();
-    const is_hop = HOP_BY_HOP.has(lower) || (listed.includes(lower) && !FRAMING.has(lower));
-    if (!is_hop && lower !== 'content-length' && isKept(lower)) kept.push(name, raw[i + 1] ?? '');
-  }
-  // Node.js re-encodes a Content-Disposition that follows Content-Length, which damages UTF-8 file names.
-  if (headers['content-length'] !== undefined) kept.push('Content-Length', headers['content-length']);
-  return kept;
+/** `name` and the value of `Connection` are in lower case. */
+function isHopByHop(name: string, connection: string): boolean {
+  return HOP_BY_HOP.has(name) || (hasToken(connection, name) && !FRAMING.has(name));
 }
 
-/** Returns the headers that the program receives. `peer` is the other end of the request's connection. */
-export function requestHeaders(request: IncomingMessage, peer: Endpoints, trusted: TrustedHosts): string[] {
-  const { headers, method = '' } = request;
-  const is_trusted = trusted.has(peer.address);
-  const isKept = (name: string): boolean =>
-    !FORWARDING.test(name) || (is_trusted && /^(forwarded|x-forwarded-(?!for$|proto$)[a-z-]+)$/.test(name));
-  const kept = endToEnd(request, isKept);
-  const address = is_trusted
+/**
+ * Returns the head that the program receives, or undefined if the program could parse it differently than
+ * the proxy. `peer` is the other end of the request's connection. `trusted` is given only if it contains
+ * the peer.
+ */
+export function requestHead(
+  request: IncomingMessage,
+  peer: Endpoints,
+  trusted: TrustedHosts | undefined,
+): Buffer | undefined {
+  const { headers, rawHeaders: fields, method = '', url = '' } = request;
+  const { 'content-length': length, 'transfer-encoding': coding } = headers;
+  if (!TOKEN.test(method) || !TARGET.test(url)) return undefined;
+  if (coding !== undefined && (length !== undefined || !/^([\w-]+ *, *)*chunked$/i.test(coding)))
+    return undefined;
+  const connection = headers.connection?.toLowerCase() ?? '';
+  let head = `${method} ${url} HTTP/1.1\r\n`;
+  for (let i = 0; i < fields.length; i += 2) {
+    const name = fields[i] ?? '';
+    const value = fields[i + 1] ?? '';
+    const lower = name.toLowerCase();
+    if (!TOKEN.test(name) || !VALUE.test(value)) return undefined;
+    if (lower === 'transfer-encoding' || isHopByHop(lower, connection)) continue;
+    if (!FORWARDING.test(lower) || (trusted && TRUSTED.test(lower))) head += `${name}: ${value}\r\n`;
+  }
+  const address = trusted
     ? clientIn(listIn(headers['x-forwarded-for']), peer.address, trusted)
     : peer.address;
-  const scheme = is_trusted ? listIn(headers['x-forwarded-proto']).at(-1) : undefined;
-  kept.push('X-Forwarded-For', address, 'X-Real-IP', address, 'X-Forwarded-Proto', scheme ?? 'http');
+  const scheme = (trusted && listIn(headers['x-forwarded-proto']).at(-1)) ?? 'http';
+  head += `X-Forwarded-For: ${address}\r\nX-Real-IP: ${address}\r\nX-Forwarded-Proto: ${scheme}\r\n`;
   if (headers.host === undefined)
-    kept.push('Host', formatAddress({ address: peer.local_address, port: String(peer.local_port) }));
-  if (headers['content-length'] === undefined && !hasBody(request) && !WITHOUT_BODY.has(method))
-    kept.push('Content-Length', '0');
-  if (isUpgrade(request)) kept.push('Connection', 'Upgrade', 'Upgrade', headers.upgrade ?? '');
-  return kept;
+    head += `Host: ${formatAddress({ address: peer.local_address, port: String(peer.local_port) })}\r\n`;
+  if (coding !== undefined) head += `Transfer-Encoding: ${coding}\r\n`;
+  else if (length === undefined && !WITHOUT_BODY.has(method)) head += 'Content-Length: 0\r\n';
+  const mode = isUpgrade(request) ? `Upgrade\r\nUpgrade: ${headers.upgrade}` : 'keep-alive';
+  return Buffer.from(`${head}Connection: ${mode}\r\n\r\n`, 'latin1');
 }
 
 function listIn(value: string | string[] | undefined): string[] {
@@ -93,13 +108,15 @@ function clientIn(chain: readonly string[], peer: string, trusted: TrustedHosts)
 }
 
 /** Returns the headers that the client receives. Node.js chooses the framing for the client's HTTP version. */
-export function responseHeaders(response: IncomingMessage): string[] {
-  const is_chunked = response.headers['transfer-encoding']?.toLowerCase() === 'chunked';
-  return endToEnd(response, (name) => name !== 'transfer-encoding' || !is_chunked);
-}
-
-/** Returns the head of a 101 response as the program sent it. */
-export function upgradeHead({ statusMessage = '', rawHeaders }: IncomingMessage): Buffer {
-  const lines = rawHeaders.map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`));
-  return Buffer.from(`HTTP/1.1 101 ${statusMessage}\r\n${lines.join('')}\r\n`, 'latin1');
+export function responseHeaders({ fields, connection = '', content_length }: ResponseHead): string[] {
+  const kept: string[] = [];
+  for (let i = 0; i < fields.length; i += 2) {
+    const name = fields[i] ?? '';
+    const lower = name.toLowerCase();
+    if (lower !== 'content-length' && lower !== 'transfer-encoding' && !isHopByHop(lower, connection))
+      kept.push(name, fields[i + 1] ?? '');
+  }
+  // Node.js re-encodes a Content-Disposition that follows Content-Length, which damages UTF-8 file names.
+  if (content_length !== undefined) kept.push('Content-Length', content_length);
+  return kept;
 }

@@ -4,8 +4,9 @@ import type { Duplex } from 'node:stream';
 import type { Log } from '../../common/logging.js';
 import { ChannelStream } from './channel-stream.js';
 import { HttpExchange, type ExchangeContext } from './http-exchange.js';
-import { isUpgrade, requestHeaders } from './http-headers.js';
-import { HttpUpstream, MAX_HEAD_BYTES } from './http-upstream.js';
+import { isUpgrade, requestHead } from './http-headers.js';
+import { MAX_HEAD_BYTES } from './http-response-parser.js';
+import { HttpUpstream } from './http-upstream.js';
 import type { ProxyCounts } from './limits.js';
 import type { Endpoints } from './proxy-protocol.js';
 import type { Router } from './router.js';
@@ -87,6 +88,8 @@ class HttpClient {
   readonly #peer: Endpoints;
   readonly #options: HttpProxyOptions;
   readonly #context: ExchangeContext;
+  /** Set if the peer is a trusted load balancer. */
+  readonly #trusted: TrustedHosts | undefined;
   #upstream: HttpUpstream | undefined;
   #requests = 0;
   /** The client has left before the program responded to its upgrade. */
@@ -97,6 +100,7 @@ class HttpClient {
     this.#stream = stream;
     this.#peer = peer;
     this.#options = options;
+    this.#trusted = options.trusted.has(peer.address) ? options.trusted : undefined;
     this.#context = {
       counts,
       log,
@@ -139,8 +143,7 @@ class HttpClient {
   #forward(request: IncomingMessage, response: ServerResponse): void {
     if (!this.#stream.writable) return;
     this.#options.onRequest();
-    const headers = requestHeaders(request, this.#peer, this.#options.trusted);
-    new HttpExchange(request, response, headers, this.#context).run().catch(() => this.#abort());
+    new HttpExchange(request, response, this.#context).start(requestHead(request, this.#peer, this.#trusted));
   }
 
   #relay(upstream: ChannelStream, head: Buffer): void {

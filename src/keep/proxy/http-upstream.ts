@@ -1,11 +1,8 @@
-import { Agent, request, type ClientRequest } from 'node:http';
-import type { Duplex } from 'node:stream';
 import { ChannelStream } from './channel-stream.js';
+import type { Channel } from './channel.js';
 import type { Drain } from './drain.js';
+import { ResponseParser, type ResponseListener } from './http-response-parser.js';
 import type { UpstreamConnection } from './router.js';
-
-/** The limit on the head of a request or response. */
-export const MAX_HEAD_BYTES = 64 * 1024;
 
 /**
  * A connection is reused only this long after its last request began. A program that closes an idle
@@ -13,55 +10,116 @@ export const MAX_HEAD_BYTES = 64 * 1024;
  */
 const REUSE_MS = 1_000;
 
+export interface UpstreamListener extends ResponseListener {
+  /** The response will not be completed. */
+  onFailure(failure: 'lost' | 'invalid'): void;
+  /** Writing may continue after `Channel.write` has returned false. */
+  onDrain(): void;
+}
+
 /** One HTTP connection to the program. It serves a single client connection, one request at a time. */
-export class HttpUpstream extends Agent {
-  readonly stream: ChannelStream;
+export class HttpUpstream {
+  readonly channel: Channel;
   readonly epoch: number;
   readonly drain: Drain;
+  /** Set while a request is in progress. */
+  #listener: UpstreamListener | undefined;
+  #parser: ResponseParser | undefined;
+  /** Set after an upgrade. */
+  #stream: ChannelStream | undefined;
+  #is_open = true;
   #started_ms = 0;
-  /** Set while the connection is idle. */
   #timer: NodeJS.Timeout | undefined;
-  #is_idle = false;
 
   constructor({ channel, epoch, drain }: UpstreamConnection) {
-    super({ keepAlive: true, maxSockets: 1 });
-    this.stream = new ChannelStream(channel);
+    this.channel = channel;
     this.epoch = epoch;
     this.drain = drain;
   }
 
   get is_reusable(): boolean {
-    const { stream, drain } = this;
-    const is_recent = performance.now() - this.#started_ms < REUSE_MS;
-    return this.#is_idle && is_recent && !stream.is_over && stream.writable && !drain.is_active;
+    const is_idle = this.#is_open && this.#listener === undefined && !this.channel.is_broken;
+    return is_idle && !this.drain.is_active && performance.now() - this.#started_ms < REUSE_MS;
   }
 
-  /** Throws if the request cannot be represented. */
-  send(method: string, path: string, headers: readonly string[]): ClientRequest {
-    clearTimeout(this.#timer);
-    this.#is_idle = false;
+  /** Begins a request. The caller writes its body to `channel`, and ends it with `release` or `close`. */
+  send(method: string, head: Buffer, listener: UpstreamListener): void {
+    const is_first = this.#parser === undefined;
+    this.#listener = listener;
+    this.#parser = new ResponseParser(method, listener);
     this.#started_ms = performance.now();
-    const outgoing = request({ agent: this, method, path, headers, maxHeaderSize: MAX_HEAD_BYTES });
-    outgoing.maxHeadersCount = 0;
-    return outgoing;
+    this.channel.write(head);
+    // Input may be queued already, and the caller is not prepared for it before this returns.
+    if (is_first) queueMicrotask(() => this.#start());
+  }
+
+  /** The request and its response are complete. */
+  release(allows_reuse: boolean): void {
+    this.#listener = undefined;
+    if (!allows_reuse || this.#parser?.allows_reuse !== true) this.#end();
+    if (!this.channel.is_closed) this.#timer ??= setTimeout(() => this.#onTimer(), REUSE_MS).unref();
+    this.channel.resume();
+  }
+
+  /** Returns the connection as a stream, after a 101 response. */
+  upgrade(): ChannelStream {
+    clearTimeout(this.#timer);
+    this.#listener = undefined;
+    this.#is_open = false;
+    return (this.#stream = new ChannelStream(this.channel));
   }
 
   /** Closes the connection, with a reset unless it is idle. */
   close(): void {
+    if (this.#stream !== undefined) return void this.#stream.destroy();
     clearTimeout(this.#timer);
-    if (this.#is_idle && this.stream.writable) this.stream.end(() => this.stream.destroy());
-    else this.stream.destroy();
-    this.#is_idle = false;
+    if (this.#listener === undefined) this.#end();
+    this.#listener = undefined;
+    this.#is_open = false;
+    this.#parser?.stop();
+    this.channel.reset();
   }
 
-  override createConnection(): Duplex {
-    return this.stream;
+  /** The channel calls this listener until the end of its current delivery, even after an upgrade. */
+  #start(): void {
+    this.channel.start({
+      onData: (chunk) => (this.#stream === undefined ? this.#onData(chunk) : this.#stream.onData(chunk)),
+      onEnd: () => (this.#stream === undefined ? this.#onEnd(true) : this.#stream.onEnd()),
+      onReset: () => (this.#stream === undefined ? this.#onEnd(false) : this.#stream.onReset()),
+      onDrain: () => (this.#stream ?? this.#listener)?.onDrain(),
+    });
   }
 
-  /** Node.js calls this when the request and the response are complete, and both allow keep-alive. */
-  override keepSocketAlive(): boolean {
-    this.#is_idle = true;
-    this.#timer = setTimeout(() => this.close(), REUSE_MS).unref();
-    return true;
+  #onData(chunk: Buffer): void {
+    // Input without a request must not pass for the next response.
+    if (this.#listener === undefined) return this.close();
+    try {
+      this.#parser?.push(chunk);
+    } catch {
+      this.#fail('invalid');
+    }
+  }
+
+  /** Without a length, only a normal end of the connection shows that the body is complete. */
+  #onEnd(is_normal: boolean): void {
+    if (is_normal) this.#parser?.end();
+    this.#fail('lost');
+    this.close();
+  }
+
+  #fail(failure: 'lost' | 'invalid'): void {
+    this.#listener?.onFailure(failure);
+  }
+
+  #end(): void {
+    this.#is_open = false;
+    this.channel.end();
+  }
+
+  /** One timer serves many requests. */
+  #onTimer(): void {
+    if (this.#listener !== undefined) this.#timer = undefined;
+    else if (this.is_reusable) this.#timer?.refresh();
+    else this.close();
   }
 }

@@ -351,6 +351,69 @@ describe('the proxy in HTTP mode', () => {
       });
     });
 
+  describe('connections to the program', () => {
+    const ok = (body: string): string => `HTTP/1.1 200 OK\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+    const LAST = 'GET /last HTTP/1.0\r\n\r\n';
+
+    // A load balancer sends the requests of different users over one connection.
+    for (const [name, request, head] of [
+      ['HEAD', 'HEAD / HTTP/1.1\r\nHost: a\r\n\r\n', 'HTTP/1.1 200 OK\r\nContent-Length: 43\r\n\r\n'],
+      ['a 304', 'GET / HTTP/1.1\r\nHost: a\r\n\r\n', 'HTTP/1.1 304 OK\r\nContent-Length: 43\r\n\r\n'],
+      ['a GET with a body', 'GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nbody', ok('')],
+    ] as const)
+      it(`does not take late output after ${name} for the next response`, async () => {
+        const port = await rig.tcpProgram((socket) => {
+          let is_used = false;
+          socket.on('data', (chunk: Buffer) => {
+            if (chunk.includes('/last')) socket.write(ok(is_used ? 'stale' : 'fresh'));
+            else if (!is_used) socket.write(head);
+            is_used = true;
+          });
+        });
+        const { entry } = await rig.cluster('on the primary', port, HTTP);
+        expect(await send(entry, `${request}${LAST}`)).to.match(/fresh$/);
+      });
+
+    it('delimits a response with the identity coding, and detects that it was cut off', async () => {
+      const head = 'HTTP/1.1 200 OK\r\nTransfer-Encoding: identity\r\n\r\n';
+      const port = await rig.tcpProgram((socket) =>
+        socket.once('data', (chunk: Buffer) => {
+          if (chunk.includes('/last')) socket.write(`${head}partial`, () => socket.resetAndDestroy());
+          else socket.end(`${head}whole`);
+        }),
+      );
+      const { entry } = await rig.cluster('on the primary', port, HTTP);
+      const client = rig.client(entry);
+      client.write(LAST);
+      expect((await readAll(client)).ending).to.equal('ECONNRESET');
+      expect((await fetchFrom(entry, { headers: { Connection: 'keep-alive' } })).body).to.equal('whole');
+    });
+
+    it('retries a body that has arrived in many chunks', async () => {
+      let requests = 0;
+      const port = await rig.httpProgram((incoming, response) => {
+        if (requests++ > 0) mirror(incoming, response);
+        else incoming.resume().on('end', () => incoming.socket.destroy());
+      });
+      const { entry } = await rig.cluster('on the primary', port, HTTP);
+      const parts = Array.from({ length: 300 }, (_, i) => String(i % 10));
+      const head = 'PUT / HTTP/1.1\r\nHost: a\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n';
+      const text = await send(entry, `${head}${parts.map((part) => `1\r\n${part}\r\n`).join('')}0\r\n\r\n`);
+      expect(text).to.contain(`"body":"${parts.join('')}"`);
+    });
+
+    it('passes trailers, and skips interim responses', async () => {
+      const port = await rig.httpProgram((_, response) => {
+        response.writeEarlyHints({ link: '</a.css>; rel=preload' });
+        response.write('body');
+        response.addTrailers({ Digest: 'abc' });
+        response.end();
+      });
+      const response = await begin((await rig.cluster('on the primary', port, HTTP)).entry);
+      expect([await textOf(response), response.trailers]).to.deep.equal(['body', { digest: 'abc' }]);
+    });
+  });
+
   it('fails no request when a tunnel is replaced because its key was removed', async () => {
     const [program, primary, entry] = [await manual(), await rig.node(HTTP), await rig.node(HTTP)];
     const retire: (() => void)[] = [];

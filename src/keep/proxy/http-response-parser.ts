@@ -1,0 +1,199 @@
+/** The limit on the head of a request or response, and on the trailers or one chunk header of a response. */
+export const MAX_HEAD_BYTES = 64 * 1024;
+
+const STATUS_LINE = /HTTP\/1\.([01]) ([1-9]\d\d)(?: ([\t -~\x80-\xff]*))?\r\n/y;
+const FIELD_LINE = /([\w!#$%&'*+.^`|~-]+):([\t -~\x80-\xff]*)\r\n/y;
+const CHUNK_LINE = /^0*([\da-f]{1,13})[\t ]*(?:;[\t -~\x80-\xff]*)?\r\n$/i;
+const CRLF = Buffer.from('\r\n');
+const EMPTY_LINE = Buffer.from('\r\n\r\n');
+
+export interface ResponseHead {
+  readonly status: number;
+  readonly reason: string;
+  /** Names and values alternate. */
+  readonly fields: readonly string[];
+  /** The values of these headers, in lower case. */
+  readonly connection: string | undefined;
+  readonly content_type: string | undefined;
+  readonly content_length: string | undefined;
+  readonly coding: string | undefined;
+  readonly upgrade: string | undefined;
+}
+
+export interface ResponseListener {
+  onContinue(): void;
+  /** `bytes` is the head of a 101 response and the input after it. Parsing stops. */
+  onUpgrade(bytes: Buffer): void;
+  onHead(head: ResponseHead): void;
+  onBody(chunk: Buffer): void;
+  /** Names and values alternate in `trailers`. */
+  onComplete(trailers: readonly string[]): void;
+}
+
+type Stage = 'head' | 'body' | 'until-end' | 'chunk-size' | 'chunk' | 'chunk-end' | 'trailers' | 'done';
+
+/**
+ * Parses the program's response to one request (RFC 9112). It replaces the HTTP client of Node.js, which
+ * costs more than the rest of the proxy. Requests come from untrusted clients, and are parsed by Node.js.
+ */
+export class ResponseParser {
+  /** Once the response is complete: whether the next input can only be the response to another request. */
+  allows_reuse = false;
+  readonly #listener: ResponseListener;
+  readonly #is_head_request: boolean;
+  #stage: Stage = 'head';
+  /** The rest of the body or of the current chunk. */
+  #left_bytes = 0;
+  /** An incomplete head, chunk header or trailer section. */
+  #partial: Buffer | undefined;
+
+  constructor(method: string, listener: ResponseListener) {
+    this.#listener = listener;
+    this.#is_head_request = method === 'HEAD';
+  }
+
+  /** Throws if the response is invalid. */
+  push(chunk: Buffer): void {
+    const bytes = this.#partial === undefined ? chunk : Buffer.concat([this.#partial, chunk]);
+    this.#partial = undefined;
+    for (let at = 0; at < bytes.length && this.#stage !== 'done';) {
+      const is_data = this.#stage === 'body' || this.#stage === 'chunk' || this.#stage === 'until-end';
+      at = is_data ? this.#readData(bytes, at) : this.#readLines(bytes, at);
+    }
+  }
+
+  /** The program has closed the connection normally. This completes a response that has no length. */
+  end(): void {
+    if (this.#stage === 'until-end') this.#complete(false);
+  }
+
+  /** The listener is not called again. */
+  stop(): void {
+    this.#stage = 'done';
+  }
+
+  #readData(bytes: Buffer, at: number): number {
+    const end = Math.min(bytes.length, at + this.#left_bytes);
+    this.#left_bytes -= end - at;
+    this.#listener.onBody(end - at === bytes.length ? bytes : bytes.subarray(at, end));
+    if (this.#left_bytes > 0) return end;
+    if (this.#stage === 'chunk') this.#stage = 'chunk-end';
+    else if (this.#stage === 'body') this.#complete(end === bytes.length);
+    return end;
+  }
+
+  #readLines(bytes: Buffer, at: number): number {
+    const stage = this.#stage;
+    // Some programs send a line break after a body.
+    if (stage === 'head' && (bytes[at] === CRLF[0] || bytes[at] === CRLF[1])) return at + 1;
+    const is_section = stage === 'head' || (stage === 'trailers' && bytes[at] !== CRLF[0]);
+    const delimiter = is_section ? EMPTY_LINE : CRLF;
+    const found = bytes.indexOf(delimiter, at);
+    const end = found < 0 ? bytes.length : found + delimiter.length;
+    check(end - at <= MAX_HEAD_BYTES);
+    const text = bytes.toString('latin1', at, end);
+    if (found < 0) {
+      // Input in another protocol may never contain the delimiter.
+      check(!/(?<!\r)\n/.test(text));
+      if (stage === 'head' && text.includes('\n')) matchAt(STATUS_LINE, text, 0);
+      this.#partial = bytes.subarray(at);
+    } else if (stage === 'head') this.#onHead(text, bytes, end);
+    else if (stage === 'trailers') this.#complete(end === bytes.length, parseFields(text, 0));
+    else if (stage === 'chunk-end') {
+      check(found === at);
+      this.#stage = 'chunk-size';
+    } else {
+      this.#left_bytes = Number.parseInt(CHUNK_LINE.exec(text)?.[1] ?? '', 16);
+      check(this.#left_bytes >= 0);
+      this.#stage = this.#left_bytes > 0 ? 'chunk' : 'trailers';
+    }
+    return end;
+  }
+
+  #onHead(text: string, bytes: Buffer, end: number): void {
+    const line = matchAt(STATUS_LINE, text, 0);
+    const head = newHead(Number(line[2]), line[3] ?? '', parseFields(text, line[0].length));
+    const { status, connection = '', content_length, coding } = head;
+    if (status === 100) this.#listener.onContinue();
+    if (status === 101) {
+      check(head.upgrade !== undefined && hasToken(connection, 'upgrade'));
+      this.stop();
+      this.#listener.onUpgrade(bytes.subarray(end - text.length));
+    }
+    if (status < 200) return;
+    // The program is never offered another transfer coding.
+    check(coding === undefined || (content_length === undefined && /^(chunked|identity)$/.test(coding)));
+    check(content_length === undefined || /^\d{1,15}$/.test(content_length));
+    this.allows_reuse =
+      !hasToken(connection, 'close') && (line[1] === '1' || hasToken(connection, 'keep-alive'));
+    this.#left_bytes = Number(content_length ?? Infinity);
+    if (this.#is_head_request || status === 204 || status === 304) {
+      // Some programs send the body anyway. It could arrive late, and pass for the next response.
+      if (this.#is_head_request || coding !== undefined || Number(content_length) > 0)
+        this.allows_reuse = false;
+      this.#left_bytes = 0;
+    }
+    if (this.#left_bytes < Infinity) this.#stage = 'body';
+    else this.#stage = coding === 'chunked' ? 'chunk-size' : 'until-end';
+    this.#listener.onHead(head);
+    if (this.#stage === 'body' && this.#left_bytes === 0) this.#complete(end === bytes.length);
+  }
+
+  /** Surplus input after a complete response does not invalidate it. */
+  #complete(is_last_input: boolean, trailers: readonly string[] = []): void {
+    this.allows_reuse &&= is_last_input;
+    this.stop();
+    this.#listener.onComplete(trailers);
+  }
+}
+
+/** Whether a comma-separated list in lower case contains the token. */
+export function hasToken(list: string, token: string): boolean {
+  return list === token || (list.includes(token) && list.split(',').some((item) => item.trim() === token));
+}
+
+function check(condition: boolean): asserts condition {
+  if (!condition) throw new Error('invalid HTTP response');
+}
+
+function matchAt(pattern: RegExp, text: string, at: number): RegExpExecArray {
+  pattern.lastIndex = at;
+  const match = pattern.exec(text);
+  check(match !== null);
+  return match;
+}
+
+/** `text` ends with an empty line. */
+function parseFields(text: string, start: number): string[] {
+  const fields: string[] = [];
+  for (let at = start; at < text.length - CRLF.length;) {
+    const line = matchAt(FIELD_LINE, text, at);
+    fields.push(line[1] ?? '', trimSpaces(line[2] ?? ''));
+    at += line[0].length;
+  }
+  return fields;
+}
+
+/** `trim` would also remove the byte 0xA0, which may end a character in UTF-8. */
+function trimSpaces(text: string): string {
+  let [start, end] = [0, text.length];
+  while (start < end && text.charCodeAt(start) <= 0x20) start++;
+  while (start < end && text.charCodeAt(end - 1) <= 0x20) end--;
+  return text.slice(start, end);
+}
+
+/** The values of a repeated header are joined, so a repeated length or coding is invalid. */
+function newHead(status: number, reason: string, fields: readonly string[]): ResponseHead {
+  const join = (earlier: string | undefined, value = ''): string =>
+    earlier === undefined ? value.toLowerCase() : `${earlier},${value.toLowerCase()}`;
+  let connection, content_type, content_length, coding, upgrade;
+  for (let i = 0; i < fields.length; i += 2) {
+    const name = fields[i]?.toLowerCase();
+    if (name === 'connection') connection = join(connection, fields[i + 1]);
+    else if (name === 'content-type') content_type = join(content_type, fields[i + 1]);
+    else if (name === 'content-length') content_length = join(content_length, fields[i + 1]);
+    else if (name === 'transfer-encoding') coding = join(coding, fields[i + 1]);
+    else if (name === 'upgrade') upgrade = join(upgrade, fields[i + 1]);
+  }
+  return { status, reason, fields, connection, content_type, content_length, coding, upgrade };
+}
