@@ -1,8 +1,11 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { get as httpGet, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
+import { finished } from 'node:stream/promises';
+import { errorCode } from '../../src/common/errors.js';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import { balancedRequest, requestAt, type Backend } from '../keep/proxy/balancer.js';
@@ -130,6 +133,31 @@ describe('integration: the proxy in HTTP mode', function () {
       expect((await get.result).status).to.equal(200);
     },
   );
+
+  itIfEvery('resets a response without a length when the program is killed or moved', async () => {
+    const all = await cluster({ nodes: 3, starting: [] });
+    const machines = await startMachines(all, '--front-drain-ms', '100');
+    const endings = async (interrupt: (pid: number) => unknown): Promise<string[]> => {
+      let pid = 0;
+      const results: Promise<string>[] = [];
+      for (const { port } of machines) {
+        const request = httpGet({ host: '127.0.0.1', port, path: '/stream', agent: false });
+        const [response] = (await once(
+          request.on('error', () => undefined),
+          'response',
+        )) as [IncomingMessage];
+        results.push(finished(response).then(() => 'end', errorCode));
+        pid = Number(String((await once(response, 'data'))[0]));
+      }
+      await interrupt(pid);
+      return Promise.all(results);
+    };
+    const killed = await endings((pid) => process.kill(pid, 'SIGKILL'));
+    const moved = await endings(async () =>
+      all.command('move-program', (await roles(machines))[1].node.name),
+    );
+    expect([...killed, ...moved]).to.deep.equal(Array(6).fill('ECONNRESET'));
+  });
 
   itIfEvery('stays ready while it holds requests during move-program', async () => {
     const all = await cluster({ nodes: 3, starting: [] });

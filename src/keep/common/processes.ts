@@ -4,7 +4,10 @@ import { hasCode } from '../../common/errors.js';
 /** Reads the state of processes from `/proc`. A process may exit at any point, and then has no state. */
 
 /** The fields of `/proc/PID/stat` that follow the command name. */
-const STAT = { state: 0, parent: 1, session: 3, threads: 17, started: 19 } as const;
+const STAT = { state: 0, parent: 1, session: 3, flags: 6, threads: 17, started: 19 } as const;
+
+/** The kernel sets this flag before it closes the files of a process. */
+const PF_EXITING = 0x4;
 
 export interface ProcessInfo {
   readonly pid: number;
@@ -15,6 +18,7 @@ export interface ProcessInfo {
   /** In clock ticks since boot. It distinguishes processes that had the same pid. */
   readonly started: number;
   readonly is_stopped: boolean;
+  readonly is_exiting: boolean;
 }
 
 /** Returns undefined if the process has exited. */
@@ -38,12 +42,22 @@ export function processInfo(pid: number): ProcessInfo | undefined {
     session: Number(fields[STAT.session]),
     started: Number(fields[STAT.started]),
     is_stopped: state === 'T',
+    is_exiting: (Number(fields[STAT.flags]) & PF_EXITING) !== 0,
   };
 }
 
 export function isStopped(pid: number): boolean {
   try {
     return processInfo(pid)?.is_stopped === true;
+  } catch {
+    return false;
+  }
+}
+
+/** False if the process has begun to exit, or if that cannot be determined. */
+export function isRunning(pid: number): boolean {
+  try {
+    return processInfo(pid)?.is_exiting === false;
   } catch {
     return false;
   }

@@ -1,6 +1,7 @@
-import { createServer, IncomingMessage, ServerResponse, type Server } from 'node:http';
+import { createServer, IncomingMessage, ServerResponse, STATUS_CODES, type Server } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { errorCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { ChannelStream } from './channel-stream.js';
 import { HttpExchange, type ExchangeContext } from './http-exchange.js';
@@ -21,6 +22,17 @@ const KEEP_ALIVE_MS = 620_000;
 
 /** Pipelined requests are forwarded one at a time. A client that queues more is disconnected. */
 const MAX_PIPELINED = 128;
+const MAX_PIPELINED_BYTES = 256 * 1024;
+
+/** The memory that a header's name or value uses in addition to its bytes. */
+const FIELD_OVERHEAD_BYTES = 32;
+
+/** By error code. The status for any other request that cannot be parsed is 400. */
+const REJECTIONS: Readonly<Record<string, number>> = {
+  ERR_HTTP_REQUEST_TIMEOUT: 408,
+  HPE_CHUNK_EXTENSIONS_OVERFLOW: 413,
+  HPE_HEADER_OVERFLOW: 431,
+};
 
 export interface HttpProxyOptions {
   readonly router: Router;
@@ -66,6 +78,7 @@ export class HttpProxy {
         this.#clients.get(request.socket)?.enqueue(request, response),
       );
     server.on('upgrade', (request, socket, head) => this.#clients.get(socket)?.upgrade(request, head));
+    server.on('clientError', (error, socket) => this.#clients.get(socket)?.reject(error));
     // The server never listens by itself. This event starts its check of `headersTimeout`.
     server.emit('listening');
     this.#server = server;
@@ -91,9 +104,14 @@ class HttpClient {
   /** Set if the peer is a trusted load balancer. */
   readonly #trusted: TrustedHosts | undefined;
   #upstream: HttpUpstream | undefined;
-  #requests = 0;
+  /** The response in progress. */
+  #response: ServerResponse | undefined;
+  /** The number of pipelined requests that wait, and the size of their heads. */
+  #queued = 0;
+  #queued_bytes = 0;
   /** The client has left before the program responded to its upgrade. */
   readonly #cancelUpgrade = (): void => this.#abort();
+  readonly #onFinish = (): void => (this.#response = undefined);
 
   constructor(stream: Socket | ChannelStream, front: number, peer: Endpoints, options: HttpProxyOptions) {
     const { router, counts, log, isClosing } = options;
@@ -117,20 +135,48 @@ class HttpClient {
     // Node.js calls this after the last response. Its own version resets a client that is still sending.
     Object.assign(stream, { destroySoon: () => this.#end() });
     stream.on('close', () => this.#upstream?.close());
+    // Node.js responds to a half-close with its own, which would end a partial response normally.
+    stream.on('end', () => {
+      if (this.#response?.headersSent === true && !this.#response.writableEnded) this.#abort();
+    });
   }
 
   enqueue(request: IncomingMessage, response: ServerResponse): void {
-    if (++this.#requests > MAX_PIPELINED) return this.#abort();
-    response.on('finish', () => this.#requests--);
+    if (response.socket !== null) return this.#forward(request, response);
+    const size = (sum: number, text: string): number => sum + text.length + FIELD_OVERHEAD_BYTES;
+    const bytes = request.rawHeaders.reduce(size, request.url?.length ?? 0);
+    this.#queued_bytes += bytes;
+    if (++this.#queued >= MAX_PIPELINED || this.#queued_bytes > MAX_PIPELINED_BYTES) return this.#abort();
+    const forward = (): void => {
+      this.#queued--;
+      this.#queued_bytes -= bytes;
+      this.#forward(request, response);
+    };
     // Node.js assigns the socket when the previous response is complete.
-    if (response.socket !== null) this.#forward(request, response);
-    else response.once('socket', () => process.nextTick(() => this.#forward(request, response)));
+    response.once('socket', () => process.nextTick(forward));
+  }
+
+  /**
+   * The client's input cannot be parsed. While an earlier request is in progress, an error status would pass
+   * for its response, although it may have been executed, and a normal end would truncate that response.
+   */
+  reject(error: Error): void {
+    const response = this.#response;
+    const is_own_body = response?.req.complete === false && !response.headersSent;
+    if (!this.#stream.writable || (this.#is_busy && !is_own_body)) return this.#abort();
+    const status = REJECTIONS[errorCode(error)] ?? 400;
+    this.#stream.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\n\r\n`);
+    this.#stream.destroy();
+  }
+
+  get #is_busy(): boolean {
+    return this.#queued > 0 || this.#response !== undefined;
   }
 
   /** Node.js has detached the connection. If the program declines the upgrade, its response is the last. */
   upgrade(request: IncomingMessage, head: Buffer): void {
     const stream = this.#stream;
-    if (this.#requests > 0) return this.#abort();
+    if (this.#is_busy) return this.#abort();
     if (head.length > 0) stream.unshift(head);
     const response = new ServerResponse(request);
     response.shouldKeepAlive = false;
@@ -142,6 +188,7 @@ class HttpClient {
 
   #forward(request: IncomingMessage, response: ServerResponse): void {
     if (!this.#stream.writable) return;
+    this.#response = response.on('finish', this.#onFinish);
     this.#options.onRequest();
     new HttpExchange(request, response, this.#context).start(requestHead(request, this.#peer, this.#trusted));
   }

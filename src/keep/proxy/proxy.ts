@@ -47,7 +47,9 @@ export interface ProxySettings {
 }
 
 export interface ProxyOptions
-  extends ProxySettings, Pick<RouterOptions, 'upstream' | 'isProgram' | 'onOutput' | 'isPaced' | 'peers'> {
+  extends
+    ProxySettings,
+    Pick<RouterOptions, 'upstream' | 'isProgram' | 'isRunning' | 'onOutput' | 'isPaced' | 'peers'> {
   /** By front. */
   readonly listen: readonly Address[];
   readonly max_connections: number;
@@ -238,6 +240,7 @@ export class ProgramProxy {
 
   close(): void {
     for (const server of this.#servers.splice(0)) server.close();
+    for (const client of this.#clients) if (client.writableLength > 0) resetNow(client);
     // This closes idle connections normally. A reset would discard the end of a response in the kernel.
     this.#http?.close();
     for (const client of this.#clients) resetNow(client);

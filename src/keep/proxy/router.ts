@@ -52,6 +52,8 @@ export interface RouterOptions extends Gate {
   readonly upstream: (front: number) => Upstream | undefined;
   /** Whether the local listener belongs to the program (R7). */
   readonly isProgram: (front: number) => boolean;
+  /** Whether the process that listens there has not begun to exit. */
+  readonly isRunning: (front: number) => boolean;
   /** Undefined until the node has joined the cluster. */
   readonly peers: () => TunnelDialer | undefined;
   /** How long a client waits for a primary. */
@@ -234,7 +236,7 @@ export class Router {
     });
     if (!state.is_reachable && performance.now() < state.next_ms) return undefined;
     state.next_ms = Infinity;
-    const gate = type === 'here' ? this.#options : undefined;
+    const gate = type === 'here' ? this.#gateFor(front, upstream, () => channel.abort()) : undefined;
     const { channel, connected } = SocketChannel.connect(address, state.timeout_ms, gate);
     const channels = type === 'here' ? this.#local : this.#direct;
     channels.add(channel);
@@ -245,6 +247,20 @@ export class Router {
     state.next_ms = performance.now() + MIN_PAUSE_MS;
     state.timeout_ms = Math.min(2 * state.timeout_ms, MAX_DIAL_MS);
     return undefined;
+  }
+
+  /**
+   * The kernel closes the connections of an exiting program normally. In HTTP mode such an end is turned into
+   * a reset, or the proxy would mark a truncated response without a length as complete.
+   */
+  #gateFor(front: number, upstream: Upstream, abort: () => void): Gate {
+    const options = this.#options;
+    if (options.fronts[front]?.mode !== 'http') return options;
+    const isServing = (): boolean => this.#isCurrent(front, upstream) && options.isRunning(front);
+    return {
+      ...options,
+      onOutput: (bytes, send) => options.onOutput(bytes, bytes > 0 || isServing() ? send : abort),
+    };
   }
 
   /**

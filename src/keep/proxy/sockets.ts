@@ -43,9 +43,9 @@ export function wasReset(socket: Socket): boolean {
   }
 }
 
-/** Resets the connection. After a half-close it is only closed, because the stream was complete. */
+/** Resets the connection. Once all output and a half-close are sent, it is only closed: the stream is complete. */
 export function resetNow(socket: Socket): void {
-  if (socket.writableEnded || socket.connecting) socket.destroy();
+  if ((socket.writableEnded && socket.writableLength === 0) || socket.connecting) socket.destroy();
   else if (!socket.destroyed) socket.resetAndDestroy();
 }
 

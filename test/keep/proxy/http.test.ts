@@ -414,6 +414,62 @@ describe('the proxy in HTTP mode', () => {
     });
   });
 
+  describe('a response that is interrupted', () => {
+    /** Starts a response without a length, and resolves once the client has its beginning. */
+    async function partial(options: Partial<ProxyOptions> = {}) {
+      const sockets: Socket[] = [];
+      const port = await rig.tcpProgram((socket) =>
+        socket.once('data', () => sockets.push(socket) && socket.write('HTTP/1.0 200 OK\r\n\r\npartial')),
+      );
+      const { primary, entry } = await rig.cluster('through a tunnel', port, { ...HTTP, ...options });
+      const client = rig.client(entry);
+      const ending = readAll(client).then((result) => result.ending);
+      client.write('GET / HTTP/1.0\r\n\r\n');
+      await once(client, 'data');
+      return { primary, client, ending, program: sockets[0]! };
+    }
+
+    it('ends with a reset if the program exits', async () => {
+      const { program, ending } = await partial({ isRunning: () => false });
+      program.end();
+      expect(await ending).to.equal('ECONNRESET');
+    });
+
+    it('ends with a reset if the program is being stopped', async () => {
+      const { primary, program, ending } = await partial();
+      primary.upstream = undefined;
+      program.end();
+      expect(await ending).to.equal('ECONNRESET');
+    });
+
+    it('ends with a reset if the client half-closes, or sends invalid input', async () => {
+      const [first, second] = [await partial(), await partial()];
+      first.client.end();
+      second.client.write('invalid\r\n');
+      expect([await first.ending, await second.ending]).to.deep.equal(['ECONNRESET', 'ECONNRESET']);
+    });
+
+    it('is not replaced by the error status for later input', async () => {
+      const program = await manual();
+      const client = rig.client((await rig.cluster('on the primary', program.port, HTTP)).entry);
+      client.write('POST / HTTP/1.1\r\nHost: a\r\n\r\n');
+      await program.next();
+      client.write('invalid\r\n');
+      expect(await readAll(client)).to.deep.equal({ text: '', ending: 'ECONNRESET' });
+    });
+  });
+
+  it('rejects an oversized head and an invalid chunk, and limits the size of pipelined requests', async () => {
+    const node = await rig.node(HTTP);
+    const head = (bytes: number): string => `GET / HTTP/1.1\r\nHost: a\r\nA: ${'x'.repeat(bytes)}\r\n\r\n`;
+    expect(await send(node, head(66_000))).to.match(/^HTTP\/1.1 431/);
+    expect(await send(node, 'PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\nx\r\n')).to.match(
+      /^HTTP\/1.1 400/,
+    );
+    for (const text of [head(1).repeat(129), head(60_000).repeat(6)])
+      expect(await send(node, text)).to.equal('');
+  });
+
   it('fails no request when a tunnel is replaced because its key was removed', async () => {
     const [program, primary, entry] = [await manual(), await rig.node(HTTP), await rig.node(HTTP)];
     const retire: (() => void)[] = [];

@@ -1,6 +1,7 @@
 """A SQLite web program for tests of the proxy: program.py DATABASE PORT
 
 POST /ID inserts a row. GET / returns all IDs, and GET /address the client's address.
+GET /stream sends the program's pid in a response without a length, and never finishes it.
 A request with the header X-Wait-For creates the file NAME.waiting, and responds once the file NAME exists.
 """
 
@@ -26,6 +27,9 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         if self.path == "/address":
             self.respond(self.headers.get("X-Forwarded-For", "none"))
+        elif self.path == "/stream":
+            self.wfile.write(f"HTTP/1.0 200 OK\r\n\r\n{os.getpid()}".encode())
+            self.rfile.read()
         else:
             self.respond(execute("select id from writes"))
 

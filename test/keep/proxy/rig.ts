@@ -78,6 +78,7 @@ export class Rig {
       log: (_, code) => void node.codes.push(code),
       upstream: () => node.upstream,
       isProgram: () => true,
+      isRunning: () => true,
       onOutput: (_, send) => {
         const no = gate.add(send);
         if (node.is_withholding) node.withheld.push(no);

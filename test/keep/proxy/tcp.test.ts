@@ -12,6 +12,7 @@ import {
   MIN_BUFFER_BYTES,
 } from '../../../src/keep/proxy/limits.js';
 import { MIN_PAUSE_MS } from '../../../src/keep/proxy/router.js';
+import { resetNow } from '../../../src/keep/proxy/sockets.js';
 import { freePorts } from '../../support/cluster-ports.js';
 import { eventually } from '../../support/process.js';
 import { local, promote, readAll, Rig, ROUTES } from './rig.js';
@@ -31,6 +32,15 @@ describe('the proxy in TCP mode', () => {
   const rig = Rig.forEach();
   const greeter = (text: string): Promise<number> => rig.tcpProgram((socket) => socket.write(text));
   const firstText = async (socket: Socket): Promise<string> => String((await once(socket, 'data'))[0]);
+
+  it('resets a connection whose half-close still waits behind its output', async () => {
+    const port = await rig.tcpProgram((socket) =>
+      socket.once('data', () => resetNow(socket.end(Buffer.alloc(32 * 1024 * 1024)))),
+    );
+    const client = rig.client({ port });
+    client.write('request');
+    expect((await readAll(client)).ending).to.equal('ECONNRESET');
+  });
 
   for (const route of ROUTES)
     describe(route, () => {
