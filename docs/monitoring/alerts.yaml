@@ -84,6 +84,16 @@ groups:
             An upgrade is incomplete. "paxosd members" shows how the new version compares and how many more nodes it needs.
             Upgrade the other nodes, or roll this one back.
 
+      - alert: PaxosdPendingLimit
+        expr: max by (job) (paxosd_pending_usage_ratio) > 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Pending alarms and calls of {{ $labels.job }} use {{ $value | humanizePercentage }} of their limit.
+          description: >-
+            At 100% all writes are refused, although /readyz returns 200. Repair the service whose calls are pending
+            ("paxosd status" names it), or restart the nodes one at a time with a higher --max-pending-bytes.
+
       - alert: PaxosdPairUnprotected
         expr: max by (job, state) (paxosd_pair_state{state!="protected"}) == 1
         for: 5m

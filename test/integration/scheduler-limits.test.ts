@@ -37,6 +37,7 @@ describe('integration: limits of alarms and of the log time', function () {
     expect((await client.read('heard 0')).value).to.equal('[]');
     expect((await client.askAgain({ id, no, value })).value, 'a retry').to.equal(response);
     expect(await scrape(node)).to.match(/^paxosd_pending_bytes 5190$/m);
+    expect(await scrape(node)).to.match(/^paxosd_pending_usage_ratio 1\.267\d*$/m);
     await node.process.logged('pending-limit');
     await untilProblem(node, 'writes are refused');
 

@@ -76,7 +76,7 @@ describe(promtoolTitle('monitoring'), function () {
   });
 
   withPromtool('has rules and a dashboard that ask for what there is', async () => {
-    expect((await promtool(['check', 'rules', ALERTS])).text).to.contain('12 rules found');
+    expect((await promtool(['check', 'rules', ALERTS])).text).to.contain('13 rules found');
     const queries = await dashboardQueries();
     const known = namesIn(await metrics());
     const asked = queries.join().match(/\b(?:paxosd|process|nodejs)_\w+/g) ?? [];
@@ -116,6 +116,16 @@ describe(promtoolTitle('monitoring'), function () {
         ['paxosd_backup_healthy{instance="b",job="paxosd"}', healthy],
       ]);
     expect([await firing(samples(1)), await firing(samples(0))]).to.eql([[], ['PaxosdBackupUnhealthy']]);
+  });
+
+  withPromtool('warns before pending alarms and calls reach their limit', async () => {
+    const samples = (ratio: number): Samples =>
+      new Map([
+        ['paxosd_is_leader{instance="a",job="paxosd"}', 1],
+        ['paxosd_pending_usage_ratio{instance="a",job="paxosd"}', ratio],
+        ['paxosd_pending_usage_ratio{instance="b",job="paxosd"}', 0],
+      ]);
+    expect([await firing(samples(0.7)), await firing(samples(0.9))]).to.eql([[], ['PaxosdPendingLimit']]);
   });
 
   withPromtool('warns of a disk that stays slow, and not of one slow write in an idle night', async () => {

@@ -259,14 +259,19 @@ function application({ app, deciding = null, rollout, entries }: AgentStatus): M
 }
 
 function alarms({ status, alarm_delay: durations }: MetricSources): Metric[] {
-  const open = status.alarms?.open ?? 0;
+  const { open = 0, pending_bytes = 0, max_pending_bytes = Infinity } = status.alarms ?? {};
   const help = "Time from when an alarm is due until the leader's application has processed it.";
   return [
     gauge('alarms_open', 'Pending alarms, reported by the leader.', open),
     gauge(
       'pending_bytes',
       'Size of the pending alarms and calls, reported by the leader. Writes are refused at --max-pending-bytes.',
-      status.alarms?.pending_bytes ?? 0,
+      pending_bytes,
+    ),
+    gauge(
+      'pending_usage_ratio',
+      'paxosd_pending_bytes divided by --max-pending-bytes.',
+      pending_bytes / max_pending_bytes,
     ),
     gauge(
       'log_time_ahead_seconds',
