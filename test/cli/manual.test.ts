@@ -29,6 +29,7 @@ describe('the manual page', () => {
       for (const { names, value } of flags)
         expect(words).to.include([names.join(', '), value].join(' ').trimEnd());
     }
+    expect(words).to.include('--tiebreaker [url]');
     // Of the examples too, as they can be pasted.
     expect(words).to.include('paxosd key new cluster.key once per cluster');
   });

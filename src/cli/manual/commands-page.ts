@@ -47,9 +47,7 @@ function sectionOf(outline: Outline, epilogueOf: Epilogues): string[] {
   const { path, usage, description, summary, places, flags, commands } = outline;
   const shown = flags.filter((flag) => !isHelp(flag));
   const inner = commands.filter((each) => each.path.at(-1) !== 'help');
-  const explained = places
-    .filter(({ help }) => help !== '')
-    .map(({ term, help }) => ({ names: [term], value: undefined, help }));
+  const explained = places.filter(({ help }) => help !== '');
   const epilogue = epilogueOf(path);
   return [
     `${path.length === 1 ? '##' : '###'} paxosd ${path.join(' ')}`,
@@ -65,10 +63,8 @@ function isHelp({ names }: Flag): boolean {
   return names.includes('--help');
 }
 
-function tableOf(items: readonly Pick<Flag, 'names' | 'value' | 'help'>[]): string {
-  const rows = items.map(
-    ({ names, value = '', help }) => `| \`${`${names.join(', ')} ${value}`.trimEnd()}\` | ${textOf(help)} |`,
-  );
+function tableOf(items: readonly Pick<Flag, 'term' | 'help'>[]): string {
+  const rows = items.map(({ term, help }) => `| \`${term}\` | ${textOf(help)} |`);
   return ['| Argument or flag | Description |', '| --- | --- |', ...rows].join('\n');
 }
 

@@ -6,7 +6,9 @@ export type Kind = 'file' | 'directory' | 'command' | 'text' | readonly string[]
 export interface Flag {
   /** Such as `-h` and `--help`. */
   readonly names: readonly string[];
-  /** Such as `<file>`; undefined for a boolean flag. */
+  /** As shown in the help, such as `--key <file>`. */
+  readonly term: string;
+  /** Such as `<file>`; undefined if the flag requires no value. */
   readonly value: string | undefined;
   readonly kind: Kind;
   /** Includes the default, choices and environment variable. */
@@ -72,7 +74,7 @@ export function outlineOf(command: Command, path: readonly string[] = []): Outli
 function flagOf({ short, long, flags, argChoices }: Option): Omit<Flag, 'help'> {
   const value = /<.*>$/.exec(flags)?.[0];
   const names = [short, long].filter((name) => name !== undefined);
-  return { names, value, kind: argChoices ?? kindOf(value) };
+  return { names, term: flags, value, kind: argChoices ?? kindOf(value) };
 }
 
 function positionalOf(argument: Argument): Omit<Positional, 'help'> {

@@ -46,11 +46,7 @@ function commandsIn({ commands }: Outline): Outline[] {
 
 /** Formats arguments and flags as tagged paragraphs. */
 function itemsOf({ places, flags }: Outline): string[] {
-  const items = [
-    ...places.map(({ term, help }) => [term, help] as const),
-    ...flags.map(({ names, value, help }) => [[names.join(', '), value].join(' ').trimEnd(), help] as const),
-  ];
-  return items.flatMap(([term, help]) => ['.TP', `.B ${escape(term)}`, text(help)]);
+  return [...places, ...flags].flatMap(({ term, help }) => ['.TP', `.B ${escape(term)}`, text(help)]);
 }
 
 /** Formats a preformatted block, such as examples. */
