@@ -73,6 +73,11 @@ describe('paxosd --as', function () {
     expect(await done('bench', base, '--seconds', 1, '--reads', ...as)).to.match(/^answers +[1-9]/m);
     expect(await done('backup', path('copy'), '--ask', base, ...as)).to.include('contains all entries below');
     const next = `127.0.0.1:${base + 1}`;
+    const [key, config] = [path('cluster.key'), path('node.yaml')];
+    await writeFile(config, `data-dir: ${path('new')}\nkey: ${key}\nbackup-key: ${path('unused')}\n`);
+    expect(await done('restore', path('copy'), '--listen', next, '--config', config)).to.include(
+      ` start --config ${config} --data-dir ${path('new')} --key ${key}\n`,
+    );
     const typed = await done('add', next, '--learner', '--ask', base, ...as);
     expect(typed)
       .to.include(` start --join 127.0.0.1:${base} `)

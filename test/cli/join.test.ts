@@ -146,6 +146,9 @@ describe('paxosd start --join', function () {
     const refused = await run('start', ...flagsOf(0));
     expect(refused).to.include({ code: 1 });
     expect(refused.stderr).to.include('disk is mounted').and.include(`replace 1 ${addresses[0]}`);
+    expect(refused.stderr)
+      .to.include(`--config ${path('node.yaml')}`)
+      .and.not.include('--as FILE');
     expect(existsSync(path('node-0', 'identity.json'))).to.equal(false);
     expect(await admin('replace', '1', addresses[0]!, '--ask', addresses[1]!)).to.include({ code: 0 });
     const replacement = start(0);

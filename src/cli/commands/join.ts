@@ -72,7 +72,8 @@ export async function joinCluster(flags: JoinFlags, log: Log): Promise<void> {
     }
     refusals = attempt.is_refusal ? refusals + 1 : 0;
     if (refusals >= MAX_REFUSALS) throw failure(attempt.waiting);
-    if (attempt.waiting !== reported) log('warn', 'join-waits', `waiting to join: ${attempt.waiting}`);
+    if (attempt.waiting !== reported)
+      log('warn', 'join-waits', asTyped(`waiting to join: ${attempt.waiting}`, undefined));
     reported = attempt.waiting;
     await pause(RETRY_MS);
   }

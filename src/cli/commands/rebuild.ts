@@ -19,19 +19,19 @@ import { addressOf, reachableMembers, wholeNumber } from '../arguments/values.js
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
-import { scratchParent, withBackup, type SourceFlags } from './backup-source.js';
+import { isOneOffBackup, scratchParent, withBackup, type SourceFlags } from './backup-source.js';
 import { extractDatabases, extractDirectory, replayProgram, requireAbsent } from './restore-files.js';
 import { runningMembers } from './running-members.js';
 
 const NEXT_STEPS = `
-The result is a single-member cluster with the sessions and responses of the original. Start it, then add members with "paxosd add".
+The result is a single-member cluster with the sessions and responses of the original. Start it, then add members with "paxosd start --join".
 Nodes of the original cluster cannot take part in it. If --listen is the address of an original member, stop the original cluster first.`;
 
 const RESTORE_EXAMPLES = `
 Examples:
   paxosd restore s3://acme/notes --at "2027-01-12 09:30" --database notes.db
   paxosd restore s3://acme/notes --at 10m-ago --listen 10.0.0.1:7001 --data-dir /var/lib/paxosd
-  paxosd restore backup-monday --listen 10.0.0.1:7001 --data-dir /var/lib/paxosd
+  paxosd restore backup-monday --listen 10.0.0.1:7001 --config /etc/paxosd/notes.yaml
 ${NEXT_STEPS}
 Exit codes: 0 success, 1 failure or refusal, 2 usage error.`;
 
@@ -56,6 +56,7 @@ interface RebuildFlags {
   readonly ignoreRunningMembers?: true;
   readonly key?: string;
   readonly insecure?: true;
+  readonly config?: string;
 }
 
 interface RestoreFlags extends Partial<RebuildFlags>, SourceFlags {
@@ -123,7 +124,10 @@ function addRestore(program: Command): void {
     .option('--listen <host:port>', 'address of the new member', addressOf('--listen'));
   withFlags(restore, RESTORE_EXAMPLES);
   restore.options.find(({ long }) => long === '--data-dir')?.makeOptionMandatory(false);
-  restore.action(async (backup: string, flags: RestoreFlags) => {
+  restore.action(async (backup: string, given: RestoreFlags) => {
+    // A node's file has the key of its continuous backup, which a one-off backup does not use.
+    const is_unused = isOneOffBackup(backup) && restore.getOptionValueSource('backupKey') === 'config';
+    const flags = is_unused ? { ...given, backupKey: undefined } : given;
     const { listen, dataDir } = flags;
     if ((flags.database ?? flags.directory) !== undefined) return restoreFiles(backup, flags);
     if (listen === undefined || dataDir === undefined) {
@@ -197,7 +201,7 @@ async function withSources(
 
 async function make(
   sources: readonly RecoverySource[],
-  { listen, dataDir, key, insecure, ignoreRunningMembers }: RebuildFlags,
+  { listen, dataDir, key, insecure, config, ignoreRunningMembers }: RebuildFlags,
 ): Promise<void> {
   reachableMembers(listen, []);
   const keyring = key === undefined ? undefined : await readKeyring(key);
@@ -209,14 +213,19 @@ async function make(
   const had_key = sources.some(({ directory }) => needsKey(directory));
   const { member, entries } = await rebuild(sources, listen, dataDir, had_key || key !== undefined);
   const secured = had_key || key !== undefined ? ['--key', key ?? UNKNOWN_KEY] : [];
-  const next = commandLine([...ownCommand(), 'start', '--data-dir', dataDir, ...secured]);
+  const settings = config === undefined ? [] : ['--config', config];
+  const next = commandLine([...ownCommand(), 'start', ...settings, '--data-dir', dataDir, ...secured]);
   if (secured.length === 0 && insecure === undefined && !isLoopback(listen))
     standardError.write(`paxosd: ${noKeyWarning(listen)}\n`);
   const note = had_key && key === undefined ? `; ${UNKNOWN_KEY} is the cluster key file` : '';
+  const others =
+    config === undefined
+      ? ' with the other flags of the old nodes, such as --app, or --run, --keep and --front'
+      : '';
   print(
     `${dataDir} is now the data directory of member ${member}, a single-member cluster, with all entries below ` +
       `${entries.toLocaleString('en')}.\n` +
-      `Start it with the other flags of the old nodes, such as --app, or --run, --keep and --front${note}:\n  ${next}\n`,
+      `Start it${others}${note}:\n  ${next}\n`,
   );
 }
 

@@ -1,5 +1,6 @@
 import type { Command, Option } from 'commander';
 import { OptionError } from '../../index.js';
+import { suggestConfig } from '../terminal/shell.js';
 import { addressNode, useKey } from './admin-config.js';
 import { readSettings } from './config-file.js';
 import { configurable, flagsOf, parseValues, type ParsedSetting } from './settings.js';
@@ -33,8 +34,21 @@ export function addConfigFlags(program: Command): void {
             command,
             settings.filter(({ option }) => own.includes(option)),
           );
+          if (command.getOptionValueSource('key') === 'config') suggestConfig(path);
         },
       );
+    } else if (name === 'restore') {
+      onConfig(command, "the node's configuration file, for its data directory and keys", async (path) => {
+        const settings = parseValues(await readSettings(path), nodeOptions(program));
+        const is_extracting = ['database', 'directory'].some(
+          (flag) => command.getOptionValue(flag) !== undefined,
+        );
+        const used = is_extracting ? ['--backup-key'] : ['--backup-key', '--data-dir', '--key'];
+        apply(
+          command,
+          settings.filter(({ option }) => used.includes(option.long ?? '')),
+        );
+      });
     } else if (name === 'exec') {
       onConfig(
         command,
