@@ -4,8 +4,11 @@ import { packageFolder } from '../src/server/common/version.js';
 /** The package directory. */
 export const PROJECT = packageFolder();
 
-/** The built command, so that the benchmark measures the shipped code. */
-export const PAXOSD = join(PROJECT, 'dist', 'src', 'cli', 'paxosd.js');
+/**
+ * The built command, so that the benchmark measures the shipped code. BENCH_CHECKOUT names another built
+ * checkout, to compare releases.
+ */
+export const PAXOSD = join(process.env['BENCH_CHECKOUT'] ?? PROJECT, 'dist', 'src', 'cli', 'paxosd.js');
 
 /** The path of a built benchmark program that runs as a separate process. */
 export function benchProgram(name: string): string {

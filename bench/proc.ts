@@ -2,30 +2,53 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { allProcesses, processInfo } from '../src/keep/common/processes.js';
 
 /** Ticks per second in /proc. */
 const TICKS_PER_S = Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 
 const US_PER_S = 1_000_000;
 
-/** Cumulative CPU time of a process, or 0 if it has exited. */
-export function cpu_us(pid: number): number {
+/** Cumulative CPU time of a process and optionally of its reaped children, or 0 if it has exited. */
+export function cpu_us(pid: number, with_children = false): number {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'latin1');
     // The parenthesized name may contain any character. User and system time are the 12th and 13th fields
-    // after it.
+    // after it, followed by those of the children.
     const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
-    return ((Number(fields[11]) + Number(fields[12])) * US_PER_S) / TICKS_PER_S;
+    const ticks = fields.slice(11, with_children ? 15 : 13).reduce((sum, field) => sum + Number(field), 0);
+    return (ticks * US_PER_S) / TICKS_PER_S;
   } catch {
     return 0;
   }
 }
 
+/** These processes and all their descendants. */
+export function descendants(roots: readonly number[]): number[] {
+  const parents = allProcesses().map((pid) => [pid, processInfo(pid)?.parent] as const);
+  const found = new Set(roots);
+  for (const one of found) for (const [pid, parent] of parents) if (parent === one) found.add(pid);
+  return [...found];
+}
+
+/** Cumulative CPU time of these processes and their present and past descendants. */
+export function treeCpu_us(roots: readonly number[]): number {
+  return descendants(roots).reduce((sum, pid) => sum + cpu_us(pid, true), 0);
+}
+
+/** Proportional set size, which divides shared pages among their processes; 0 if the process has exited. */
+export function pss_bytes(pid: number): number {
+  return kibField_bytes(`/proc/${pid}/smaps_rollup`, /^Pss:\s+(\d+) kB/m);
+}
+
 /** Resident memory of a process, or 0 if it has exited. */
 export function rss_bytes(pid: number): number {
+  return kibField_bytes(`/proc/${pid}/status`, /^VmRSS:\s+(\d+) kB/m);
+}
+
+function kibField_bytes(path: string, field: RegExp): number {
   try {
-    const text = readFileSync(`/proc/${pid}/status`, 'latin1');
-    return Number(/^VmRSS:\s+(\d+) kB/m.exec(text)?.[1] ?? 0) * 1024;
+    return Number(field.exec(readFileSync(path, 'latin1'))?.[1] ?? 0) * 1024;
   } catch {
     return 0;
   }

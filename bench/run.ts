@@ -20,10 +20,11 @@ import { backupMemory } from './measures/backup-memory.js';
 import { backup } from './measures/backup.js';
 import { keptDirectory } from './measures/kept-directory.js';
 import { keptLarge } from './measures/kept-large.js';
-import { kept, keptHttp } from './measures/kept.js';
+import { kept, keptDistance, keptHttp } from './measures/kept.js';
 import { nodes } from './measures/nodes.js';
 import { overload } from './measures/overload.js';
 import { peersMeasure } from './measures/peers.js';
+import { POSTGRES_MEASURES } from './measures/postgres.js';
 import { readsMeasure } from './measures/reads.js';
 import { request } from './measures/request.js';
 import { restart } from './measures/restart.js';
@@ -50,6 +51,8 @@ const OTHERS: readonly Measure[] = [
   calls,
   kept,
   keptHttp,
+  keptDistance,
+  ...POSTGRES_MEASURES,
   keptLarge,
   backup,
   backupMemory,

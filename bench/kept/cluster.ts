@@ -7,12 +7,12 @@ import { endWithBench } from '../children.js';
 import { appPid, type BenchCluster } from '../cluster.js';
 import type { Context } from '../context.js';
 import type { BenchNode } from '../node.js';
-import { LOOPBACK, PROJECT } from '../paths.js';
+import { benchProgram, LOOPBACK, PROJECT } from '../paths.js';
 import { freePorts } from '../ports.js';
 import { until } from '../wait.js';
 import { ProgramClient } from './program-client.js';
 
-const PROGRAM = join(PROJECT, 'bench', 'kept', 'program.py');
+export const PROGRAM = join(PROJECT, 'bench', 'kept', 'program.py');
 
 const NODES = 3;
 const START_TIMEOUT_MS = 60_000;
@@ -31,6 +31,14 @@ export interface Placement {
   readonly others: readonly [Machine, ...Machine[]];
 }
 
+export interface KeptOptions {
+  readonly flags?: readonly string[];
+  readonly kept?: 'database' | 'directory';
+  readonly python?: string;
+  /** The simulated round-trip time between the nodes. */
+  readonly round_trip_ms?: number;
+}
+
 /** Three nodes that replicate `program.py`, and a standalone instance of the program. */
 export class KeptCluster {
   /** The port of the standalone program. */
@@ -43,21 +51,20 @@ export class KeptCluster {
     this.bare_port = bare_port;
     this.#cluster = cluster;
     this.#machines = cluster.nodes.map((node, i) => ({ node, front: fronts[i] ?? 0 }));
-    const words = [PROGRAM, join(cluster.folder, 'bare.db'), String(bare_port)];
+    const words = [PROGRAM, join(cluster.folder, 'bare.db'), String(bare_port), 'directory'];
     this.#bare = endWithBench(spawn('python3', words, { stdio: ['ignore', 'ignore', 'inherit'] }));
   }
 
   static async start(
     context: Context,
-    flags: readonly string[] = [],
-    kept: 'database' | 'directory' = 'database',
+    { flags = [], kept = 'database', python = 'python3', round_trip_ms = 0 }: KeptOptions = {},
   ): Promise<KeptCluster> {
     const [bare_port = 0, ...ports] = await freePorts(1 + 2 * NODES);
     const runs = (node: number, folder: string): string[] => {
       const file = join(folder, `machine-${node}`, 'data.db');
       mkdirSync(dirname(file), { recursive: true });
       const port = String(ports[NODES + node]);
-      const run = joinWords(['python3', PROGRAM, file, port]);
+      const run = joinWords([python, PROGRAM, file, port, kept]);
       return [
         '--run',
         run,
@@ -68,7 +75,12 @@ export class KeptCluster {
         ...flags,
       ];
     };
-    return new KeptCluster(await context.freshCluster(NODES, { runs }), ports, bare_port);
+    const delay = {
+      NODE_OPTIONS: `--import ${JSON.stringify(benchProgram('kept/network-delay'))}`,
+      BENCH_DELAY_MS: String(round_trip_ms / 2),
+    };
+    const env = round_trip_ms > 0 ? delay : {};
+    return new KeptCluster(await context.freshCluster(NODES, { runs, env }), ports, bare_port);
   }
 
   get folder(): string {

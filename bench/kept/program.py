@@ -1,23 +1,28 @@
-"""An ordinary SQLite web application: python3 program.py DATABASE PORT. The request path selects the
-action.
+"""An ordinary web application: python3 program.py DATABASE PORT [directory]. DATABASE is a SQLite file or a
+PostgreSQL URL, and the request path selects the action. With "directory", uploads are files instead of rows.
 """
 
+import importlib
 import os
 import sqlite3
 import sys
-import threading
 import uuid
+from collections.abc import Iterator
+from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from typing import Any
 
 DATABASE, PORT = sys.argv[1], int(sys.argv[2])
+HAS_FILES = sys.argv[3:] == ["directory"]
+IS_POSTGRES = DATABASE.startswith("postgresql://")
+KEY, BLOB, PARAMETER = ("bigserial", "bytea", "%s") if IS_POSTGRES else ("integer", "blob", "?")
 
-SCHEMA = """
-pragma journal_mode = wal;
-create table if not exists notes (id integer primary key, text text, written text);
-create index if not exists notes_by_text on notes (text);
-create table if not exists files (id integer primary key, bytes blob);
-"""
+SCHEMA = [
+    f"create table if not exists notes (id {KEY} primary key, text text, written text)",
+    "create index if not exists notes_by_text on notes (text)",
+    f"create table if not exists files (id {KEY} primary key, bytes {BLOB})",
+]
 
 # Rows of 100,000 bytes, half of them incompressible.
 FILES = """
@@ -25,16 +30,33 @@ with recursive numbers (n) as (select 1 union all select n + 1 from numbers wher
 insert into files (bytes) select randomblob(50000) || zeroblob(50000) from numbers
 """
 
-PATIENCE_S = 600
+LARGE = os.urandom(1 << 20)
+BUSY_TIMEOUT_S = 600
 
-own = threading.local()
+pool: list[Any] = []
 
 
-def database() -> sqlite3.Connection:
-    if not hasattr(own, "db"):
-        own.db = sqlite3.connect(DATABASE, timeout=PATIENCE_S, isolation_level=None)
-    db: sqlite3.Connection = own.db
-    return db
+def connect() -> Any:
+    if IS_POSTGRES:
+        connection = importlib.import_module("psycopg2").connect(DATABASE)
+        connection.autocommit = True
+        return connection
+    os.makedirs(os.path.dirname(DATABASE), exist_ok=True)
+    connection = sqlite3.connect(
+        DATABASE, timeout=BUSY_TIMEOUT_S, isolation_level=None, check_same_thread=False
+    )
+    connection.execute("pragma journal_mode = wal")
+    return connection
+
+
+@contextmanager
+def cursor() -> Iterator[Any]:
+    try:
+        connection = pool.pop()
+    except IndexError:
+        connection = connect()
+    yield connection.cursor()
+    pool.append(connection)
 
 
 def new_file() -> Path:
@@ -45,16 +67,22 @@ def new_file() -> Path:
     return directory / name
 
 
-def answer(action: str, argument: str = "", size: str = "") -> object:
-    db = database()
-    if action == "write":
-        db.execute("insert into notes (text, written) values (hex(randomblob(16)), datetime())")
-    elif action == "megabytes":
-        db.execute(FILES, (int(argument),))
-    elif action == "files":
-        for _ in range(int(argument)):
-            new_file().write_bytes(os.urandom(int(size)))
-    return db.execute("select max(id) from notes").fetchone()[0]
+def answer(action: str, argument: str = "", size: str = "") -> bytes:
+    if action == "large":
+        return LARGE
+    with cursor() as db:
+        if action == "write":
+            insert = f"insert into notes (text, written) values ({PARAMETER}, current_timestamp)"
+            db.execute(insert, (os.urandom(16).hex(),))
+        elif action == "megabytes":
+            db.execute(FILES, (int(argument),))
+        elif action == "files":
+            for _ in range(int(argument)):
+                new_file().write_bytes(os.urandom(int(size)))
+        else:
+            db.execute("select max(id) from notes")
+            return str(db.fetchall()).encode()
+    return b"stored"
 
 
 class Requests(BaseHTTPRequestHandler):
@@ -63,13 +91,18 @@ class Requests(BaseHTTPRequestHandler):
     wbufsize = -1
 
     def do_POST(self) -> None:
-        self.respond(str(answer(*self.path.split("/")[1:])).encode())
+        self.respond(answer(*self.path.split("/")[1:]))
 
     def do_PUT(self) -> None:
         left = int(self.headers["content-length"])
-        with new_file().open("wb") as file:
-            while chunk := self.rfile.read(min(left, 65536)):
-                left -= file.write(chunk)
+        if HAS_FILES:
+            with new_file().open("wb") as file:
+                while chunk := self.rfile.read(min(left, 65536)):
+                    left -= file.write(chunk)
+        else:
+            body = self.rfile.read(left)
+            with cursor() as db:
+                db.execute(f"insert into files (bytes) values ({PARAMETER})", (body,))
         self.respond(b"stored")
 
     def respond(self, body: bytes) -> None:
@@ -86,7 +119,13 @@ class Server(ThreadingHTTPServer):
     daemon_threads = True
     request_queue_size = 100
 
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        """A load generator closes its connections without waiting for the last responses."""
+        if not isinstance(sys.exc_info()[1], ConnectionError):
+            super().handle_error(request, client_address)
 
-os.makedirs(os.path.dirname(DATABASE), exist_ok=True)
-database().executescript(SCHEMA)
+
+with cursor() as setup:
+    for statement in SCHEMA:
+        setup.execute(statement)
 Server(("127.0.0.1", PORT), Requests).serve_forever()

@@ -52,7 +52,7 @@ async function withCluster(
   context: Context,
   measure: (cluster: KeptCluster) => Promise<void>,
 ): Promise<void> {
-  const cluster = await KeptCluster.start(context, [], 'directory');
+  const cluster = await KeptCluster.start(context, { kept: 'directory' });
   try {
     await measure(cluster);
   } finally {

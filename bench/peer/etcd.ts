@@ -143,7 +143,7 @@ class Etcd implements Peer {
 
   async run(load: PeerLoad): Promise<PeerResult> {
     const { nodes, pids } = this.#cluster;
-    const before = pids.map(cpu_us);
+    const before = pids.map((pid) => cpu_us(pid));
     const running = run(this.#generator, [
       `-endpoints=${[...nodes.keys()].join(',')}`,
       `-connections=${load.clients}`,
