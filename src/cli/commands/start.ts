@@ -6,7 +6,7 @@ import { levelFrom } from '../../server/common/log.js';
 import { standardError } from '../../server/common/output.js';
 import { aboutReplica } from '../../server/members/program-status.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
-import { configureHeap } from './heap.js';
+import { configureHeap } from '../../common/heap.js';
 import { addBackupFlags, backupOptions, type BackupFlags } from '../arguments/backup-flags.js';
 import { addNodeFlags, agentOptionsFrom, type NodeFlags } from '../arguments/node-flags.js';
 import {
@@ -106,7 +106,7 @@ export function addStart(program: Command): void {
 /** Runs the node and resolves with its exit code. */
 async function start(flags: StartFlags, start_flags: readonly string[] | undefined): Promise<Exit> {
   checkKeepFlags(flags);
-  configureHeap(flags.witness);
+  configureHeap(flags.witness ? 'witness' : flags.keep === undefined ? 'app' : 'program');
   const { dataDir: data_dir, listen, http, httpRequests: http_requests, logFormat: format } = flags;
   const logger = createLogger(levelFrom(process.env), format === undefined ? isatty(2) : format === 'pretty');
   const running: { agent?: Agent } = {};

@@ -5,6 +5,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { runApp, type AppHandler } from 'paxosd/client';
 import { STATE_DAMAGED_EXIT_CODE } from '../../common/exit-codes.js';
+import { configureHeap } from '../../common/heap.js';
 import { runSliced } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import { serveControl } from './control.js';
@@ -15,6 +16,8 @@ import { Replica } from './replica.js';
 const SCRUB_REST_MS = 200;
 const SCRUB_INTERVAL_MS = 600_000;
 const FIRST_SCRUB_MS = 10_000;
+
+configureHeap('program');
 
 const [folder = ''] = process.argv.slice(2);
 const replica = new Replica(folder);

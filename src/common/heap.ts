@@ -2,20 +2,20 @@ import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
 /**
- * Heap growth between full collections, in percent of live data. V8's default is larger: it adds no
- * throughput and costs an overloaded leader about 30 MiB.
+ * For each kind of process: the heap growth between full collections, in percent of live data, and the
+ * maximum size of the young generation.
  */
-const HEAP_GROWTH_PERCENT = 150;
-
-/**
- * Maximum size of the young generation. Node 24 allows 128 MB, which adds no throughput and pushes a leader's
- * memory above 250 MB.
- */
-const MAX_YOUNG_BYTES = 48 * 1024 * 1024;
-
-/** A witness serves no clients and may run on a small machine, so it trades throughput for memory. */
-const WITNESS_HEAP_GROWTH_PERCENT = 20;
-const WITNESS_YOUNG_BYTES = 2 * 1024 * 1024;
+const HEAPS = {
+  /**
+   * V8's default growth costs an overloaded leader about 30 MiB, and the 128 MB young generation of Node 24
+   * pushes its memory above 250 MB. Neither adds throughput.
+   */
+  app: { growth_percent: 150, young_mib: 48 },
+  /** A node with a managed program, and its replica process, have few requests in flight. */
+  program: { growth_percent: 30, young_mib: 4 },
+  /** A witness serves no clients and may run on a small machine. */
+  witness: { growth_percent: 20, young_mib: 2 },
+} as const;
 
 /**
  * Tunes the V8 heap for a long-running node.
@@ -29,12 +29,13 @@ const WITNESS_YOUNG_BYTES = 2 * 1024 * 1024;
  * site survive a collection. A node caches recent entries only briefly, so pretenured entries would retain
  * memory until the next full collection.
  */
-export function configureHeap(is_witness = false): void {
+export function configureHeap(kind: keyof typeof HEAPS = 'app'): void {
+  const { growth_percent, young_mib } = HEAPS[kind];
   setFlagsFromString('--no-allocation-site-pretenuring');
-  setFlagsFromString(
-    `--heap-growing-percent=${is_witness ? WITNESS_HEAP_GROWTH_PERCENT : HEAP_GROWTH_PERCENT}`,
-  );
-  limitYoungSpace(is_witness ? WITNESS_YOUNG_BYTES : MAX_YOUNG_BYTES);
+  setFlagsFromString(`--heap-growing-percent=${growth_percent}`);
+  // Waking the helper threads takes longer than collecting a small young generation.
+  if (kind !== 'app') setFlagsFromString('--no-parallel-scavenge');
+  limitYoungSpace(young_mib * 1024 * 1024);
 }
 
 /**

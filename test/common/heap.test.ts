@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { youngGrowth } from '../../src/cli/commands/heap.js';
+import { youngGrowth } from '../../src/common/heap.js';
 import { urlOf } from '../support/project.js';
 
 const run = promisify(execFile);
 
 /** The module as a literal, for scripts that import it. */
-const HEAP = JSON.stringify(urlOf('dist/src/cli/commands/heap.js').href);
+const HEAP = JSON.stringify(urlOf('dist/src/common/heap.js').href);
 
 /**
  * The room for young objects, in MiB, of a process that keeps many of them: then, after a quiet time, and when it keeps many
