@@ -110,8 +110,8 @@ describe('the package', () => {
 
   it('was built, and its tests with it, from sources that are still there', () => {
     const built = readdirSync('dist', { recursive: true, encoding: 'utf8' });
-    // The bundle is made of others of them.
-    const modules = built.filter((path) => path.endsWith('.js') && path !== 'main.js');
+    // The bundles have no source of their own.
+    const modules = built.filter((path) => path.endsWith('.js') && !['main.js', 'replica.js'].includes(path));
     const orphans = modules.filter((path) => !existsSync(path.replace(/\.js$/, '.ts')));
     expect(orphans, 'their sources are gone: remove dist and build again').to.deep.equal([]);
   });

@@ -1,4 +1,5 @@
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import type { Command } from 'commander';
 import { formatAddress, OptionError, parseAddress, type AgentOptions, type Log } from '../../index.js';
 import { classifyKeepPaths } from '../../keep/program/keep-paths.js';
@@ -19,7 +20,6 @@ import {
   supervisionFrom,
   type SupervisionFlags,
 } from './supervision-flags.js';
-import { packageFolder } from '../../server/common/version.js';
 import { hasReplicated } from '../../keep/program/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../server/common/descriptors.js';
@@ -150,7 +150,7 @@ export function replicaOptions(flags: KeepFlags, data_dir: string): Partial<Agen
 
 /** The command of the replica process, without its directory. */
 export function replicaCommand(): string {
-  return joinWords([process.execPath, join(packageFolder(), 'dist', 'src', 'keep', 'replica', 'main.js')]);
+  return joinWords([process.execPath, fileURLToPath(import.meta.resolve('#replica'))]);
 }
 
 function maxConnections({ frontMaxConnections = DEFAULT_PROXY_CONNECTIONS }: KeepFlags): number {
