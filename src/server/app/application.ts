@@ -28,6 +28,7 @@ import { answerEvent, clientCallbacks, newPace, readerCallbacks, type Dispatcher
 import { Standby } from './divergence/standby.js';
 import { summaryOfConnection, summaryOfProcess, type AppSummary } from './app-summary.js';
 import { ApplyBatcher } from './apply-batcher.js';
+import { ReadCache } from './read-cache.js';
 import { Latch } from '../common/latch.js';
 import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
 
@@ -119,6 +120,8 @@ export class Application {
   #limit: Entry | undefined;
   readonly #batcher: ApplyBatcher;
   readonly #failures = new AppFailures();
+  /** The primary of a managed program repeats one read, its epoch check, for nearly every response. */
+  readonly #reads = new ReadCache();
 
   constructor(options: ApplicationOptions) {
     this.#options = options;
@@ -334,6 +337,7 @@ export class Application {
         role.attached(first, reads);
       },
       onDetached: () => {
+        this.#reads.clear();
         role.detached();
         // A child process is always restarted, whether it was stopped or crashed.
         driver.dispatch({ type: 'app-detached', expected: true });
@@ -356,8 +360,9 @@ export class Application {
           driver.dispatchSoon({ type: 'app-response', entry, value: undefined });
       },
       onReadAnswered: (ticket, value) => {
-        if (this.answers.mayAnswer && !role.waits)
-          driver.dispatchSoon({ type: 'read-answered', ticket, value });
+        if (!this.answers.mayAnswer || role.waits) return;
+        this.#reads.onResponse(ticket, value);
+        driver.dispatchSoon({ type: 'read-answered', ticket, value });
       },
       onTrouble: (trouble) => {
         if (trouble.kind === 'failing' && trouble.entry !== undefined && !role.decides)
@@ -638,8 +643,19 @@ export class Application {
   /** Sends reads to the application once it has received all entries below `index`. */
   read(index: Entry, reads: readonly AppRead[]): void {
     if (this.#process === undefined) return this.#readers?.read(index, reads);
+    if (this.#respondFromCache(index, reads)) return;
     this.#process.read(index, reads);
     if (!this.#leads) this.#batcher.want(index);
+  }
+
+  #respondFromCache(index: Entry, reads: readonly AppRead[]): boolean {
+    const [read] = reads;
+    // Watches evaluate their reads without the core.
+    if (this.#options.is_replica !== true || read === undefined || reads.length > 1 || 'answered' in read)
+      return false;
+    const value = this.answers.mayAnswer && !this.waits ? this.#reads.lookUp(index, read) : undefined;
+    if (value !== undefined) this.#driver?.dispatch({ type: 'read-answered', ticket: read.ticket, value });
+    return value !== undefined;
   }
 
   reads(connection: ClientConnection): boolean {

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { NO_REQUEST } from '../../../src/core/types/decree.js';
-import { connectionId, entry } from '../../../src/core/types/ids.js';
+import { connectionId, entry, readTicket, type ReadTicket } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import { withMutant } from '../../../src/core/types/mutants.js';
 import { ApplicationMetadata } from '../../../src/journal/application-metadata.js';
@@ -12,6 +12,8 @@ import type { ClientConnection } from '../../../src/net/clients/client-listener.
 import { Application } from '../../../src/server/app/application.js';
 import type { Dispatcher } from '../../../src/server/app/dispatcher.js';
 import { MemoryLog } from '../../net/app-source.js';
+import type { Event } from '../../../src/core/types/event.js';
+import type { AppProcessCallbacks } from '../../../src/server/app/runner/app-process.js';
 
 describe('server, application', () => {
   it('has a version once it was checked, also where it connects by itself', async () => {
@@ -140,6 +142,52 @@ describe('server, application', () => {
     application.start();
     return application.can_save;
   }
+
+  type Step = readonly [index: number, request: string] | 'restart';
+
+  /** Submits reads, and returns the tickets of those that reach the application. */
+  function forwardedReads(is_replica: boolean, steps: readonly Step[]): number[] {
+    const forwarded: number[] = [];
+    const answered: unknown[] = [];
+    const dispatch = (event: Event): void =>
+      void (event.type === 'read-answered' && answered.push(event.value));
+    const log = new MemoryLog();
+    let app!: AppProcessCallbacks;
+    const application = new Application({
+      ...{ command: 'kvapp', place: 'all', hang_ms: 1000, log: () => undefined, is_replica },
+      run: ({ callbacks }) => {
+        app = callbacks;
+        const read = (index: number, [{ ticket, value }]: [{ ticket: ReadTicket; value: string }]): void => {
+          forwarded.push(ticket);
+          callbacks.onReadAnswered(ticket, `${value} at ${index}`);
+        };
+        return { status: {}, wake: () => undefined, read } as never;
+      },
+      after: () => () => undefined,
+    });
+    application.attach(log, { dispatch, dispatchSoon: dispatch } as unknown as Dispatcher, () =>
+      log.committed(),
+    );
+    app.onAttached(entry(0), true, false);
+    const reads = steps.filter((step) => step !== 'restart');
+    for (const step of steps) {
+      if (step === 'restart') {
+        app.onDetached(true);
+        app.onAttached(entry(0), true, false);
+      } else
+        application.read(entry(step[0]), [
+          { ticket: readTicket(reads.indexOf(step)), request: NO_REQUEST, value: step[1] },
+        ]);
+    }
+    expect(answered).to.deep.equal(reads.map(([index, value]) => `${value} at ${index}`));
+    return forwarded;
+  }
+
+  it('repeats a read to the replica process only after a new entry or a restart', () => {
+    const steps: Step[] = [[3, 'a'], [3, 'a'], [4, 'a'], [4, 'a'], [4, 'b'], [4, 'b'], 'restart', [4, 'b']];
+    expect(forwardedReads(true, steps)).to.deep.equal([0, 2, 4, 6]);
+    expect(forwardedReads(false, steps)).to.have.length(7);
+  });
 
   it('saves no state while another version decides', () => {
     expect(canSave('old')).to.equal(true);
