@@ -93,7 +93,7 @@ export class Replica {
   readonly #unfit: Set<string>;
   /** The deferred work for the current entry: the changeset write, and all that `finish` must do. */
   #write: (() => Commit | undefined) | undefined;
-  #rest: (() => void) | undefined;
+  #rest: ((is_followed: boolean) => void) | undefined;
   readonly #position: PositionFile;
   /** The first entry needed; 0 if the replica must start from a snapshot or the whole log. */
   readonly first: number;
@@ -167,17 +167,17 @@ export class Replica {
    * Returns the response as soon as it is determined. Writes are deferred until `finish` or the next entry.
    */
   answer(value: string, session: number, entry: number): string {
-    this.finish();
+    this.#finish(true);
     const before = this.#epochs;
     this.store.contents.entry = entry;
     return this.#invalidateOnError(() => {
       const answer = this.#handle(value, session);
       const write = this.#write;
       this.#write = undefined;
-      this.#rest = () => {
+      this.#rest = (is_followed) => {
         if (write !== undefined) this.#note(entry, before, true);
         const commit = write?.();
-        this.#note(entry + 1, this.#epochs);
+        if (!is_followed) this.#note(entry + 1, this.#epochs);
         this.listener?.onApplied(commit);
       };
       return answer;
@@ -185,9 +185,14 @@ export class Replica {
   }
 
   finish(): void {
+    this.#finish(false);
+  }
+
+  /** If another entry follows at once, the position is recorded with that one. */
+  #finish(is_followed: boolean): void {
     const rest = this.#rest;
     this.#rest = undefined;
-    if (rest !== undefined) this.#invalidateOnError(rest);
+    if (rest !== undefined) this.#invalidateOnError(() => rest(is_followed));
   }
 
   /** After an error the state of the files is unknown. */
