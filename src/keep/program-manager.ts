@@ -5,8 +5,10 @@ import { describeError } from '../common/errors.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import { OptionError } from '../server/common/options.js';
+import { afterTimeout } from '../server/common/platform.js';
 import type { ProgramCondition, ProgramReport } from '../server/members/program-status.js';
 import type { ReplicationPeers } from '../server/members/replication-peers.js';
+import { Poller } from './common/poller.js';
 import { admission } from './exec/admission.js';
 import { ExecServer } from './exec/server.js';
 import { Candidates } from './primary/candidates.js';
@@ -43,11 +45,10 @@ import { DirectoryCapture } from './primary/directory-capture.js';
 import { ProgramData, type DataSettings } from './program-data.js';
 
 /**
- * Polling intervals: the other members; the replica, in case inotify is unavailable; this machine's
- * eligibility.
+ * Polling intervals: the other members, during changes and otherwise; this machine's eligibility.
  */
 const MEMBERS_MS = 50;
-const REPLICA_MS = 200;
+const QUIET_MEMBERS_MS = 500;
 const MACHINE_MS = 1_000;
 
 /** The interval between checks while waiting for a local condition. */
@@ -62,8 +63,13 @@ const EARLY_EXIT_MS = 30_000;
 /** A program that becomes unhealthy again within this time of a restart fails over. */
 const RELAPSE_MS = 600_000;
 
-/** These events occur for every response, and change nothing that other members need to know. */
-const FREQUENT: ReadonlySet<ProgramEvent['type']> = new Set(['polled', 'output', 'answered']);
+/** These events occur for every response or poll, and change nothing that other members need to know. */
+function isFrequent(event: ProgramEvent): boolean {
+  const { type } = event;
+  return type === 'timer'
+    ? event.timer === 'poll'
+    : type === 'output' || type === 'polled' || type === 'answered';
+}
 
 /** One `--front`: the proxy's address, and the program's local port. */
 export interface ProxyPorts {
@@ -99,6 +105,12 @@ export class ProgramManager {
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
   readonly #proxy: ProgramProxy;
   readonly #timers = new Map<ProgramTimer, NodeJS.Timeout>();
+  readonly #poller = new Poller({
+    active_ms: MEMBERS_MS,
+    quiet_ms: QUIET_MEMBERS_MS,
+    after: afterTimeout,
+    poll: () => this.#pollMembers(),
+  });
   #peers: ReplicationPeers | undefined;
   #candidates: Candidates | undefined;
   #client: LogClient | undefined;
@@ -116,7 +128,7 @@ export class ProgramManager {
   #replica_version = '';
   #members_text = '';
   #watcher: FSWatcher | undefined;
-  #intervals: NodeJS.Timeout[] = [];
+  #interval: NodeJS.Timeout | undefined;
   #is_stopping = false;
   #is_handed_over = false;
   #is_serving = false;
@@ -209,6 +221,7 @@ export class ProgramManager {
     this.#peers = peers;
     peers.attach({
       report: () => this.#report,
+      onChange: () => this.#poller.wake(),
       moveTo: (target) => this.#proxy.drain(() => this.#moveTo(target)),
       acceptTunnel: (socket) => this.#proxy.acceptTunnel(socket),
     });
@@ -220,11 +233,8 @@ export class ProgramManager {
     await this.#pollMachine();
     await this.#work;
     this.#watcher = watchReplicaState(folder, () => this.#pollReplica());
-    this.#intervals = [
-      setInterval(() => this.#pollReplica(), REPLICA_MS),
-      setInterval(() => this.#pollMembers(), MEMBERS_MS),
-      setInterval(() => void this.#pollMachine(), MACHINE_MS),
-    ];
+    this.#poller.start();
+    this.#interval = setInterval(() => void this.#pollMachine(), MACHINE_MS);
     this.#client = await LogClient.open(peers, (session) => this.#dispatch({ type: 'session', session }));
   }
 
@@ -239,7 +249,8 @@ export class ProgramManager {
       await this.#proxy.drain(() => this.#moveTo(target ?? { node, session }));
     }
     await this.#proxy.finish(() => this.#hasCandidate);
-    for (const timer of [...this.#intervals, ...this.#timers.values()]) clearTimeout(timer);
+    for (const timer of [this.#interval, ...this.#timers.values()]) clearTimeout(timer);
+    this.#poller.stop();
     this.#watcher?.close();
     this.#disconnect();
     const until_ms = performance.now() + LEAVE_MS;
@@ -280,11 +291,13 @@ export class ProgramManager {
     if (this.#events.length > 1) return;
     let has_changed = false;
     for (let next; (next = this.#events[0]) !== undefined; this.#events.shift()) {
-      has_changed ||= !FREQUENT.has(next.type);
+      has_changed ||= !isFrequent(next);
       for (const effect of step(this.#state, next)) this.#execute(effect);
     }
     if (this.#state.primary === undefined && this.#state.program === 'none') this.#closeEpoch();
-    if (has_changed) this.#publish();
+    if (!has_changed) return;
+    this.#publish();
+    this.#poller.wake();
   }
 
   #execute(effect: ProgramEffect): void {
@@ -310,6 +323,7 @@ export class ProgramManager {
       case 'call':
         return void this.#await(effect.ask, this.#client?.request(effect.text));
       case 'send':
+        this.#poller.wake();
         return void this.#send(effect);
       case 'confirmed':
         this.#epoch?.confirm();
@@ -550,9 +564,12 @@ export class ProgramManager {
     if (hasOtherFiles(this.#state)) this.#options.log('error', 'keep-waits', this.#data.settings_fault ?? '');
   }
 
-  #pollMembers(): void {
+  /** Returns whether a failover or a start may be in progress. */
+  #pollMembers(): boolean {
     const [peers, candidates] = [this.#peers, this.#candidates];
-    if (peers === undefined || candidates === undefined) return;
+    if (peers === undefined || candidates === undefined) return true;
+    // In case inotify is unavailable.
+    this.#pollReplica();
     const { epochs, primary } = this.#state;
     try {
       this.#data.pollMembers();
@@ -567,8 +584,15 @@ export class ProgramManager {
     if (text !== this.#members_text) this.#dispatch({ type: 'members', leads, eligible });
     this.#members_text = text;
     candidates.followPrimary();
-    this.#proxy.poll(peers.holder !== undefined);
+    const { holder } = peers;
+    this.#proxy.poll(holder !== undefined);
     peers.look();
+    return (
+      holder === undefined ||
+      leads !== (holder.node === peers.self) ||
+      this.#is_stopping ||
+      this.#proxy.problem !== undefined
+    );
   }
 
   #pollProgram(): void {

@@ -292,6 +292,7 @@ export class Node implements StatusSource {
         if (this.#peers.refusal(from) === undefined) this.#backup.greeted(from, greeting);
         this.#backup_sync?.poll();
         this.#versions.heard(from);
+        this.replication.onReport(from, greeting.keeps);
       },
       onStranger: (from, greeting) => this.#peers.met(from, greeting),
       onDone: (from) => this.#onPeerDone(from),
@@ -527,6 +528,7 @@ export class Node implements StatusSource {
       record,
       ask: queryDigests,
       keeper: this.#responses,
+      is_replica: this.#recovered.options.members_write === true,
       newestState: () => snapshots.newest,
     });
   }
@@ -632,6 +634,7 @@ export class Node implements StatusSource {
     const name = address && formatAddress(address);
     const isSelf = leader === state.config.self;
     this.#monitor.follow(leader);
+    this.replication.onLeader();
     if (!isSelf)
       log('info', 'follow', name === undefined ? 'no leader is known' : `following leader ${name}`);
     this.#callbacks.onLeader(name);

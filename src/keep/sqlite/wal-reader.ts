@@ -13,8 +13,10 @@ import { resolveLinks } from './paths.js';
 import { WriteGuard } from './write-guard.js';
 
 /**
- * The intervals between checks for a waiting checkpoint of the program: when idle, and during checkpoints.
+ * The intervals between checks for a waiting checkpoint of the program: while all commits are checkpointed,
+ * so that it has nothing to wait for; otherwise; and during checkpoints.
  */
+const QUIET_MS = 500;
 const IDLE_MS = 30;
 const BUSY_MS = 1;
 
@@ -133,6 +135,7 @@ export class WalReader {
   /** The error that has ended the epoch. */
   #failure: KeepError | undefined;
   #timer: NodeJS.Timeout | undefined;
+  #tick_ms = 0;
   /** When a changeset was last taken. */
   #taken_ms = performance.now();
   #is_verifying = false;
@@ -382,6 +385,7 @@ export class WalReader {
     const change = new CapturedChangeset({ db, wal: this.#wal }, range);
     this.#open.push(change);
     this.#taken_ms = performance.now();
+    if (this.#tick_ms === QUIET_MS) this.#tickAfter(IDLE_MS);
     this.#checkpointEarly();
     return change;
   }
@@ -489,6 +493,8 @@ export class WalReader {
   }
 
   #tickAfter(delay_ms: number): void {
+    clearTimeout(this.#timer);
+    this.#tick_ms = delay_ms;
     this.#timer = setTimeout(() => this.#tick(), delay_ms).unref();
   }
 
@@ -508,7 +514,9 @@ export class WalReader {
     }
     this.#is_copying ||= performance.now() - this.#taken_ms >= IDLE_CHECKPOINT_MS && this.wal.uncopied > 0;
     const is_busy = is_passing || this.#checkpoint(this.#logged);
-    this.#tickAfter(is_busy ? BUSY_MS : IDLE_MS);
+    const is_quiet =
+      is_logged && this.wal.uncopied === 0 && performance.now() - this.#taken_ms >= IDLE_CHECKPOINT_MS;
+    this.#tickAfter(is_busy ? BUSY_MS : is_quiet ? QUIET_MS : IDLE_MS);
   }
 }
 

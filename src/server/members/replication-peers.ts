@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { sameAddress, type Address } from '../../core/types/address.js';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { AgentIndex } from '../../core/types/ids.js';
 import { indexOf, type Role } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { AgentState } from '../../core/state/state.js';
@@ -73,6 +74,8 @@ export interface ReplicationPeersOptions {
 /** The component of this node that runs the program. */
 export interface LocalProgram {
   readonly report: () => ProgramReport;
+  /** Called when the leader or the report of another member has changed. */
+  readonly onChange: () => void;
   /** Switches over to `target`. Resolves when the program has stopped here, or on a timeout. */
   readonly moveTo: (target: SwitchoverTarget) => Promise<void>;
   /** Serves the clients that another member forwards over `socket`. */
@@ -90,6 +93,7 @@ export class ReplicationPeers {
   readonly #options: ReplicationPeersOptions;
   #last = '';
   #own: ReplicationReport | undefined;
+  readonly #reports = new Map<AgentIndex, string>();
   readonly #watch: ProgramWatch;
   #keeper: LocalProgram | undefined;
   #is_moving = false;
@@ -103,6 +107,18 @@ export class ReplicationPeers {
   /** Registers the component that runs the program on this node. */
   attach(keeper: LocalProgram): void {
     this.#keeper = keeper;
+  }
+
+  /** Call when the leader changes. */
+  onLeader(): void {
+    this.#keeper?.onChange();
+  }
+
+  /** Call with the report in each greeting. */
+  onReport(from: AgentIndex, report: ReplicationReport | undefined): void {
+    const text = JSON.stringify(report);
+    if (text !== this.#reports.get(from)) this.#keeper?.onChange();
+    this.#reports.set(from, text);
   }
 
   /** Updates the record of the current primary. */

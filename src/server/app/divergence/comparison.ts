@@ -50,6 +50,8 @@ export interface ComparisonOptions {
   readonly record: Pick<ResponseDigests, 'end' | 'set' | 'cut'>;
   /** Returns the entry of the newest snapshot. */
   readonly newestState: () => Entry;
+  /** Whether the application is the replica process, which verifies each entry itself. */
+  readonly is_replica?: boolean;
   readonly ask: typeof queryDigests;
   /** Records the responses while this node leads. */
   readonly keeper: Pick<ResponseRecorder, 'start' | 'stop'>;
@@ -109,7 +111,9 @@ export class Comparison {
       void this.poll().then((isMore) => {
         const isWaitedFor = this.#suspect !== undefined || (isMore && !this.is_over);
         const { committed } = this.#options.state.learner;
-        const isBusy = this.is_over && committed - this.#paused_at > MANY_PER_MS * pause_ms;
+        const isBusy =
+          this.is_over &&
+          (this.#options.is_replica === true || committed - this.#paused_at > MANY_PER_MS * pause_ms);
         this.#paused_at = committed;
         this.#wait(isWaitedFor ? SEARCH_PAUSE_MS : isBusy ? BUSY_PAUSE_MS : PAUSE_MS);
       });
