@@ -4,10 +4,11 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { EVERY } from '../faults/support/mode.js';
 import { paxosd, PROJECT, runToEnd } from '../support/process.js';
 
 /** Nodes and clients speak to each other there in every way. `npm run test:keyed` runs all but those that are left out. */
-const SOME = ['handover'];
+const SOME = ['handover', ...(EVERY ? ['snapshot-objects'] : [])];
 const IS_ALL = process.env['KEYED'] === 'every';
 const FILES = IS_ALL ? ['cli/*', 'faults/*', 'integration/*'] : SOME.map((name) => `integration/${name}`);
 
