@@ -4,7 +4,7 @@ import { shown } from './paths.js';
 
 const MIB = 2 ** 20;
 
-/** A file of this size takes about 10 ms to compare. It is reported after this many full comparisons. */
+/** A file of this size is reported after this many full comparisons. */
 const MIN_COSTLY_BYTES = 16 * MIB;
 const MIN_COMPARISONS = 5;
 

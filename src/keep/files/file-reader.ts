@@ -195,9 +195,10 @@ export class FileReader {
       const local = readAt(fd, this.#local.subarray(0, length), offset);
       const stored = contents.read(id, this.#stored.subarray(0, length), offset);
       const stored_size = contents.sizeOf(id);
-      const is_equal = !this.#patches.hasPending(id) && local.equals(stored);
-      for (let at = 0; at < length && !is_equal; at += BLOCK_BYTES) {
+      const is_equal = local.equals(stored);
+      for (let at = 0; at < length; at += BLOCK_BYTES) {
         const was_pending = this.#patches.isPending(id, offset + at);
+        if (is_equal && !was_pending) continue;
         const [block, before] = [local, stored].map((bytes) => bytes.subarray(at, at + BLOCK_BYTES)) as [
           Buffer,
           Buffer,

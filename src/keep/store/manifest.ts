@@ -70,13 +70,14 @@ function objectOf({ contents }: Store, id: number): string {
 /** An object gets its name only when it is durable, because an existing object is never written again. */
 async function addObjects(store: Store, added: readonly number[], directory: string): Promise<void> {
   const { contents } = store;
-  await flushFiles(dirname(store.spool_path), added, (id) => contents.path(id));
+  // A file that keeps changing is copied now, because copying it at its next write would block the replica.
+  const isLinkable = (id: number): boolean => contents.get(id)?.sharing !== 'rewritten';
+  await flushFiles(dirname(store.spool_path), added.filter(isLinkable), (id) => contents.path(id));
   for (const [i, id] of added.entries()) {
     const [from, to] = [contents.path(id), `${directory}/${objectOf(store, id)}`];
     const content = contents.get(id) as Content;
     if (i % FILES_PER_TURN === 0) await turn();
-    // A file that keeps changing is copied now, because copying it at its next write would block the replica.
-    if (content.sharing !== 'rewritten' && share(id, content, from, to)) continue;
+    if (isLinkable(id) && share(id, content, from, to)) continue;
     const temporary = `${to}.new`;
     try {
       await copyFile(from, temporary, constants.COPYFILE_FICLONE);
