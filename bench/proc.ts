@@ -46,6 +46,11 @@ export function rss_bytes(pid: number): number {
   return kibField_bytes(`/proc/${pid}/status`, /^VmRSS:\s+(\d+) kB/m);
 }
 
+/** The highest resident memory of a process so far, or 0 if it has exited. */
+export function peak_rss_bytes(pid: number): number {
+  return kibField_bytes(`/proc/${pid}/status`, /^VmHWM:\s+(\d+) kB/m);
+}
+
 function kibField_bytes(path: string, field: RegExp): number {
   try {
     return Number(field.exec(readFileSync(path, 'latin1'))?.[1] ?? 0) * 1024;

@@ -29,6 +29,7 @@ import { readsMeasure } from './measures/reads.js';
 import { request } from './measures/request.js';
 import { restart } from './measures/restart.js';
 import { values } from './measures/values.js';
+import { witness } from './measures/witness.js';
 import type { Peer, PeerStarter } from './peer/peer.js';
 import { READING_PEERS, startPeer, type PeerName } from './peer/peers.js';
 import { profileSection } from './profile.js';
@@ -56,6 +57,7 @@ const OTHERS: readonly Measure[] = [
   keptLarge,
   backup,
   backupMemory,
+  witness,
   keptDirectory,
   core,
 ];

@@ -10,6 +10,7 @@ import type { Context, Measure } from '../context.js';
 import { BenchNode } from '../node.js';
 import { benchProgram, LOOPBACK, PAXOSD } from '../paths.js';
 import { freePorts } from '../ports.js';
+import { peak_rss_bytes } from '../proc.js';
 import { figure } from '../stats.js';
 import { BenchError, until } from '../wait.js';
 
@@ -65,7 +66,7 @@ async function measure(context: Context, size_mb: number): Promise<string[]> {
     await first.end('SIGTERM');
     await node.start();
     await until('a verification', TIMEOUT_MS, () => verifiedAt(node), POLL_MS);
-    const peaks = [peakBytes(node.pid), peakBytes(uploaderOf(node))];
+    const peaks = [peak_rss_bytes(node.pid), peak_rss_bytes(uploaderOf(node))];
     await node.end('SIGTERM');
     await rm(node.directory, { recursive: true });
     peaks.push(await restore(store, node));
@@ -88,20 +89,11 @@ async function restore(store: string, { name, directory }: BenchNode): Promise<n
   const words = [PAXOSD, 'restore', store, '--listen', name, '--data-dir', directory];
   const child = endWithBench(spawn(process.execPath, words, { stdio: 'ignore' }));
   let peak_bytes = 0;
-  const timer = setInterval(() => (peak_bytes = Math.max(peak_bytes, peakBytes(child.pid ?? 0))), 20);
+  const timer = setInterval(() => (peak_bytes = Math.max(peak_bytes, peak_rss_bytes(child.pid ?? 0))), 20);
   const [code] = (await once(child, 'exit')) as [number | null];
   clearInterval(timer);
   if (code !== 0) throw new BenchError(`paxosd restore exited with ${code}`);
   return peak_bytes;
-}
-
-/** Returns 0 if the process has exited. */
-function peakBytes(pid: number): number {
-  try {
-    return Number(/^VmHWM:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1] ?? 0) * 1024;
-  } catch {
-    return 0;
-  }
 }
 
 function uploaderOf({ pid }: BenchNode): number {

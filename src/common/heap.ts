@@ -35,6 +35,8 @@ export function configureHeap(kind: keyof typeof HEAPS = 'app'): void {
   setFlagsFromString(`--heap-growing-percent=${growth_percent}`);
   // Waking the helper threads takes longer than collecting a small young generation.
   if (kind !== 'app') setFlagsFromString('--no-parallel-scavenge');
+  // The optimizing compiler's code and working memory are a tenth of a witness's total.
+  if (kind === 'witness') for (const flag of ['--optimize-for-size', '--no-opt']) setFlagsFromString(flag);
   limitYoungSpace(young_mib * 1024 * 1024);
 }
 

@@ -155,6 +155,15 @@ describe('core, learner (spec.md, "Commit notifications")', () => {
       expect(agent.learner.retained_length).to.equal(RETAINED_VALUE_LENGTH);
     });
 
+    it('retains no large value on a witness', () => {
+      const agent = newAgent(config(0, 3, { is_witness: true }));
+      for (const [e, length] of [1 << 20, 10].entries())
+        learnChosen(agent.learner, entry(e), decree('v'.repeat(length), 1, e));
+      advance(agent.learner);
+      evict(agent);
+      expect(agent.learner).to.include({ retained: 1, retained_length: 10 });
+    });
+
     it('never lets go of what is not committed', () => {
       const agent = newAgent(config(0));
       for (let e = 1; e < RETAINED_ENTRIES + 50; e++) learnChosen(agent.learner, entry(e), x);

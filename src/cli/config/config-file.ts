@@ -107,7 +107,8 @@ async function parseSettings(text: string, path: string): Promise<Setting[]> {
 function checked(name: string, value: Located): Located {
   const { text, where } = value;
   if (text === '') throw new OptionError(`${where}: ${name} has no value; set one or remove the line`);
-  if (/^[“”‘’„]/.test(text))
+  // Typographic quotes. One such character in the bundle would double the memory that its source occupies.
+  if (/^[\u2018\u2019\u201c-\u201e]/.test(text))
     throw new OptionError(`${where}: ${name}: the value is in typographic quotes; use " or '`);
   return value;
 }

@@ -4,7 +4,7 @@ import { changeMembers } from '../types/membership.js';
 import { isNoOp, sameDecree, type Decree } from '../types/decree.js';
 import { entry as entryOf, type Entry } from '../types/ids.js';
 import { assertInvariant } from '../state/invariants.js';
-import { RETAINED_ENTRIES, RETAINED_VALUE_LENGTH } from '../types/limits.js';
+import { RETAINED_ENTRIES, RETAINED_VALUE_LENGTH, WITNESS_RETAINED_VALUE_LENGTH } from '../types/limits.js';
 import { mutants } from '../types/mutants.js';
 import { systemEntryOf } from '../types/system-entry.js';
 import type { Outbox } from '../state/outbox.js';
@@ -212,12 +212,12 @@ function markSkipped(learner: LearnerState, skip: Entry, at: Entry): void {
 }
 
 /** Evicts entries far below the commit index from memory. They remain in the journal. */
-export function evict(agent: Pick<AgentState, 'learner' | 'acceptor'>): void {
-  const { learner, acceptor } = agent;
+export function evict(agent: Pick<AgentState, 'learner' | 'acceptor' | 'config'>): void {
+  const { learner, acceptor, config } = agent;
+  const max_length = config.is_witness === true ? WITNESS_RETAINED_VALUE_LENGTH : RETAINED_VALUE_LENGTH;
   while (
     learner.retained < learner.committed &&
-    (learner.committed - learner.retained > RETAINED_ENTRIES ||
-      learner.retained_length > RETAINED_VALUE_LENGTH)
+    (learner.committed - learner.retained > RETAINED_ENTRIES || learner.retained_length > max_length)
   ) {
     evictFirst({ learner, acceptor });
   }

@@ -135,6 +135,9 @@ export const RETAINED_ENTRIES = 2048;
  */
 export const RETAINED_VALUE_LENGTH = 16 * 1024 * 1024;
 
+/** A witness has no application that would read its entries. */
+export const WITNESS_RETAINED_VALUE_LENGTH = 256 * 1024;
+
 /** Total length of the responses cached for clients that retry. */
 export const RETAINED_ANSWER_LENGTH = 16 * 1024 * 1024;
 
