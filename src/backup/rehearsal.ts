@@ -153,6 +153,7 @@ interface ProcessPart {
 export function newProcess(
   { program, source, state, take, fail, onAttached = () => undefined }: ProcessPart,
   { timeout_ms: hang_ms, log }: Pick<RehearsalOptions, 'timeout_ms' | 'log'>,
+  timing: { readonly connect_ms?: number } = {},
 ): AppProcess {
   const { command } = program;
   if (command === undefined) throw new Error('a rehearsal needs commands');
@@ -161,7 +162,7 @@ export function newProcess(
   const process = new AppProcess({
     command,
     log,
-    timing: { hang_ms },
+    timing: { ...timing, hang_ms },
     source,
     chooseState: () => Promise.resolve(state),
     // An application with its own database must load the snapshot too.

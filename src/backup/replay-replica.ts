@@ -4,6 +4,7 @@ import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 import { entry as entryOf } from '../core/types/ids.js';
 import { AppProgram } from '../server/app/runner/app-program.js';
+import { aboutReplica } from '../server/members/program-status.js';
 import type { RecoverySource } from './recovery-source.js';
 import { newProcess, runUntilDone, sourceOf, stateIn } from './rehearsal.js';
 
@@ -51,6 +52,8 @@ export async function replayReplica(
     const process = newProcess(
       { program, source, state, take, fail, onAttached },
       { timeout_ms: TIMEOUT_MS, log },
+      // Verification runs at a low priority, so the start may be slow on a busy machine.
+      { connect_ms: TIMEOUT_MS },
     );
     return [process];
   };
@@ -63,7 +66,9 @@ export async function replayReplica(
       const before = rejected;
       rejected = await readFile(join(replica, REJECTED_CHANGESETS), 'utf8').catch(() => before);
       if (rejected === before)
-        throw new Error(`cannot replay the log: ${reported ?? describeError(error)}`, { cause: error });
+        throw new Error(`cannot replay the log: ${reported ?? aboutReplica(describeError(error))}`, {
+          cause: error,
+        });
       reported = undefined;
     }
   }

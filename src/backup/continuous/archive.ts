@@ -38,24 +38,24 @@ export class Archive {
 
   /** Lists all timelines, oldest first, or the one with this id. */
   async list(id?: string): Promise<{ timelines: Timeline[]; date_ms: number | undefined }> {
-    const { objects, date_ms } = await this.#retry(() => this.store.list(id === undefined ? '' : `${id}/`));
+    const { objects, date_ms } = await this.retry(() => this.store.list(id === undefined ? '' : `${id}/`));
     return { timelines: timelinesOf(objects), date_ms };
   }
 
   async put(key: string, contents: Buffer): Promise<void> {
     const sealed = await seal(key, contents, this.key);
-    await this.#retry(() => this.store.put(key, sealed));
+    await this.retry(() => this.store.put(key, sealed));
   }
 
   /** Rejects with a DamagedObject if the object is missing or damaged. */
   async get(key: string): Promise<Buffer> {
-    const stored = await this.#retry(() => this.store.get(key));
+    const stored = await this.retry(() => this.store.get(key));
     if (stored === undefined) throw new DamagedObject(key, 'is missing');
     return unseal(key, stored, this.key);
   }
 
   delete(key: string): Promise<void> {
-    return this.#retry(() => this.store.delete(key));
+    return this.retry(() => this.store.delete(key));
   }
 
   /** Stores a document with its format and its own name. */
@@ -80,7 +80,8 @@ export class Archive {
     return info;
   }
 
-  async #retry<T>(request: () => Promise<T>): Promise<T> {
+  /** Repeats a request to the store after a transient failure. */
+  async retry<T>(request: () => Promise<T>): Promise<T> {
     for (let attempt = 0; ; attempt++) {
       try {
         return await request();

@@ -161,7 +161,8 @@ export class NodeBackup {
 
   /** Call for each greeting from an accepted member. */
   greeted(from: AgentIndex, greeting: Pick<Greeting, 'backup' | 'witness'>): void {
-    if (this.#settings === undefined) return;
+    // Before `start`, the note may not have been read yet, and would be overwritten.
+    if (this.#timer === undefined) return;
     this.#members.greeted(from, greeting);
     const { backup } = greeting;
     if (from !== knownLeader(this.#node.state)) return;
