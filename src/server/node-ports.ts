@@ -6,7 +6,7 @@ import type { Ports } from '../driver/ports.js';
 import type { AgentSocket } from '../net/agents/agent-socket.js';
 import { probePort } from '../net/common/probe-port.js';
 import type { LocalEndpoint } from '../net/common/hosts.js';
-import { fetchLog } from '../net/log/fetch-log.js';
+import { fetchLog, fetchTimeouts } from '../net/log/fetch-log.js';
 import { afterTimeout } from './common/platform.js';
 import { peerAddress } from './common/listening.js';
 import { listOf } from './common/member-lists.js';
@@ -39,6 +39,7 @@ export function nodePorts({ state, here, clock, socket, peers }: NodePortsOption
     fetchLog: (peer, taker) =>
       fetchLog({
         ...taker,
+        ...fetchTimeouts(state.config.leader_timeout_ms),
         self: here,
         peer: place(peer),
         name: nameOf(state.config.agents, peer),

@@ -9,7 +9,7 @@ import { MessageType, type ClientApp, type Message } from '../../src/core/types/
 import { textOf } from '../../src/core/types/value.js';
 import { openClientListener, type ClientConnection } from '../../src/net/clients/client-listener.js';
 import type { LogFetch } from '../../src/driver/ports.js';
-import { fetchLog, type FetchOptions } from '../../src/net/log/fetch-log.js';
+import { fetchTimeouts, fetchLog, type FetchOptions } from '../../src/net/log/fetch-log.js';
 import { encodeMessage } from '../../src/wire/codec/codec.js';
 import { freeAddresses, Inbox, LOOPBACK, within } from './support.js';
 
@@ -347,5 +347,12 @@ describe('net: fetching the log of a peer', () => {
     expect(stream.ends.all).to.be.empty;
     stream.fetch.cancel();
     stream.fetch.resume();
+  });
+});
+
+describe('net, catch-up timeouts', () => {
+  it('grow with a raised leader timeout', () => {
+    expect(fetchTimeouts(400)).to.deep.equal({ connect_timeout_ms: 1_000, idle_timeout_ms: 2_000 });
+    expect(fetchTimeouts(3_000)).to.deep.equal({ connect_timeout_ms: 6_000, idle_timeout_ms: 12_000 });
   });
 });

@@ -25,6 +25,17 @@ const CONNECT_TIMEOUT_MS = 1_000;
 /** A peer sends available entries immediately, so an idle one has no more or is hung. */
 const IDLE_TIMEOUT_MS = 2_000;
 
+/** The leader timeout is raised for slow machines and networks, whose catch-up needs longer timeouts too. */
+export function fetchTimeouts(leader_timeout_ms: number): {
+  connect_timeout_ms: number;
+  idle_timeout_ms: number;
+} {
+  return {
+    connect_timeout_ms: Math.max(CONNECT_TIMEOUT_MS, 2 * leader_timeout_ms),
+    idle_timeout_ms: Math.max(IDLE_TIMEOUT_MS, 4 * leader_timeout_ms),
+  };
+}
+
 const NEWLINE = 0x0a;
 
 /** Maximum size of one read: about 200 typical entries. */

@@ -66,6 +66,9 @@ export interface ApplicationOptions extends AppProgramOptions {
 /** The active version and the skipped entries, according to the log. */
 type LoggedAppState = Pick<LearnerState, 'deciding' | 'skips'>;
 
+/** The replica process always connects, but on a slow disk it may first flush its databases for a long time. */
+const REPLICA_CONNECT_MS = 600_000;
+
 /** An application that lags by more entries counts as replaying the log. */
 const MAX_LACKING_ENTRIES = 4096;
 
@@ -302,7 +305,7 @@ export class Application {
       watch: this.#program.versions,
       isStandby: () => !role.decides,
       log,
-      timing: { hang_ms },
+      timing: { hang_ms, ...(this.#options.is_replica === true && { connect_ms: REPLICA_CONNECT_MS }) },
       ...(this.#options.is_guarded && { openListener: openOwnerCheckedListener(this.#options.user) }),
     });
   }

@@ -189,6 +189,19 @@ describe('server, application', () => {
     expect(forwardedReads(false, steps)).to.have.length(7);
   });
 
+  it('gives the replica process minutes to connect', () => {
+    const limits = [true, false].map((is_replica) => {
+      let limit_ms: number | undefined;
+      const application = new Application({
+        ...{ command: 'kvapp', place: 'all', hang_ms: 1000, log: () => undefined, is_replica },
+        run: ({ timing }) => ((limit_ms = timing?.connect_ms), {} as never),
+      });
+      application.attach(new MemoryLog(), {} as Dispatcher, () => entry(0));
+      return limit_ms;
+    });
+    expect(limits).to.deep.equal([600_000, undefined]);
+  });
+
   it('saves no state while another version decides', () => {
     expect(canSave('old')).to.equal(true);
     expect(canSave('new')).to.equal(false);
