@@ -98,7 +98,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-damaged': "A file in a replica's directory differed from the replicated one, and was replaced.",
   'keep-migration': 'A member has `--keep DIR`, but only the databases are replicated so far.',
   'keep-unprotected': 'A link leads out of the directory, or a write to a file was noticed late.',
-  'keep-watches': 'The directory uses most of the available inotify watches.',
+  'keep-watches': 'The directory uses most or all of the available inotify watches.',
   'keep-calls': "A reminder that the program's outgoing mail and calls are not buffered.",
   'keep-ended': 'The program exited.',
   'keep-failed': 'An operation needed to run the program failed, or its start timed out.',

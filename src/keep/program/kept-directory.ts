@@ -239,7 +239,7 @@ export class KeptDirectory {
 
   /** Called every second. `is_replica`: the program runs elsewhere, and the local replica is caught up. */
   async poll(is_replica: boolean, pids: () => number[]): Promise<void> {
-    const { control, cluster, is_shared } = this.#options;
+    const { control, cluster, is_shared, log } = this.#options;
     if (!this.is_certain) return;
     try {
       if (!this.#has_tree) {
@@ -247,7 +247,14 @@ export class KeptDirectory {
         this.#has_files = true;
         this.#has_files = hasFiles(toBytePath(this.path), this.#rules, this.#replicated.map(toBytePath));
       } else if (is_replica && !is_shared) await control.request('follow', this.#settings);
+      const { watch_problem } = this.#status ?? {};
       this.#status = await control.request('status', { pids: pids(), entry: cluster().entry });
+      if (watch_problem === undefined && this.#has_tree && this.#status.watch_problem !== undefined)
+        log(
+          'warn',
+          'keep-watches',
+          `failing over if another node is eligible: ${this.#status.watch_problem}`,
+        );
       this.#problem = this.#status.problem;
       this.#logStatus(this.#status);
     } catch (error) {
@@ -256,7 +263,7 @@ export class KeptDirectory {
     }
     const { fault } = this;
     if (fault !== undefined && fault !== this.#logged)
-      this.#options.log('warn', 'keep-ineligible', `this node cannot become the primary: ${fault}`);
+      log('warn', 'keep-ineligible', `this node cannot become the primary: ${fault}`);
     this.#logged = fault;
     await this.#space.poll(resolve(this.path, 'file'));
   }
