@@ -7,8 +7,14 @@ import { findOnPath, PROJECT, runToEnd } from '../support/process.js';
 
 const PROMTOOL = findOnPath('promtool');
 
-/** For what needs Prometheus' own checks, in the place of `it` and `describe`, with a title that says so if they are skipped. */
-export const withPromtool = PROMTOOL === undefined ? it.skip : it;
+/**
+ * `it`, skipped without promtool. Mocha binds `it` to one file, and a worker loads this module only once, so
+ * `it` must be read at each call.
+ */
+export function withPromtool(title: string, body: () => Promise<void>): void {
+  (PROMTOOL === undefined ? it.skip : it)(title, body);
+}
+
 export const promtoolTitle = (title: string): string =>
   PROMTOOL === undefined ? `${title} (partly skipped: no promtool)` : title;
 
