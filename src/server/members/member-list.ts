@@ -181,7 +181,7 @@ export function memberList(
       if (index === config.self)
         return {
           ...place,
-          ...own(state, keeps && unfit ? aboutReplica(unfit) : unfit, programText(keeps) + plan),
+          ...own(state, keeps && unfit ? aboutReplica(unfit) : unfit, programText(keeps, unfit) + plan),
           ...primaryFlag(keeps),
           ...versionFields(extras),
           ...clock,
@@ -194,7 +194,7 @@ export function memberList(
         presence,
         state:
           (presence === 'here' ? activityOf(peerState, index === leader, role) : ABSENT[presence]) +
-          programText(there) +
+          programText(there, peerState.unfit) +
           plan,
         behind: peerState.behind ?? null,
         last_heard_ms_ago: peerState.heard_ms_ago ?? null,
@@ -257,11 +257,14 @@ function primaryFlag(keeps: PeerState['keeps']): Pick<MemberStatus, 'runs_progra
   };
 }
 
-function programText(keeps: PeerState['keeps']): string {
+/** Omits the cause of ineligibility if it is `unfit`, which the state already shows. */
+function programText(keeps: PeerState['keeps'], unfit: string | undefined): string {
   if (keeps === undefined) return '';
   if (keeps.runs > 0) return '; runs the program';
   if (keeps.health !== undefined) return `; primary, ${keeps.health}`;
-  return keeps.problem === undefined ? '' : `; not eligible as primary: ${keeps.problem}`;
+  if (keeps.problem === undefined) return '';
+  const is_shown = unfit !== undefined && aboutReplica(unfit) === keeps.problem;
+  return `; not eligible as primary${is_shown ? '' : `: ${keeps.problem}`}`;
 }
 
 function versionFields({

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { entry } from '../../../src/core/types/ids.js';
+import { clientId, entry } from '../../../src/core/types/ids.js';
 import { DISK_FULL, memberList, whyUnfit } from '../../../src/server/members/member-list.js';
 import { NOTHING_REPORTED, type PeerState } from '../../../src/server/members/peer-state.js';
 import { NO_SPACE } from '../../../src/server/monitoring/readiness.js';
@@ -39,6 +39,22 @@ describe('the number of members that may fail', () => {
     expect(whyUnfit(new OneAgent().state, false, NO_SPACE)).to.equal(DISK_FULL);
     expect(mayFail({}, { unfit: DISK_FULL })).to.equal(0);
     expect(mayFail({ unfit: DISK_FULL }, { unfit: DISK_FULL }), 'they still vote').to.equal(0);
+  });
+});
+
+describe('the state of a replica', () => {
+  function stateWith(unfit: string | undefined, problem: string): string | undefined {
+    const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
+    const keeps = { session: clientId(1), runs: 0, fronts: '', file: '', is_failing: false, problem };
+    const peer = { ...present, unfit, keeps };
+    return memberList(new OneAgent().lead().state, () => peer, undefined).members[1]?.state;
+  }
+
+  it('gives the cause of its ineligibility once', () => {
+    expect(stateWith(undefined, 'no space')).to.equal('follows; not eligible as primary: no space');
+    expect(stateWith('its application has exited', 'its replica process has exited')).to.equal(
+      'follows; its replica process has exited; not eligible as primary',
+    );
   });
 });
 
