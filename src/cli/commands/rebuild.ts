@@ -83,11 +83,11 @@ export function addRebuilding(program: Command): void {
   withFlags(recover, RECOVER_EXAMPLES).action(async (directories: string[], flags: RebuildFlags) => {
     for (const directory of directories)
       requireDirectory(directory, 'not a data directory', 'pass the --data-dir of each remaining node');
-    await withSources(directories, (sources) => {
+    await withSources(directories, async (sources) => {
       const recovered = recoverLog(sources);
       if (!recovered.is_all && flags.acceptLoss !== recovered.known)
         throw new CommandFailure(lossWarning(recovered));
-      return make(sources, flags);
+      print(await make(sources, flags));
     });
   });
 }
@@ -137,17 +137,20 @@ function addRestore(program: Command): void {
       });
     }
     await requireEmptyTarget(dataDir);
-    await withBackup(
+    const next_steps = await withBackup(
       backup,
       flags,
       scratchParent(dataDir),
       report,
       async ({ source, timeline, progress }) => {
         progress.follow(() => ({ what: 'writing the data directory', unit: 'bytes' }));
-        await make([source], { ...flags, listen, dataDir });
+        const text = await make([source], { ...flags, listen, dataDir });
         if (timeline !== undefined) await writeBackupNote(dataDir, { timeline });
+        return text;
       },
     );
+    // The progress display has ended, so the command to run is the last line.
+    print(next_steps);
   });
 }
 
@@ -199,10 +202,11 @@ async function withSources(
   }
 }
 
+/** Creates the data directory, and returns the instructions for starting it. */
 async function make(
   sources: readonly RecoverySource[],
   { listen, dataDir, key, insecure, config, ignoreRunningMembers }: RebuildFlags,
-): Promise<void> {
+): Promise<string> {
   reachableMembers(listen, []);
   const keyring = key === undefined ? undefined : await readKeyring(key);
   if (ignoreRunningMembers !== true) {
@@ -222,10 +226,10 @@ async function make(
     config === undefined
       ? ' with the other flags of the old nodes, such as --app, or --run, --keep and --front'
       : '';
-  print(
+  return (
     `${dataDir} is now the data directory of member ${member}, a single-member cluster, with all entries below ` +
-      `${entries.toLocaleString('en')}.\n` +
-      `Start it${others}${note}:\n  ${next}\n`,
+    `${entries.toLocaleString('en')}.\n` +
+    `Start it${others}${note}:\n  ${next}\n`
   );
 }
 
