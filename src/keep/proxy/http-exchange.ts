@@ -1,5 +1,7 @@
 import { STATUS_CODES, type IncomingMessage, type ServerResponse } from 'node:http';
+import { Socket } from 'node:net';
 import type { Log } from '../../common/logging.js';
+import { freeAfterWrite } from './buffer-pool.js';
 import type { ChannelStream } from './channel-stream.js';
 import { hasBody, isUpgrade, responseHeaders, WITHOUT_BODY } from './http-headers.js';
 import type { ResponseHead } from './http-response-parser.js';
@@ -242,7 +244,9 @@ export class HttpExchange implements UpstreamListener {
   #write(chunk: Buffer): void {
     const response = this.#response;
     if (this.#flushHead()) response.on('drain', () => this.#upstream?.channel.resume());
-    if (!response.write(chunk)) this.#upstream?.channel.pause();
+    // A `ChannelStream` still uses the chunk after its write callback, and frees the chunk itself.
+    const free = response.socket instanceof Socket ? freeAfterWrite(chunk) : undefined;
+    if (!response.write(chunk, free)) this.#upstream?.channel.pause();
   }
 
   /** Returns false if the head of the response has been written before. */

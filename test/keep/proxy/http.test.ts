@@ -402,6 +402,17 @@ describe('the proxy in HTTP mode', () => {
       expect(text).to.contain(`"body":"${parts.join('')}"`);
     });
 
+    it('keeps concurrent large responses apart, also through a node in TCP mode', async () => {
+      const [primary, ...others] = [await rig.node(HTTP), await rig.node(HTTP), await rig.node()];
+      const bodyOf = (path = ''): string => path.repeat(1_000_000);
+      const port = await rig.httpProgram(({ url }, response) => response.end(bodyOf(url)));
+      promote(primary, port, 1, others);
+      const results = [primary, primary, ...others, ...others].map(
+        async (node, i) => (await fetchFrom(node, { path: `/${i}` })).body === bodyOf(`/${i}`),
+      );
+      expect(await Promise.all(results)).to.deep.equal(Array(6).fill(true));
+    });
+
     it('passes trailers, and skips interim responses', async () => {
       const port = await rig.httpProgram((_, response) => {
         response.writeEarlyHints({ link: '</a.css>; rel=preload' });
