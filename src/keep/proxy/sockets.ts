@@ -43,7 +43,7 @@ export function wasReset(socket: Socket): boolean {
   }
 }
 
-/** Resets the connection. Once all output and a half-close are sent, it is only closed: the stream is complete. */
+/** Resets the connection. It is only closed if all output and a half-close have been sent. */
 export function resetNow(socket: Socket): void {
   if ((socket.writableEnded && socket.writableLength === 0) || socket.connecting) socket.destroy();
   else if (!socket.destroyed) socket.resetAndDestroy();
