@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { itIfEvery } from '../../faults/support/mode.js';
 import { needsPython } from '../../support/python.js';
 import { describeTree, itDetecting, usePair, type Pair } from './support.js';
 
@@ -220,9 +221,11 @@ db.execute('commit')`;
     },
   );
 
-  it('keeps rows and files in order while a program commits continuously and reopens its database', async () => {
-    const [pair, program] = await started();
-    await program.run(`
+  itIfEvery(
+    'keeps rows and files in order while a program commits continuously and reopens its database',
+    async () => {
+      const [pair, program] = await started();
+      await program.run(`
 def connect():
   db = sqlite3.connect('db', isolation_level=None)
   db.executescript('pragma synchronous=off; pragma journal_mode=wal; pragma wal_autocheckpoint=50')
@@ -230,7 +233,7 @@ def connect():
 db = connect()
 db.executescript('create table t (n); create table pad as select randomblob(2000000); insert into t values (0)')
 open('latest', 'w').write('0')`);
-    void program.run(`
+      void program.run(`
 import itertools, time
 for n in itertools.count(1):
   open('next', 'w').write(str(n)); os.rename('next', 'latest')
@@ -238,15 +241,16 @@ for n in itertools.count(1):
   if n % 37 == 0: db.execute('pragma wal_checkpoint(truncate)')
   if n % 101 == 0: db.close(); db = connect()
   time.sleep(0.001)`);
-    for (let i = 0; i < 300; i++) {
-      await pair.cut();
-      if (i % 15 !== 14) continue;
-      const copy = await pair.exported();
-      const latest = Number(fs.readFileSync(join(copy, 'latest'), 'utf8'));
-      expect(query(copy, 'select max(n), count(*) from t')).to.be.oneOf([
-        `ok ${latest} ${latest + 1}`,
-        `ok ${latest - 1} ${latest}`,
-      ]);
-    }
-  });
+      for (let i = 0; i < 300; i++) {
+        await pair.cut();
+        if (i % 15 !== 14) continue;
+        const copy = await pair.exported();
+        const latest = Number(fs.readFileSync(join(copy, 'latest'), 'utf8'));
+        expect(query(copy, 'select max(n), count(*) from t')).to.be.oneOf([
+          `ok ${latest} ${latest + 1}`,
+          `ok ${latest - 1} ${latest}`,
+        ]);
+      }
+    },
+  );
 });
