@@ -57,6 +57,24 @@ describe('keep, who could run the program', () => {
     }
   });
 
+  it('logs no obstacle to the first start on a node that joins a running cluster', () => {
+    const members = [
+      { ...HOLDER, node: 1, runs: 0, heard_ms_ago: 0, directory: 'empty' },
+      { ...HOLDER, heard_ms_ago: 0 },
+    ];
+    const peers = { self: 1, leader_timeout_ms: 400, voters: 2, members, holder: members[1] };
+    const logged: string[] = [];
+    const now = performance.now.bind(performance);
+    const candidates = new Candidates(peers as unknown as ReplicationPeers, (_, code) => logged.push(code));
+    performance.now = () => now() + 600_000;
+    try {
+      expect(candidates.eligible(NO_EPOCH)).to.deep.equal([]);
+    } finally {
+      Reflect.deleteProperty(performance, 'now');
+    }
+    expect(logged).to.deep.equal([]);
+  });
+
   it('waits longer for the source of a migration, until its directory is committed', () => {
     const eligible = (heard_ms_ago: number, more = {}): number[] => {
       const members = [0, heard_ms_ago, heard_ms_ago].map((ms, i) => ({

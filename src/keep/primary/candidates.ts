@@ -78,7 +78,8 @@ export class Candidates {
     const format =
       !has_files && (is_directory ?? wantsDirectory(voters)) && ({ is_directory: true } as const);
     const suitable = has_files ? voters : this.#firstPrimaries(voters, format !== false);
-    this.#logWait(typeof suitable === 'string' ? suitable : undefined);
+    // While another node runs the program, this replica is merely behind.
+    this.#logWait(typeof suitable === 'string' && this.#peers.holder === undefined ? suitable : undefined);
     if (typeof suitable === 'string') return [];
     const { self } = this.#peers;
     const rank = ({ node, problem }: ReplicationMember): number =>
