@@ -45,16 +45,20 @@ describe('the limits of a continuous backup', function () {
     const { timeline, uploaded } = await caughtUp(node);
     const repair = await fail();
     const large = put('large', 'v'.repeat(MIB / 2));
-    let written = 0;
-    for (; written < 1200 * MIB; written += large.length) {
+    // The limit applies to the journal's size on disk, which exceeds that of the values.
+    let journal_bytes = 0;
+    for (let log_from = 0; log_from <= uploaded && journal_bytes <= 1200 * MIB;) {
       await client.request(large);
-      if (((await node.status())?.snapshots?.log_from ?? 0) > uploaded) break;
+      const status = await node.status();
+      journal_bytes = Math.max(journal_bytes, status?.journal.bytes ?? 0);
+      log_from = status?.snapshots?.log_from ?? 0;
     }
-    expect(written).to.be.within(1000 * MIB, 1100 * MIB);
+    expect(journal_bytes).to.be.within(1020 * MIB, 1100 * MIB);
     await repair();
     await client.request(put('after'));
     await backupOf(node, 'a new timeline', (one) => one.timeline !== timeline);
-    expect((await caughtUp(node)).problems[0]?.text).to.include('has a gap');
+    const problems = (await caughtUp(node)).problems.map(({ text }) => text);
+    expect(problems.join()).to.include('has a gap').and.not.include('is failing: cannot put');
     expect(await succeed('backup', '--check', store, '--app', 'kvapp')).to.include('is restorable');
   });
 

@@ -62,7 +62,10 @@ async function open(): Promise<Uploader> {
     settings.data_dir,
   );
   const maintenance = new Maintenance(uploader, settings.replica);
-  uploader.onProgress = () => report();
+  uploader.onProgress = () => {
+    upload_error = '';
+    report();
+  };
   running = { uploader, maintenance };
   void (async () => {
     for (let delay_ms = FIRST_MAINTENANCE_MS; ; delay_ms = MAINTENANCE_MS) {
