@@ -99,6 +99,12 @@ async function database(context: Context): Promise<Table> {
     const client = await ProgramClient.open(front);
     for (let written_mb = 0; written_mb < size_mb; written_mb += TRANSACTION_MB)
       await client.ask(`megabytes/${Math.min(TRANSACTION_MB, size_mb - written_mb)}`);
+    // The first verification stores a record, which a short measurement would extrapolate.
+    await until(
+      'a verification',
+      TIMEOUT_MS,
+      async () => (await uploaded(cluster)).verified_at_ms ?? undefined,
+    );
     const busy = await putsPerDay(context, cluster, () => client.ask('write'));
     const idle = await putsPerDay(context, cluster, () => setTimeout(SAMPLE_MS));
     client.close();
