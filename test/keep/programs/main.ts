@@ -23,6 +23,7 @@ interface Options {
   readonly seconds: number;
   readonly clients: number;
   readonly leaderTimeoutMs: number;
+  readonly frontMode: string;
 }
 
 function print(line: string): void {
@@ -99,6 +100,7 @@ async function main(path: string, options: Options): Promise<void> {
   const flags = [
     ...['--leader-timeout-ms', String(options.leaderTimeoutMs)],
     ...['--snapshot-log-bytes', String(SNAPSHOT_LOG_BYTES)],
+    ...['--front-mode', options.frontMode],
   ];
   const cluster = await Cluster.create({ nodes: 3, flags });
   const release = (): void => {
@@ -123,5 +125,6 @@ await new Command('try:keep')
   .option('--seconds <count>', 'time after which no more kills happen', Number, 120)
   .option('--clients <count>', 'number of concurrent writers', Number, 4)
   .option('--leader-timeout-ms <ms>', 'leader timeout of the nodes', Number, 500)
+  .option('--front-mode <mode>', 'mode of the proxy', 'tcp')
   .action(main)
   .parseAsync();
