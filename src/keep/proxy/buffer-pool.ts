@@ -1,13 +1,14 @@
-/** The size of one read from the program. */
+/** The size of one read from the program, and of those within a long response. */
 export const BLOCK_BYTES = 64 * 1024;
+export const MAX_BLOCK_BYTES = 4 * BLOCK_BYTES;
 
 /** A smaller chunk would waste most of a block while it waits. */
 const MIN_POOLED_BYTES = BLOCK_BYTES / 2;
 
-/** Enough for the output that one confirmation releases to one client. */
-const MAX_FREE_BLOCKS = 64;
+/** For each block size. It is enough for the output that one confirmation releases to most clients. */
+const MAX_FREE_BYTES = 2 * 1024 * 1024;
 
-const free_blocks: Buffer[] = [];
+const free_blocks = new Map<number, Buffer[]>([1, 2, 4].map((factor) => [factor * BLOCK_BYTES, []]));
 
 /** The block behind each chunk that is in use. */
 const blocks = new WeakMap<Buffer, Buffer>();
@@ -15,7 +16,8 @@ const blocks = new WeakMap<Buffer, Buffer>();
 /** Copies a read, without allocating memory if a block is free. Node.js pools the smallest copies itself. */
 export function copyChunk(source: Buffer, bytes: number): Buffer {
   if (bytes < MIN_POOLED_BYTES) return Buffer.from(source.subarray(0, bytes));
-  const block = free_blocks.pop() ?? Buffer.allocUnsafeSlow(BLOCK_BYTES);
+  const size = 2 ** Math.ceil(Math.log2(Math.max(bytes, BLOCK_BYTES)));
+  const block = free_blocks.get(size)?.pop() ?? Buffer.allocUnsafeSlow(size);
   const chunk = block.subarray(0, source.copy(block, 0, 0, bytes));
   blocks.set(chunk, block);
   return chunk;
@@ -30,6 +32,7 @@ export function freeAfterWrite(chunk: Buffer): (() => void) | undefined {
   if (block === undefined) return undefined;
   blocks.delete(chunk);
   return () => {
-    if (free_blocks.length < MAX_FREE_BLOCKS) free_blocks.push(block);
+    const free = free_blocks.get(block.length);
+    if (free !== undefined && free.length * block.length < MAX_FREE_BYTES) free.push(block);
   };
 }

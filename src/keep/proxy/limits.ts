@@ -56,6 +56,11 @@ export class ProxyLimits {
     return undefined;
   }
 
+  /** Whether a connection that has buffered `bytes` is far enough from the limits to use larger reads. */
+  hasRoom(bytes: number): boolean {
+    return bytes < MAX_BUFFER_BYTES / 2 && this.buffered_bytes < MAX_TOTAL_BUFFER_BYTES / 4;
+  }
+
   /** Whether the proxy must stop reading from a connection that has buffered `bytes`. */
   isFull(bytes: number): boolean {
     if (bytes < MIN_BUFFER_BYTES) return false;

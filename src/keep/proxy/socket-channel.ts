@@ -1,6 +1,6 @@
 import { connect, type OnReadOpts, type Socket } from 'node:net';
 import type { Address } from '../../core/types/address.js';
-import { BLOCK_BYTES, copyChunk, freeAfterWrite } from './buffer-pool.js';
+import { BLOCK_BYTES, copyChunk, freeAfterWrite, MAX_BLOCK_BYTES } from './buffer-pool.js';
 import { Channel, type ChannelInput } from './channel.js';
 import { SOCKET_OPTIONS } from './dial.js';
 import type { ProxyLimits } from './limits.js';
@@ -10,7 +10,8 @@ import { resetAfterOutput, resetNow, surviveWriteErrors, wasReset } from './sock
 const READ_OVERHEAD_BYTES = 256;
 
 /** All outgoing connections read into this buffer. Each read is copied from it into pooled memory. */
-const READ_BUFFER = Buffer.allocUnsafeSlow(BLOCK_BYTES);
+const READ_BUFFER = Buffer.allocUnsafeSlow(MAX_BLOCK_BYTES);
+const SHORT_READ_BUFFER = READ_BUFFER.subarray(0, BLOCK_BYTES);
 
 /**
  * Socket buffers hold about 10 MB, which a program writes to disk faster than it can be paused. All responses
@@ -45,10 +46,12 @@ export class SocketChannel extends Channel {
 
   private constructor(open: (onread: OnReadOpts) => Socket, gate?: Gate) {
     super();
+    let is_bulk = false;
     const socket = open({
-      buffer: READ_BUFFER,
+      buffer: () => (is_bulk ? READ_BUFFER : SHORT_READ_BUFFER),
       callback: (bytes) => {
         this.#onData(copyChunk(READ_BUFFER, bytes));
+        is_bulk = bytes >= BLOCK_BYTES && gate?.limits.hasRoom(this.#buffered_bytes) === true;
         return true;
       },
     });
