@@ -37,7 +37,19 @@ export function configureHeap(kind: keyof typeof HEAPS = 'app'): void {
   if (kind !== 'app') setFlagsFromString('--no-parallel-scavenge');
   // The optimizing compiler's code and working memory are a tenth of a witness's total.
   if (kind === 'witness') for (const flag of ['--optimize-for-size', '--no-opt']) setFlagsFromString(flag);
+  else setTimeout(optimizeEarly, STARTUP_MS).unref();
   limitYoungSpace(young_mib * 1024 * 1024);
+}
+
+/** Code that runs only during startup is not worth optimizing. */
+const STARTUP_MS = 5_000;
+
+/**
+ * Node 20 has no mid-tier compiler, and unoptimized code makes a request twice as expensive. With this
+ * budget, V8 optimizes a function after an eighth of the usual number of calls.
+ */
+function optimizeEarly(): void {
+  if (process.versions.v8.startsWith('11.')) setFlagsFromString('--interrupt-budget=8000');
 }
 
 /**
