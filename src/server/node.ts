@@ -88,6 +88,7 @@ export class Node implements StatusSource {
   /** The state that members exchange about a managed program. */
   readonly replication: ReplicationPeers;
   readonly #listener: ClientListener;
+  #status_sources: NodeSources | undefined;
 
   /** Creates all components. None of them calls another before `open`. */
   constructor(recovered: Recovered, callbacks: NodeCallbacks) {
@@ -138,7 +139,7 @@ export class Node implements StatusSource {
   }
 
   get #sources(): NodeSources {
-    return {
+    return (this.#status_sources ??= {
       ...this.#recovered,
       peers: this.#peers,
       comparison: this.#comparison,
@@ -153,7 +154,7 @@ export class Node implements StatusSource {
       backup: this.#backup,
       backup_sync: this.#backup_sync,
       refused: this.#refused,
-    };
+    });
   }
 
   /** Binds the ports and attaches the application to the log. Registers every resource with `cleanup`. */

@@ -1,7 +1,7 @@
 import { closeSync, openSync, readSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 
-const PIECE_BYTES = 1 << 20;
+const PIECE_BYTES = 1 << 16;
 const WRITE_BYTES = 1 << 15;
 
 /** Lazily yields the complete lines of a file that may exceed memory. A missing file has no lines. */

@@ -1,4 +1,5 @@
 import type { Log } from '../../common/logging.js';
+import { TokenBucket } from '../../common/token-bucket.js';
 import type { DatabaseNames } from '../program/database-names.js';
 import { ProgramHealth, type ProgramHealthOptions } from '../program/health.js';
 import type { EpochState, Marker } from '../program/marker.js';
@@ -15,6 +16,9 @@ import type { DirectoryCapture } from './directory-capture.js';
  * A new database that is still being written this long after the program began to listen is attached anyway.
  */
 const MAX_ATTACH_DELAY_MS = 3_000;
+
+/** Above this rate of commits, the markers are updated only periodically. A stale marker proves nothing. */
+const MARKER_RATE = { burst: 100, per_s: 20 };
 
 /** The settings and drivers that cannot share a database in WAL mode. */
 export const WAL_ADVICE =
@@ -60,6 +64,7 @@ export class PrimaryEpoch {
   readonly #options: PrimaryEpochOptions;
   readonly capture: ChangeCapture;
   readonly #throttles = new Map<WalReader, WalThrottle>();
+  readonly #markings = new TokenBucket({ ...MARKER_RATE, now_ms: () => performance.now() });
   #run: Run | undefined;
   #is_prepared = false;
   /** The commit index when the log last accepted a changeset of this epoch. */
@@ -204,7 +209,7 @@ export class PrimaryEpoch {
   confirm(): void {
     this.source.confirm();
     this.#entry = this.#options.cluster().entry;
-    this.record('running');
+    if (this.#markings.take()) this.record('running');
   }
 
   /** Called periodically. */

@@ -538,21 +538,21 @@ function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer)
  */
 export interface SyncRound {
   /** The last output that the round covers. */
-  readonly output: number;
+  output: number;
   /** Whether the poll could not determine the commits. The round then only confirms the epoch. */
-  readonly is_blocked: boolean;
+  is_blocked: boolean;
   /** Whether the changeset continues in the next round. */
-  readonly is_partial?: boolean;
-  readonly type: 'poll' | 'ask' | 'send';
+  is_partial: boolean;
+  type: 'poll' | 'ask' | 'send';
   /** The ID of the pending request; undefined between a failure and the retry. */
-  readonly ask: number | undefined;
+  ask: number | undefined;
   /** The index of the chunk being sent, out of `parts`. */
-  readonly part: number;
-  readonly parts: number;
+  part: number;
+  parts: number;
   /** Whether the program had exited for a switchover before the round started. */
   readonly is_last: boolean;
   /** The outputs after `output` and up to this number are only ends of connections. */
-  readonly ends: number;
+  ends: number;
 }
 
 /** Polling replicates commits that produce no output. */
@@ -568,7 +568,7 @@ function onOutput(primary: PrimaryState, no: number, bytes: number): void {
   primary.output = no;
 
   const { round } = primary;
-  if (bytes === 0 && round?.ends === no - 1) primary.round = { ...round, ends: no };
+  if (bytes === 0 && round?.ends === no - 1) round.ends = no;
 }
 
 function hasBufferedOutput({ output, released }: PrimaryState): boolean {
@@ -586,7 +586,17 @@ function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState):
   const { output } = primary;
   const is_last = primary.stage === 'left';
   primary.is_due = false;
-  primary.round = { type: 'poll', ask, output, is_blocked: false, part: 0, parts: 0, is_last, ends: output };
+  primary.round = {
+    type: 'poll',
+    ask,
+    output,
+    is_blocked: false,
+    is_partial: false,
+    part: 0,
+    parts: 0,
+    is_last,
+    ends: output,
+  };
   out.push({ type: 'poll', ask });
 }
 
@@ -603,29 +613,34 @@ function onPolled(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
     parts === 'blocked' ? !mutants.blocked_poll_releases : is_partial && !mutants.staged_data_releases;
   primary.is_due ||= is_partial;
   const covers_all = is_latest || mutants.later_words_unchecked;
-  const round = { ...primary.round, is_blocked, is_partial, ...(covers_all && { output, ends: output }) };
+  const { round } = primary;
+  round.is_blocked = is_blocked;
+  round.is_partial = is_partial;
+  if (covers_all) round.output = round.ends = output;
   const waits = !is_blocked && round.output > primary.released;
   if (mutants.answer_not_awaited) out.push({ type: 'release', upto: round.output });
-  if (parts !== 'blocked' && parts > 0 && !(mutants.commits_not_awaited && waits))
-    return sendPart(state, out, primary, { ...round, parts });
+  if (parts !== 'blocked' && parts > 0 && !(mutants.commits_not_awaited && waits)) {
+    round.parts = parts;
+    return sendPart(state, out, primary, round);
+  }
   const isConfirmed = ++primary.polls < POLLS_PER_EPOCH_CHECK && primary.stage !== 'confirming';
   if (!waits && (isConfirmed || (round.is_last && !isStaging(polled)))) return endRound(out, primary);
-  const ask = ++state.asks;
-  primary.round = { ...round, type: 'ask', ask };
+  const ask = (round.ask = ++state.asks);
+  round.type = 'ask';
   out.push({ type: 'ask', ask, text: formatEpochCheck(primary.epoch) });
 }
 
 function sendPart(state: ProgramState, out: ProgramEffect[], primary: PrimaryState, round: SyncRound): void {
   const { part, parts } = round;
-  const ask = ++state.asks;
-  primary.round = { ...round, type: 'send', ask };
+  const ask = (round.ask = ++state.asks);
+  round.type = 'send';
   out.push({
     type: 'send',
     ask,
     epoch: primary.epoch,
     no: primary.no + 1,
     part,
-    is_last: part === parts - 1 && round.is_partial !== true,
+    is_last: part === parts - 1 && !round.is_partial,
   });
 }
 
@@ -653,8 +668,7 @@ function onAcknowledged(
   primary.polls = 0;
   if (round.type === 'send') {
     primary.no++;
-    const part = round.part + 1;
-    if (part < round.parts) return sendPart(state, out, primary, { ...round, part });
+    if (++round.part < round.parts) return sendPart(state, out, primary, round);
   }
   const covered = is_latest || mutants.later_words_unchecked ? round.ends : round.output;
   const upto = mutants.earlier_question_counts ? primary.output : covered;
@@ -673,7 +687,7 @@ function endRound(out: ProgramEffect[], primary: PrimaryState): void {
 }
 
 function scheduleRetry(out: ProgramEffect[], primary: PrimaryState): void {
-  if (primary.round !== undefined) primary.round = { ...primary.round, ask: undefined };
+  if (primary.round !== undefined) primary.round.ask = undefined;
   out.push({ type: 'set-timer', timer: 'retry', after_ms: RETRY_MS });
 }
 

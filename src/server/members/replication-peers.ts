@@ -267,11 +267,11 @@ export class ReplicationPeers {
       if (node === this.self)
         return this.#own === undefined
           ? []
-          : [{ ...this.#own, node, address, role, is_present: true, heard_ms_ago: 0, behind: 0 }];
+          : [{ node, address, role, is_present: true, heard_ms_ago: 0, behind: 0, ...this.#own }];
       const peerState = peers.peerState(indexOf(member));
       const { keeps, refusal, is_present, heard_ms_ago = Infinity, behind = Infinity } = peerState;
       if (keeps === undefined || refusal !== undefined) return [];
-      return [{ ...keeps, node, address, role, is_present, heard_ms_ago, behind }];
+      return [{ node, address, role, is_present, heard_ms_ago, behind, ...keeps }];
     });
   }
 
