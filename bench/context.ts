@@ -16,6 +16,8 @@ import type { Scale } from './scale.js';
 /** State shared by all measurements. */
 export interface Context {
   readonly scale: Scale;
+  /** Directory for temporary data, which is deleted at the end of the run. */
+  readonly folder: string;
   /** Directory for CPU profiles. Undefined if profiling is off. */
   readonly profile_folder: string | undefined;
   readonly baseline: Baseline;

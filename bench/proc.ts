@@ -51,6 +51,12 @@ export function peak_rss_bytes(pid: number): number {
   return kibField_bytes(`/proc/${pid}/status`, /^VmHWM:\s+(\d+) kB/m);
 }
 
+/** Resident memory of Node.js processes on one machine, where they share the pages of the executable. */
+export function sharedRss_bytes(pids: readonly number[]): number {
+  const mapped = pids.map((pid) => kibField_bytes(`/proc/${pid}/status`, /^RssFile:\s+(\d+) kB/m));
+  return pids.reduce((sum, pid, i) => sum + rss_bytes(pid) - (mapped[i] ?? 0), Math.max(...mapped));
+}
+
 function kibField_bytes(path: string, field: RegExp): number {
   try {
     return Number(field.exec(readFileSync(path, 'latin1'))?.[1] ?? 0) * 1024;

@@ -200,6 +200,7 @@ async function open(options: BenchOptions, folder: string, progress: Progress): 
   let loaded_ms: number | undefined;
   const context: Context = {
     scale,
+    folder,
     profile_folder,
     baseline,
     echo,

@@ -4,7 +4,7 @@ import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { joinWords } from '../../src/process/shell-words.js';
 import { endWithBench } from '../children.js';
-import { appPid, type BenchCluster } from '../cluster.js';
+import { appPid, type BenchCluster, type Roles } from '../cluster.js';
 import type { Context } from '../context.js';
 import type { BenchNode } from '../node.js';
 import { benchProgram, LOOPBACK, PROJECT } from '../paths.js';
@@ -85,6 +85,10 @@ export class KeptCluster {
 
   get folder(): string {
     return this.#cluster.folder;
+  }
+
+  roles(): Promise<Roles> {
+    return this.#cluster.roles();
   }
 
   /** Waits until the leader is the primary. */

@@ -1,19 +1,22 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { BackupStatus } from '../../src/server/backup/status.js';
 import { joinWords } from '../../src/process/shell-words.js';
 import { endWithBench } from '../children.js';
 import type { BenchCluster } from '../cluster.js';
-import { closedLoop, measureLoad, PIPELINED, warmUp, type Context, type Measure } from '../context.js';
+import { closedLoop, PIPELINED, type Context, type Measure } from '../context.js';
+import { KeptCluster } from '../kept/cluster.js';
 import { ProgramClient } from '../kept/program-client.js';
 import { LOOPBACK, PAXOSD, PROJECT } from '../paths.js';
 import { freePorts } from '../ports.js';
 import type { Table } from '../report.js';
-import { figure, over, quantile } from '../stats.js';
+import { figure, over } from '../stats.js';
 import { BenchError, until } from '../wait.js';
 import { requestsPerDay } from './backup-requests.js';
+import { timesAt } from './kept.js';
 
 const TIMEOUT_MS = 3_600_000;
 const SAMPLE_MS = 100;
@@ -33,7 +36,7 @@ export const backup: Measure = {
       title: 'Continuous backup',
       text: [
         'The store is a directory on the same disk, and the uploader shares the CPUs with the nodes. ' +
-          'Three nodes run the key-value application, alternately with and without a backup.',
+          'Two clusters of three nodes, one with a backup every second, are loaded in turns.',
         'One node then runs bench/kept/program.py, whose rows are half incompressible. The second table gives the speed of ' +
           '"paxosd restore --database", and the PUTs that a day of constant small writes, or of none, would cost.',
         'The third table counts the requests of a day with one upload per write, and of a restore at its end. It runs the uploader ' +
@@ -47,33 +50,80 @@ export const backup: Measure = {
 
 const storeOf = (folder: string): string => join(folder, 'store');
 
-async function throughput(context: Context): Promise<Table> {
-  const [without, with_backup] = [[], []] as [number[], number[]];
-  for (let round = 1; round <= context.scale.rounds; round++)
-    for (const rates of [without, with_backup]) {
-      context.step(`throughput ${rates === without ? 'without' : 'with'} a backup, round ${round}`);
-      const flags = (folder: string): string[] => ['--backup-to', storeOf(folder), '--backup-every', '1s'];
-      const runs = (_node: number, folder: string): string[] => [
-        '--app',
-        'kvapp',
-        ...(rates === without ? [] : flags(folder)),
-      ];
-      const cluster = await context.freshCluster(3, { runs });
-      try {
-        await warmUp(context, cluster);
-        const plan = closedLoop(context, cluster, PIPELINED);
-        const { result } = await measureLoad(context, cluster, plan);
-        rates.push((result.totals.answered * 1000) / (plan.warm_up_ms + plan.measure_ms));
-      } finally {
-        await cluster.remove();
-      }
-    }
-  const ratios = with_backup.map((rate, i) => rate / (without[i] ?? NaN)).sort((a, b) => a - b);
-  const cost = (100 * (1 - quantile(ratios, 0.5))).toFixed(1);
-  return {
-    headings: ['writes/s without a backup', 'writes/s with a backup', 'cost, %'],
-    rows: [[over(without, (rate) => rate), over(with_backup, (rate) => rate), cost]],
+/** A cluster under test, and one turn of its load, which resolves to the writes per second. */
+interface Subject {
+  readonly cluster: Pick<BenchCluster, 'roles' | 'remove'>;
+  readonly turn: (for_ms: number) => Promise<number>;
+}
+
+/** The machine's speed varies, so the two clusters take this many short turns in each round. */
+const TURNS = 4;
+const PROGRAM_CLIENTS = 4;
+
+async function application(context: Context, flags: readonly string[]): Promise<Subject> {
+  const cluster = await context.freshCluster(3, { runs: () => ['--app', 'kvapp', ...flags] });
+  const turn = async (measure_ms: number): Promise<number> => {
+    const plan = { ...closedLoop(context, cluster, PIPELINED), warm_up_ms: 0, measure_ms };
+    return ((await context.generator.run(plan)).totals.answered * 1000) / measure_ms;
   };
+  return { cluster, turn };
+}
+
+async function program(context: Context, flags: readonly string[]): Promise<Subject> {
+  const cluster = await KeptCluster.start(context, { flags });
+  const { front } = (await cluster.placement()).primary;
+  const load = { action: 'write', clients: PROGRAM_CLIENTS } as const;
+  return { cluster, turn: async (for_ms) => ((await timesAt(front, load, for_ms)).length * 1000) / for_ms };
+}
+
+async function throughput(context: Context): Promise<Table> {
+  const rows: string[][] = [];
+  for (const [name, start] of [
+    [`SQLite program, ${PROGRAM_CLIENTS} clients`, program],
+    ['key-value application, 10 × 50', application],
+  ] as const) {
+    const without = await start(context, []);
+    const store = await mkdtemp(join(context.folder, 'store-'));
+    const with_backup = await start(context, ['--backup-to', store, '--backup-every', '1s']);
+    try {
+      rows.push([name, ...(await compare(context, name, without, with_backup))]);
+    } finally {
+      await Promise.all([without, with_backup].map(({ cluster }) => cluster.remove()));
+    }
+  }
+  return { headings: ['load', 'writes/s without a backup', 'writes/s with a backup', 'cost, %'], rows };
+}
+
+async function compare(
+  context: Context,
+  name: string,
+  without: Subject,
+  with_backup: Subject,
+): Promise<string[]> {
+  const { rounds, compile_ms, measure_ms } = context.scale;
+  // The daily verification would otherwise fall into a turn.
+  await until(
+    'the first verification',
+    TIMEOUT_MS,
+    async () => (await with_backup.cluster.roles()).status.backup?.verified_at_ms ?? undefined,
+    SAMPLE_MS,
+  );
+  const pair = async (for_ms: number): Promise<[number, number]> => {
+    const rates: [number, number] = [await without.turn(for_ms), await with_backup.turn(for_ms)];
+    await uploaded(with_backup.cluster);
+    return rates;
+  };
+  await pair(compile_ms);
+  const pairs: [number, number][] = [];
+  for (let round = 1; round <= rounds; round++) {
+    context.step(`${name}, with and without a backup, round ${round}`);
+    for (let turn = 0; turn < TURNS; turn++) pairs.push(await pair((2 * measure_ms) / TURNS));
+  }
+  return [
+    over(pairs, ([rate]) => rate),
+    over(pairs, ([, rate]) => rate),
+    over(pairs, ([a, b]) => 100 * (1 - b / a)),
+  ];
 }
 
 async function database(context: Context): Promise<Table> {
@@ -119,7 +169,7 @@ async function database(context: Context): Promise<Table> {
   }
 }
 
-function uploaded(cluster: BenchCluster): Promise<BackupStatus> {
+function uploaded(cluster: Subject['cluster']): Promise<BackupStatus> {
   return until('the backup to catch up', TIMEOUT_MS, async () => {
     const { backup: status } = (await cluster.roles()).status;
     return status?.timeline !== null && status?.lag_ms === 0 ? status : undefined;

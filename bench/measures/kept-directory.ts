@@ -8,7 +8,7 @@ import type { Context, Measure } from '../context.js';
 import { KeptCluster } from '../kept/cluster.js';
 import { ProgramClient } from '../kept/program-client.js';
 import { LOOPBACK } from '../paths.js';
-import { rss_bytes } from '../proc.js';
+import { sharedRss_bytes } from '../proc.js';
 import type { Table } from '../report.js';
 import { figure, over, quantile } from '../stats.js';
 
@@ -83,31 +83,35 @@ function after(ms: number): () => boolean {
   return () => performance.now() >= until_ms;
 }
 
+/** One cluster for each size. They take turns, because the machine's speed varies. */
 async function byFiles(context: Context): Promise<Table> {
   const { directory, rounds, compile_ms, measure_ms } = context.scale;
+  const subjects: { files: number; cluster: KeptCluster; medians: number[][] }[] = [];
+  const turn = async (cluster: KeptCluster, action: string, for_ms: number): Promise<number> =>
+    quantile(await latencies((await cluster.placement()).primary.front, action, after(for_ms)), 0.5);
   const rows: string[][] = [];
-  await withCluster(context, async (cluster) => {
-    let created = 0;
+  try {
     for (const files of directory.files) {
       context.step(`a directory of ${files} files`);
-      await createFiles(cluster, files - created, SMALL_FILE_BYTES);
-      created = files;
-      const { front } = (await cluster.placement()).primary;
-      for (const action of ACTIONS) await latencies(front, action, after(compile_ms / ACTIONS.length));
-      context.onLoad();
-      const row = [figure(files)];
-      for (const action of ACTIONS) {
-        const medians: number[] = [];
-        for (let round = 0; round < rounds; round++)
-          medians.push(quantile(await latencies(front, action, after(measure_ms)), 0.5));
-        row.push(over(medians, (ms) => ms));
-      }
-      const sizes = (await cluster.pids()).map((pid) => rss_bytes(pid) / MIB);
-      const nodes = sizes.length / 2;
-      const sums = sizes.slice(0, nodes).map((size, i) => size + (sizes[nodes + i] ?? 0));
-      rows.push([...row, figure(Math.max(...sums))]);
+      const cluster = await KeptCluster.start(context, { kept: 'directory' });
+      subjects.push({ files, cluster, medians: ACTIONS.map(() => []) });
+      await createFiles(cluster, files, SMALL_FILE_BYTES);
+      for (const action of ACTIONS) await turn(cluster, action, compile_ms / 2);
     }
-  });
+    context.onLoad();
+    for (let round = 0; round < 2 * rounds; round++)
+      for (const [i, action] of ACTIONS.entries())
+        for (const { cluster, medians } of subjects)
+          medians[i]?.push(await turn(cluster, action, measure_ms / 4));
+    for (const { files, cluster, medians } of subjects) {
+      const pids = await cluster.pids();
+      const nodes = pids.splice(0, pids.length / 2);
+      const most_bytes = Math.max(...nodes.map((pid, i) => sharedRss_bytes([pid, pids[i] ?? 0])));
+      rows.push([figure(files), ...medians.map((all) => over(all, (ms) => ms)), figure(most_bytes / MIB)]);
+    }
+  } finally {
+    await Promise.all(subjects.map(({ cluster }) => cluster.remove()));
+  }
   return {
     headings: ['files', 'p50 ms, read', 'p50 ms, row', 'p50 ms, 20 kB file', 'MiB of the largest node'],
     rows,

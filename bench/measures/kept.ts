@@ -175,7 +175,8 @@ async function measureRound(cluster: KeptCluster, load: Load, measure_ms: number
   return round;
 }
 
-async function timesAt(
+/** Resolves to the latency of each request. */
+export async function timesAt(
   port: number,
   { action, clients }: Omit<Load, 'front'>,
   for_ms: number,

@@ -220,10 +220,18 @@ describe('bench', function () {
 
   itIfEvery('reports the cost of a backup, which uploads nothing while idle', async () => {
     const { text } = await report({ only: ['backup', 'backup-memory'] });
-    expect(text).to.match(/cost, % .*\n.*\n(\| -?[\d,.]+ ){3}\|/);
+    expect(text).to.match(/cost, % .*\n.*(\n\| [^|]+(\| -?[\d,.]+ [^|]*){3}\|){2}/);
     expect(text.match(/^\| [\d.]+ (\| [\d,.]*[1-9][\d,.]* ){2}\| 0 \|$/gm), text).to.have.length(1);
     expect(text).to.match(/^\| none \| 0 \|.*\n\| every 60 s .* \| \d{3} \|$/m);
     expect(text).to.match(/restore, MiB .*\n.*(\n(\| [1-9]\d* ){4}\|){2}/);
+  });
+
+  itIfEvery('compares a replicated program with PostgreSQL, and counts its round trips', async () => {
+    const { text } = await report({ only: ['postgres', 'kept-distance'] });
+    const rows = text.match(/^\| (write|read|1 MiB response|20 kB upload) (\| [\d,.]*[1-9][\d,.]* ){4}\|/gm);
+    if (!text.includes('Skipped: ')) expect(rows, text).to.have.length(6);
+    const [, write_ms, read_ms] = /^\| 20 \| ([\d.]+) \| ([\d.]+) \|$/m.exec(text) ?? [];
+    for (const ms of [write_ms, read_ms]) expect(Number(ms)).to.be.at.least(20);
   });
 
   itIfEvery('reports the rate of outbound calls', async () => {
@@ -252,7 +260,7 @@ describe('bench', function () {
 
   itIfEvery('reports the cost of a replicated directory by its size', async () => {
     const { text } = await report({ only: ['kept-directory'] });
-    expect(text.match(/^\| 100? (\| [\d,.]+ ){4}\|$/gm)).to.have.length(2);
+    expect(text.match(/^\| 100? (\| [\d,.]+ [^|]*){4}\|$/gm)).to.have.length(2);
     expect(text).to.match(/ms until another proxy responds .*\n.*\n\| 1 \| 1 \| [1-9].*\n\| 3 \| 1 \| [1-9]/);
     expect(text).to.match(/longest wait of another client.*\n.*\n\| 3 (\| [\d,.]+ ){2}\|$/m);
   });
