@@ -3,12 +3,10 @@
  * `[id, no, noset, value]`. The hash after an entry is the SHA-256 of the hash before it and its line.
  */
 import { hash } from 'node:crypto';
-import type { Decree } from '../../core/types/decree.js';
+import { NO_REQUEST, type Decree, type Request } from '../../core/types/decree.js';
 import type { ClientId, RequestNumber } from '../../core/types/ids.js';
-import { MessageType } from '../../core/types/message.js';
 import type { UploadSource } from '../../server/backup/protocol.js';
 import { timestampOf } from '../../server/backup/timestamp.js';
-import { decodeMessage } from '../../wire/codec/codec.js';
 import type { Archive } from './archive.js';
 import { DamagedObject } from './envelope.js';
 import { abbreviate, segmentKey, type Segment } from './layout.js';
@@ -89,6 +87,13 @@ export async function getSegment(archive: Archive, segment: Segment): Promise<Se
   return { segment, before, after, lines };
 }
 
+/** A LogResponse without its zero fields. The node has checked and encoded it, so it needs no validation. */
+interface LocalEntry {
+  readonly entry?: number;
+  readonly request?: Partial<Request>;
+  readonly value?: string;
+}
+
 /** Reads the node's entries in [`first`, `end`), or as many as reach `max_bytes`. */
 export async function readLocal(
   source: Pick<UploadSource, 'read'>,
@@ -100,12 +105,11 @@ export async function readLocal(
   for (let bytes = 0; first + lines.length < end && bytes < max_bytes;) {
     const batch = await source.read(first + lines.length, end);
     for (const text of new TextDecoder().decode(batch).trimEnd().split('\n')) {
-      const decoded = decodeMessage(text);
-      const message = decoded.ok ? decoded.message : undefined;
-      if (message?.type !== MessageType.LogResponse || message.entry !== first + lines.length)
+      const { entry = 0, request = {}, value = '' } = JSON.parse(text) as LocalEntry;
+      const { id = NO_REQUEST.id, no = NO_REQUEST.no, noset = false } = request;
+      if (entry !== first + lines.length)
         throw new Error(`cannot read entry ${first + lines.length} from the journal`);
-      const { id, no, noset } = message.request;
-      lines.push(lineOfDecree({ id, no, noset, value: message.value }));
+      lines.push(lineOfDecree({ id, no, noset, value }));
     }
     bytes += batch.length;
   }
