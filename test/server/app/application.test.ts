@@ -149,8 +149,9 @@ describe('server, application', () => {
   function forwardedReads(is_replica: boolean, steps: readonly Step[]): number[] {
     const forwarded: number[] = [];
     const answered: unknown[] = [];
-    const dispatch = (event: Event): void =>
-      void (event.type === 'read-answered' && answered.push(event.value));
+    const dispatch = (event: Event): void => {
+      if (event.type === 'read-answered') answered.push(event.value);
+    };
     const log = new MemoryLog();
     let app!: AppProcessCallbacks;
     const application = new Application({
