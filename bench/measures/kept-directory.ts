@@ -8,9 +8,10 @@ import type { Context, Measure } from '../context.js';
 import { KeptCluster } from '../kept/cluster.js';
 import { ProgramClient } from '../kept/program-client.js';
 import { LOOPBACK } from '../paths.js';
-import { sharedRss_bytes } from '../proc.js';
+import { cpu_us, sharedRss_bytes } from '../proc.js';
 import type { Table } from '../report.js';
 import { figure, over, quantile } from '../stats.js';
+import { pause, until } from '../wait.js';
 
 const MB = 1_000_000;
 const MIB = 2 ** 20;
@@ -24,6 +25,8 @@ const BATCH = { files: 1_000, bytes: 20 * MB };
 const DISK_FACTOR = 7.5;
 
 const MAX_FAILOVERS = 10;
+
+const QUIET = { cores: 0.35, sample_ms: 2_000, timeout_ms: 600_000 };
 
 /** The actions of `program.py`: a query, a row, and a new file of 20 kB. */
 const ACTIONS = ['read', 'write', 'files/1/20000'];
@@ -83,6 +86,16 @@ function after(ms: number): () => boolean {
   return () => performance.now() >= until_ms;
 }
 
+/** Waits until the snapshots and checkouts that follow the creation of many files have ended. */
+async function untilQuiet(pids: readonly number[]): Promise<void> {
+  const used_us = (): number => pids.reduce((sum, pid) => sum + cpu_us(pid), 0);
+  await until('an idle cluster', QUIET.timeout_ms, async () => {
+    const before_us = used_us();
+    await pause(QUIET.sample_ms);
+    return used_us() - before_us < QUIET.cores * QUIET.sample_ms * 1000 || undefined;
+  });
+}
+
 /** One cluster for each size. They take turns, because the machine's speed varies. */
 async function byFiles(context: Context): Promise<Table> {
   const { directory, rounds, compile_ms, measure_ms } = context.scale;
@@ -98,6 +111,7 @@ async function byFiles(context: Context): Promise<Table> {
       await createFiles(cluster, files, SMALL_FILE_BYTES);
       for (const action of ACTIONS) await turn(cluster, action, compile_ms / 2);
     }
+    for (const { cluster } of subjects) await untilQuiet(await cluster.pids());
     context.onLoad();
     for (let round = 0; round < 2 * rounds; round++)
       for (const [i, action] of ACTIONS.entries())
