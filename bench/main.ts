@@ -22,7 +22,7 @@ const EXAMPLES = `
 Measurements: closed (the next six together), ${measureNames(USUAL).join(', ')}.
 
 Examples:
-  npm run bench                                                everything, in about twenty minutes
+  npm run bench                                                everything, in about an hour
   npm run bench -- --only closed --peer etcd                   closed loops, compared with etcd
   npm run bench -- --only closed --peer etcd,bare              also compared with a minimal Node.js server
   npm run bench -- --only peers --peer dragonboat,hashicorp,etcd   writes and reads, compared with other systems
