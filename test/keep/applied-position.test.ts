@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import { expect } from 'chai';
+import { randomBytes } from 'node:crypto';
 import {
   appendFileSync,
   copyFileSync,
@@ -13,7 +14,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ChangesetError, encodeChangeset } from '../../src/keep/sqlite/changeset.js';
+import { ChangesetError, encodeChangeset, MAX_CHUNK_BYTES } from '../../src/keep/sqlite/changeset.js';
 import { REPLICA_FILES, replicaPath, Replica, readReplicaState } from '../../src/keep/replica/replica.js';
 import { formatHold, formatChunk } from '../../src/keep/common/log-entries.js';
 import { processIdentity, PositionFile } from '../../src/keep/replica/applied-position.js';
@@ -81,6 +82,28 @@ describe('keep, the copy of a node that starts again', () => {
     appendFileSync(parts, 'more\n');
     expect(new Replica(folder, `${++node}`).first).to.equal(4);
     expect(readFileSync(parts).equals(kept)).to.equal(true);
+  });
+
+  it('never completes a changeset with the spooled chunks of the next one, wherever a batch is interrupted', () => {
+    const page_size = 65_536;
+    const size = Math.ceil(MAX_CHUNK_BYTES / page_size);
+    // The chunks of the second changeset are longer, so the size of the spool does not reveal the difference.
+    const states = [Buffer.alloc(page_size, 1), randomBytes(page_size)];
+    const log = [...LOG];
+    for (const after of states) {
+      const pages = Array.from({ length: size }, (_, i) => ({ number: i + 1, before: undefined, after }));
+      for (const [i, part] of [...encodeChangeset({ page_size, size, pages })].entries())
+        log.push(
+          formatChunk({ epoch: 1, no: log.length, is_last: i > 0, content: part.toString('base64url') }),
+        );
+    }
+    for (let end = LOG.length; end <= log.length; end++) {
+      rmSync(folder, { recursive: true });
+      const killed = follow(LOG, new Replica(folder, `${++node}`));
+      for (let entry = LOG.length; entry < end; entry++) killed.answer(log[entry]!, SESSION, entry);
+      expect(follow(log, new Replica(folder, `${++node}`)).first).to.be.at.least(LOG.length);
+      expect(readFileSync(database()).equals(Buffer.alloc(size * page_size, states[1]))).to.equal(true);
+    }
   });
 
   it('keeps the twin of its database', () => {

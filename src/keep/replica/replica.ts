@@ -177,7 +177,9 @@ export class Replica {
       this.#rest = (is_followed) => {
         if (write !== undefined) this.#note(entry, before, true);
         const commit = write?.();
-        if (!is_followed) this.#note(entry + 1, this.#epochs);
+        // The last record refers to the spool, which the next entry may refill with other chunks.
+        const has_dropped_spool = before.unfinished > 0 && this.#epochs.unfinished === 0;
+        if (!is_followed || has_dropped_spool) this.#note(entry + 1, this.#epochs);
         this.listener?.onApplied(commit);
       };
       return answer;
@@ -188,7 +190,7 @@ export class Replica {
     this.#finish(false);
   }
 
-  /** If another entry follows at once, the position is recorded with that one. */
+  /** If another entry follows at once, the position is normally recorded with that one. */
   #finish(is_followed: boolean): void {
     const rest = this.#rest;
     this.#rest = undefined;
