@@ -181,6 +181,8 @@ export class Capture {
   /** Whether it is certain that nothing has changed since the last complete cut. */
   async isLatest(): Promise<boolean> {
     await this.#tree.drain();
+    // Closing a file causes no event.
+    this.#reader.pollGrowing();
     return this.#cut === undefined && this.#blind.mapped.size === 0 && this.#changed(undefined) === undefined;
   }
 

@@ -132,6 +132,7 @@ gone = open('../temporary', 'wb', 0); os.link('../temporary', 'moved'); os.unlin
     await program.run(`log.write(b'appended')`);
     expect(await pair.replicated(), 'the documented gap').to.not.deep.equal(describeTree(pair.primary.path));
     await program.run(`log.close()`);
+    expect(await pair.primary.service.isLatest(), 'a response may use the last cut').to.equal(false);
     expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
     expect(pair.primary.logged.join()).to.include('replicated as an append-only file');
   });
