@@ -113,7 +113,7 @@ export class ResponseParser {
   #onHead(text: string, bytes: Buffer, end: number): void {
     const line = matchAt(STATUS_LINE, text, 0);
     const head = newHead(Number(line[2]), line[3] ?? '', parseFields(text, line[0].length));
-    const { status, connection = '', content_length, coding } = head;
+    const { status, connection = '', content_length } = head;
     if (status === 100) this.#listener.onContinue();
     if (status === 101) {
       check(head.upgrade !== undefined && hasToken(connection, 'upgrade'));
@@ -121,20 +121,21 @@ export class ResponseParser {
       this.#listener.onUpgrade(bytes.subarray(end - text.length));
     }
     if (status < 200) return;
-    // The program is never offered another transfer coding.
-    check(coding === undefined || (content_length === undefined && /^(chunked|identity)$/.test(coding)));
+    const is_chunked = head.coding !== undefined && isChunked(head.coding);
+    check(!is_chunked || content_length === undefined);
     check(content_length === undefined || /^\d{1,15}$/.test(content_length));
     this.allows_reuse =
-      !hasToken(connection, 'close') && (line[1] === '1' || hasToken(connection, 'keep-alive'));
+      !hasToken(connection, 'close') &&
+      (line[1] === '1' || (hasToken(connection, 'keep-alive') && !is_chunked));
     this.#left_bytes = Number(content_length ?? Infinity);
     if (this.#is_head_request || status === 204 || status === 304) {
       // Some programs send the body anyway. It could arrive late, and pass for the next response.
-      if (this.#is_head_request || coding !== undefined || Number(content_length) > 0)
+      if (this.#is_head_request || head.coding !== undefined || Number(content_length) > 0)
         this.allows_reuse = false;
       this.#left_bytes = 0;
     }
     if (this.#left_bytes < Infinity) this.#stage = 'body';
-    else this.#stage = coding === 'chunked' ? 'chunk-size' : 'until-end';
+    else this.#stage = is_chunked ? 'chunk-size' : 'until-end';
     this.#listener.onHead(head);
     if (this.#stage === 'body' && this.#left_bytes === 0) this.#complete(end === bytes.length);
   }
@@ -150,6 +151,18 @@ export class ResponseParser {
 /** Whether a comma-separated list in lower case contains the token. */
 export function hasToken(list: string, token: string): boolean {
   return list === token || (list.includes(token) && list.split(',').some((item) => item.trim() === token));
+}
+
+/**
+ * Throws if the list has a transfer coding that the program is never offered. A repeated `chunked` counts
+ * once: it comes from a program that relays the headers of another server.
+ */
+function isChunked(codings: string): boolean {
+  if (codings === 'chunked') return true;
+  const names = codings.match(/[^\t ,]+/g) ?? [];
+  const is_chunked = names.at(-1) === 'chunked';
+  check(names.every((name) => name === 'identity' || (is_chunked && name === 'chunked')));
+  return is_chunked;
 }
 
 function check(condition: boolean): asserts condition {
@@ -182,7 +195,7 @@ function trimSpaces(text: string): string {
   return text.slice(start, end);
 }
 
-/** The values of a repeated header are joined, so a repeated length or coding is invalid. */
+/** The values of a repeated header are joined, so a repeated length is invalid. */
 function newHead(status: number, reason: string, fields: readonly string[]): ResponseHead {
   const join = (earlier: string | undefined, value = ''): string =>
     earlier === undefined ? value.toLowerCase() : `${earlier},${value.toLowerCase()}`;

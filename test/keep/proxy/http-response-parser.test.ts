@@ -45,6 +45,19 @@ describe('the parser of HTTP responses', () => {
       `${CHUNKED}A;x=y\r\n0123\r\n6789\r\n01 \r\n!\r\n0\r\n\r\n`,
       '[200|OK|Transfer-Encoding|chunked]0123\r\n6789![reuse]',
     ],
+    // A program that relays another server's headers repeats the coding that its own server adds.
+    [
+      `${OK}Transfer-Encoding: chunked\r\ntransfer-encoding: identity, Chunked\r\n\r\n1\r\n!\r\n0\r\n\r\n`,
+      '[200|OK|Transfer-Encoding|chunked|transfer-encoding|identity, Chunked]![reuse]',
+    ],
+    [
+      `${OK}Transfer-Encoding:\r\nContent-Length: 1\r\n\r\n!`,
+      '[200|OK|Transfer-Encoding||Content-Length|1]![reuse]',
+    ],
+    [
+      'HTTP/1.0 200 OK\r\nConnection: keep-alive\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n',
+      '[200|OK|Connection|keep-alive|Transfer-Encoding|chunked][close]',
+    ],
     [`${CHUNKED}0\r\nA: 1\r\nB: 2\r\n\r\n`, '[200|OK|Transfer-Encoding|chunked][reuse|A|1|B|2]'],
     [
       'HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Hints\r\nLink: a\r\n\r\nHTTP/1.1 204 No\r\n\r\n',
@@ -85,7 +98,9 @@ describe('the parser of HTTP responses', () => {
     const heads = [
       ...['A : b', ' A: b', 'A: b\r\n c', 'A: b\rC: d', 'A: b\nC: d', 'A: \0', ': b', 'A'],
       ...['', '-1', '+1', '1e3', '0x1', '1, 1', '1 1', '9'.repeat(16)].map((n) => `Content-Length: ${n}`),
-      ...['', 'gzip', 'gzip, chunked', 'chunked, chunked'].map((coding) => `Transfer-Encoding: ${coding}`),
+      ...['gzip', 'gzip, chunked', 'chunked, gzip', 'chunked, identity'].map(
+        (coding) => `Transfer-Encoding: ${coding}`,
+      ),
       'Content-Length: 1\r\nContent-Length: 1',
       'Content-Length: 1\r\nTransfer-Encoding: chunked',
     ];
