@@ -17,7 +17,7 @@ import type { DirectoryCapture } from './directory-capture.js';
  */
 const MAX_ATTACH_DELAY_MS = 3_000;
 
-/** Above this rate of commits, the markers are updated only periodically. A stale marker proves nothing. */
+/** Above this rate of commits, the markers are updated only periodically and after checkpoints. */
 const MARKER_RATE = { burst: 100, per_s: 20 };
 
 /** The settings and drivers that cannot share a database in WAL mode. */
@@ -69,6 +69,8 @@ export class PrimaryEpoch {
   #is_prepared = false;
   /** The commit index when the log last accepted a changeset of this epoch. */
   #entry: number;
+  /** The state and the `#stamps` in the markers. */
+  #recorded: { readonly state: EpochState; readonly stamps: string } = { state: 'running', stamps: '' };
 
   constructor(options: PrimaryEpochOptions) {
     const { paths, folder, log, onLost } = options;
@@ -149,6 +151,7 @@ export class PrimaryEpoch {
 
   /** See `ChangeCapture.poll`. */
   async poll(): Promise<number | 'blocked' | undefined> {
+    if (this.#has_checkpointed) this.record(this.#recorded.state);
     const run = this.#run;
     const was_listening = run?.health.is_listening === true;
     if (was_listening) run.listening_ms ??= performance.now();
@@ -209,7 +212,16 @@ export class PrimaryEpoch {
   confirm(): void {
     this.source.confirm();
     this.#entry = this.#options.cluster().entry;
-    if (this.#markings.take()) this.record('running');
+    if (this.#markings.take() || this.#has_checkpointed) this.record('running');
+  }
+
+  /** Until the markers are updated, a crash would leave databases that are set aside as the user's data. */
+  get #has_checkpointed(): boolean {
+    return this.#stamps !== this.#recorded.stamps;
+  }
+
+  get #stamps(): string {
+    return this.capture.readers.map(({ stamp }) => stamp).join();
   }
 
   /** Called periodically. */
@@ -242,6 +254,7 @@ export class PrimaryEpoch {
 
   /** Updates the markers, which decide later whether the working files can be deleted. */
   record(state: EpochState): void {
+    this.#recorded = { state, stamps: this.#stamps };
     if (this.#is_prepared)
       this.#options.files.record(
         { ...this.#options.cluster(), epoch: this.number, entry: this.#entry, state },

@@ -176,6 +176,11 @@ export class WalReader {
     return this.#files.was_switched;
   }
 
+  /** See `FilePosition.stamp`. */
+  get stamp(): string {
+    return this.#guard.stamp;
+  }
+
   get position(): FilePosition {
     const is_logged = this.#length !== undefined && this.#open.length === 0 && this.wal.unlogged === 0;
     return { stamp: this.#guard.stamp, is_logged, salts: String(this.#frames.salts), frames: this.#logged };
