@@ -193,7 +193,7 @@ export class ProgramManager {
       log,
       upstream: (front) => this.#upstream(front),
       isProgram: (front) => this.#epoch?.health?.ownsPort(front) === true,
-      isRunning: (front) => this.#epoch?.health?.isRunning(front) === true,
+      listenerOf: (front) => this.#epoch?.health?.listenerOf(front),
       onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
       isPaced: () => this.#epoch?.directory !== undefined,
       peers: () => this.#peers,

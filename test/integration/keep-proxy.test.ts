@@ -159,6 +159,19 @@ describe('integration: the proxy in HTTP mode', function () {
     expect([...killed, ...moved]).to.deep.equal(Array(6).fill('ECONNRESET'));
   });
 
+  itIfEvery('resets a response without a length whose client reads it only after a restart', async () => {
+    const all = await cluster({ nodes: 1, starting: [] });
+    const [{ port }] = await roles(await startMachines(all));
+    const request = httpGet({ host: '127.0.0.1', port, path: '/crash', agent: false });
+    request.on('error', () => undefined);
+    const [response] = (await once(request, 'response')) as [IncomingMessage];
+    const ending = finished(response).then(() => 'end', errorCode);
+    await eventually('the program to exit', () => all.output.includes('keep-ended') || undefined);
+    expect(await requestAt(port, { path: '/whole' })).to.deep.equal({ status: 200, body: 'whole' });
+    response.resume();
+    expect(await ending).to.equal('ECONNRESET');
+  });
+
   itIfEvery('stays ready while it holds requests during move-program', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await startMachines(all);

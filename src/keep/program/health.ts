@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Log } from '../../common/logging.js';
 import type { ProgramCondition } from '../../server/members/program-status.js';
-import { describeProcesses, isRunning, isStopped, processesWithOpen } from '../common/processes.js';
+import { describeProcesses, isStopped, processesWithOpen } from '../common/processes.js';
 import { isListening } from '../proxy/dial.js';
 import { HealthCheck } from './health-check.js';
 import { LOOPBACK_HOSTS, PortOwner, socketsAt, type LoopbackHost } from './port-owner.js';
@@ -135,10 +135,9 @@ export class ProgramHealth {
     return pid !== undefined && port?.host !== undefined && port.owner.isProgram(port.host) === true;
   }
 
-  /** Whether the process that listens behind a front has not begun to exit. */
-  isRunning(front: number): boolean {
-    const pid = this.#ports[front]?.owner.pid;
-    return pid !== undefined && isRunning(pid);
+  /** The process that listens behind a front. */
+  listenerOf(front: number): number | undefined {
+    return this.#ports[front]?.owner.pid;
   }
 
   /**

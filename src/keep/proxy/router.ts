@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Log } from '../../common/logging.js';
 import { formatAddress, type Address } from '../../core/types/address.js';
+import { isRunning } from '../common/processes.js';
 import type { Channel } from './channel.js';
 import { DIAL_TIMEOUT_MS } from './dial.js';
 import { Drain } from './drain.js';
@@ -52,8 +53,8 @@ export interface RouterOptions extends Gate {
   readonly upstream: (front: number) => Upstream | undefined;
   /** Whether the local listener belongs to the program (R7). */
   readonly isProgram: (front: number) => boolean;
-  /** Whether the process that listens there has not begun to exit. */
-  readonly isRunning: (front: number) => boolean;
+  /** The pid of the process that listens there. */
+  readonly listenerOf: (front: number) => number | undefined;
   /** Undefined until the node has joined the cluster. */
   readonly peers: () => TunnelDialer | undefined;
   /** How long a client waits for a primary. */
@@ -236,12 +237,16 @@ export class Router {
     });
     if (!state.is_reachable && performance.now() < state.next_ms) return undefined;
     state.next_ms = Infinity;
-    const gate = type === 'here' ? this.#gateFor(front, upstream, () => channel.abort()) : undefined;
+    // A slow client may reach the end of its response only after another run of the program has started.
+    const isServing = (): boolean => pid !== undefined && isRunning(pid) && this.#isCurrent(front, upstream);
+    const gate = type === 'here' ? this.#gateFor(front, isServing, () => channel.abort()) : undefined;
+    let pid: number | undefined = undefined;
     const { channel, connected } = SocketChannel.connect(address, state.timeout_ms, gate);
     const channels = type === 'here' ? this.#local : this.#direct;
     channels.add(channel);
     channel.onClosed(() => channels.delete(channel));
     state.is_reachable = (await connected) && this.#isCurrent(front, upstream);
+    pid = this.#options.listenerOf(front);
     if (state.is_reachable) return channel;
     channel.reset();
     state.next_ms = performance.now() + MIN_PAUSE_MS;
@@ -253,10 +258,9 @@ export class Router {
    * The kernel closes the connections of an exiting program normally. In HTTP mode such an end is turned into
    * a reset, or the proxy would mark a truncated response without a length as complete.
    */
-  #gateFor(front: number, upstream: Upstream, abort: () => void): Gate {
+  #gateFor(front: number, isServing: () => boolean, abort: () => void): Gate {
     const options = this.#options;
     if (options.fronts[front]?.mode !== 'http') return options;
-    const isServing = (): boolean => this.#isCurrent(front, upstream) && options.isRunning(front);
     return {
       ...options,
       onOutput: (bytes, send) => options.onOutput(bytes, bytes > 0 || isServing() ? send : abort),

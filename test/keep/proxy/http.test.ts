@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Agent, request, type IncomingMessage, type RequestOptions, type ServerResponse } from 'node:http';
 import { createServer, type Socket } from 'node:net';
@@ -440,8 +441,14 @@ describe('the proxy in HTTP mode', () => {
       return { primary, client, ending, program: sockets[0]! };
     }
 
-    it('ends with a reset if the program exits', async () => {
-      const { program, ending } = await partial({ isRunning: () => false });
+    it('ends with a reset if the program has exited, even if it runs again', async () => {
+      const first_run = spawn('sleep', ['60']);
+      rig.defer(() => first_run.kill());
+      let { pid } = first_run;
+      const { program, ending } = await partial({ listenerOf: () => pid });
+      first_run.kill();
+      await once(first_run, 'exit');
+      pid = process.pid;
       program.end();
       expect(await ending).to.equal('ECONNRESET');
     });

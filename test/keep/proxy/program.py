@@ -2,6 +2,7 @@
 
 POST /ID inserts a row. GET / returns all IDs, and GET /address the client's address.
 GET /stream sends the program's pid in a response without a length, and never finishes it.
+GET /whole completes such a response. GET /crash sends one until the connection's buffers are full, and exits.
 A request with the header X-Wait-For creates the file NAME.waiting, and responds once the file NAME exists.
 """
 
@@ -9,7 +10,7 @@ import os
 import sqlite3
 import sys
 import time
-from contextlib import closing
+from contextlib import closing, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -30,6 +31,16 @@ class Handler(BaseHTTPRequestHandler):
         elif self.path == "/stream":
             self.wfile.write(f"HTTP/1.0 200 OK\r\n\r\n{os.getpid()}".encode())
             self.rfile.read()
+        elif self.path == "/whole":
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\nwhole")
+            self.close_connection = True
+        elif self.path == "/crash":
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
+            self.connection.settimeout(1)
+            with suppress(OSError):
+                while True:
+                    self.wfile.write(bytes(65536))
+            os._exit(1)
         else:
             self.respond(execute("select id from writes"))
 

@@ -78,7 +78,7 @@ export class Rig {
       log: (_, code) => void node.codes.push(code),
       upstream: () => node.upstream,
       isProgram: () => true,
-      isRunning: () => true,
+      listenerOf: () => process.pid,
       onOutput: (_, send) => {
         const no = gate.add(send);
         if (node.is_withholding) node.withheld.push(no);
