@@ -59,8 +59,9 @@ describe("keep: what of a program isn't kept", () => {
     await unkept.poll(Date.now());
     expect(lines).to.eql([]);
     write('uploads');
-    await unkept.poll(Date.now());
-    await unkept.poll(Date.now());
+    // A slow scan postpones the next one.
+    await unkept.poll(Date.now() + 60 * MINUTE_MS);
+    await unkept.poll(Date.now() + 120 * MINUTE_MS);
     expect(lines.splice(0)).to.eql([
       'notes/uploads is not replicated: after a failover it is missing or outdated',
     ]);
