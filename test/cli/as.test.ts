@@ -65,7 +65,7 @@ describe('paxosd --as', function () {
     expect(said).to.not.match(/px[kt]1\.[a-z0-9]/);
   });
 
-  itIfEvery('is enough to see, load, copy, change and stop a cluster with a key', async () => {
+  it('is enough to see, load, copy, change and stop a cluster with a key', async () => {
     await start(1);
     const as = ['--as', await fileOf('operate')];
     expect(await done('members', base, ...as)).to.include('1 of 1 voters is reachable');

@@ -5,7 +5,6 @@ import { expectInLog, expectSound, load, sameLog, type Load } from '../faults/su
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
-import { itIfEvery } from '../faults/support/mode.js';
 
 /** Files are looked at every ten seconds. */
 const TIMEOUT_MS = 120_000;
@@ -44,57 +43,54 @@ describe('integration: a cluster that gets a key', function () {
     else process.env['PAXOSD_CLIENT'] = PAXOSD_CLIENT;
   });
 
-  itIfEvery(
-    'is secured in two rolling restarts, and its key exchanged without one, while clients go on',
-    async () => {
-      const all = await cluster({ nodes: 3, app: 'kvapp' });
-      const keys = join(all.folder, 'cluster.key');
-      await key(all, 'new', keys);
-      const copyOf = (node: TestNode): string => `${node.directory}.key`;
-      const copy = (): Promise<unknown> => Promise.all(all.nodes.map((node) => copyFile(keys, copyOf(node))));
-      await copy();
+  it('is secured in two rolling restarts, and its key exchanged without one, while clients go on', async () => {
+    const all = await cluster({ nodes: 3, app: 'kvapp' });
+    const keys = join(all.folder, 'cluster.key');
+    await key(all, 'new', keys);
+    const copyOf = (node: TestNode): string => `${node.directory}.key`;
+    const copy = (): Promise<unknown> => Promise.all(all.nodes.map((node) => copyFile(keys, copyOf(node))));
+    await copy();
 
-      const open = load(all, { client: () => all.client({ credentials: '' }), pace_ms: PACE_MS });
-      await open.more(50);
-      await roll(all, open, (node) => ['--key', copyOf(node), '--plain', 'all', '--anonymous', 'write']);
-      const { length: first } = await expectSound(all, open);
+    const open = load(all, { client: () => all.client({ credentials: '' }), pace_ms: PACE_MS });
+    await open.more(50);
+    await roll(all, open, (node) => ['--key', copyOf(node), '--plain', 'all', '--anonymous', 'write']);
+    const { length: first } = await expectSound(all, open);
 
-      const old = await clientFile(all, 'old', keys);
-      process.env['PAXOSD_CLIENT'] = old;
-      const secured = load(all, { client: () => all.client({ credentials: old }), pace_ms: PACE_MS });
-      await secured.more(50);
-      await roll(all, secured, (node) => ['--key', copyOf(node)]);
-      const stranger = all.client({ credentials: '', timeout_ms: 2_000 });
-      const refusal: unknown = await stranger
-        .request('{"op":"get","key":"a"}')
-        .catch((error: unknown) => error);
-      expect(String(refusal)).to.match(/not-allowed/);
+    const old = await clientFile(all, 'old', keys);
+    process.env['PAXOSD_CLIENT'] = old;
+    const secured = load(all, { client: () => all.client({ credentials: old }), pace_ms: PACE_MS });
+    await secured.more(50);
+    await roll(all, secured, (node) => ['--key', copyOf(node)]);
+    const stranger = all.client({ credentials: '', timeout_ms: 2_000 });
+    const refusal: unknown = await stranger
+      .request('{"op":"get","key":"a"}')
+      .catch((error: unknown) => error);
+    expect(String(refusal)).to.match(/not-allowed/);
 
-      /** Resolves when every node has taken over a file with so many keys. */
-      const taken = async (count: number, work: Load): Promise<void> => {
-        const line = new RegExp(
-          `key file reloaded; now using key ${Array(count).fill('\\w{8}').join(' and ')}"`,
-        );
-        const look = (): true | undefined => all.nodes.every(({ output }) => line.test(output)) || undefined;
-        await eventually(`${count} keys on every node`, look, { timeout_ms: 60_000 });
-        await work.more(50);
-      };
-      await key(all, 'rotate', keys);
-      await copy();
-      await taken(2, secured);
-      const fresh = await clientFile(all, 'fresh', keys);
-      await secured.stop();
-      expectInLog((await sameLog(all)).slice(first), secured.acknowledged, secured.refused);
-      process.env['PAXOSD_CLIENT'] = fresh;
-      const renewed = load(all, { client: () => all.client({ credentials: fresh }), pace_ms: PACE_MS });
-      await key(all, 'rotate', '--finish', keys);
-      await copy();
-      await taken(1, renewed);
-      const late = all.client({ credentials: old, timeout_ms: 2_000 });
-      const refused: unknown = await late.request('{}').catch((error: unknown) => error);
-      expect(String(refused)).to.match(/request a new token|does not match/);
-      await renewed.stop();
-      for (const node of all.nodes) expect(node.output).to.not.match(/px[kt]1\.\w{8}/);
-    },
-  );
+    /** Resolves when every node has taken over a file with so many keys. */
+    const taken = async (count: number, work: Load): Promise<void> => {
+      const line = new RegExp(
+        `key file reloaded; now using key ${Array(count).fill('\\w{8}').join(' and ')}"`,
+      );
+      const look = (): true | undefined => all.nodes.every(({ output }) => line.test(output)) || undefined;
+      await eventually(`${count} keys on every node`, look, { timeout_ms: 60_000 });
+      await work.more(50);
+    };
+    await key(all, 'rotate', keys);
+    await copy();
+    await taken(2, secured);
+    const fresh = await clientFile(all, 'fresh', keys);
+    await secured.stop();
+    expectInLog((await sameLog(all)).slice(first), secured.acknowledged, secured.refused);
+    process.env['PAXOSD_CLIENT'] = fresh;
+    const renewed = load(all, { client: () => all.client({ credentials: fresh }), pace_ms: PACE_MS });
+    await key(all, 'rotate', '--finish', keys);
+    await copy();
+    await taken(1, renewed);
+    const late = all.client({ credentials: old, timeout_ms: 2_000 });
+    const refused: unknown = await late.request('{}').catch((error: unknown) => error);
+    expect(String(refused)).to.match(/request a new token|does not match/);
+    await renewed.stop();
+    for (const node of all.nodes) expect(node.output).to.not.match(/px[kt]1\.\w{8}/);
+  });
 });

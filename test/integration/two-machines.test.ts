@@ -69,42 +69,39 @@ describeWithMinio('two machines and a bucket', function () {
     return { all, a: leader, b: follower };
   }
 
-  itIfEvery(
-    'report each state with its remedy, and recover only with consent from a stale node',
-    async () => {
-      const flags = flagsFor((await store()).url('states'));
-      const { all, a, b } = await protectedPair(...flags);
-      expect((await all.command('members', a.name)).stdout)
-        .to.include('tolerates 1 failure')
-        .and.include('Either member may fail now.');
-      await b.kill();
-      await untilPair(a, 'alone', /has run alone since \d{4}-.* UTC/);
-      await all.client().request('alone');
-      expect((await all.command('members', a.name)).stdout).to.match(
-        / demoted +silent[^]*paxosd replace \d HOST:PORT/,
-      );
-      expect((await a.get('/readyz')).body).to.nested.include({ ready: true, 'pair.state': 'alone' });
-      expect(JSON.stringify((await a.get('/cluster')).body['troubles'])).to.include('has run alone');
+  it('report each state with its remedy, and recover only with consent from a stale node', async () => {
+    const flags = flagsFor((await store()).url('states'));
+    const { all, a, b } = await protectedPair(...flags);
+    expect((await all.command('members', a.name)).stdout)
+      .to.include('tolerates 1 failure')
+      .and.include('Either member may fail now.');
+    await b.kill();
+    await untilPair(a, 'alone', /has run alone since \d{4}-.* UTC/);
+    await all.client().request('alone');
+    expect((await all.command('members', a.name)).stdout).to.match(
+      / demoted +silent[^]*paxosd replace \d HOST:PORT/,
+    );
+    expect((await a.get('/readyz')).body).to.nested.include({ ready: true, 'pair.state': 'alone' });
+    expect(JSON.stringify((await a.get('/cluster')).body['troubles'])).to.include('has run alone');
 
-      await a.kill();
-      await b.start(...flags);
-      await untilPair(b, 'waiting', /it has claimed the tiebreaker/);
-      await b.until('the remedy', ({ reason }) => reason?.includes('paxosd restore URL') === true);
-      expect((await members(all, b)).may_fail).to.equal(-1);
-      await b.kill();
-      const recover = (node: TestNode) =>
-        all.command(
-          'recover',
-          node.directory,
-          '--listen',
-          node.name,
-          '--data-dir',
-          join(all.folder, `new-${node.port}`),
-        );
-      expect((await recover(b)).stderr).to.include('acknowledged requests may be lost');
-      expect((await recover(a)).code).to.equal(0);
-    },
-  );
+    await a.kill();
+    await b.start(...flags);
+    await untilPair(b, 'waiting', /it has claimed the tiebreaker/);
+    await b.until('the remedy', ({ reason }) => reason?.includes('paxosd restore URL') === true);
+    expect((await members(all, b)).may_fail).to.equal(-1);
+    await b.kill();
+    const recover = (node: TestNode) =>
+      all.command(
+        'recover',
+        node.directory,
+        '--listen',
+        node.name,
+        '--data-dir',
+        join(all.folder, `new-${node.port}`),
+      );
+    expect((await recover(b)).stderr).to.include('acknowledged requests may be lost');
+    expect((await recover(a)).code).to.equal(0);
+  });
 
   itIfEvery('replace an emptied bucket and move to another one', async () => {
     const [old_url, new_url] = [(await store()).url('old'), (await store()).url('new')];
