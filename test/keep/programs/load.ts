@@ -15,6 +15,8 @@ export class Load {
   /** The number of writes whose outcome is unknown. */
   failed = 0;
   last_failure = '';
+  /** The delay of each client between two writes. */
+  pause_ms = 0;
   readonly #clients: Promise<void>[];
   #is_over = false;
 
@@ -25,6 +27,7 @@ export class Load {
         const text = `text-${client}-${n}-end`;
         try {
           this.acknowledged.set(text, await program.write(urls[at % urls.length] ?? '', text, begun));
+          if (this.pause_ms > 0) await pause(this.pause_ms);
         } catch (error) {
           this.failed++;
           this.last_failure = describeFailure(error);

@@ -12,6 +12,9 @@ const START_MS = 120_000;
 /** Acknowledged writes between two kills. */
 const WRITES_BETWEEN = 10;
 
+/** The clients write slowly while a node restarts, which would otherwise take most of the run. */
+const RESTART_PAUSE_MS = 500;
+
 /** Small, so that the run includes snapshots and their transfer. */
 const SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
@@ -47,7 +50,10 @@ async function killAll(machines: readonly Machine[], load: Load, options: Option
     // Each client may still receive one response of the killed primary.
     await writes(options.clients + 1);
     outages.push(performance.now() - killed_ms);
-    await Promise.all([primary.start(), writes(WRITES_BETWEEN)]);
+    load.pause_ms = RESTART_PAUSE_MS;
+    await primary.start();
+    load.pause_ms = 0;
+    await writes(WRITES_BETWEEN);
   }
   return outages;
 }
