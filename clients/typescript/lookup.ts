@@ -59,7 +59,8 @@ function lookElsewhere(name: string): Addresses {
       else reject(Object.assign(new Error(found.message), found));
     });
     const end = (): void => void child.kill('SIGKILL');
-    process.on('exit', end);
+    // Until the next tick after a failed spawn, `kill` signals an uninitialized pid.
+    if (child.pid !== undefined) process.on('exit', end);
   });
 }
 

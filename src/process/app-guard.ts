@@ -77,6 +77,7 @@ export class AppGuard {
 
   /** Stops the guard after the group has exited, because its id may be reused. */
   dismiss(): void {
-    this.#shell.kill('SIGKILL');
+    // Until the next tick after a failed spawn, `kill` signals an uninitialized pid, which may be 0 or -1.
+    if (this.#shell.pid !== undefined) this.#shell.kill('SIGKILL');
   }
 }

@@ -1,5 +1,8 @@
-/** Removes start-up costs that the machine's environment adds to each of the thousands of test processes. */
-import { execFileSync } from 'node:child_process';
+/**
+ * Removes start-up costs that the machine's environment adds to each of the thousands of test processes, and
+ * protects the run from signals to unrelated processes.
+ */
+import { ChildProcess, execFileSync } from 'node:child_process';
 import { basename, dirname } from 'node:path';
 import { findOnPath } from './process.js';
 
@@ -9,6 +12,27 @@ const SAVED_CA_CERTS = 'TEST_EXTRA_CA_CERTS';
 export function mochaGlobalSetup(): void {
   unsetExtraCaCerts();
   resolvePythonShim();
+}
+
+/**
+ * Until the next tick after a failed spawn, `ChildProcess.kill` signals an uninitialized pid. If that is 0,
+ * it kills the whole run without a report. These hooks withhold such a signal and fail the test instead.
+ */
+export function mochaHooks(): Mocha.RootHookObject {
+  const prototype: { kill: ChildProcess['kill'] } = ChildProcess.prototype;
+  const { kill } = prototype;
+  const errors: Error[] = [];
+  prototype.kill = function (this: ChildProcess, signal) {
+    if (this.pid !== undefined || this.exitCode !== null) return kill.call(this, signal);
+    errors.push(new Error(`${signal} was sent to ${this.spawnfile}, whose spawn has failed`));
+    return false;
+  };
+  return {
+    afterEach() {
+      const [error] = errors.splice(0);
+      if (error !== undefined) throw error;
+    },
+  };
 }
 
 /** The variables for a command that connects to the npm registry. */
