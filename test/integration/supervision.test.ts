@@ -75,6 +75,13 @@ function primaryOf(machines: readonly Machine[], old_pid?: number): Promise<Mach
   });
 }
 
+/** The program creates its database, so it may serve briefly before it is restarted once in WAL mode. */
+async function firstPrimary(machines: readonly Machine[]): Promise<Machine & { pid: number }> {
+  const hasRestarted = ({ node }: Machine): boolean => node.process.log('keep-starts').length > 1;
+  await eventually('the restart of the program', () => machines.find(hasRestarted));
+  return primaryOf(machines);
+}
+
 const othersThan = (machines: readonly Machine[], { node }: Machine): Machine[] =>
   machines.filter((one) => one.node !== node);
 
@@ -109,8 +116,7 @@ describe('integration: supervision and administration', function () {
   it('runs commands on the primary only, restarts a program that hangs, and then fails over', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await startAll(all, () => HEALTH_CHECK);
-    await rows(machines[0]!);
-    const first = await primaryOf(machines);
+    const first = await firstPrimary(machines);
     const replica = othersThan(machines, first)[0]!;
     const [inserted, refused] = await Promise.all([
       runToEnd(exec(first, ...insert(first, 'by exec'))),
@@ -154,8 +160,7 @@ describe('integration: supervision and administration', function () {
     async () => {
       const all = await cluster({ nodes: 3, starting: [] });
       const machines = await startAll(all);
-      await rows(machines[0]!);
-      const first = await primaryOf(machines);
+      const first = await firstPrimary(machines);
       const others = othersThan(machines, first);
       const { client, pid } = await startWaiting(all, first);
       for (const { node } of others) node.process.signal('SIGSTOP');
@@ -200,8 +205,7 @@ describe('integration: supervision and administration', function () {
   itIfEvery('aborts a command that keeps writing, so that a switchover completes', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await startAll(all);
-    await rows(machines[0]!);
-    const first = await primaryOf(machines);
+    const first = await firstPrimary(machines);
     const script = `import sqlite3
 db = sqlite3.connect('${first.database}', isolation_level=None)
 db.execute('create table counter as select 0 as n')
@@ -217,8 +221,7 @@ while True: db.execute('update counter set n = n + 1')`;
   itIfEvery('passes input, output, signals, terminals and exit codes', async () => {
     const all = await cluster({ nodes: 1, starting: [] });
     const machines = await startAll(all);
-    await rows(machines[0]!);
-    const machine = await primaryOf(machines);
+    const machine = await firstPrimary(machines);
     const shell = (line: string): ReturnType<typeof runToEnd> =>
       runToEnd(['sh', '-c', line], { cwd: machine.folder });
     const line = (...words: string[]): string => shellJoin(exec(machine, '--', ...words));
@@ -264,8 +267,7 @@ while True: db.execute('update counter set n = n + 1')`;
         writeFileSync(join(folder, 'migrate.sh'), 'true\n');
         return ['--pre-start', `sh ${folder}/migrate.sh`];
       });
-      await rows(machines[0]!);
-      const [broken, upgraded] = othersThan(machines, await primaryOf(machines)) as [Machine, Machine];
+      const [broken, upgraded] = othersThan(machines, await firstPrimary(machines)) as [Machine, Machine];
       writeFileSync(join(broken.folder, 'migrate.sh'), 'exit 4\n');
       const failed = await all.command('move-program', broken.node.name);
       expect(failed).to.include({ code: 1 });
