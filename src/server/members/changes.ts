@@ -25,6 +25,7 @@ import {
   type Step,
 } from './plan.js';
 import type { After } from '../../driver/ports.js';
+import { commandTimeout } from '../common/command-timeout.js';
 
 export interface MembershipChangesOptions {
   readonly state: AgentState;
@@ -227,7 +228,7 @@ export class MembershipChanges {
     if (ready && this.#membership.no === no) this.#log(members);
     const isOver = await this.#waitFor(() => this.#membership.no > no);
     if (!isOver)
-      return `timed out, and the change may still be applied; check "${this.#command('members')}" before you try again`;
+      return commandTimeout('the change', `check "${this.#command('members')}" before you try again`);
     if (isDeepStrictEqual(this.#membership.members, members.members)) return undefined;
     return 'another membership change was applied first; try again';
   }

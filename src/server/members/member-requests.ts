@@ -17,6 +17,7 @@ import type { Peers } from './peers.js';
 import { pairText, type MemberList } from './member-list.js';
 import { acceptsMemberChange, type AgentOptions } from '../common/options.js';
 import { list } from './plan.js';
+import { isCommandTimeout } from '../common/command-timeout.js';
 
 type Requester = Pick<ClientConnection, 'send' | 'close' | 'is_local' | 'remote'> &
   Partial<Pick<ClientConnection, 'role'>>;
@@ -139,7 +140,13 @@ export class MemberRequests {
     void command().then((outcome) => {
       const start = /^(add|replace) /.test(message.members) ? options.start_flags : undefined;
       if (outcome.ok) respond(requester, message, { ...outcome.answer, start });
-      else if ('text' in outcome) refuse(requester, message, 'change-refused', outcome.text);
+      else if ('text' in outcome)
+        refuse(
+          requester,
+          message,
+          isCommandTimeout(outcome.text) ? 'timeout' : 'change-refused',
+          outcome.text,
+        );
       else redirect(requester, addressAt(state.learner.membership, knownLeader(state) ?? state.config.self));
       const has_ended = this.#waiting.get(requester)?.has_ended;
       this.#waiting.delete(requester);

@@ -11,6 +11,7 @@ import { nextConfiguration } from '../members/plan.js';
 import type { Application } from '../app/application.js';
 import type { SentResponses } from '../app/divergence/sent-responses.js';
 import { MAX_WAIT_MS } from './cutover.js';
+import { commandTimeout } from '../common/command-timeout.js';
 
 /** Interval between checks whether the skip has been chosen. */
 const POLL_MS = 10;
@@ -113,7 +114,7 @@ export class Skips {
       if (isMarkedSkipped(learner, skip)) return { entry: skip };
     }
     if (proposer.reign?.round !== round) return undefined;
-    return 'timed out, and the skip may still be applied; try again';
+    return commandTimeout('the skip', 'try again');
   }
 
   #pause(): Promise<void> {

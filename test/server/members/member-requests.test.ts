@@ -13,6 +13,7 @@ import type { SwitchoverOutcome } from '../../../src/server/members/switchover.j
 import { textOf } from '../../../src/core/types/value.js';
 import { config } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
+import { commandTimeout } from '../../../src/server/common/command-timeout.js';
 
 const SELF = 1;
 
@@ -66,6 +67,19 @@ describe('a member of a rebuilt cluster', () => {
       if (said.type !== MessageType.ClientResponse) return expect.fail(JSON.stringify(said));
       expect(JSON.parse(textOf(said.value)), wish).to.deep.include({ before });
     }
+  });
+});
+
+describe('an administrative command that fails', () => {
+  it('is reported as definite only if its entry cannot be chosen later', async () => {
+    const { state } = new OneAgent().lead();
+    const errorFor = async (text: string): Promise<unknown> => {
+      const decisions = { skip: () => Promise.resolve(text), rewrite: () => Promise.resolve(text) };
+      const response = await saidBy({ around: { state, decisions } }, 'skip 7');
+      return response.type === MessageType.Error && response.error.split(':')[0];
+    };
+    expect(await errorFor('another entry is being skipped')).to.equal('change-refused');
+    expect(await errorFor(commandTimeout('the skip', 'try again'))).to.equal('timeout');
   });
 });
 
