@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { expect } from 'chai';
 import type * as library from '../../src/index.js';
 import { useClusters } from '../support/cluster-hooks.js';
-import type { Cluster, TestNode } from '../support/cluster.js';
+import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
 import { eventually, PAXOSD } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { describeWithReleases, releasedScript, type Release } from '../support/releases.js';
@@ -167,7 +167,7 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
     it('preserves all writes through failovers between the releases in both directions', async () => {
       const all = await cluster({
         nodes: 0,
-        flags: ['--snapshot-log-bytes', '100000'],
+        flags: ['--snapshot-log-bytes', '100000', ...STABLE_PRIMARY_FLAGS],
         segment_bytes: SEGMENT_BYTES,
       });
       const nodes = await initialized(all, '0.3.0');

@@ -52,7 +52,8 @@ describeWithMinio('continuous backup of running nodes', function () {
     const at = await separator();
     expect(await post(notes.url, 'after')).to.equal(true);
     // The interval is an hour, so only the upload at shutdown can include these writes.
-    await node.process.end('SIGTERM');
+    node.process.signal('SIGTERM');
+    await node.process.over('the last upload');
     const { PAXOSD_S3_SECRET_ACCESS_KEY: secret } = S3_ENV;
     expect((await readFile(join(cluster.folder, 'environment'), 'utf8')) + node.output).to.not.include(
       secret,

@@ -8,6 +8,7 @@ import { eventually, PAXOSD } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { describeWithReleases, releasedScript } from '../support/releases.js';
 import { addMember, succeed } from '../support/restoring.js';
+import { STABLE_PRIMARY_FLAGS } from '../support/cluster.js';
 
 const MIB = 2 ** 20;
 const SNAPSHOTS = ['--snapshot-log-bytes', `${MIB}`];
@@ -35,7 +36,7 @@ describe('integration: --keep DIR', function () {
   const cluster = useClusters();
 
   it('replicates what the program creates at its first start, through failovers under load', async () => {
-    const all = await cluster({ nodes: 3, starting: [], flags: SNAPSHOTS });
+    const all = await cluster({ nodes: 3, starting: [], flags: [...SNAPSHOTS, ...STABLE_PRIMARY_FLAGS] });
     const machines = await FilesMachine.on(all);
     await Promise.all(machines.map((machine) => machine.node.start(...machine.flags())));
     const acknowledged = {};

@@ -11,7 +11,7 @@ import { itIfEvery } from '../faults/support/mode.js';
 import { balancedRequest, requestAt, type Backend } from '../keep/proxy/balancer.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { freePorts } from '../support/cluster-ports.js';
-import type { Cluster, TestNode } from '../support/cluster.js';
+import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
 import { testKey } from '../support/keyed.js';
 import { eventually, Program, PROJECT } from '../support/process.js';
 import { needsPython } from '../support/python.js';
@@ -83,7 +83,7 @@ describe('integration: the proxy in HTTP mode', function () {
   const cluster = useClusters();
 
   it('fails no request when the primary of a cluster with a key stops', async () => {
-    const all = await cluster({ nodes: 3, starting: [] });
+    const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
     const machines = await startMachines(all, ...keyFlags(all));
     const [primary, replica] = await roles(machines);
     for (const { port } of machines)

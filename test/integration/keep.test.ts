@@ -8,7 +8,7 @@ import type { AgentStatus } from '../../src/index.js';
 import type { ClusterView } from '../../src/server/monitoring/cluster-view.js';
 import { codeSpans, readText, section, tableRows } from '../docs/markdown.js';
 import { freePorts } from '../support/cluster-ports.js';
-import type { Cluster, TestNode } from '../support/cluster.js';
+import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
 import { eventually, PROJECT } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { moveToSmallDisk, whyNoMounts } from '../faults/support/small-disk.js';
@@ -147,7 +147,7 @@ describe('integration: a program that is kept', function () {
   const cluster = useClusters();
 
   it('goes on at another machine when its own dies, or is stopped, with all that clients have seen', async () => {
-    const all = await cluster({ nodes: 3, starting: [] });
+    const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
     const machines = await machinesOf(all);
     await Promise.all(machines.map(({ start }) => start()));
     const written: string[] = [];

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { objectsPath } from '../../src/snapshots/files.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
-import type { Cluster, TestNode } from '../support/cluster.js';
+import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
 import { PROJECT } from '../support/process.js';
 import { backUp, rebuildAt, succeed } from '../support/restoring.js';
 
@@ -15,7 +15,7 @@ const OPTIONS = {
   nodes: 3,
   app: objectsApp('.'),
   segment_bytes: 32 * 1024,
-  flags: ['--app-on', 'all', '--snapshot-log-bytes', String(32 * 1024), '--leader-timeout-ms', '2000'],
+  flags: ['--app-on', 'all', '--snapshot-log-bytes', String(32 * 1024), ...STABLE_PRIMARY_FLAGS],
 };
 
 const countOf = (node: TestNode, code: string): number => node.process.log(code).length;

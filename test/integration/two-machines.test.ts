@@ -72,9 +72,14 @@ describeWithMinio('two machines and a bucket', function () {
   it('report each state with its remedy, and recover only with consent from a stale node', async () => {
     const flags = flagsFor((await store()).url('states'));
     const { all, a, b } = await protectedPair(...flags);
-    expect((await all.command('members', a.name)).stdout)
-      .to.include('tolerates 1 failure')
-      .and.include('Either member may fail now.');
+    // A delayed heartbeat on a busy machine suspends the protection briefly.
+    await eventually('a report of the protection', async () => {
+      const { stdout } = await all.command('members', a.name);
+      return (
+        (stdout.includes('tolerates 1 failure') && stdout.includes('Either member may fail now.')) ||
+        undefined
+      );
+    });
     await b.kill();
     await untilPair(a, 'alone', /has run alone since \d{4}-.* UTC/);
     await all.client().request('alone');

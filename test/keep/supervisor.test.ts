@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import {
   chmodSync,
   closeSync,
@@ -121,9 +122,12 @@ describe('keep, the supervisor', () => {
           const program = new Program(command, database, () => {});
           await program.start(1, () => {});
           process.on('message', () => process.send(program.pids()));
+          process.send('started');
         `;
         const args = ['--input-type=module', '--eval', script, wrap(server()), database()];
         const node = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
+        // The guard has the program's pid only when the start has completed.
+        await once(node, 'message');
         const { pid } = await listening();
         // Only a scan by the node finds a process that has neither a parent nor the tag.
         if (name.includes('environment'))

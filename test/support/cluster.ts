@@ -15,6 +15,9 @@ import { RawClient, type Place, type Raw } from './process-wire.js';
  */
 const QUICK_FLAGS = ['--heartbeat-ms', '100', '--leader-timeout-ms', '500'];
 
+/** For tests that rely on an unchanged primary: a stall on a busy machine causes no pause and no failover. */
+export const STABLE_PRIMARY_FLAGS = ['--leader-timeout-ms', '2000'];
+
 /** Quick to make; tests that need several files fill more than one. */
 const SEGMENT_BYTES = 1024 * 1024;
 
@@ -409,7 +412,8 @@ export class Cluster {
     for (const connection of this.#connections.splice(0)) connection.close();
     const running = [...this.running.map((node) => node.process), ...this.#others];
     await Promise.all(running.map((program) => program.end('SIGKILL').catch(() => undefined)));
-    if (!keeping_files) await rm(this.folder, { recursive: true, force: true });
+    // A program outlives its killed node briefly, and may still create files.
+    if (!keeping_files) await rm(this.folder, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 
