@@ -75,6 +75,14 @@ front: [8090=8000, 8091=8001]
     expect(await read('nodes: 3\nbase-port: 7001\ndata-dir: a', ['cluster'])).to.include({ nodes: 3 });
   });
 
+  it('takes a value or a switch for a flag whose argument is optional', async () => {
+    const start = ['start', '--data-dir', 'a'];
+    expect(await read('tiebreaker: s3://bucket/x', start)).to.include({ tiebreaker: 's3://bucket/x' });
+    expect(await read('tiebreaker: yes', start)).to.include({ tiebreaker: true });
+    expect(await read('tiebreaker: false', start)).to.not.have.property('tiebreaker');
+    expect(await errorOf(read('tiebreaker: [true, b]', start))).to.include('takes one value, not a list');
+  });
+
   const ERRORS: readonly (readonly [second_line: string | Buffer, message: string])[] = [
     ['lisen: 10.0.0.1:7001', 'c.yaml:2: unknown setting "lisen"; did you mean listen?'],
     ['supervised: true', 'c.yaml:2: unknown setting "supervised"; "paxosd config template" lists all'],

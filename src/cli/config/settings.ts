@@ -35,7 +35,8 @@ export function parseValues(settings: readonly Setting[], options: readonly Opti
     const { name, where } = setting;
     const option = options.find((one) => one.name() === name);
     if (option === undefined) throw new OptionError(`${where}: ${whyUnknown(name, options)}`);
-    return { option, where, value: option.required ? valueOf(option, setting) : switchOf(option, setting) };
+    const has_value = option.required || (option.optional && switchState(setting) === undefined);
+    return { option, where, value: has_value ? valueOf(option, setting) : switchOf(option, setting) };
   });
 }
 
@@ -44,11 +45,17 @@ export function flagsOf(settings: readonly ParsedSetting[]): object {
   return Object.fromEntries(settings.map(({ option, value }) => [option.attributeName(), value]));
 }
 
-function switchOf(option: Option, { name, where, values, is_list }: Setting): boolean | undefined {
+/** Returns undefined if the setting is not a boolean. */
+function switchState({ values, is_list }: Setting): boolean | undefined {
   const text = is_list ? '' : (values[0]?.text ?? '');
-  if (/^(true|yes|on)$/i.test(text)) return !option.negate;
-  if (/^(false|no|off)$/i.test(text)) return undefined;
-  throw new OptionError(`${where}: ${name}: expected true or false`);
+  if (/^(true|yes|on)$/i.test(text)) return true;
+  return /^(false|no|off)$/i.test(text) ? false : undefined;
+}
+
+function switchOf(option: Option, setting: Setting): boolean | undefined {
+  const is_on = switchState(setting);
+  if (is_on === undefined) throw new OptionError(`${setting.where}: ${setting.name}: expected true or false`);
+  return is_on ? !option.negate : undefined;
 }
 
 function valueOf(option: Option, { name, where, values, is_list }: Setting): unknown {
