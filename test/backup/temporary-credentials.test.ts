@@ -53,4 +53,15 @@ describe('temporary S3 credentials', () => {
     now_ms += 5 * MINUTE_MS;
     expect(await id()).to.include('failed with status 1');
   });
+
+  it('retains valid credentials if the store rejects a request while the command fails', async () => {
+    await issue('first', 15);
+    const first = await source.get();
+    await rm(join(folder, 'issued'));
+    expect(await source.renew(first)).to.equal(false);
+    expect(await id()).to.equal('first');
+    await issue('second', 15);
+    expect(await source.renew(first)).to.equal(true);
+    expect(await id()).to.equal('second');
+  });
 });

@@ -71,7 +71,8 @@ export class CredentialSource {
 
   /** Call when the store has rejected credentials. Resolves to whether the source now provides others. */
   async renew(rejected: S3Credentials): Promise<boolean> {
-    if (this.#cached?.credentials === rejected) this.#cached = undefined;
+    // The credentials stay cached as the fallback of `#reload`, because the rejection may be transient.
+    if (this.#cached?.credentials === rejected) this.#cached = { credentials: rejected, until_ms: 0 };
     return JSON.stringify(await this.get()) !== JSON.stringify(rejected);
   }
 
