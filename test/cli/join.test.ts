@@ -5,7 +5,8 @@ import { createServer } from 'node:net';
 import { expect } from 'chai';
 import { split } from 'shlex';
 import { ownAddress, type LocalNetwork } from '../../src/cli/commands/own-address.js';
-import { startArguments } from '../../src/cli/commands/start-line.js';
+import { sharedStartFlags, startArguments } from '../../src/cli/commands/start-line.js';
+import { createProgram } from '../../src/cli/program.js';
 import { formatAddress, parseAddress } from '../../src/index.js';
 import type { MemberList } from '../../src/server/members/member-list.js';
 import { itIfEvery } from '../faults/support/mode.js';
@@ -74,6 +75,21 @@ describe('the start command of a new member', () => {
     expect(at('10.0.0.1:7004')).to.include(
       '|--data-dir|data/member-4|--http|10.0.0.1:8004|--front|0.0.0.0:8093=8000|',
     );
+  });
+
+  function shared(line: string): string | undefined {
+    const start = createProgram().commands.find((command) => command.name() === 'start')!;
+    return sharedStartFlags(start, line.split(' '))?.join(' ');
+  }
+
+  it("omits the flags that apply only to the leader's own data", () => {
+    expect(shared('--keep-adopt --keep d --keep-renamed --restore-if-empty')).to.equal('--keep=d');
+  });
+
+  it('has the optional argument of a flag', () => {
+    expect(shared('--tiebreaker s3://b/x --insecure')).to.equal('--tiebreaker=s3://b/x --insecure');
+    expect(shared('--tiebreaker --insecure')).to.equal('--tiebreaker --insecure');
+    expect(shared('--insecure --tiebreaker')).to.equal('--insecure --tiebreaker');
   });
 });
 

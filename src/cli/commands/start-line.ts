@@ -4,7 +4,15 @@ import { readAddress } from '../../core/types/address.js';
 import { isWildcard } from '../../net/common/hosts.js';
 
 /** Flags that describe one node, and that a new member must not copy. */
-const OWN_FLAGS = new Set(['--join', '--listen', '--address', '--learner', '--keep-renamed']);
+const OWN_FLAGS = new Set([
+  '--join',
+  '--listen',
+  '--address',
+  '--learner',
+  '--keep-renamed',
+  '--keep-adopt',
+  '--restore-if-empty',
+]);
 
 /** Keeps the response to `add` below the size that `requestMembers` reads. */
 const MAX_FLAGS_LENGTH = 16 * 1024;
@@ -18,7 +26,10 @@ export function sharedStartFlags(command: Command, words: readonly string[]): st
   for (let i = 0; i < words.length; i++) {
     const word = words[i] ?? '';
     const option = command.options.find(({ long }) => long === word.split('=', 1)[0]);
-    const flag = option?.required === true && !word.includes('=') ? `${word}=${words[++i]}` : word;
+    // As in commander, an optional argument is the next word unless that is a flag.
+    const has_value =
+      option?.required === true || (option?.optional === true && words[i + 1]?.startsWith('-') === false);
+    const flag = has_value && !word.includes('=') ? `${word}=${words[++i]}` : word;
     if (option?.hidden === false && !OWN_FLAGS.has(option.long ?? '')) flags.push(flag);
   }
   if (command.getOptionValueSource('key') === 'env')
