@@ -194,14 +194,17 @@ export class Checkout {
     const inode = this.#store.table.get(id);
     const before = tree.setName(directory, name, undefined);
     if (before !== undefined) this.#unlinked.add(before);
-    if (tree.isIgnored(path)) return;
+    if (tree.isIgnored(path, inode?.type)) return;
     const stats = lstat(path);
     if (stats !== undefined && inode === undefined && typeOf(stats) === undefined) return;
     let node = stats && inode && this.#recognize(path, stats, id, inode);
     // The node's own files are below this name, whatever the log has there.
     if (node === undefined && stats !== undefined && tree.ignore.protects(path.slice(tree.path.length + 1)))
       return;
-    const is_foreign = this.#foreign.has(directory) || (stats !== undefined && this.#isForeign(stats));
+    // A replicated file may take the name of an ignored directory, whose contents exist only here.
+    const is_foreign =
+      this.#foreign.has(directory) ||
+      (stats !== undefined && (this.#isForeign(stats) || tree.isIgnored(path, typeOf(stats))));
     if (node === undefined && stats !== undefined)
       this.#evict(path, stats, { relative: path.slice(tree.path.length), is_foreign });
     if (node?.type === 'directory' && !this.#judged.has(node) && is_foreign) this.#foreign.add(node);
@@ -346,7 +349,8 @@ export class Checkout {
       for (const name of list(path)) {
         const [child, relative] = [lstat(`${path}/${name}`), `${origin.relative}/${name}`];
         const is_watched = child !== undefined && !this.#isForeign(child);
-        const is_foreign = origin.is_foreign || !is_watched || this.#tree.ignore.matches(relative.slice(1));
+        const is_ignored = this.#tree.ignore.matches(relative.slice(1), () => child?.isDirectory() === true);
+        const is_foreign = origin.is_foreign || !is_watched || is_ignored;
         yield* this.#dispose(`${path}/${name}`, { relative, is_foreign });
       }
       rmdirSync(raw(path));

@@ -4,13 +4,15 @@ import { headOf, lstat, toBytePath } from './paths.js';
 /**
  * Decides which paths of a directory are not replicated. Patterns follow `.gitignore`, without negation and
  * character classes: `*` and `?` match within a name, `**` matches across names, a pattern with an inner or
- * leading slash starts at the top of the directory, and any other matches at every depth.
+ * leading slash starts at the top of the directory, and any other matches at every depth. A pattern with a
+ * trailing slash matches only directories.
  */
 export class IgnoreRules {
   readonly patterns: readonly string[];
   /** Equal for equal patterns. */
   readonly key: string;
   readonly #expression: RegExp | undefined;
+  readonly #directory_expression: RegExp | undefined;
   readonly #private: ReadonlySet<string>;
   /** Whether moving a directory can change which of its descendants are ignored. */
   readonly is_anchored: boolean;
@@ -20,20 +22,32 @@ export class IgnoreRules {
     this.patterns = patterns;
     this.key = patterns.join('\0');
     this.#private = new Set(['lost+found', ...private_paths]);
-    const trimmed = patterns.map((pattern) => toBytePath(pattern).replace(/\/+$/, ''));
-    this.is_anchored = trimmed.some((pattern) => pattern.includes('/'));
-    this.#expression = patterns.length === 0 ? undefined : new RegExp(trimmed.map(sourceOf).join('|'), 's');
+    this.is_anchored = patterns.some((pattern) => trimmed(pattern).includes('/'));
+    this.#expression = expressionOf(patterns.filter((pattern) => !pattern.endsWith('/')));
+    this.#directory_expression = expressionOf(patterns.filter((pattern) => pattern.endsWith('/')));
   }
 
-  /** `path` is relative to the directory, and none of its ancestors is ignored. */
-  matches(path: string): boolean {
-    return this.#private.has(path) || this.#expression?.test(path) === true;
+  /**
+   * `path` is relative to the directory, and none of its ancestors is ignored. `isDirectory` is called only if
+   * the result depends on it.
+   */
+  matches(path: string, isDirectory: () => boolean): boolean {
+    if (this.#private.has(path) || this.#expression?.test(path) === true) return true;
+    return this.#directory_expression?.test(path) === true && isDirectory();
   }
 
   /** Whether a path is private or contains a private path. */
   protects(path: string): boolean {
     return this.#private.has(path) || [...this.#private].some((one) => one.startsWith(`${path}/`));
   }
+}
+
+function trimmed(pattern: string): string {
+  return toBytePath(pattern).replace(/\/+$/, '');
+}
+
+function expressionOf(patterns: readonly string[]): RegExp | undefined {
+  return patterns.length === 0 ? undefined : new RegExp(patterns.map(trimmed).map(sourceOf).join('|'), 's');
 }
 
 function sourceOf(pattern: string): string {

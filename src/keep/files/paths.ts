@@ -40,6 +40,11 @@ export function lstat(path: string): BigIntStats | undefined {
   return unlessGone(() => lstatSync(raw(path), { bigint: true, throwIfNoEntry: false }));
 }
 
+/** False for a link to a directory. */
+export function isRealDirectory(path: string): boolean {
+  return lstat(path)?.isDirectory() === true;
+}
+
 export function list(path: string): string[] {
   return unlessGone(() => readdirSync(raw(path), 'latin1')) ?? [];
 }

@@ -6,7 +6,7 @@ import { directoryMutants as mutants } from '../common/mutants.js';
 import { ROOT } from '../store/inode-table.js';
 import type { FileType } from '../store/records.js';
 import type { IgnoreRules } from './ignore.js';
-import { identityOf, isGone, lstat, raw, shown, stampOf, typeOf } from './paths.js';
+import { identityOf, isRealDirectory, isGone, lstat, raw, shown, stampOf, typeOf } from './paths.js';
 
 /** A file, directory or link in the local directory, as last seen. */
 export class Node {
@@ -194,9 +194,11 @@ export class Tree {
       : undefined;
   }
 
-  /** `path` is absolute. */
-  isIgnored(path: string): boolean {
-    return this.ignore.matches(path.slice(this.path.length + 1));
+  /** `path` is absolute. Without `type`, the type of the local file applies. */
+  isIgnored(path: string, type?: FileType): boolean {
+    return this.ignore.matches(path.slice(this.path.length + 1), () =>
+      type === undefined ? isRealDirectory(path) : type === 'directory',
+    );
   }
 
   markName(directory: Node, name: string, has_event = false): void {
@@ -243,7 +245,9 @@ export class Tree {
     // An event about the directory itself has its name. If it was deleted, another may have its identity.
     if (own_names.includes(name)) this.unlisted.add(directory);
     const child = directory.entries?.get(name);
-    if (child === undefined && this.isIgnored(`${this.pathOf(directory) ?? ''}/${name}`)) return false;
+    // An event does not report the type, so a name that is ignored only as a directory must be examined.
+    if (child === undefined && this.isIgnored(`${this.pathOf(directory) ?? ''}/${name}`, 'file'))
+      return false;
     if (is_write && child?.type === 'file') this.dirty_files.add(child);
     else this.markName(directory, name, true);
     return true;

@@ -8,7 +8,7 @@ import type { ReplicationReport } from '../../server/members/replication-peers.j
 import type { Epochs } from '../common/log-entries.js';
 import { setAsideDirectories } from '../files/displaced.js';
 import { IgnoreRules } from '../files/ignore.js';
-import { isWithin, list, lstat, toBytePath, typeOf } from '../files/paths.js';
+import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../files/paths.js';
 import {
   extendDirectoryMarker,
   INNER_STATE,
@@ -149,8 +149,10 @@ export class KeptDirectory {
     if (this.#private_paths.includes('') || isWithin(path, resolveLinks(this.#options.folder)))
       return `--keep: ${path} holds the node's own data. Give --data-dir another directory`;
     const rules = this.#rules;
+    const isIgnored = (one: string): boolean =>
+      rules.matches(toBytePath(one), () => isRealDirectory(toBytePath(`${path}/${one}`)));
     try {
-      return whyUnsupported(path, (one) => rules.matches(toBytePath(one))) ?? this.#claim();
+      return whyUnsupported(path, isIgnored) ?? this.#claim();
     } catch (error) {
       return `--keep: cannot write to ${path} (${describeError(error)}). Give the node write access; under systemd, add the directory to ReadWritePaths=`;
     }
@@ -337,7 +339,8 @@ function hasFiles(top: string, rules: IgnoreRules, databases: readonly string[])
   const directories = [top];
   for (const directory of directories) {
     for (const path of list(directory).map((name) => `${directory}/${name}`)) {
-      const stats = rules.matches(path.slice(top.length + 1)) || own.has(path) ? undefined : lstat(path);
+      const is_ignored = rules.matches(path.slice(top.length + 1), () => isRealDirectory(path));
+      const stats = is_ignored || own.has(path) ? undefined : lstat(path);
       const type = stats && typeOf(stats);
       if (type !== undefined && (type !== 'directory' || directories.push(path) > MAX_SEARCHED)) return true;
     }

@@ -326,6 +326,32 @@ describe('keep, directory: replication', function () {
     expect(fs.readFileSync(replica.at('archive/out'), 'utf8')).to.equal('1more');
   });
 
+  it('ignores only directories for a pattern with a trailing slash', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    primary.ignore = ['cache/'];
+    for (const machine of pair.machines) {
+      fs.mkdirSync(machine.at('cache'));
+      fs.writeFileSync(machine.at('cache/page'), `${machine.number}`);
+    }
+    fs.mkdirSync(primary.at('uploads'));
+    await pair.promote();
+    await pair.replicated();
+    fs.writeFileSync(primary.at('uploads/cache'), 'acknowledged');
+    await pair.replicated();
+    expect(fs.readFileSync(replica.at('uploads/cache'), 'utf8')).to.equal('acknowledged');
+    expect(fs.readFileSync(replica.at('cache/page'), 'utf8')).to.equal('2');
+
+    // Each name changes its type.
+    fs.rmSync(primary.at('uploads/cache'));
+    fs.renameSync(primary.at('cache'), primary.at('uploads/cache'));
+    fs.writeFileSync(primary.at('cache'), 'file');
+    await pair.replicated();
+    expect(fs.readdirSync(replica.at('uploads'))).to.deep.equal([]);
+    expect(fs.readFileSync(replica.at('cache'), 'utf8')).to.equal('file');
+    expect(replica.displaced('before-1')).to.deep.equal({ 'cache/page': '2' });
+  });
+
   it('sets aside a replica’s own file when its pattern is removed', async () => {
     const pair = newPair();
     const { primary, replica } = pair;
