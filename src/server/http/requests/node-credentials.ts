@@ -29,12 +29,22 @@ export class NodeCredentials {
     this.#keyring = keyring;
   }
 
-  /** Returns the path of an up-to-date file. Rejects if the key file revokes the name that this node uses. */
+  /**
+   * Revoking `http-ID` disables HTTP forwarding. Replication, which has the role `operate`, must continue, so
+   * it takes the next name that is not revoked. This grants nothing new, because the node has the key.
+   */
+  #nameIn({ revoked }: Keyring): string {
+    let name = this.#name;
+    for (let n = 1; this.#role === 'operate' && revoked.has(name); n++) name = `${this.#name}-run-${n}`;
+    return name;
+  }
+
+  /** Returns the path of an up-to-date file. Rejects if the key file revokes the name from `#nameIn`. */
   async path(): Promise<string> {
     while (this.#writing !== undefined) await this.#writing;
     const keyring = this.#keyring();
     if (this.#written_by === keyring && existsSync(this.#path)) return this.#path;
-    const text = credentialsFile(keyring, { name: this.#name, role: this.#role, ends_s: 0 });
+    const text = credentialsFile(keyring, { name: this.#nameIn(keyring), role: this.#role, ends_s: 0 });
     // A file that is already right is left alone, so that a restart works on a full disk.
     const write = async (): Promise<void> => {
       if ((await readFile(this.#path, 'utf8').catch(() => undefined)) !== text)
