@@ -45,6 +45,15 @@ describe('the manual page', () => {
 });
 
 describe(COMMANDS, () => {
+  it('refers to the node flags only for start and cluster, and lists all flags of init', () => {
+    const sections = commandsPage(outlineOf(createProgram()), () => '', {}).split('\n## paxosd ');
+    const referring = sections.filter((text) => text.includes('accepts the [node flags]'));
+    expect(referring.map((text) => text.split('\n', 1)[0])).to.have.members(['start', 'cluster']);
+    expect(sections.find((text) => text.startsWith('init\n')))
+      .to.include('| `--insecure` |')
+      .and.include('| `--config <file>` |');
+  });
+
   it('says what the commands say', async () => {
     const program = createProgram();
     const { stdout: kvclient } = await run(process.execPath, [KVCLIENT, '--help']);

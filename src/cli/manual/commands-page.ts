@@ -21,7 +21,7 @@ export function commandsPage(
     INTRODUCTION,
     ...commands.flatMap((command) => {
       const own = command.flags.filter(isOwn);
-      const runsNodes = own.length < command.flags.length - 1;
+      const runsNodes = ofNodes.every(({ help }) => command.flags.some((flag) => flag.help === help));
       return [
         ...sectionOf({ ...command, flags: runsNodes ? own : command.flags }, epilogueOf),
         ...(runsNodes ? ['This command also accepts the [node flags](#flags-of-a-node).'] : []),
