@@ -33,7 +33,8 @@ OK, KEY_NOT_FOUND, USAGE, DEFINITE, UNKNOWN, UNREACHABLE, EXECUTED = range(7)
 PROGRESS_DELAY_S = 1.5
 
 EXAMPLES = """\
-Everything after KEY is the value. Options may follow it, as two arguments each. Nothing after -- is an option.
+Everything after KEY is the value. Only --timeout-ms and --ask may follow it, as two arguments each.
+Nothing after -- is an option.
 
 Examples:
   kvclient.py 7001 put greeting hello world      prints: hello world

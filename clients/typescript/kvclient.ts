@@ -19,7 +19,8 @@ const DEFAULT_TIMEOUT_MS = 10_000;
 const PROGRESS_DELAY_MS = 1500;
 
 const EXAMPLES = `
-Everything after KEY is the value. Options may follow it, as two arguments each. Nothing after -- is an option.
+Everything after KEY is the value. Only --timeout-ms and --ask may follow it, as two arguments each.
+Nothing after -- is an option.
 
 Examples:
   kvclient 7001 put greeting hello world      prints: hello world

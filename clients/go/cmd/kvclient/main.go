@@ -29,7 +29,8 @@ options:
   -V, --version   print the version
   -h, --help      print this help
 
-Everything after KEY is the value. Options may follow it, as two arguments each. Nothing after -- is an option.
+Everything after KEY is the value. Only --timeout-ms and --ask may follow it, as two arguments each.
+Nothing after -- is an option.
 
 Examples:
   kvclient 7001 put greeting hello world      prints: hello world

@@ -25,13 +25,14 @@ options:
   -V, --version   print the version
   -h, --help      print this help
 
-Everything after KEY is the value. Options may follow it, as two arguments each. Nothing after -- is an option.
+Everything after KEY is the value. Only --timeout-ms and --ask may follow it, as two arguments each.
+Nothing after -- is an option.
 
 Examples:
-  kvclient 7001 put greeting hello event_loop      prints: hello event_loop
+  kvclient 7001 put greeting hello world      prints: hello world
   kvclient 7001,7002,7003 get greeting        any node's port; redirects are followed
   kvclient --age-ms 2000 7003 get greeting    read from 7003, at most two seconds stale
-  kvclient --ask 65537:1 7001 put greeting hello event_loop
+  kvclient --ask 65537:1 7001 put greeting hello world
                                               retry a request; it is executed at most once
 
 Exit codes:
