@@ -26,7 +26,11 @@ function metricsWith(feature?: Feature): Metric[] {
       backup: feature === 'backup' ? { problems: [], requests: { put: 0 } } : undefined,
       calls: feature === 'calls' ? calls : undefined,
     },
-    list: { self: 1, members: [{ id: 2, behind: 0, clock_ahead_ms: feature === 'time' ? 0 : undefined }] },
+    list: {
+      self: 1,
+      pair: {},
+      members: [{ id: 2, behind: 0, clock_ahead_ms: feature === 'time' ? 0 : undefined }],
+    },
     kept: feature === 'kept' ? {} : undefined,
     stopwatch: new Stopwatch(() => 0),
     disk: {},
@@ -142,6 +146,13 @@ describe('the reference of metrics and log codes', function () {
       missing: [],
       unused: [],
     });
+  });
+
+  it('has a sample of each labelled metric, from which the page takes the labels', () => {
+    const empty = ([undefined, 'backup', 'kept', 'calls', 'time'] as const)
+      .flatMap((feature) => metricsWith(feature))
+      .filter((metric) => 'values' in metric && metric.values.length === 0);
+    expect(empty.map(({ name }) => name)).to.deep.equal([]);
   });
 
   it('is up to date', () => {
