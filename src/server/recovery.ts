@@ -180,6 +180,7 @@ function firstState(identity: Identity, options: AgentOptions): AgentState {
     ...(joined && { joined: joined.membership }),
     has_app,
     ...(is_witness && { is_witness }),
+    ...(options.retained_length !== undefined && { retained_length: options.retained_length }),
     app_follows: has_app && appPlace(identity, options) === 'all',
     // Random, so that a collision with the request numbers of another incarnation is negligible.
     first_question: randomInt(MAX_FIRST_QUESTION),

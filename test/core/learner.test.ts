@@ -155,6 +155,14 @@ describe('core, learner (spec.md, "Commit notifications")', () => {
       expect(agent.learner.retained_length).to.equal(RETAINED_VALUE_LENGTH);
     });
 
+    it('retains only the configured length', () => {
+      const agent = newAgent(config(0, 3, { retained_length: 25 }));
+      for (let e = 0; e < 6; e++) learnChosen(agent.learner, entry(e), decree('v'.repeat(10), 1, e));
+      advance(agent.learner);
+      evict(agent);
+      expect(agent.learner).to.include({ retained: 4, retained_length: 20 });
+    });
+
     it('retains no large value on a witness', () => {
       const agent = newAgent(config(0, 3, { is_witness: true }));
       for (const [e, length] of [1 << 20, 10].entries())

@@ -24,6 +24,13 @@ import { hasReplicated } from '../../keep/program/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../server/common/descriptors.js';
 
+/**
+ * The entry cache and the flight recorder are smaller than for an application, because a program has only one
+ * changeset in flight. Each still holds the largest chunk.
+ */
+const RETAINED_LENGTH = 1024 * 1024;
+const RECORD_BYTES = 4 * 1024 * 1024;
+
 /** The flags that replicate an unmodified program. */
 export interface KeepFlags extends ProxyFlags, SupervisionFlags {
   readonly keep?: readonly string[];
@@ -132,7 +139,7 @@ export function checkKeepFlags(
 }
 
 /** Returns the options that run the replica process as the node's application. */
-export function replicaOptions(flags: KeepFlags, data_dir: string): Partial<AgentOptions> {
+export function replicaOptions(flags: KeepFlags & NodeFlags, data_dir: string): Partial<AgentOptions> {
   if (flags.keep === undefined) {
     if (!hasReplicated(replicaFolder(data_dir))) return {};
     throw new OptionError(
@@ -144,6 +151,8 @@ export function replicaOptions(flags: KeepFlags, data_dir: string): Partial<Agen
     app_on: 'all',
     app_version: REPLICA_VERSION,
     members_write: true,
+    retained_length: RETAINED_LENGTH,
+    record_bytes: flags.recordBytes ?? RECORD_BYTES,
     reserved_descriptors: 2 * maxConnections(flags),
   };
 }

@@ -15,6 +15,7 @@ export interface NodeFlags {
   readonly call?: readonly string[];
   readonly callOnce?: readonly string[];
   readonly key?: string;
+  readonly recordBytes?: number;
 }
 
 /** The library options and limits that a flag can set. */
@@ -110,7 +111,8 @@ const NODE_FLAGS: { readonly [Name in keyof Settings]?: NodeFlag<Settings[Name]>
   ),
   record_bytes: number(
     [0, MAX_BYTES],
-    'memory for the flight recorder (see "paxosd record"); 0 disables it, as on a witness (default: 16777216)',
+    'memory for the flight recorder (see "paxosd record"); 0 disables it, as on a witness. With --keep it is ' +
+      '4194304 unless given (default: 16777216)',
   ),
   http_names: names('additional host name accepted in HTTP requests, such as that of a load balancer'),
   key: { value: '<file>', help: 'cluster key file; see "paxosd key"' },

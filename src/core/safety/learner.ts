@@ -214,7 +214,10 @@ function markSkipped(learner: LearnerState, skip: Entry, at: Entry): void {
 /** Evicts entries far below the commit index from memory. They remain in the journal. */
 export function evict(agent: Pick<AgentState, 'learner' | 'acceptor' | 'config'>): void {
   const { learner, acceptor, config } = agent;
-  const max_length = config.is_witness === true ? WITNESS_RETAINED_VALUE_LENGTH : RETAINED_VALUE_LENGTH;
+  const max_length =
+    config.is_witness === true
+      ? WITNESS_RETAINED_VALUE_LENGTH
+      : (config.retained_length ?? RETAINED_VALUE_LENGTH);
   while (
     learner.retained < learner.committed &&
     (learner.committed - learner.retained > RETAINED_ENTRIES || learner.retained_length > max_length)

@@ -30,6 +30,8 @@ export interface AgentConfig {
   readonly app_follows?: boolean;
   /** A witness votes and stores the log, but never campaigns. */
   readonly is_witness?: boolean;
+  /** Replaces `RETAINED_VALUE_LENGTH`. */
+  readonly retained_length?: number;
   /**
    * Starting number for read index requests. It must differ between incarnations, because responses to an
    * earlier one may still arrive.

@@ -112,6 +112,8 @@ export interface AgentOptions {
   readonly limits?: Partial<ListenerLimits>;
   /** Size of new journal segments, in bytes. */
   readonly segment_bytes?: number;
+  /** Total length of the committed values that are cached in memory. Default: 16 Mi characters. */
+  readonly retained_length?: number;
   /** Memory limit of the flight recorder, in bytes; 0 disables it. */
   readonly record_bytes?: number;
   /** The command-line flags that a new member should copy, for the response to `add` and `replace`. */
