@@ -100,19 +100,23 @@ async function compare(context: Context, cluster: KeptCluster, peer: System): Pr
   const { rounds, compile_ms, measure_ms } = context.scale;
   const { primary, others } = await cluster.placement();
   const own = { port: primary.front, pids: [primary, ...others].map(({ node }) => node.pid) };
-  for (const load of LOADS.slice(0, 4))
-    for (const system of [peer, own]) await sample(system, load, compile_ms / 4);
+  for (const load of LOADS.slice(0, 4)) {
+    await sample(peer, load, compile_ms / 4);
+    // The JIT compilers of six processes need several thousand requests, and compete with them for the cores.
+    await sample(own, load, compile_ms);
+  }
   context.onLoad();
   const rows = LOADS.map((load) => ({ load, pairs: [] as { peer: Sample; own: Sample }[] }));
-  for (let round = 1; round <= rounds; round++) {
-    for (const { load, pairs } of rows) {
-      context.step(`PostgreSQL, ${load.clients} × ${load.name}, round ${round}`);
-      pairs.push({
-        peer: await sample(peer, load, measure_ms / 2),
-        own: await sample(own, load, measure_ms / 2),
-      });
-    }
-  }
+  // Uploads come last, because they leave checkpoints and snapshots that would slow down the next turn.
+  for (const group of [rows.slice(0, -1), rows.slice(-1)])
+    for (let round = 1; round <= rounds; round++)
+      for (const { load, pairs } of group) {
+        context.step(`PostgreSQL, ${load.clients} × ${load.name}, round ${round}`);
+        pairs.push({
+          peer: await sample(peer, load, measure_ms / 2),
+          own: await sample(own, load, measure_ms / 2),
+        });
+      }
   const speed = {
     headings: [
       'request',

@@ -226,10 +226,20 @@ describe('bench', function () {
     expect(text).to.match(/restore, MiB .*\n.*(\n(\| [1-9]\d* ){4}\|){2}/);
   });
 
-  itIfEvery('compares a replicated program with PostgreSQL, and counts its round trips', async () => {
-    const { text } = await report({ only: ['postgres', 'kept-distance'] });
-    const rows = text.match(/^\| (write|read|1 MiB response|20 kB upload) (\| [\d,.]*[1-9][\d,.]* ){4}\|/gm);
-    if (!text.includes('Skipped: ')) expect(rows, text).to.have.length(6);
+  itIfEvery(
+    'compares a replicated program with PostgreSQL (needs postgresql, psycopg2 and wrk)',
+    async function () {
+      const { text } = await report({ only: ['postgres'] });
+      if (text.includes('Skipped: ')) return this.skip();
+      const rows = text.match(
+        /^\| (write|read|1 MiB response|20 kB upload) (\| [\d,.]*[1-9][\d,.]* ){4}\|/gm,
+      );
+      expect(rows, text).to.have.length(6);
+    },
+  );
+
+  itIfEvery('counts the round trips of a replicated program', async () => {
+    const { text } = await report({ only: ['kept-distance'] });
     const [, write_ms, read_ms] = /^\| 20 \| ([\d.]+) \| ([\d.]+) \|$/m.exec(text) ?? [];
     for (const ms of [write_ms, read_ms]) expect(Number(ms)).to.be.at.least(20);
   });

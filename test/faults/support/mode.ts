@@ -27,7 +27,7 @@ export function some<T>(count: number, cases: readonly T[]): readonly T[] {
 }
 
 /** `it`, for what is long and much like other tests, or a quick one elsewhere: left out where not every test is taken. */
-export function itIfEvery(title: string, body: () => Promise<void>): void {
+export function itIfEvery(title: string, body: Mocha.AsyncFunc): void {
   if (EVERY) it(title, body);
 }
 
