@@ -41,6 +41,12 @@ const TOLERANCE = 2;
 /** Delay before a step that blocks no client is repeated. */
 export const RETRY_MS = 500;
 
+/**
+ * How long a stopping leader waits for a member's first report. That member's `/readyz` can return 200, and so
+ * let the rolling restart continue, before its next greeting arrives.
+ */
+const LAST_REPORT_MS = 1_000;
+
 const TOO_FEW = 'too few members loaded the snapshot in time';
 const OLD_MEMBER = 'a member runs an older release; upgrade it';
 
@@ -402,12 +408,25 @@ export class Cutover {
   async beforeStop(): Promise<void> {
     const { state } = this.#options;
     await this.#attempt;
+    if (this.#awaitsReport) await this.#waiter.waitFor(() => !this.#awaitsReport, LAST_REPORT_MS);
+    // That report may have started a cutover.
+    await this.#attempt;
     const { step } = this;
     if (!runsActiveVersion(state) || step?.kind !== 'take-over' || !this.#mayBegin(step.version)) return;
     this.#begin(step.version);
     await this.#attempt;
     if (state.learner.deciding?.version === step.version)
       await this.#waiter.waitFor(() => state.proposer.reign === undefined, state.config.leader_timeout_ms);
+  }
+
+  /** Whether this node leads with the active version, and a member with another has not reported its standby. */
+  get #awaitsReport(): boolean {
+    const { state, voters } = this.#options;
+    const active = state.learner.deciding?.version;
+    if (state.proposer.reign === undefined || active === undefined || !runsActiveVersion(state)) return false;
+    return voters().some(
+      (one) => one.is_here && (one.version ?? active) !== active && one.standby === undefined,
+    );
   }
 
   /** Pauses new proposals. Resolves when all accepted requests have a response, or on timeout. */

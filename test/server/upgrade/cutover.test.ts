@@ -85,6 +85,12 @@ class Harness {
     one.message(1, accepted(at, round, { ...request, value }));
   }
 
+  /** Begins a shutdown while both others run `new`, but have not reported their standbys. */
+  stopBeforeReports(): Promise<void> {
+    this.#voters = this.#voters.map((voter, i) => (i === 0 ? voter : { ...voter, version: 'new' }));
+    return this.#takeover.beforeStop().then(() => this.#takeover.stop());
+  }
+
   /** The others say how they are. Resolves to the version that decides then. */
   async hear(...others: readonly (Partial<StandbyReport> | undefined)[]): Promise<string | undefined> {
     const report = { state: entry(0), agreed: entry(0), is_alike: true, loads: true, is_fresh: false };
@@ -125,6 +131,25 @@ describe('server, another version takes over', () => {
     expect(harness.takesRequests).to.equal(true);
     await harness.hear({}, {});
     expect(harness.takesRequests, 'both have answered alike from the beginning').to.equal(false);
+  });
+
+  it('starts before a shutdown even if the reports of the new version arrive only then', async () => {
+    const harness = new Harness();
+    await harness.hear(undefined, undefined);
+    void harness.stopBeforeReports();
+    await harness.pass(100);
+    await harness.hear({}, {});
+    expect(harness.answers_from, 'snapshots for the new version').to.have.length(1);
+  });
+
+  it('does not delay a shutdown for long if those reports never arrive', async () => {
+    const harness = new Harness();
+    await harness.hear(undefined, undefined);
+    const stopped = harness.stopBeforeReports();
+    await harness.pass(0);
+    await harness.pass(1_000);
+    await stopped;
+    expect(harness.answers_from).to.deep.equal([]);
   });
 
   it('has begun with a state and most answers before clients have to wait', async () => {
