@@ -12,6 +12,7 @@ import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../f
 import {
   extendDirectoryMarker,
   INNER_STATE,
+  limitDirectoryMarker,
   readDirectoryMarker,
   statePathOf,
 } from '../files/state-directory.js';
@@ -72,6 +73,8 @@ export class KeptDirectory {
   /** The epochs in which this node has begun a migration from `--keep FILE`, and whether it has given up. */
   readonly #migrations = new Set<number>();
   #has_failed = false;
+  /** When this node started, until the marker is limited to that time. Any later change was the user's. */
+  #started_ms: number | undefined = Date.now();
 
   constructor(options: KeptDirectoryOptions) {
     this.#options = options;
@@ -197,6 +200,8 @@ export class KeptDirectory {
     const state_path = this.#stateDirectory();
     const fault = this.check();
     if (fault !== undefined) throw new Error(fault);
+    if (this.#started_ms !== undefined) limitDirectoryMarker(state_path, cluster().journal, this.#started_ms);
+    this.#started_ms = undefined;
     const marker = readDirectoryMarker(state_path);
     const { path, databases, patterns: ignore } = this;
     const is_own = marker !== undefined && isOwn(marker);

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { NO_EPOCH } from '../../../src/keep/common/log-entries.js';
+import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
 import { DirectoryCapture } from '../../../src/keep/primary/directory-capture.js';
 import { KeptDirectory } from '../../../src/keep/program/kept-directory.js';
 import type { CutRequest } from '../../../src/keep/files/capture.js';
@@ -45,6 +46,21 @@ describe('keep, directory: the node', () => {
     await poll;
     fs.chmodSync(primary.at('uploads'), 0o700);
     expect(node.report).to.equal('files');
+  });
+
+  it('attributes no change after its start to a crashed run, whose marker extends into the future', async () => {
+    const { primary } = newPair();
+    const marker = { journal: 'j', entry: 0, top: '', ignore: '', periods: [[0, Date.now() + 600_000]] };
+    fs.mkdirSync(primary.state, { recursive: true });
+    fs.writeFileSync(join(primary.state, 'marker'), JSON.stringify(marker));
+    const before_ms = Date.now();
+    const node = nodeOf(primary);
+    const after_ms = Date.now();
+    node.noteEpochs({ ...NO_EPOCH, has_tree: true, is_directory: true });
+    await node.poll(true, () => []);
+    const periods = readDirectoryMarker(primary.state)?.periods;
+    expect(periods).to.have.length(1);
+    expect(periods![0]![1]).to.be.within(before_ms, after_ms);
   });
 
   it('refuses a directory that it cannot write, although it can write the parent', () => {
