@@ -74,6 +74,11 @@ export class KeyValueService implements Service {
     private readonly token: () => string | undefined,
   ) {}
 
+  /** Snapshots were introduced together with the membership commands. */
+  get can_save(): boolean {
+    return this.release !== undefined || this.application.has_member_commands;
+  }
+
   flags({ build, directory }: Machine): Flags {
     const command = this.release && installApp(join(directory, 'app'), this.release);
     return {

@@ -1,5 +1,6 @@
 import { existsSync, realpathSync, renameSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
+import { readDirectoryMarker, statePathOf, TICK_MS } from '../../../src/keep/files/state-directory.js';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 import type { SeededRandom } from '../../support/random.js';
 import type { Deployment } from '../harness/deployment.js';
@@ -7,7 +8,7 @@ import { http } from '../harness/http.js';
 import { names, type Flags, type Machine } from '../harness/machine.js';
 import { programCommand } from '../harness/services.js';
 import { DETECTION_TIMEOUT_MS } from '../harness/timeouts.js';
-import { poll } from '../harness/violation.js';
+import { poll, within } from '../harness/violation.js';
 import { awaitRecovery } from '../invariants.js';
 import { insertByHand } from './installation.js';
 import { addMember, startNewMember } from './membership.js';
@@ -194,6 +195,10 @@ const editWhileStopped: Procedure = {
     const stopped = random.chance(0.5) ? [primary] : deployment.model.members;
     await deployment.stop(stopped, pickSignal(random));
     await poll(async () => (await http(primary.ports.program, '/')) === undefined, DETECTION_TIMEOUT_MS);
+    // With --keep DIR, a change within seconds after a crash is documented to count as the program's own.
+    const marker = readDirectoryMarker(statePathOf(dirname(primary.database)));
+    const until_ms = marker?.periods.at(-1)?.[1] ?? 0;
+    await within('procedure', 'the marker does not expire', () => Date.now() > until_ms + TICK_MS);
     await insertByHand(deployment, primary, deployment.model.addUserFile(primary.database));
     recordEditedDatabase(deployment, primary);
     await deployment.start(stopped);

@@ -104,7 +104,9 @@ async function cancel(
 function rollout(name: string, run: Procedure['run']): Procedure {
   return {
     name,
-    precondition: (deployment) => isHealthy(deployment) && deployment.options.mode === 'app',
+    // The releases change responses, which is possible only if the active version saves snapshots.
+    precondition: (deployment) =>
+      isHealthy(deployment) && deployment.options.mode === 'app' && serviceOf(deployment).can_save,
     run,
   };
 }
