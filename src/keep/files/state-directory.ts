@@ -82,10 +82,10 @@ export function extendDirectoryMarker(state_path: string): void {
   writeDirectoryMarker(state_path, { ...marker, periods }, 'marker.extended');
 }
 
-/** Ends the periods of `journal`'s node at `end_ms`, because a crashed run has recorded them ahead of time. */
-export function limitDirectoryMarker(state_path: string, journal: string, end_ms: number): void {
+/** Ends all periods by `end_ms`, because a crashed run has recorded them ahead of time. */
+export function limitDirectoryMarker(state_path: string, end_ms: number): void {
   const marker = readDirectoryMarker(state_path);
-  if (marker?.journal !== journal || marker.periods.every(([, until_ms]) => until_ms <= end_ms)) return;
+  if (marker === undefined || marker.periods.every(([, until_ms]) => until_ms <= end_ms)) return;
   const periods = marker.periods.map(
     ([since_ms, until_ms]) => [since_ms, Math.min(until_ms, end_ms)] as const,
   );

@@ -73,8 +73,6 @@ export class KeptDirectory {
   /** The epochs in which this node has begun a migration from `--keep FILE`, and whether it has given up. */
   readonly #migrations = new Set<number>();
   #has_failed = false;
-  /** When this node started, until the marker is limited to that time. Any later change was the user's. */
-  #started_ms: number | undefined = Date.now();
 
   constructor(options: KeptDirectoryOptions) {
     this.#options = options;
@@ -172,7 +170,9 @@ export class KeptDirectory {
     const fd = openLocked(lock);
     if (fd === undefined)
       return `--keep: another node on this machine replicates ${this.path}. Give each node its own directory, or use "paxosd cluster"`;
-    if (this.#owner !== undefined) closeSync(this.#owner.fd);
+    // No node has maintained the directory since this process started, so any later change is the user's.
+    if (this.#owner === undefined) limitDirectoryMarker(state_path, Math.floor(performance.timeOrigin));
+    else closeSync(this.#owner.fd);
     this.#owner = { path: lock, fd };
     return undefined;
   }
@@ -200,8 +200,6 @@ export class KeptDirectory {
     const state_path = this.#stateDirectory();
     const fault = this.check();
     if (fault !== undefined) throw new Error(fault);
-    if (this.#started_ms !== undefined) limitDirectoryMarker(state_path, cluster().journal, this.#started_ms);
-    this.#started_ms = undefined;
     const marker = readDirectoryMarker(state_path);
     const { path, databases, patterns: ignore } = this;
     const is_own = marker !== undefined && isOwn(marker);

@@ -48,19 +48,15 @@ describe('keep, directory: the node', () => {
     expect(node.report).to.equal('files');
   });
 
-  it('attributes no change after its start to a crashed run, whose marker extends into the future', async () => {
+  it('attributes no change after its start to a crashed run, whose marker extends into the future', () => {
     const { primary } = newPair();
     const marker = { journal: 'j', entry: 0, top: '', ignore: '', periods: [[0, Date.now() + 600_000]] };
     fs.mkdirSync(primary.state, { recursive: true });
     fs.writeFileSync(join(primary.state, 'marker'), JSON.stringify(marker));
-    const before_ms = Date.now();
-    const node = nodeOf(primary);
-    const after_ms = Date.now();
-    node.noteEpochs({ ...NO_EPOCH, has_tree: true, is_directory: true });
-    await node.poll(true, () => []);
-    const periods = readDirectoryMarker(primary.state)?.periods;
-    expect(periods).to.have.length(1);
-    expect(periods![0]![1]).to.be.within(before_ms, after_ms);
+    expect(nodeOf(primary).check()).to.equal(undefined);
+    expect(readDirectoryMarker(primary.state)?.periods).to.deep.equal([
+      [0, Math.floor(performance.timeOrigin)],
+    ]);
   });
 
   it('refuses a directory that it cannot write, although it can write the parent', () => {
