@@ -478,7 +478,10 @@ export class ProgramManager {
       if (!this.#is_stopping && isWanted()) log('warn', 'keep-ended', `${run} ${reason}${advice}`);
       this.#dispatch({ type: 'ended' });
     };
-    await this.#program.start(lock, onEnded, () => this.#data.files.unlock(lock));
+    await this.#program.start(lock, onEnded, {
+      unlock: () => this.#data.files.unlock(lock),
+      onPreStarted: () => epoch.preStarted(),
+    });
   }
 
   /* --- Replication --- */

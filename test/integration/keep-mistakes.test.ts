@@ -170,6 +170,37 @@ db.close()`);
     expect(await write).to.equal('reset');
   });
 
+  /** A pre-start command that writes to `path`, and then backs it up under another name. */
+  function migration(machine: Machine, path: string): string[] {
+    editByHand(path, 'pragma journal_mode=wal; create table t (v)');
+    const script = join(machine.folder, 'migrate.py');
+    const statements = `insert into t values ('migrated'); vacuum into '${machine.folder}/backup-' || hex(randomblob(4))`;
+    writeFileSync(script, `import sqlite3\nsqlite3.connect("${path}").executescript("${statements}")`);
+    return ['--pre-start', `python3 ${script}`];
+  }
+
+  it('detects that wrong path also if the pre-start command uses the right one', async () => {
+    const {
+      list: [one],
+    } = await machines(1);
+    const kept = join(one.folder, 'kept.db');
+    await one.node.start(...one.flags(kept), ...migration(one, kept));
+    const { msg } = await eventually(
+      'the program to be refused or to serve',
+      () => one.node.process.log('keep-lost')[0] ?? one.node.process.log('keep-runs')[0],
+    );
+    expect(msg).to.match(/writes to .*data\.db, which is not replicated/);
+  });
+
+  itIfEvery('does not take the backup of a pre-start command for a wrong path', async () => {
+    const {
+      list: [one],
+    } = await machines(1);
+    await one.node.start(...one.flags(), ...migration(one, one.path));
+    expect(await one.rows()).to.deep.equal(['migrated']);
+    expect(one.node.process.log('keep-lost')).to.deep.equal([]);
+  });
+
   it('serves a program with a cache, and withholds writes to a misspelled second database', async () => {
     const {
       list: [one],

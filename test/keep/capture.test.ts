@@ -19,6 +19,7 @@ function captureOf(paths: readonly string[], options: Partial<ChangeCaptureOptio
     log: ignore,
     replicaOf: () => '',
     findStray: ignore,
+    mayHaveOpen: () => false,
     onAttached: ignore,
     onLost: ignore,
     ...options,

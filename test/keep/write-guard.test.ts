@@ -85,6 +85,20 @@ describe('keep, writes that bypass the wal-index', function () {
     one.close();
   });
 
+  it('end the epoch also after a pre-start command has committed through the wal-index', async () => {
+    const one = await followed();
+    await sqlite.program.run(one.path, "insert into t values ('migrated')");
+    await sqlite.program.close(one.path);
+    one.ship();
+    one.database.expectNewWriter();
+    const unlocked = `file:${one.path}?vfs=unix-none`;
+    await sqlite
+      .another()
+      .runAll(unlocked, 'pragma locking_mode=exclusive', "insert into t values ('hidden')");
+    expect(await verdict(one)).to.equal('bypassed');
+    one.close();
+  });
+
   it('do not include the frames of a transaction that is open or rolled back', async () => {
     const one = await followed();
     await sqlite.program.runAll(

@@ -47,6 +47,8 @@ export interface ChangeCaptureOptions {
   readonly replicaOf: (file: number) => string;
   /** See `StrayDatabases.find`. */
   readonly findStray: (unopened: readonly string[], is_all: boolean) => Stray | undefined;
+  /** Whether the program has this file open, or its descriptors are hidden. */
+  readonly mayHaveOpen: (path: string) => boolean;
   readonly log: Log;
   /** A database that did not come from the log was attached. */
   readonly onAttached: (reader: WalReader) => void;
@@ -68,6 +70,8 @@ export class ChangeCapture {
   #is_stopped = false;
   /** The databases that the program is known to have opened, by number. */
   readonly #opened = new Set<number>();
+  /** The `seen` of each database that the pre-start command has opened, when that command exited. */
+  readonly #pre_started = new Map<number, string>();
   #progress_ms = 0;
   #blocked:
     | { readonly since_ms: number; readonly reason: string | undefined; is_logged: boolean }
@@ -96,20 +100,42 @@ export class ChangeCapture {
     return this.#blocked?.is_logged === true ? this.#blocked.reason : undefined;
   }
 
-  /** The databases that the program has not opened. SQLite creates the WAL at the first read. */
+  /** Call between the pre-start command and the program, which may use another path or SQLite library. */
+  onPreStarted(): void {
+    this.#opened.clear();
+    for (const [file, reader] of this.#readers.entries()) {
+      reader?.expectNewWriter();
+      if (reader !== undefined && existsSync(`${reader.path}-wal`)) this.#pre_started.set(file, reader.seen);
+    }
+  }
+
+  /**
+   * The databases that the program is not known to have opened. SQLite creates the WAL at the first read. If
+   * the pre-start command has created it, only a later commit counts.
+   */
   get unopened(): string[] {
     return this.#options.paths.flatMap((path, file) => {
       const reader = this.#readers[file];
       if (reader === undefined) return [resolveLinks(path)];
-      if (this.#opened.has(file) || existsSync(`${reader.path}-wal`)) this.#opened.add(file);
+      if (this.#opened.has(file)) return [];
+      const seen = this.#pre_started.get(file);
+      if (seen === undefined ? existsSync(`${reader.path}-wal`) : seen !== reader.seen)
+        this.#opened.add(file);
       return this.#opened.has(file) ? [] : [reader.path];
     });
   }
 
   #findStray(): Stray | undefined {
     const { unopened } = this;
-    const { paths, findStray } = this.#options;
-    return unopened.length === 0 ? undefined : findStray(unopened, unopened.length === paths.length);
+    const { paths, findStray, mayHaveOpen } = this.#options;
+    if (unopened.length === 0) return undefined;
+    const stray = findStray(unopened, unopened.length === paths.length && this.#pre_started.size === 0);
+    const file = this.#readers.findIndex(
+      (reader) => reader !== undefined && reader.path === stray?.instead_of,
+    );
+    if (stray === undefined || !this.#pre_started.has(file) || !mayHaveOpen(stray.instead_of)) return stray;
+    this.#opened.add(file);
+    return this.#findStray();
   }
 
   /**

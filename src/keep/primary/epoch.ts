@@ -1,5 +1,6 @@
 import type { Log } from '../../common/logging.js';
 import { TokenBucket } from '../../common/token-bucket.js';
+import { openFilesOf } from '../common/processes.js';
 import type { DatabaseNames } from '../program/database-names.js';
 import { ProgramHealth, type ProgramHealthOptions } from '../program/health.js';
 import type { EpochState, Marker } from '../program/marker.js';
@@ -73,7 +74,7 @@ export class PrimaryEpoch {
   #recorded: { readonly state: EpochState; readonly stamps: string } = { state: 'running', stamps: '' };
 
   constructor(options: PrimaryEpochOptions) {
-    const { paths, folder, log, onLost } = options;
+    const { paths, folder, program, log, onLost } = options;
     this.#options = options;
     this.#entry = options.cluster().entry;
     this.capture = new ChangeCapture({
@@ -82,6 +83,7 @@ export class PrimaryEpoch {
       onLost,
       replicaOf: (file) => replicaPath(folder, file),
       findStray: (unopened, is_all) => this.#findStray(unopened, is_all),
+      mayHaveOpen: (path) => program.serverPids().some((pid) => openFilesOf(pid)?.includes(path) ?? true),
       onAttached: (reader) => this.#onAttached(reader),
     });
   }
@@ -142,6 +144,12 @@ export class PrimaryEpoch {
       has_served: false,
       needs_restart: false,
     };
+  }
+
+  /** The pre-start command has exited. Its use of the databases proves nothing about the program. */
+  preStarted(): void {
+    this.capture.onPreStarted();
+    this.#options.strays.preStarted();
   }
 
   ended(): void {

@@ -58,6 +58,11 @@ export class StrayDatabases {
     this.#started_ms ??= Date.now() - CLOCK_TICK_MS;
   }
 
+  /** Files that the pre-start command has written, such as a backup, do not count. */
+  preStarted(): void {
+    this.#started_ms = Date.now() + 1;
+  }
+
   /** Clients are admitted from now on. */
   served(): void {
     this.#served_ms ??= Date.now() - CLOCK_TICK_MS;

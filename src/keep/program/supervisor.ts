@@ -19,6 +19,12 @@ export const ABORT_TIMEOUT_MS = 2_000;
 
 type Launch = Pick<SupervisedProcessOptions, 'file' | 'args' | 'pipes' | 'has_input' | 'inherited'>;
 
+interface StartHooks {
+  readonly unlock?: () => void;
+  /** Called after the pre-start command has succeeded, and before the program starts. */
+  readonly onPreStarted?: () => void;
+}
+
 export function commandOptions(command: string, flag: string): CommandOptions {
   return { command, flag, ownCommands: {}, env: process.env };
 }
@@ -85,10 +91,14 @@ export class Program {
    * Runs the pre-start command, and then the program. Their processes inherit `lock`, which `unlock` closes
    * afterwards. Calls `onEnded` once, even if the start fails. Resolves when the first of them has started.
    */
-  async start(lock: number, onEnded: (reason: string) => void, unlock?: () => void): Promise<void> {
+  async start(
+    lock: number,
+    onEnded: (reason: string) => void,
+    { unlock, onPreStarted }: StartHooks = {},
+  ): Promise<void> {
     this.#is_ending = false;
     await new Promise<void>((onStarted) => {
-      void this.#startAll(lock, onStarted)
+      void this.#startAll(lock, onStarted, onPreStarted)
         .catch((error: unknown) => `could not be started: ${describeError(error)}`)
         .then(async (started) => {
           unlock?.();
@@ -103,7 +113,11 @@ export class Program {
   }
 
   /** Returns the program's processes, or why it did not start. */
-  async #startAll(lock: number, onPreStart: () => void): Promise<SupervisedProcess | string> {
+  async #startAll(
+    lock: number,
+    onPreStart: () => void,
+    onPreStarted?: () => void,
+  ): Promise<SupervisedProcess | string> {
     if (this.#pre_start !== undefined) {
       const { command } = this.#pre_start;
       this.#is_pre_start = true;
@@ -114,6 +128,7 @@ export class Program {
       const { code, reason } = await started.exited;
       if (code !== 0) return `was not started: the pre-start command ${command} ${reason}`;
       this.#is_pre_start = false;
+      onPreStarted?.();
     }
     return this.#startOne(this.#run, lock);
   }

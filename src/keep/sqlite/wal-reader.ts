@@ -240,6 +240,14 @@ export class WalReader {
     return { page_size, size: (this.#length ?? 0) / page_size, frameOf };
   }
 
+  /** Resumes the search for hidden commits, before another program opens the database. */
+  expectNewWriter(): void {
+    if (this.#is_closed) return;
+    // If the wal-index is damaged, the next poll fails.
+    this.#files.index.refresh();
+    this.#guard.expectNewWriter();
+  }
+
   tryBlockWriters(): boolean {
     return !this.#is_closed && this.#files.hold.tryLockWriters();
   }

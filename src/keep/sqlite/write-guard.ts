@@ -27,7 +27,12 @@ export class WriteGuard {
     this.#path = path;
     this.#files = files;
     this.stamp = this.#current;
-    this.#unproven = { changes: files.index.changes, wal: stampAt(`${path}-wal`) };
+    this.expectNewWriter();
+  }
+
+  /** The commits so far do not show that the next writer uses the wal-index. */
+  expectNewWriter(): void {
+    this.#unproven = { changes: this.#files.index.changes, wal: stampAt(`${this.#path}-wal`) };
   }
 
   get #current(): string {
