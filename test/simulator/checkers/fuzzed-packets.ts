@@ -1,6 +1,7 @@
 import type { Address } from '../../../src/core/types/address.js';
 import type { Effect } from '../../../src/core/types/effect.js';
 import { MessageType } from '../../../src/core/types/message.js';
+import { systemEntryOf } from '../../../src/core/types/system-entry.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import { mustHold } from '../report/failure.js';
 
@@ -45,13 +46,18 @@ export function checkFuzzedPackets(
 ): void {
   const breaks = (holds: boolean, what: string): void =>
     mustHold(holds, '11 bad input', () => `${kind}: ${what}`);
+  // After a jump of the clock, any event makes a leader log the alarms that have become due.
+  const isAlarm = (effect: Effect): boolean =>
+    effect.type === 'persist' &&
+    effect.record.verdict === 'accepted' &&
+    systemEntryOf(effect.record.decree) !== undefined;
   for (const effect of effects) {
-    if (effect.type !== 'persist') continue;
+    if (effect.type !== 'persist' || isAlarm(effect)) continue;
     const { verdict } = effect.record;
     breaks(verdict !== 'accepted' && verdict !== 'learnt', `a ${verdict} record`);
     breaks(outcome === 'safe' || verdict === 'committed', `a ${verdict} record`);
   }
-  if (outcome === 'safe') return;
+  if (outcome === 'safe' || effects.some(isAlarm)) return;
   breaks(before === after, 'the state changes');
   const loud = effects.filter(({ type }) => type !== 'note' && type !== 'persist');
   if (outcome !== 'answered') return breaks(loud.length === 0, `${loud.length} effects`);
