@@ -90,12 +90,19 @@ describe('integration: snapshots with objects', function () {
     for (const node of all.nodes) await caughtUp(all, node);
     expect(countOf(away, 'app-damaged')).to.equal(0);
 
+    // The application may have exited when the received snapshot replaced the log that it was reading.
+    const exits = countOf(away, 'app-exited');
     const path = damage(away.directory, 7);
     expect(await request(all, 'digest')).to.equal(digest);
     expect(await away.process.logged('snapshot-object-damaged')).to.include({ file: path });
     await caughtUp(all, away);
     expect(countOf(away, 'app-damaged')).to.equal(1);
-    expect(away.process.log('app-exited').map(({ entry }) => entry)).to.deep.equal([undefined]);
+    expect(
+      away.process
+        .log('app-exited')
+        .slice(exits)
+        .map(({ entry }) => entry),
+    ).to.deep.equal([undefined]);
     expect(objectsOf(away.directory, 7)).to.deep.equal([path]);
 
     const backup = await backUp(all, away);

@@ -4,6 +4,7 @@ import { PrimaryEpoch, type PrimaryEpochOptions } from '../../src/keep/primary/e
 import { readMarker } from '../../src/keep/program/marker.js';
 import { WorkingFiles } from '../../src/keep/program/working-files.js';
 import { stampAt } from '../../src/keep/sqlite/paths.js';
+import { eventually } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { useSqlite } from './support.js';
 
@@ -35,9 +36,12 @@ describe('keep, the marker of a primary', function () {
       await replicate(2_500_000);
       expect(readMarker(path)?.file?.stamp).to.equal(stampAt(path)).and.not.equal(before);
 
-      await replicate(10_000);
-      epoch.record('unconfirmed');
-      expect(epoch.capture.readers[0]?.requestCheckpoint()).to.equal(true);
+      // A commit that takes a second on a busy machine is checkpointed at once, as after an idle period.
+      await eventually('a commit that is not checkpointed yet', async () => {
+        await replicate(10_000);
+        epoch.record('unconfirmed');
+        return epoch.capture.readers[0]?.requestCheckpoint() === true || undefined;
+      });
       await epoch.poll();
       expect(readMarker(path)).to.nested.include({ 'file.stamp': stampAt(path), state: 'unconfirmed' });
     } finally {
