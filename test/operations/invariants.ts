@@ -147,7 +147,9 @@ async function settledTolerance(deployment: Deployment, reporter: Machine): Prom
   const { model } = deployment;
   let reported = -1;
   const read = async (): Promise<number> => (reported = await reportedTolerance(deployment, reporter));
-  if (model.mistake === undefined)
+  // A follower of 0.1.0 sends messages only to the leader, so another follower cannot count it.
+  if (model.members.some(({ build }) => !build.has_member_commands)) await read();
+  else if (model.mistake === undefined)
     await within(
       'recovery',
       `${reporter.name} does not report that ${model.tolerance} of ${model.members.length} healthy members may fail`,
