@@ -98,7 +98,7 @@ func main() {
 	}
 }
 
-func run(config serve.Config) error {
+func run(options serve.Config) error {
 	for _, name := range []string{"config", "dragonboat", "grpc", "logdb", "raft", "rsm", "settings", "tan", "transport"} {
 		logger.GetLogger(name).SetLevel(logger.ERROR)
 	}
@@ -106,9 +106,9 @@ func run(config serve.Config) error {
 	self := &replica{}
 	server := serve.New(store, self)
 	host, err := dragonboat.NewNodeHost(config.NodeHostConfig{
-		NodeHostDir:       config.Folder,
+		NodeHostDir:       options.Folder,
 		RTTMillisecond:    tickMs,
-		RaftAddress:       config.Nodes[config.ID],
+		RaftAddress:       options.Nodes[options.ID],
 		RaftEventListener: listener(server.Lead),
 		Expert: config.ExpertConfig{
 			LogDBFactory: tan.Factory,
@@ -122,12 +122,12 @@ func run(config serve.Config) error {
 	self.host = host
 	self.session = host.GetNoOPSession(shard)
 	members := map[uint64]dragonboat.Target{}
-	for i, address := range config.Nodes {
+	for i, address := range options.Nodes {
 		members[uint64(i+1)] = address
 	}
 	create := func(uint64, uint64) statemachine.IStateMachine { return machine{store} }
 	if err := host.StartReplica(members, false, create, config.Config{
-		ReplicaID:          uint64(config.ID + 1),
+		ReplicaID:          uint64(options.ID + 1),
 		ShardID:            shard,
 		CheckQuorum:        true,
 		PreVote:            true,
@@ -138,5 +138,5 @@ func run(config serve.Config) error {
 	}); err != nil {
 		return err
 	}
-	return server.Run(config.Listen)
+	return server.Run(options.Listen)
 }
