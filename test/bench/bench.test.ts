@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { chmod, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -229,6 +229,8 @@ describe('bench', function () {
   itIfEvery(
     'compares a replicated program with PostgreSQL (needs postgresql, psycopg2 and wrk)',
     async function () {
+      // PostgreSQL refuses to run as root, and its own user must reach the data.
+      await chmod(folder, 0o711);
       const { text } = await report({ only: ['postgres'] });
       if (text.includes('Skipped: ')) return this.skip();
       const rows = text.match(
