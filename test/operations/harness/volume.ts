@@ -32,7 +32,8 @@ export class Volume {
   }
 
   free(): void {
-    rmSync(this.#filler);
+    // In a replicated directory, the node may have moved the file aside.
+    rmSync(this.#filler, { force: true });
     this.#resize(SIZE_BYTES);
   }
 
