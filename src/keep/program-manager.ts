@@ -168,6 +168,7 @@ export class ProgramManager {
       program,
       log,
       admission: () => admission(this.#state, this.#peers, program.is_pre_start),
+      beginCommand: () => this.#epoch?.beginCommand(),
       clientFile: async () => {
         const path = (await this.#peers?.credentials()) ?? '';
         return path && resolve(path);

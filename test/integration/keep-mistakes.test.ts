@@ -7,7 +7,7 @@ import { WAL_LIMIT_BYTES } from '../../src/keep/primary/wal-throttle.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { freePorts } from '../support/cluster-ports.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
-import { eventually, PROJECT } from '../support/process.js';
+import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { itIfEvery } from '../faults/support/mode.js';
 
@@ -170,13 +170,19 @@ db.close()`);
     expect(await write).to.equal('reset');
   });
 
-  /** A pre-start command that writes to `path`, and then backs it up under another name. */
+  /** A command that writes to `path`, and then backs it up under another name. */
   function migration(machine: Machine, path: string): string[] {
     editByHand(path, 'pragma journal_mode=wal; create table t (v)');
     const script = join(machine.folder, 'migrate.py');
     const statements = `insert into t values ('migrated'); vacuum into '${machine.folder}/backup-' || hex(randomblob(4))`;
     writeFileSync(script, `import sqlite3\nsqlite3.connect("${path}").executescript("${statements}")`);
-    return ['--pre-start', `python3 ${script}`];
+    return ['python3', script];
+  }
+
+  async function exec({ node }: Machine, words: readonly string[]): Promise<void> {
+    await node.process.logged('keep-runs');
+    const ended = await runToEnd(paxosd('exec', '--data-dir', node.directory, '--', ...words));
+    expect(ended, ended.stderr).to.include({ code: 0 });
   }
 
   it('detects that wrong path also if the pre-start command uses the right one', async () => {
@@ -184,7 +190,7 @@ db.close()`);
       list: [one],
     } = await machines(1);
     const kept = join(one.folder, 'kept.db');
-    await one.node.start(...one.flags(kept), ...migration(one, kept));
+    await one.node.start(...one.flags(kept), '--pre-start', migration(one, kept).join(' '));
     const { msg } = await eventually(
       'the program to be refused or to serve',
       () => one.node.process.log('keep-lost')[0] ?? one.node.process.log('keep-runs')[0],
@@ -196,8 +202,33 @@ db.close()`);
     const {
       list: [one],
     } = await machines(1);
-    await one.node.start(...one.flags(), ...migration(one, one.path));
+    await one.node.start(...one.flags(), '--pre-start', migration(one, one.path).join(' '));
     expect(await one.rows()).to.deep.equal(['migrated']);
+    expect(one.node.process.log('keep-lost')).to.deep.equal([]);
+  });
+
+  it('detects that wrong path also after paxosd exec has used the right one', async () => {
+    const {
+      list: [one],
+    } = await machines(1);
+    const kept = join(one.folder, 'kept.db');
+    const command = migration(one, kept);
+    editByHand(one.path, 'create table t (v)');
+    await one.node.start(...one.flags(kept));
+    await exec(one, command);
+    expect(await one.sql("insert into t values ('x')").catch(() => 'reset')).to.equal('reset');
+    expect((await one.node.process.logged('keep-lost')).msg).to.match(/writes to .*data\.db, which is not/);
+  });
+
+  itIfEvery('does not take the backup of paxosd exec for a wrong path', async () => {
+    const {
+      list: [one],
+    } = await machines(1);
+    const command = migration(one, one.path);
+    one.onStartup('ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()');
+    await one.node.start(...one.flags());
+    await exec(one, command);
+    expect(await one.sql('select v from t')).to.deep.equal(['migrated']);
     expect(one.node.process.log('keep-lost')).to.deep.equal([]);
   });
 

@@ -109,6 +109,31 @@ describe('keep, a program with several databases', function () {
     capture.close();
   });
 
+  it('detects a commit that bypasses the wal-index after overlapping commands have used it', async () => {
+    const path = sqlite.path();
+    await sqlite.program.runAll(path, 'pragma journal_mode=wal', 'create table t (n)');
+    const errors: string[] = [];
+    const capture = captureOf([path], { log: (_level, _code, text) => errors.push(text) });
+    const command = async (): Promise<() => void> => {
+      const onExited = capture.onCommand();
+      await sqlite.program.run(path, 'insert into t values (1)');
+      await capture.poll();
+      capture.confirm();
+      return onExited;
+    };
+    await capture.poll();
+    const [first, second] = [await command(), await command()];
+    first();
+    (await command())();
+    await sqlite.program.close(path);
+    second();
+    const unlocked = `file:${path}?vfs=unix-none`;
+    await sqlite.another().runAll(unlocked, 'pragma locking_mode=exclusive', 'insert into t values (2)');
+    expect(await capture.poll()).to.equal(undefined);
+    expect(errors.join()).to.include('missing from the -shm file');
+    capture.close();
+  });
+
   it('includes the earlier commit if the program commits to both between two samples', async () => {
     const paths = [sqlite.path(), sqlite.path()] as const;
     for (const path of paths)

@@ -29,6 +29,8 @@ export type Admission =
 export interface ExecHost {
   readonly program: Pick<Program, 'startCommand' | 'stop_timeout_ms'>;
   readonly admission: () => Admission;
+  /** See `PrimaryEpoch.beginCommand`. */
+  readonly beginCommand: () => (() => void) | undefined;
   /** Resolves to `NotPrimary.client_file`. */
   readonly clientFile: () => Promise<string>;
   /** Why replication does not proceed; undefined if it does. */
@@ -120,6 +122,7 @@ export class ExecSession {
       if (admitted.type === 'replica') this.#end({ ...admitted, client_file: await this.#host.clientFile() });
       return;
     }
+    const onExited = this.#host.beginCommand();
     // No `await` separates the admission from the start, so the epoch cannot end between them.
     const command = (this.#command = program.startCommand({
       file: found[0] ?? name,
@@ -127,6 +130,7 @@ export class ExecSession {
       pipes,
       has_input: true,
     }));
+    void command.exited.then(onExited);
     this.#pipes = pipes;
     // The arguments are not logged, because they may contain a password.
     this.#name = `the command ${printable(name)}`;

@@ -70,8 +70,11 @@ export class ChangeCapture {
   #is_stopped = false;
   /** The databases that the program is known to have opened, by number. */
   readonly #opened = new Set<number>();
-  /** The `seen` of each database that the pre-start command has opened, when that command exited. */
-  readonly #pre_started = new Map<number, string>();
+  /** The `seen` of each database that a command has opened, when that command exited. */
+  readonly #discounted = new Map<number, string>();
+  /** The number of running commands, and the databases that the program had committed to before they began. */
+  #commands = 0;
+  #proven: readonly WalReader[] = [];
   #progress_ms = 0;
   #blocked:
     | { readonly since_ms: number; readonly reason: string | undefined; is_logged: boolean }
@@ -103,25 +106,48 @@ export class ChangeCapture {
   /** Call between the pre-start command and the program, which may use another path or SQLite library. */
   onPreStarted(): void {
     this.#opened.clear();
+    this.#proven = [];
+    this.#discountUse();
+  }
+
+  /** Call before a command of `paxosd exec` starts, and call the result once it has exited. */
+  onCommand(): () => void {
+    if (this.#commands === 0) {
+      this.#noteOpened();
+      this.#proven = this.readers.filter(({ is_writer_proven }) => is_writer_proven);
+    }
+    this.#commands++;
+    return () => {
+      this.#commands--;
+      this.#discountUse();
+    };
+  }
+
+  /** A command's use of a database proves nothing about the program. */
+  #discountUse(): void {
     for (const [file, reader] of this.#readers.entries()) {
-      reader?.expectNewWriter();
-      if (reader !== undefined && existsSync(`${reader.path}-wal`)) this.#pre_started.set(file, reader.seen);
+      if (reader === undefined || this.#proven.includes(reader)) continue;
+      reader.expectNewWriter();
+      if (hasWal(reader)) this.#discounted.set(file, reader.seen);
     }
   }
 
-  /**
-   * The databases that the program is not known to have opened. SQLite creates the WAL at the first read. If
-   * the pre-start command has created it, only a later commit counts.
-   */
+  /** SQLite creates the WAL at the first read. If a command has created it, only a later commit counts. */
+  #noteOpened(): void {
+    for (const [file, reader] of this.#readers.entries()) {
+      if (reader === undefined || this.#opened.has(file)) continue;
+      const seen = this.#discounted.get(file);
+      if (seen === undefined ? hasWal(reader) : seen !== reader.seen) this.#opened.add(file);
+    }
+  }
+
+  /** The databases that the program is not known to have opened, and that no running command may have open. */
   get unopened(): string[] {
+    if (this.#commands === 0) this.#noteOpened();
     return this.#options.paths.flatMap((path, file) => {
       const reader = this.#readers[file];
       if (reader === undefined) return [resolveLinks(path)];
-      if (this.#opened.has(file)) return [];
-      const seen = this.#pre_started.get(file);
-      if (seen === undefined ? existsSync(`${reader.path}-wal`) : seen !== reader.seen)
-        this.#opened.add(file);
-      return this.#opened.has(file) ? [] : [reader.path];
+      return this.#opened.has(file) || (this.#commands > 0 && hasWal(reader)) ? [] : [reader.path];
     });
   }
 
@@ -129,11 +155,11 @@ export class ChangeCapture {
     const { unopened } = this;
     const { paths, findStray, mayHaveOpen } = this.#options;
     if (unopened.length === 0) return undefined;
-    const stray = findStray(unopened, unopened.length === paths.length && this.#pre_started.size === 0);
+    const stray = findStray(unopened, unopened.length === paths.length && this.#discounted.size === 0);
     const file = this.#readers.findIndex(
       (reader) => reader !== undefined && reader.path === stray?.instead_of,
     );
-    if (stray === undefined || !this.#pre_started.has(file) || !mayHaveOpen(stray.instead_of)) return stray;
+    if (stray === undefined || !this.#discounted.has(file) || !mayHaveOpen(stray.instead_of)) return stray;
     this.#opened.add(file);
     return this.#findStray();
   }
@@ -328,6 +354,10 @@ export class ChangeCapture {
 /** A poll cannot complete. A wait that is part of a normal start has no reason. */
 interface Blocked {
   readonly reason?: string;
+}
+
+function hasWal({ path }: WalReader): boolean {
+  return existsSync(`${path}-wal`);
 }
 
 /** Returns when a database or one of its journals was last written, as Unix time. */

@@ -149,7 +149,16 @@ export class PrimaryEpoch {
   /** The pre-start command has exited. Its use of the databases proves nothing about the program. */
   preStarted(): void {
     this.capture.onPreStarted();
-    this.#options.strays.preStarted();
+    this.#options.strays.commandExited();
+  }
+
+  /** As `preStarted`, for a command of `paxosd exec` that is about to start. Call the result after its exit. */
+  beginCommand(): () => void {
+    const onExited = this.capture.onCommand();
+    return () => {
+      onExited();
+      this.#options.strays.commandExited();
+    };
   }
 
   ended(): void {

@@ -58,9 +58,10 @@ export class StrayDatabases {
     this.#started_ms ??= Date.now() - CLOCK_TICK_MS;
   }
 
-  /** Files that the pre-start command has written, such as a backup, do not count. */
-  preStarted(): void {
+  /** Files that a command has written, such as a backup, do not count. */
+  commandExited(): void {
     this.#started_ms = Date.now() + 1;
+    this.#searched_ms = -Infinity;
   }
 
   /** Clients are admitted from now on. */

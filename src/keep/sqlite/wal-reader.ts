@@ -240,6 +240,11 @@ export class WalReader {
     return { page_size, size: (this.#length ?? 0) / page_size, frameOf };
   }
 
+  /** Whether a commit through the wal-index has ended the search for hidden commits. */
+  get is_writer_proven(): boolean {
+    return this.#guard.is_writer_proven;
+  }
+
   /** Resumes the search for hidden commits, before another program opens the database. */
   expectNewWriter(): void {
     if (this.#is_closed) return;

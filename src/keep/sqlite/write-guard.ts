@@ -35,6 +35,10 @@ export class WriteGuard {
     this.#unproven = { changes: this.#files.index.changes, wal: stampAt(`${this.#path}-wal`) };
   }
 
+  get is_writer_proven(): boolean {
+    return this.#unproven === undefined;
+  }
+
   get #current(): string {
     return stampOf(fstatSync(this.#files.db, { bigint: true }));
   }
