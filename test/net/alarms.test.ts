@@ -2,7 +2,7 @@ import { expect } from 'chai';
 
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { connectionId, entry } from '../../src/core/types/ids.js';
-import { MAX_SCHEDULED_ACTIONS } from '../../src/core/types/limits.js';
+import { MAX_LARGE_VALUE_COST, MAX_SCHEDULED_ACTIONS } from '../../src/core/types/limits.js';
 import { MessageType, type ClientApp, type LogResponse, type Message } from '../../src/core/types/message.js';
 import { BEGUN_BEFORE, type PendingAction } from '../../src/core/types/pending-action.js';
 import type { LoadFile } from '../../src/net/log/app-files.js';
@@ -243,8 +243,43 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     expect(program.open).to.have.length(MAX_SCHEDULED_ACTIONS);
     expect(program.told[0]).to.equal('0 too large');
     expect(program.troubles).to.deep.equal([
-      "the application's response to entry 0 requests 257 alarms and calls; the limit is 256; the response is discarded",
+      "the application's response to entry 0 requests 257 alarms and calls; the limit is 256; the response is discarded with all its alarms and calls",
     ]);
+  });
+
+  it('discards all actions of a response with an oversized one, as 0.3.0 does, and names the remedy', async () => {
+    program = new Program(new MemoryLog().add('x', 'y', 'z'));
+    await program.sent();
+    const largest = 'a'.repeat(MAX_LARGE_VALUE_COST);
+    program.answer({ later: [{ value: largest, at_ms: 5 }] });
+    const before = program.open;
+    expect(before).to.have.length(1);
+    // The first element would cancel the pending alarm.
+    program.answer({ later: [{ value: largest }, { value: `${largest}a`, at_ms: 5 }] });
+    program.answer({
+      later: [{ value: 'b', at_ms: 5 }],
+      call: [{ name: 'pay', value: 'é'.repeat(175_000) }],
+    });
+    expect(program.open).to.deep.equal(before);
+    expect(program.told.slice(1)).to.deep.equal(['1 too large', '2 too large']);
+    const rest =
+      'which exceeds the limit of 1048576 (keep the data in the application state and pass its key instead); ' +
+      'the response is discarded with all its alarms and calls';
+    expect(program.troubles).to.deep.equal([
+      `the application's response to entry 1 requests an alarm whose value has size 1048577, ${rest}`,
+      `the application's response to entry 2 requests a call whose value has size 1050000, ${rest}`,
+    ]);
+  });
+
+  it('reports that an overlong response loses its actions', async () => {
+    program = new Program(new MemoryLog().add('x'));
+    await program.sent();
+    program.readers.refused(program.id, 'line-too-long', 'the line is too long');
+    expect(program.told).to.deep.equal(['0 too large']);
+    expect(program.troubles).to.include(
+      'ignoring the alarms and calls in the response to entry 0: together with the response they exceed ' +
+        'the line limit; return less data, or keep it in the application state and pass its key instead',
+    );
   });
 
   it('takes what it can not read for the answer that is due, so that nothing waits for that for ever', async () => {

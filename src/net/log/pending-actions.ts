@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { Heap } from '../../core/collections/heap.js';
 import type { Entry } from '../../core/types/ids.js';
-import { MAX_SCHEDULED_ACTIONS } from '../../core/types/limits.js';
+import { MAX_LARGE_VALUE_COST, MAX_SCHEDULED_ACTIONS } from '../../core/types/limits.js';
 import type { AppResponse, LogResponse } from '../../core/types/message.js';
 import { mutants } from '../../core/types/mutants.js';
 import {
@@ -13,7 +13,7 @@ import {
   type PendingAction,
 } from '../../core/types/pending-action.js';
 import type { SystemEntry } from '../../core/types/system-entry.js';
-import { fitsLog } from '../../core/types/value.js';
+import { costOf, fitsLog } from '../../core/types/value.js';
 
 /** The alarms and calls that a response requests. */
 export type RequestedActions = Pick<AppResponse, 'later' | 'call'>;
@@ -283,14 +283,22 @@ export function countActions({ later = [], call = [] }: RequestedActions): numbe
   return later.length + call.length;
 }
 
-/** Returns an error if the requested actions exceed a limit. The text completes "the response …". */
+/**
+ * Returns an error if the requested actions exceed a limit. The text completes "the response …". Replay
+ * applies these limits again, so changing them changes the pending actions of existing logs.
+ */
 export function validateActions(requested: RequestedActions): string | undefined {
   const count = countActions(requested);
   if (count > MAX_SCHEDULED_ACTIONS)
     return `requests ${count} alarms and calls; the limit is ${MAX_SCHEDULED_ACTIONS}`;
   const { later = [], call = [] } = requested;
-  const isTooLarge = [...later, ...call].some(({ value }) => !fitsLog(value));
-  return isTooLarge ? 'requests an alarm or call whose value is too large' : undefined;
+  const oversized = [...later, ...call].find(({ value }) => !fitsLog(value));
+  if (oversized === undefined) return undefined;
+  return (
+    `requests ${'name' in oversized ? 'a call' : 'an alarm'} whose value has size ${costOf(oversized.value)}, ` +
+    `which exceeds the limit of ${MAX_LARGE_VALUE_COST} ` +
+    '(keep the data in the application state and pass its key instead)'
+  );
 }
 
 /** Returns an order-independent digest of the requested actions, or 0 if there are none. */

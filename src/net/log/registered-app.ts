@@ -161,6 +161,12 @@ export class RegisteredApp {
       this.#bookkeeping.forfeit();
       if (code === 'line-too-long') this.#answerTooLarge(entry);
       else this.#options.callbacks.onAnswerTooLarge(entry);
+      if (code === 'line-too-long' && this.wishes.is_heard)
+        this.#reportIgnoredActions(
+          { entry },
+          'together with the response they exceed the line limit; ' +
+            'return less data, or keep it in the application state and pass its key instead',
+        );
     }
     this.#onProgress();
   }
@@ -193,7 +199,8 @@ export class RegisteredApp {
     else if (result.verdict === 'refused') {
       // The entry was executed but has no response, identically on every node.
       callbacks.onAnswerTooLarge(entry);
-      callbacks.onTrouble({ kind: 'refused', text: `${result.text}; the response is discarded`, entry });
+      const text = `${result.text}; the response is discarded with all its alarms and calls`;
+      callbacks.onTrouble({ kind: 'refused', text, entry });
     } else {
       const hint = this.#reads.unanswered > 0 ? '; the response to a read must include "read":true' : '';
       const text = `the application's response is ignored: ${result.text}${hint}`;
@@ -228,7 +235,7 @@ export class RegisteredApp {
     this.#options.callbacks.onTrouble({ kind: 'refused', text, entry });
   }
 
-  #reportIgnoredActions({ entry }: AppResponse, why: string): void {
+  #reportIgnoredActions({ entry }: Pick<AppResponse, 'entry'>, why: string): void {
     const text = `ignoring the alarms and calls in the response to entry ${entry}: ${why}`;
     this.#options.callbacks.onTrouble({ kind: 'refused', text, entry });
   }
