@@ -66,6 +66,7 @@ export class KeptDirectory {
   #status: DirectoryStatus | undefined;
   /** Held while the node runs, so that two nodes never maintain one directory. */
   #owner: { readonly path: string; readonly fd: number } | undefined;
+  #is_claimed = false;
   #problem: string | undefined;
   #logged: string | undefined;
   #progress_ms = 0;
@@ -166,14 +167,16 @@ export class KeptDirectory {
     const is_repairable =
       statSync(this.path).uid === process.getuid?.() && existsSync(join(state_path, 'marker'));
     if (!is_repairable) accessSync(this.path, constants.R_OK | constants.W_OK | constants.X_OK);
-    if (this.#options.is_shared || this.#owner?.path === lock) return undefined;
-    const fd = openLocked(lock);
-    if (fd === undefined)
-      return `--keep: another node on this machine replicates ${this.path}. Give each node its own directory, or use "paxosd cluster"`;
-    // No node has maintained the directory since this process started, so any later change is the user's.
-    if (this.#owner === undefined) limitDirectoryMarker(state_path, Math.floor(performance.timeOrigin));
-    else closeSync(this.#owner.fd);
-    this.#owner = { path: lock, fd };
+    if (!this.#options.is_shared && this.#owner?.path !== lock) {
+      const fd = openLocked(lock);
+      if (fd === undefined)
+        return `--keep: another node on this machine replicates ${this.path}. Give each node its own directory, or use "paxosd cluster"`;
+      if (this.#owner !== undefined) closeSync(this.#owner.fd);
+      this.#owner = { path: lock, fd };
+    }
+    // A change since this process started is the user's. The primary of a shared directory renews the marker.
+    if (!this.#is_claimed) limitDirectoryMarker(state_path, Math.floor(performance.timeOrigin));
+    this.#is_claimed = true;
     return undefined;
   }
 

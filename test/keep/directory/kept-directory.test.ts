@@ -14,7 +14,7 @@ import { usePair, type Machine } from './support.js';
 const NOBODY = 65_534;
 
 /** The node of a machine whose replica process is not running. */
-function nodeOf({ path, folder }: Machine, databases: string[] = []): KeptDirectory {
+function nodeOf({ path, folder }: Machine, databases: string[] = [], is_shared = false): KeptDirectory {
   const log = (): void => undefined;
   return new KeptDirectory({
     path,
@@ -23,7 +23,7 @@ function nodeOf({ path, folder }: Machine, databases: string[] = []): KeptDirect
     databases,
     patterns: [],
     is_source: false,
-    is_shared: false,
+    is_shared,
     control: new ControlClient(folder, log),
     cluster: () => ({ journal: 'j', entry: 0 }),
     isOwn: () => true,
@@ -48,16 +48,17 @@ describe('keep, directory: the node', () => {
     expect(node.report).to.equal('files');
   });
 
-  it('attributes no change after its start to a crashed run, whose marker extends into the future', () => {
-    const { primary } = newPair();
-    const marker = { journal: 'j', entry: 0, top: '', ignore: '', periods: [[0, Date.now() + 600_000]] };
-    fs.mkdirSync(primary.state, { recursive: true });
-    fs.writeFileSync(join(primary.state, 'marker'), JSON.stringify(marker));
-    expect(nodeOf(primary).check()).to.equal(undefined);
-    expect(readDirectoryMarker(primary.state)?.periods).to.deep.equal([
-      [0, Math.floor(performance.timeOrigin)],
-    ]);
-  });
+  for (const is_shared of [false, true])
+    it(`attributes no later change to a crashed run, whose marker extends into the future (shared: ${is_shared})`, () => {
+      const { primary } = newPair();
+      const marker = { journal: 'j', entry: 0, top: '', ignore: '', periods: [[0, Date.now() + 600_000]] };
+      fs.mkdirSync(primary.state, { recursive: true });
+      fs.writeFileSync(join(primary.state, 'marker'), JSON.stringify(marker));
+      expect(nodeOf(primary, undefined, is_shared).check()).to.equal(undefined);
+      expect(readDirectoryMarker(primary.state)?.periods).to.deep.equal([
+        [0, Math.floor(performance.timeOrigin)],
+      ]);
+    });
 
   it('refuses a directory that it cannot write, although it can write the parent', () => {
     const pair = newPair();
