@@ -481,7 +481,7 @@ export class ProgramManager {
     };
     await this.#program.start(lock, onEnded, {
       unlock: () => this.#data.files.unlock(lock),
-      onPreStarted: () => epoch.preStarted(),
+      beginCommand: () => epoch.beginCommand(),
     });
   }
 

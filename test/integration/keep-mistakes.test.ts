@@ -207,6 +207,35 @@ db.close()`);
     expect(one.node.process.log('keep-lost')).to.deep.equal([]);
   });
 
+  it('does not take a copy for a wrong path while the program only reads after a command', async () => {
+    const {
+      list: [one],
+    } = await machines(1);
+    const command = migration(one, one.path);
+    one.onStartup(`connect().execute("vacuum into '${one.folder}/startup.db'").connection.close()`);
+    await one.node.start(...one.flags(), '--pre-start', command.join(' '));
+    await one.node.process.logged('keep-runs');
+    expect(await runToEnd(paxosd('copy', one.path, join(one.folder, 'monday.db')))).to.include({ code: 0 });
+    expect(await one.sql('select v from t')).to.deep.equal(['migrated']);
+    expect(one.node.process.log('keep-lost')).to.deep.equal([]);
+  });
+
+  it('still withholds a write to a wrong path after the pre-start command has run again', async () => {
+    const {
+      list: [one],
+    } = await machines(1);
+    one.onStartup('open(sys.argv[2] + ".pid", "w").write(str(os.getpid()))');
+    await one.node.start(...one.flags(join(one.folder, 'date.db')), '--pre-start', 'true');
+    await one.node.process.logged('keep-runs');
+    const write = one.sql("insert into t values ('x')").catch(() => 'reset');
+    await one.notReady(/writes to .*data\.db, which is not replicated/);
+    process.kill(Number(readFileSync(`${one.path}.pid`, 'utf8')), 'SIGKILL');
+    await eventually('the restart', () => one.node.process.log('keep-runs')[1]);
+    await one.notReady(/writes to .*data\.db, which is not replicated/);
+    await one.node.process.end('SIGTERM');
+    expect(await write).to.equal('reset');
+  });
+
   it('detects that wrong path also after paxosd exec has used the right one', async () => {
     const {
       list: [one],

@@ -19,7 +19,6 @@ function captureOf(paths: readonly string[], options: Partial<ChangeCaptureOptio
     log: ignore,
     replicaOf: () => '',
     findStray: ignore,
-    mayHaveOpen: () => false,
     onAttached: ignore,
     onLost: ignore,
     ...options,
@@ -114,19 +113,20 @@ describe('keep, a program with several databases', function () {
     await sqlite.program.runAll(path, 'pragma journal_mode=wal', 'create table t (n)');
     const errors: string[] = [];
     const capture = captureOf([path], { log: (_level, _code, text) => errors.push(text) });
-    const command = async (): Promise<() => void> => {
-      const onExited = capture.onCommand();
+    const command = async (): Promise<void> => {
+      capture.beginCommand();
       await sqlite.program.run(path, 'insert into t values (1)');
       await capture.poll();
       capture.confirm();
-      return onExited;
     };
     await capture.poll();
-    const [first, second] = [await command(), await command()];
-    first();
-    (await command())();
+    await command();
+    await command();
+    await capture.endCommand(() => false);
+    await command();
+    await capture.endCommand(() => false);
     await sqlite.program.close(path);
-    second();
+    await capture.endCommand(() => false);
     const unlocked = `file:${path}?vfs=unix-none`;
     await sqlite.another().runAll(unlocked, 'pragma locking_mode=exclusive', 'insert into t values (2)');
     expect(await capture.poll()).to.equal(undefined);

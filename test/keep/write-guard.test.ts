@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import {
   copyFileSync,
+  existsSync,
   readFileSync,
   rmSync,
   statSync,
@@ -96,6 +97,25 @@ describe('keep, writes that bypass the wal-index', function () {
       .another()
       .runAll(unlocked, 'pragma locking_mode=exclusive', "insert into t values ('hidden')");
     expect(await verdict(one)).to.equal('bypassed');
+    one.close();
+  });
+
+  it('do not include the commits after the WAL was removed', async () => {
+    const one = await followed();
+    const insertAndRemove = async (is_closed: boolean): Promise<boolean> => {
+      await sqlite.program.run(one.path, 'insert into t values (randomblob(20000))');
+      if (is_closed) await sqlite.program.close(one.path);
+      const removal = one.database.removeWal(() => false);
+      expect(existsSync(`${one.path}-wal`), 'the WAL of an unconfirmed commit').to.equal(true);
+      one.ship();
+      await removal;
+      expect(await verdict(one)).to.equal('intact');
+      expect(readFileSync(one.path).equals(readFileSync(one.copy))).to.equal(true);
+      return !existsSync(`${one.path}-wal`);
+    };
+    for (const is_closed of [true, true, false, true])
+      expect(await insertAndRemove(is_closed)).to.equal(is_closed);
+    expect(await sqlite.program.run(one.path, 'select count(*) from t')).to.deep.equal([[5]]);
     one.close();
   });
 

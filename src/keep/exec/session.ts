@@ -7,7 +7,7 @@ import { printable, type Log } from '../../common/logging.js';
 import { findProgram } from '../../process/app-command.js';
 import { AppPipes } from '../../process/app-pipes.js';
 import type { SupervisedProcess } from '../program/supervised-process.js';
-import { ABORT_TIMEOUT_MS, commandOptions, type Program } from '../program/supervisor.js';
+import { ABORT_TIMEOUT_MS, commandOptions, type CommandEnd, type Program } from '../program/supervisor.js';
 import { receive, send, type ExecRequest, type ExecResponse, type NotPrimary } from './protocol.js';
 
 /** A command waits this long for a failover or a start to complete. */
@@ -30,7 +30,7 @@ export interface ExecHost {
   readonly program: Pick<Program, 'startCommand' | 'stop_timeout_ms'>;
   readonly admission: () => Admission;
   /** See `PrimaryEpoch.beginCommand`. */
-  readonly beginCommand: () => (() => void) | undefined;
+  readonly beginCommand: () => CommandEnd | undefined;
   /** Resolves to `NotPrimary.client_file`. */
   readonly clientFile: () => Promise<string>;
   /** Why replication does not proceed; undefined if it does. */
@@ -122,7 +122,7 @@ export class ExecSession {
       if (admitted.type === 'replica') this.#end({ ...admitted, client_file: await this.#host.clientFile() });
       return;
     }
-    const onExited = this.#host.beginCommand();
+    const endCommand = this.#host.beginCommand();
     // No `await` separates the admission from the start, so the epoch cannot end between them.
     const command = (this.#command = program.startCommand({
       file: found[0] ?? name,
@@ -130,13 +130,13 @@ export class ExecSession {
       pipes,
       has_input: true,
     }));
-    void command.exited.then(onExited);
     this.#pipes = pipes;
     // The arguments are not logged, because they may contain a password.
     this.#name = `the command ${printable(name)}`;
     log('info', 'keep-exec', `running ${this.#name} for a local administrator`);
     send(this.#socket, { type: 'started' });
     const { code, signal, reason } = await command.exited;
+    await endCommand?.(() => false);
     if (code === undefined && signal === undefined) throw new Error(`${name} ${reason}`);
     log('info', 'keep-exec', `${this.#name} ${reason}`);
     await command.drained;

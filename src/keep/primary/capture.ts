@@ -1,4 +1,4 @@
-import { existsSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
@@ -9,6 +9,7 @@ import type { Changeset } from '../sqlite/captured-changeset.js';
 import { resolveLinks } from '../sqlite/paths.js';
 import { WalReader, type FilePosition } from '../sqlite/wal-reader.js';
 import { ChunkWindow } from './chunk-window.js';
+import { DatabaseUse } from './database-use.js';
 import type { Stray } from '../program/stray-database.js';
 
 /**
@@ -47,8 +48,6 @@ export interface ChangeCaptureOptions {
   readonly replicaOf: (file: number) => string;
   /** See `StrayDatabases.find`. */
   readonly findStray: (unopened: readonly string[], is_all: boolean) => Stray | undefined;
-  /** Whether the program has this file open, or its descriptors are hidden. */
-  readonly mayHaveOpen: (path: string) => boolean;
   readonly log: Log;
   /** A database that did not come from the log was attached. */
   readonly onAttached: (reader: WalReader) => void;
@@ -68,13 +67,7 @@ export class ChangeCapture {
   readonly #readers: (WalReader | undefined)[] = [];
   #pending: PendingChangeset[] = [];
   #is_stopped = false;
-  /** The databases that the program is known to have opened, by number. */
-  readonly #opened = new Set<number>();
-  /** The `seen` of each database that a command has opened, when that command exited. */
-  readonly #discounted = new Map<number, string>();
-  /** The number of running commands, and the databases that the program had committed to before they began. */
-  #commands = 0;
-  #proven: readonly WalReader[] = [];
+  readonly #use = new DatabaseUse(() => this.readers);
   #progress_ms = 0;
   #blocked:
     | { readonly since_ms: number; readonly reason: string | undefined; is_logged: boolean }
@@ -103,65 +96,30 @@ export class ChangeCapture {
     return this.#blocked?.is_logged === true ? this.#blocked.reason : undefined;
   }
 
-  /** Call between the pre-start command and the program, which may use another path or SQLite library. */
-  onPreStarted(): void {
-    this.#opened.clear();
-    this.#proven = [];
-    this.#discountUse();
+  /** Whether the program itself has opened every database. */
+  get is_all_opened(): boolean {
+    const { readers } = this;
+    return readers.length === this.#options.paths.length && readers.every((one) => this.#use.isOpened(one));
   }
 
-  /** Call before a command of `paxosd exec` starts, and call the result once it has exited. */
-  onCommand(): () => void {
-    if (this.#commands === 0) {
-      this.#noteOpened();
-      this.#proven = this.readers.filter(({ is_writer_proven }) => is_writer_proven);
-    }
-    this.#commands++;
-    return () => {
-      this.#commands--;
-      this.#discountUse();
-    };
+  /** Call before the pre-start command or a command of `paxosd exec` starts. */
+  beginCommand(): void {
+    this.#use.beginCommand();
   }
 
-  /** A command's use of a database proves nothing about the program. */
-  #discountUse(): void {
-    for (const [file, reader] of this.#readers.entries()) {
-      if (reader === undefined || this.#proven.includes(reader)) continue;
-      reader.expectNewWriter();
-      if (hasWal(reader)) this.#discounted.set(file, reader.seen);
-    }
-  }
-
-  /** SQLite creates the WAL at the first read. If a command has created it, only a later commit counts. */
-  #noteOpened(): void {
-    for (const [file, reader] of this.#readers.entries()) {
-      if (reader === undefined || this.#opened.has(file)) continue;
-      const seen = this.#discounted.get(file);
-      if (seen === undefined ? hasWal(reader) : seen !== reader.seen) this.#opened.add(file);
-    }
-  }
-
-  /** The databases that the program is not known to have opened, and that no running command may have open. */
-  get unopened(): string[] {
-    if (this.#commands === 0) this.#noteOpened();
-    return this.#options.paths.flatMap((path, file) => {
-      const reader = this.#readers[file];
-      if (reader === undefined) return [resolveLinks(path)];
-      return this.#opened.has(file) || (this.#commands > 0 && hasWal(reader)) ? [] : [reader.path];
-    });
+  /** See `DatabaseUse.endCommand`. A blocked capture may be waiting for the program. */
+  endCommand(isAborted: () => boolean): Promise<void> {
+    return this.#use.endCommand(() => this.#is_stopped || this.is_blocked || isAborted());
   }
 
   #findStray(): Stray | undefined {
-    const { unopened } = this;
-    const { paths, findStray, mayHaveOpen } = this.#options;
-    if (unopened.length === 0) return undefined;
-    const stray = findStray(unopened, unopened.length === paths.length && this.#discounted.size === 0);
-    const file = this.#readers.findIndex(
-      (reader) => reader !== undefined && reader.path === stray?.instead_of,
-    );
-    if (stray === undefined || !this.#discounted.has(file) || !mayHaveOpen(stray.instead_of)) return stray;
-    this.#opened.add(file);
-    return this.#findStray();
+    const { paths, findStray } = this.#options;
+    const unopened = paths.flatMap((path, file) => {
+      const reader = this.#readers[file];
+      if (reader === undefined) return [resolveLinks(path)];
+      return this.#use.mayBeOpened(reader) ? [] : [reader.path];
+    });
+    return unopened.length === 0 ? undefined : findStray(unopened, unopened.length === paths.length);
   }
 
   /**
@@ -354,10 +312,6 @@ export class ChangeCapture {
 /** A poll cannot complete. A wait that is part of a normal start has no reason. */
 interface Blocked {
   readonly reason?: string;
-}
-
-function hasWal({ path }: WalReader): boolean {
-  return existsSync(`${path}-wal`);
 }
 
 /** Returns when a database or one of its journals was last written, as Unix time. */

@@ -1,11 +1,10 @@
 import type { Log } from '../../common/logging.js';
 import { TokenBucket } from '../../common/token-bucket.js';
-import { openFilesOf } from '../common/processes.js';
 import type { DatabaseNames } from '../program/database-names.js';
 import { ProgramHealth, type ProgramHealthOptions } from '../program/health.js';
 import type { EpochState, Marker } from '../program/marker.js';
 import type { Stray, StrayDatabases } from '../program/stray-database.js';
-import type { Program } from '../program/supervisor.js';
+import type { CommandEnd, Program } from '../program/supervisor.js';
 import type { WorkingFiles } from '../program/working-files.js';
 import { replicaPath } from '../replica/replica.js';
 import type { WalReader } from '../sqlite/wal-reader.js';
@@ -74,7 +73,7 @@ export class PrimaryEpoch {
   #recorded: { readonly state: EpochState; readonly stamps: string } = { state: 'running', stamps: '' };
 
   constructor(options: PrimaryEpochOptions) {
-    const { paths, folder, program, log, onLost } = options;
+    const { paths, folder, log, onLost } = options;
     this.#options = options;
     this.#entry = options.cluster().entry;
     this.capture = new ChangeCapture({
@@ -83,7 +82,6 @@ export class PrimaryEpoch {
       onLost,
       replicaOf: (file) => replicaPath(folder, file),
       findStray: (unopened, is_all) => this.#findStray(unopened, is_all),
-      mayHaveOpen: (path) => program.serverPids().some((pid) => openFilesOf(pid)?.includes(path) ?? true),
       onAttached: (reader) => this.#onAttached(reader),
     });
   }
@@ -146,17 +144,11 @@ export class PrimaryEpoch {
     };
   }
 
-  /** The pre-start command has exited. Its use of the databases proves nothing about the program. */
-  preStarted(): void {
-    this.capture.onPreStarted();
-    this.#options.strays.commandExited();
-  }
-
-  /** As `preStarted`, for a command of `paxosd exec` that is about to start. Call the result after its exit. */
-  beginCommand(): () => void {
-    const onExited = this.capture.onCommand();
-    return () => {
-      onExited();
+  /** Call before the pre-start command or a command of `paxosd exec` starts, and the result after its exit. */
+  beginCommand(): CommandEnd {
+    this.capture.beginCommand();
+    return async (isAborted) => {
+      await this.capture.endCommand(isAborted);
       this.#options.strays.commandExited();
     };
   }
@@ -250,7 +242,7 @@ export class PrimaryEpoch {
       if (written_ms !== run.written_ms) run.health.noteProgress();
       run.written_ms = written_ms;
     }
-    if (run !== undefined && this.capture.unopened.length === 0) {
+    if (run !== undefined && this.capture.is_all_opened) {
       names.confirm();
       this.#options.strays.reset();
     }

@@ -49,6 +49,8 @@ export class StrayDatabases {
   #served_ms: number | undefined;
   #others: readonly string[] = [];
   #searched_ms = -Infinity;
+  /** The files that `find` has returned. They count even after a later command. */
+  readonly #found = new Set<string>();
 
   constructor(options: StrayDatabasesOptions) {
     this.#options = options;
@@ -61,7 +63,6 @@ export class StrayDatabases {
   /** Files that a command has written, such as a backup, do not count. */
   commandExited(): void {
     this.#started_ms = Date.now() + 1;
-    this.#searched_ms = -Infinity;
   }
 
   /** Clients are admitted from now on. */
@@ -73,6 +74,7 @@ export class StrayDatabases {
   /** The program has opened all of its replicated databases. */
   reset(): void {
     this.#started_ms = this.#served_ms = undefined;
+    this.#found.clear();
   }
 
   /** `unopened` are the resolved paths that the program has not opened. `is_all`: it has opened none. */
@@ -81,9 +83,11 @@ export class StrayDatabases {
     if (is_all || performance.now() - this.#searched_ms >= SEARCH_MS) this.#search();
     for (const path of this.#others) {
       const written_ms = Math.max(...[path, `${path}-wal`].map((file) => statOf(file)?.mtimeMs ?? 0));
-      if (written_ms < this.#started_ms) continue;
+      if (written_ms < this.#started_ms && !this.#found.has(path)) continue;
       const instead_of = unopened.find((database) => this.#replaces(path, written_ms, database));
-      if (instead_of !== undefined) return { path, instead_of };
+      if (instead_of === undefined) continue;
+      this.#found.add(path);
+      return { path, instead_of };
     }
     return undefined;
   }

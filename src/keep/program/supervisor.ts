@@ -19,10 +19,13 @@ export const ABORT_TIMEOUT_MS = 2_000;
 
 type Launch = Pick<SupervisedProcessOptions, 'file' | 'args' | 'pipes' | 'has_input' | 'inherited'>;
 
+/** Called after a command has exited. It can wait for replication, unless `isAborted`. */
+export type CommandEnd = (isAborted: () => boolean) => Promise<void>;
+
 interface StartHooks {
   readonly unlock?: () => void;
-  /** Called after the pre-start command has succeeded, and before the program starts. */
-  readonly onPreStarted?: () => void;
+  /** Called before the pre-start command starts. */
+  readonly beginCommand?: () => CommandEnd;
 }
 
 export function commandOptions(command: string, flag: string): CommandOptions {
@@ -94,11 +97,11 @@ export class Program {
   async start(
     lock: number,
     onEnded: (reason: string) => void,
-    { unlock, onPreStarted }: StartHooks = {},
+    { unlock, beginCommand }: StartHooks = {},
   ): Promise<void> {
     this.#is_ending = false;
     await new Promise<void>((onStarted) => {
-      void this.#startAll(lock, onStarted, onPreStarted)
+      void this.#startAll(lock, onStarted, beginCommand)
         .catch((error: unknown) => `could not be started: ${describeError(error)}`)
         .then(async (started) => {
           unlock?.();
@@ -116,19 +119,23 @@ export class Program {
   async #startAll(
     lock: number,
     onPreStart: () => void,
-    onPreStarted?: () => void,
+    beginCommand: StartHooks['beginCommand'],
   ): Promise<SupervisedProcess | string> {
     if (this.#pre_start !== undefined) {
       const { command } = this.#pre_start;
       this.#is_pre_start = true;
       this.#log('info', 'keep-pre-start', `running the pre-start command ${command}`);
-      const started = await this.#startOne(this.#pre_start, lock);
-      if (typeof started === 'string') return started;
-      onPreStart();
-      const { code, reason } = await started.exited;
-      if (code !== 0) return `was not started: the pre-start command ${command} ${reason}`;
+      const endCommand = beginCommand?.();
+      try {
+        const started = await this.#startOne(this.#pre_start, lock);
+        if (typeof started === 'string') return started;
+        onPreStart();
+        const { code, reason } = await started.exited;
+        if (code !== 0) return `was not started: the pre-start command ${command} ${reason}`;
+      } finally {
+        await endCommand?.(() => this.#is_ending);
+      }
       this.#is_pre_start = false;
-      onPreStarted?.();
     }
     return this.#startOne(this.#run, lock);
   }

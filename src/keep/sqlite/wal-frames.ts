@@ -96,6 +96,7 @@ export class WalFile {
 
   close(): void {
     if (this.#fd !== undefined) closeSync(this.#fd);
+    this.#fd = undefined;
   }
 
   /** Returns undefined if the frame belongs to another generation of the WAL. */

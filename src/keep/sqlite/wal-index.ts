@@ -91,6 +91,12 @@ export class WalIndex {
     writeSync(this.#fd, Buffer.concat([whole, whole]), 0, 2 * COPY_BYTES, 0);
   }
 
+  /** Records an empty WAL. Requires the exclusive lock on the database. */
+  clear(): void {
+    writeSync(this.#fd, newIndexHeader(), 0, INDEX_HEADER_BYTES, 0);
+    this.refresh();
+  }
+
   #requireVersion(): void {
     const version = this.#number(COPY.version);
     if (version === WAL_VERSION) return;

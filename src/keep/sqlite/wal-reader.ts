@@ -1,6 +1,6 @@
 import { fdatasyncSync, fstatSync, ftruncateSync, rmSync, statSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import { tryLockRange } from '../../journal/native-lock.js';
+import { tryLockRange, unlockRange } from '../../journal/native-lock.js';
 import { describeError } from '../../common/errors.js';
 import { attach, detach, TIMEOUT_MS, withRetry, type Attached } from './attach.js';
 import { Frames, WalFile } from './wal-frames.js';
@@ -8,7 +8,7 @@ import { KeepError } from '../common/errors.js';
 import { PageWriter, writeAt } from './pages.js';
 import { CapturedChangeset, type Changeset } from './captured-changeset.js';
 import { areEqual, committedBlocks, type WalOverlay } from './committed-state.js';
-import { ALL_OF_DATABASE } from './locks.js';
+import { ALL_OF_DATABASE, BEFORE_SHARED, SHARED } from './locks.js';
 import { resolveLinks } from './paths.js';
 import { WriteGuard } from './write-guard.js';
 
@@ -277,6 +277,46 @@ export class WalReader {
     if (!index.refresh() || index.copied < index.frames) return;
     fdatasyncSync(db);
     rmSync(`${this.path}-wal`, { force: true });
+  }
+
+  /**
+   * Deletes the WAL once its commits are confirmed and checkpointed, which leaves the files as `open` finds a
+   * fresh copy. Does nothing if another process uses the database meanwhile.
+   */
+  async removeWal(isAborted: () => boolean): Promise<void> {
+    let seen: string | undefined;
+    try {
+      while (!this.#is_closed && !isAborted()) {
+        this.#refresh();
+        if ((seen ??= this.seen) !== this.seen || this.is_modified) return;
+        const { is_logged } = this.position;
+        if (is_logged && this.wal.uncopied === 0) return this.#deleteWal(seen);
+        if (is_logged && !this.requestCheckpoint()) return;
+        await pause(is_logged ? BUSY_MS : IDLE_MS);
+      }
+    } catch (error) {
+      // The next poll reports it.
+      this.#fail(error);
+    }
+  }
+
+  #deleteWal(seen: string): void {
+    const { db, index } = this.#files;
+    if (!tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) return;
+    try {
+      this.#refresh();
+      if (this.seen !== seen || this.is_modified) return;
+      rmSync(`${this.path}-wal`, { force: true });
+      index.clear();
+      this.#frames = this.#ahead = new Frames(index.salts);
+      this.#commits = index.changes;
+      this.#logged = 0;
+      this.#guard.expectNewWriter();
+    } finally {
+      tryLockRange(db, SHARED, 'shared');
+      unlockRange(db, BEFORE_SHARED);
+    }
+    this.#wal.close();
   }
 
   poll(): boolean {
