@@ -101,11 +101,14 @@ func (m *message) isPong() bool {
 }
 
 // line encodes the message, including the newline.
-func (m message) line() []byte {
+func (m message) line() []byte { return encodeLine(m) }
+
+// encodeLine encodes a message or a part of one without HTML escapes, and appends a newline.
+func encodeLine(value any) []byte {
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(m); err != nil {
+	if err := encoder.Encode(value); err != nil {
 		panic(err) // every field can be encoded
 	}
 	return b.Bytes()

@@ -3,6 +3,8 @@ package paxosd
 import (
 	"encoding/json"
 	"fmt"
+	"os"
+	"strconv"
 	"time"
 )
 
@@ -27,7 +29,9 @@ type TimedRequest struct {
 // in the past. An existing alarm with the same value is rescheduled. The zero time cancels it.
 func (r TimedRequest) Later(value string, at time.Time) {
 	action := alarm{literal(value), milliseconds(at)}
-	r.actions.reserve(action)
+	// Alarms are sent as json.Marshal encodes them, with HTML escapes.
+	encoded, _ := json.Marshal(action) // every field can be encoded
+	r.actions.reserve(len(encoded) + 1)
 	r.actions.later = append(r.actions.later, action)
 }
 
@@ -35,7 +39,7 @@ func (r TimedRequest) Later(value string, at time.Time) {
 // the result. After until, the outcome is "unknown". The zero time sets no limit.
 func (r TimedRequest) Call(name, value string, until time.Time) {
 	action := outboundCall{literal(name), literal(value), milliseconds(until)}
-	r.actions.reserve(action)
+	r.actions.reserve(len(encodeLine(action)))
 	r.actions.call = append(r.actions.call, action)
 }
 
@@ -49,10 +53,17 @@ func requestOf(m *message) TimedRequest {
 }
 
 // A node rejects a response with more alarms and calls, or with a longer line.
-const (
-	maxActions     = 256
-	maxActionBytes = 1300000
-)
+const maxActions = 256
+
+var maxActionBytes = lineLimit()
+
+// lineLimit returns the node's line limit: PAXOS_MAX_LINE_BYTES if it is a positive integer, or else the default.
+func lineLimit() int {
+	if limit, err := strconv.Atoi(os.Getenv("PAXOS_MAX_LINE_BYTES")); err == nil && limit > 0 {
+		return limit
+	}
+	return 1310720
+}
 
 // errActionLimit is the panic of an alarm or call that does not fit into the response. If the handler does
 // not recover, the request fails and its earlier alarms and calls remain in effect.
@@ -78,13 +89,11 @@ type pendingActions struct {
 	isOver bool
 }
 
-// reserve counts an alarm or call against the limits.
-func (w *pendingActions) reserve(action any) {
+// reserve counts an alarm or call against the limits. size is its length on the wire, with a separator.
+func (w *pendingActions) reserve(size int) {
 	if w == nil || w.isOver {
 		panic("Later and Call require a TimedApp and are allowed only while a value is handled, not in a read or afterwards")
 	}
-	encoded, _ := json.Marshal(action) // every field can be encoded
-	size := len(encoded) + 1
 	if len(w.later)+len(w.call) == maxActions || w.bytes+size > maxActionBytes {
 		panic(errActionLimit)
 	}

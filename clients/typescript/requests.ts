@@ -1,4 +1,4 @@
-import type { Received } from './messages.js';
+import { encodeLine, type Received } from './messages.js';
 
 /** The metadata of a value that is passed to an application. */
 export interface AppRequest {
@@ -37,7 +37,13 @@ export interface TimedRequest extends AppRequest {
 
 /** A node rejects a response with more alarms and calls, or with a longer line. */
 const MAX_ACTIONS = 256;
-const MAX_ACTION_BYTES = 1_300_000;
+const MAX_ACTION_BYTES = lineLimit();
+
+/** Returns the node's line limit: PAXOS_MAX_LINE_BYTES if it is a positive integer, or else the default. */
+function lineLimit(): number {
+  const text = process.env['PAXOS_MAX_LINE_BYTES'] ?? '';
+  return (/^\d+$/.test(text) && Number(text)) || 1_310_720;
+}
 
 /**
  * An alarm or call does not fit into the response. If the handler does not catch this, the request fails and
@@ -88,7 +94,7 @@ export class PendingActions {
   }
 
   #add<Action extends Alarm | Call>(actions: Action[], action: Action): void {
-    const bytes = this.#bytes + Buffer.byteLength(JSON.stringify(action)) + 1;
+    const bytes = this.#bytes + Buffer.byteLength(encodeLine(action));
     if (this.later.length + this.call.length === MAX_ACTIONS || bytes > MAX_ACTION_BYTES)
       throw new ActionLimitError(
         `one response can have at most ${MAX_ACTIONS} alarms and calls, of ${MAX_ACTION_BYTES} bytes in total`,

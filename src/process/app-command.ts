@@ -103,16 +103,21 @@ export function inheritedEnvironment(options: CommandOptions): Record<string, st
   return { ...Object.fromEntries(own), PATH: searchPath(options) };
 }
 
-/** The environment of an application that is to connect to `listener` (spec.md, "Applications"). */
+/**
+ * The environment of an application that is to connect to `listener`, whose line limit is `max_line_bytes`
+ * (spec.md, "Applications").
+ */
 export function childEnvironment(
   options: CommandOptions,
   listener: Address,
+  max_line_bytes: number,
 ): Record<string, string | undefined> {
   return {
     ...PYTHON_DEFAULTS,
     ...inheritedEnvironment(options),
     PAXOS_ADDR: listener.address,
     PAXOS_PORT: listener.port,
+    PAXOS_MAX_LINE_BYTES: String(max_line_bytes),
   };
 }
 

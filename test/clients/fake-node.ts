@@ -95,11 +95,16 @@ export class FakeConnection {
     await this.#questions.take('a question whether it lives');
   }
 
-  /** The next message, parsed; fields that clients may omit are taken away. */
-  async hear(patience_ms?: number): Promise<unknown> {
+  /** Returns the next message as it was encoded. */
+  async nextLine(patience_ms?: number): Promise<string> {
     const line = await this.#lines.take('a message', patience_ms);
     if (line === END) throw new Error('the connection ended instead of saying something');
-    const message = JSON.parse(line) as Record<string, unknown>;
+    return line;
+  }
+
+  /** The next message, parsed; fields that clients may omit are taken away. */
+  async hear(patience_ms?: number): Promise<unknown> {
+    const message = JSON.parse(await this.nextLine(patience_ms)) as Record<string, unknown>;
     delete message['fromaddress'];
     delete message['fromport'];
     return message;

@@ -27,7 +27,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'app-out-of-order': 'The application responded out of order.',
   'app-output': 'A line of output from the application or the program.',
   'app-read-failed': 'The log could not be read for streaming to an application or another reader.',
-  'app-refused': 'The application sent invalid output. The affected client gets `timeout`.',
+  'app-refused':
+    'The application sent invalid output, or alarms or calls that the node ignores. If a response exceeds a limit, its client gets `answer-too-large`. After other invalid output, it may get `timeout`.',
   'app-response': 'The application responded to an entry.',
   'app-sockets': 'Pipes could not be created, so the application cannot open `/dev/stdout` by name.',
   'app-started': 'The application was started.',

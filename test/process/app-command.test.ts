@@ -109,18 +109,19 @@ describe('the --app command (spec.md, "Applications")', () => {
   });
 
   it('looks into its own bin folder last', async () => {
-    const own = { env: { PATH: '/nowhere-at-all' }, binFolder: folder };
+    const own = { env: { PATH: '/nowhere-at-all', PAXOS_MAX_LINE_BYTES: '5' }, binFolder: folder };
     expect(await checkCommand(options('program', own))).to.deep.include({ file: join(folder, 'program') });
-    const environment = childEnvironment(options('program', own), { address: '127.0.0.1', port: '7' });
+    const environment = childEnvironment(options('program', own), { address: '127.0.0.1', port: '7' }, 2000);
     expect(environment).to.deep.equal({
       PYTHONUNBUFFERED: '1',
       PYTHONHASHSEED: '0',
       PATH: `/nowhere-at-all:${folder}`,
       PAXOS_ADDR: '127.0.0.1',
       PAXOS_PORT: '7',
+      PAXOS_MAX_LINE_BYTES: '2000',
     });
     const asked = { env: { PYTHONHASHSEED: 'random', PYTHONUNBUFFERED: '' } };
-    expect(childEnvironment(options('program', asked), { address: '127.0.0.1', port: '7' })).to.include(
+    expect(childEnvironment(options('program', asked), { address: '127.0.0.1', port: '7' }, 2000)).to.include(
       asked.env,
     );
     expect(listenerFlags({ address: '127.0.0.1', port: '7' })).to.deep.equal([

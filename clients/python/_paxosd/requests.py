@@ -1,13 +1,22 @@
 """The request metadata that an application receives, and the alarms and calls that it schedules."""
 
 import math
+import os
+import re
 from typing import Any, Dict, List, NamedTuple, Optional
 
 from .messages import MAX_SAFE_INTEGER, Received, encode_line
 
+
+def _line_limit() -> int:
+    """Returns the node's line limit: PAXOS_MAX_LINE_BYTES if it is a positive integer, or else the default."""
+    text = os.environ.get("PAXOS_MAX_LINE_BYTES", "")
+    return int(text) if re.fullmatch("0*[1-9][0-9]{0,17}", text) else 1_310_720
+
+
 # A node rejects a response with more alarms and calls, or with a longer line.
 MAX_ACTIONS = 256
-MAX_ACTION_BYTES = 1_300_000
+MAX_ACTION_BYTES = _line_limit()
 
 
 class ActionLimitError(ValueError):

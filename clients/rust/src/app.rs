@@ -168,9 +168,9 @@ impl<S> App<S> {
             (Some(read), _) if message.read => read(state, value, request),
             _ => (self.handle)(state, value, request),
         }));
-        if answer.as_ref().is_err_and(|reason| reason.downcast_ref::<&str>() == Some(&ACTION_LIMIT)) {
-            eprintln!("the handler stopped at entry {}: {ACTION_LIMIT}", message.entry);
-            return Ok(Ok(format!("error: {ACTION_LIMIT}")));
+        if answer.as_ref().is_err_and(|reason| reason.downcast_ref::<&str>() == Some(&ACTION_LIMIT.as_str())) {
+            eprintln!("the handler stopped at entry {}: {}", message.entry, *ACTION_LIMIT);
+            return Ok(Ok(format!("error: {}", *ACTION_LIMIT)));
         }
         if answer.is_err() && message.read {
             // A read changes no state, so the process can continue. The panic hook has printed the details.

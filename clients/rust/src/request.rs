@@ -1,7 +1,9 @@
 //! The request metadata that an application receives, and the alarms and calls that it schedules.
 
 use std::cell::RefCell;
+use std::env;
 use std::panic::panic_any;
+use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::message::{Line, MAX_NUMBER, Received};
@@ -65,11 +67,19 @@ pub enum Outcome {
 
 /// A node rejects a response with more alarms and calls, or with a longer line.
 const MAX_ACTIONS: usize = 256;
-const MAX_ACTION_BYTES: usize = 1_300_000;
+static MAX_ACTION_BYTES: LazyLock<usize> = LazyLock::new(line_limit);
+
+/// Returns the node's line limit: `PAXOS_MAX_LINE_BYTES` if it is a positive integer, or else the default.
+fn line_limit() -> usize {
+    let limit = env::var("PAXOS_MAX_LINE_BYTES").ok().and_then(|text| text.parse().ok());
+    limit.filter(|&limit| limit > 0).unwrap_or(1_310_720)
+}
 
 /// The panic of an alarm or call that does not fit into the response. The request fails, and its earlier
 /// alarms and calls remain in effect.
-pub(crate) const ACTION_LIMIT: &str = "one response can have at most 256 alarms and calls, of 1300000 bytes in total";
+pub(crate) static ACTION_LIMIT: LazyLock<String> = LazyLock::new(|| {
+    format!("one response can have at most {MAX_ACTIONS} alarms and calls, of {} bytes in total", *MAX_ACTION_BYTES)
+});
 
 /// The encoded alarms and calls that an application requested while handling one value.
 #[derive(Debug, Default)]
@@ -107,8 +117,8 @@ impl<'a> TimedRequest<'a> {
     ///
     /// # Panics
     ///
-    /// In a read, or if one response has more than 256 alarms and calls or 1.3 MB of them. The latter
-    /// fails only the request.
+    /// In a read, or if one response has more than 256 alarms and calls or they exceed the node's line
+    /// limit. The latter fails only the request.
     pub fn later(&self, value: &str, at: impl Into<Option<SystemTime>>) {
         let alarm = Line::inner().text("value", value).number("at_ms", milliseconds(at.into()));
         self.schedule(|actions| &mut actions.later, alarm);
@@ -119,8 +129,8 @@ impl<'a> TimedRequest<'a> {
     ///
     /// # Panics
     ///
-    /// In a read, or if one response has more than 256 alarms and calls or 1.3 MB of them. The latter
-    /// fails only the request.
+    /// In a read, or if one response has more than 256 alarms and calls or they exceed the node's line
+    /// limit. The latter fails only the request.
     pub fn call(&self, name: &str, value: &str, until: impl Into<Option<SystemTime>>) {
         let call = Line::inner().text("name", name).text("value", value);
         self.schedule(|actions| &mut actions.call, call.number("until_ms", milliseconds(until.into())));
@@ -133,8 +143,8 @@ impl<'a> TimedRequest<'a> {
         let count = actions.later.len() + actions.call.len();
         let action = action.close();
         let bytes = actions.bytes + action.len() + 1;
-        if count == MAX_ACTIONS || bytes > MAX_ACTION_BYTES {
-            panic_any(ACTION_LIMIT);
+        if count == MAX_ACTIONS || bytes > *MAX_ACTION_BYTES {
+            panic_any(ACTION_LIMIT.as_str());
         }
         actions.bytes = bytes;
         list(&mut actions).push(action);

@@ -9,8 +9,11 @@ _paxosd_handle='' _paxosd_reader='' _paxosd_save='' _paxosd_load='' _paxosd_late
 # scheduled.
 _paxosd_alarms='' _paxosd_calls='' _paxosd_actions=''
 
-# A node rejects a response with more alarms and calls, or with a longer line.
-readonly _PAXOSD_MAX_ACTIONS=256 _PAXOSD_MAX_ACTION_BYTES=1300000
+# A node rejects a response with more alarms and calls, or with a longer line. The line limit is
+# PAXOS_MAX_LINE_BYTES if that is a positive integer.
+_PAXOSD_MAX_ACTION_BYTES=1310720
+[[ ! ${PAXOS_MAX_LINE_BYTES:-} =~ ^0*([1-9][0-9]{0,17})$ ]] || _PAXOSD_MAX_ACTION_BYTES=${BASH_REMATCH[1]}
+readonly _PAXOSD_MAX_ACTIONS=256 _PAXOSD_MAX_ACTION_BYTES
 _paxosd_action_bytes=0 _paxosd_is_full=0
 
 # Rejects the current value with the error $1, which becomes the response on every node.

@@ -25,7 +25,11 @@ import type {
   ConnectionHandlers,
 } from '../../../net/clients/client-connection.js';
 import type { Batch } from '../../../net/common/batch.js';
-import { APP_TYPES, openClientListener } from '../../../net/clients/client-listener.js';
+import {
+  APP_TYPES,
+  DEFAULT_LISTENER_LIMITS,
+  openClientListener,
+} from '../../../net/clients/client-listener.js';
 import { STATE_DAMAGED_EXIT_CODE } from '../../../common/exit-codes.js';
 import type { Log } from '../../../common/logging.js';
 
@@ -47,6 +51,12 @@ const MAX_APP_CONNECTIONS = 16;
 /** Limit on excess connections that are being sent a rejection, each of which holds a file descriptor. */
 const MAX_REJECTED = 8;
 
+/**
+ * Line limit of the private listener. It is independent of `--max-line-bytes`: replay applies it again, so a
+ * different limit would change the pending actions of existing logs.
+ */
+const MAX_APP_LINE_BYTES = DEFAULT_LISTENER_LIMITS.max_line_bytes;
+
 /** A private loopback listener for one process, implemented by `ClientListener`. */
 export interface AppListener {
   readonly address: Address;
@@ -64,7 +74,11 @@ export const openAppListener: OpenAppListener = (handlers, log) =>
   openClientListener({
     ...handlers,
     address: { address: '127.0.0.1', port: '0' },
-    limits: { max_connections: MAX_APP_CONNECTIONS, max_strangers: MAX_REJECTED },
+    limits: {
+      max_connections: MAX_APP_CONNECTIONS,
+      max_strangers: MAX_REJECTED,
+      max_line_bytes: MAX_APP_LINE_BYTES,
+    },
     allowed: APP_TYPES,
     log,
   });
@@ -251,7 +265,7 @@ export class AppRun {
     this.#child = new AppChild({
       file,
       args: [...args, ...listenerFlags(listener)],
-      env: childEnvironment(command, listener),
+      env: childEnvironment(command, listener, MAX_APP_LINE_BYTES),
       grace_ms: timing.grace_ms,
       pipes,
       log,

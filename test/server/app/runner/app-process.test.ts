@@ -151,10 +151,10 @@ describe('the life of an application (spec.md, "Applications")', () => {
   it('starts it with flags and environment, streams the log to it, and ends it', async () => {
     const harness = play('flags', ['a'], {}, 'own word');
     expect(harness.app.status.state).to.equal('starting');
-    await harness.hears('0 = 127.0.0.1 true 127.0.0.1 own word');
+    await harness.hears('0 = 127.0.0.1 true 127.0.0.1 1310720 own word');
     expect(harness.app.status).to.deep.include({ state: 'connected', next: 1, unanswered: 0, restarts: 0 });
     harness.add('b', 'c');
-    await harness.hears('2 = 127.0.0.1 true 127.0.0.1 own word');
+    await harness.hears('2 = 127.0.0.1 true 127.0.0.1 1310720 own word');
     const { pid } = harness.app.status;
     expect(isAlive(pid)).to.equal(true);
     await harness.app.stop();

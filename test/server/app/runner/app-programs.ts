@@ -31,7 +31,7 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   echo: `run((entry, value) => answer(entry, 'echo ' + value));`,
   flags: `
     run((entry) => answer(entry, [flag('paxos_addr'), flag('paxos_port') === process.env.PAXOS_PORT,
-      process.env.PAXOS_ADDR, process.argv[2]].join(' ')));`,
+      process.env.PAXOS_ADDR, process.env.PAXOS_MAX_LINE_BYTES, process.argv[2]].join(' ')));`,
   hello: `send({ type: 11 }); run((entry) => answer(entry, 'hello'));`,
   crash: `
     import { existsSync } from 'node:fs';

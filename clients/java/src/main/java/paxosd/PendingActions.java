@@ -10,7 +10,7 @@ import paxosd.wire.Message;
 final class PendingActions {
   /** A node rejects a response with more alarms and calls, or with a longer line. */
   private static final int MAX_ACTIONS = 256;
-  private static final int MAX_ACTION_BYTES = 1_300_000;
+  private static final long MAX_ACTION_BYTES = lineLimit();
 
   /**
    * An alarm or call does not fit into the response. If the handler does not catch this, the request fails
@@ -27,7 +27,13 @@ final class PendingActions {
 
   private final List<Message> later = new ArrayList<>(0);
   private final List<Message> call = new ArrayList<>(0);
-  private int bytes;
+  private long bytes;
+
+  /** Returns the node's line limit: PAXOS_MAX_LINE_BYTES if it is a positive integer, or else the default. */
+  private static long lineLimit() {
+    String text = System.getenv("PAXOS_MAX_LINE_BYTES");
+    return text != null && text.matches("0*[1-9][0-9]{0,17}") ? Long.parseLong(text) : 1_310_720;
+  }
 
   void later(String value, Instant at) {
     add(later, new Message().with("value", Objects.requireNonNull(value)).with("at_ms", milliseconds(at)));
