@@ -239,10 +239,35 @@ func (c *Client) start(ctx context.Context, asked Asked, ask func(*Call)) *Call 
 			certainty = Unknown
 		}
 		call.settle(Answer{}, &Error{Certainty: certainty, Code: codeClosed, Text: "the client was closed", Asked: asked})
+	} else if err := c.contextError(ctx, asked); err != nil {
+		call.settle(Answer{}, err)
 	} else {
 		ask(call)
 	}
 	return call
+}
+
+// contextError returns the error of a call whose context is done before anything is sent, or else nil. The
+// loop must be locked.
+func (c *Client) contextError(ctx context.Context, asked Asked) error {
+	certainty := Definite
+	if asked.No > 0 && !asked.Query {
+		certainty = Unknown // the original attempt may have been executed
+	}
+	// ctx.Err() lags behind the deadline until the context's timer has fired.
+	until, hasDeadline := ctx.Deadline()
+	var why problem
+	switch err := ctx.Err(); {
+	case err != nil && !(hasDeadline && errors.Is(err, context.DeadlineExceeded)):
+		why = problem{codeCancelled, "the request was cancelled"}
+	case !hasDeadline || time.Now().Before(until):
+		return nil
+	case certainty == Definite && c.core.connection == nil:
+		why = c.core.whyUnsent(&pending{}).after(0)
+	default:
+		why = problem{codeTimeout, "the context's deadline had passed before the call"}
+	}
+	return &Error{Certainty: certainty, Code: why.code, Text: why.text, Asked: asked}
 }
 
 // wait cancels the call when its context is cancelled. Deadlines are left to the call's own timer, which

@@ -99,6 +99,49 @@ func TestContextsEndRequests(t *testing.T) {
 	}
 }
 
+func TestNothingIsSentWithADoneContext(t *testing.T) {
+	cancelled, cancel := context.WithCancel(context.Background())
+	cancel()
+	expired, cancel := context.WithDeadline(context.Background(), time.Unix(1, 0))
+	defer cancel()
+	for code, ctx := range map[string]context.Context{"cancelled": cancelled, "timeout": expired} {
+		client := open(t)
+		if _, err := client.Request(context.Background(), "first"); err != nil {
+			t.Fatal(err)
+		}
+		expect := func(method string, certainty Certainty, err error) {
+			var failure *Error
+			if !errors.As(err, &failure) || failure.Code != code || failure.Certainty != certainty || !errors.Is(err, ctx.Err()) {
+				t.Errorf("%s, %s: %#v", code, method, err)
+			}
+		}
+		_, err := client.Request(ctx, "a")
+		expect("Request", Definite, err)
+		_, err = client.Submit(ctx, "a").Answer()
+		expect("Submit", Definite, err)
+		_, err = client.Read(ctx, "a")
+		expect("Read", Definite, err)
+		_, err = client.ReadAnywhere(ctx, "a", 0)
+		expect("ReadAnywhere", Definite, err)
+		_, err = client.Query(ctx, 5)
+		expect("Query", Definite, err)
+		// The original attempt may have been executed.
+		_, err = client.AskAgain(ctx, Asked{ID: 65537, No: 7, Value: "a"})
+		expect("AskAgain", Unknown, err)
+		if event, isOpen := <-client.Watch(ctx, "a", 0); isOpen {
+			t.Error(code, "Watch:", event)
+		}
+		if answer, err := client.Request(context.Background(), "second"); err != nil || answer.No != 2 {
+			t.Error(code, "consumed a request number:", answer, err)
+		}
+	}
+	var failure *Error
+	_, err := open(t).Request(expired, "a")
+	if !errors.As(err, &failure) || failure.Code != "unreachable" || !errors.Is(err, context.DeadlineExceeded) {
+		t.Error("without a connection:", err)
+	}
+}
+
 // An expired deadline matches DeadlineExceeded, whatever the last server error was.
 func TestADeadlineIsOneWithoutAServerToo(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -79,6 +79,9 @@ type watchStream struct {
 func (w *watchStream) run(ctx context.Context, news chan<- News) {
 	core := w.client.core
 	defer close(news)
+	if ctx.Err() != nil {
+		return
+	}
 	if why := validateValue(w.value); why.code != "" {
 		w.next = &News{Err: w.errorOf(why)}
 	}

@@ -17,6 +17,13 @@ describe('a Java client and what its program does', () => {
           lines: [
             'answered 1000',
             'answer to one, answer to two',
+            'request: DEFINITE cancelled',
+            'timed request: DEFINITE cancelled',
+            'read: DEFINITE cancelled',
+            'query: DEFINITE cancelled',
+            'retry: UNKNOWN cancelled',
+            'still interrupted: true',
+            'numbers used: 0',
             'closed: DEFINITE closed',
             'closed: UNKNOWN closed',
             'refused: answer to ten',

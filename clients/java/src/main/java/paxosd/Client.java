@@ -91,12 +91,12 @@ public final class Client implements AutoCloseable {
 
   /** Appends a value to the log and returns the application's response. */
   public Answer request(String value) {
-    return waitFor(ask(Runnable::run, value, future -> core.request(future, value, limits.timeoutMs())));
+    return askAndWait(value, future -> core.request(future, value, limits.timeoutMs()));
   }
 
   /** Like {@link #request(String)}, with its own timeout. */
   public Answer request(String value, Duration timeout) {
-    return waitFor(ask(Runnable::run, value, future -> core.request(future, value, ClientBuilder.ms(timeout))));
+    return askAndWait(value, future -> core.request(future, value, ClientBuilder.ms(timeout)));
   }
 
   /** Asynchronous form of {@link #request(String)}. */
@@ -121,7 +121,7 @@ public final class Client implements AutoCloseable {
 
   /** Like {@link #read(String)}, with options for follower reads and the timeout. */
   public Answer read(String value, ReadOptions options) {
-    return waitFor(ask(Runnable::run, value, future -> read(future, value, options)));
+    return askAndWait(value, future -> read(future, value, options));
   }
 
   /** Asynchronous form of {@link #read(String, ReadOptions)}. */
@@ -166,7 +166,7 @@ public final class Client implements AutoCloseable {
 
   /** Returns the value chosen at a log entry, without changing anything. */
   public Answer query(long entry) {
-    return waitFor(ask(Runnable::run, "", future -> core.query(future, entry, limits.timeoutMs())));
+    return askAndWait("", future -> core.query(future, entry, limits.timeoutMs()));
   }
 
   /** Asynchronous form of {@link #query}. */
@@ -192,16 +192,16 @@ public final class Client implements AutoCloseable {
    * one.
    */
   public Answer askAgain(Asked asked) {
-    return waitFor(askAgain(Runnable::run, asked));
+    return waitFor(start(Runnable::run, asked, unlessInterrupted(asked, retryOf(asked))));
   }
 
   /** Asynchronous form of {@link #askAgain}. */
   public CompletableFuture<Answer> askAgainAsync(Asked asked) {
-    return askAgain(executor, asked);
+    return start(executor, asked, retryOf(asked));
   }
 
-  private AnswerFuture askAgain(Executor executor, Asked asked) {
-    return start(executor, asked, future -> core.askAgain(future, asked, limits.timeoutMs()));
+  private Consumer<AnswerFuture> retryOf(Asked asked) {
+    return future -> core.askAgain(future, asked, limits.timeoutMs());
   }
 
   /** Returns the current session, which another client can resume. Null before the first connection. */
@@ -235,6 +235,18 @@ public final class Client implements AutoCloseable {
       loop.execute(() -> watches.forEach(WatchStream::close));
     }
     loop.stop();
+  }
+
+  private Answer askAndWait(String value, Consumer<AnswerFuture> asking) {
+    return waitFor(ask(Runnable::run, value, unlessInterrupted(new Asked(0, 0, value), asking)));
+  }
+
+  /** Replaces {@code asking} with a cancellation if the calling thread is already interrupted. */
+  private static Consumer<AnswerFuture> unlessInterrupted(Asked asked, Consumer<AnswerFuture> asking) {
+    if (!Thread.currentThread().isInterrupted()) return asking;
+    // The original attempt of a retried write may have been executed.
+    Certainty certainty = asked.no() > 0 && asked.entry() == null ? Certainty.UNKNOWN : Certainty.DEFINITE;
+    return future -> future.settle(certainty.toException(Core.CANCELLED.code(), Core.CANCELLED.text(), asked));
   }
 
   private AnswerFuture ask(Executor executor, String value, Consumer<AnswerFuture> asking) {

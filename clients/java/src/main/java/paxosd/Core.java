@@ -17,7 +17,7 @@ import paxosd.wire.Received;
 /** The client state machine. It is confined to one event loop and needs no locks. */
 final class Core implements LeaderFinder.Callbacks {
   static final Reason CLOSED = new Reason("closed", "the client was closed");
-  private static final Reason CANCELLED = new Reason("cancelled", "the request was cancelled");
+  static final Reason CANCELLED = new Reason("cancelled", "the request was cancelled");
 
   /**
    * Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a

@@ -26,6 +26,16 @@ public final class Host {
           .thenApply(one -> one.value() + ", " + client.request("two").value())
           .join();
       System.out.println(both);
+      // A thread that is already interrupted sends nothing.
+      Session before = client.session();
+      Thread.currentThread().interrupt();
+      tell("request", () -> client.request("unsent"));
+      tell("timed request", () -> client.request("unsent", Duration.ofDays(1)));
+      tell("read", () -> client.read("unsent"));
+      tell("query", () -> client.query(1));
+      tell("retry", () -> client.askAgain(new Asked(before.id(), before.no(), "unsent")));
+      System.out.println("still interrupted: " + Thread.interrupted());
+      System.out.println("numbers used: " + (client.session().no() - before.no()));
     }
     Client closing = Client.of(servers);
     closing.requestAsync("three").thenRun(closing::close).join();
