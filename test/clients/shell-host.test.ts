@@ -82,6 +82,42 @@ describe('a script that uses the shell’s client, and does other things, too', 
         ['answer to one', 'answer to three', 'failed: unreachable'],
       ));
 
+    it('resumes a watch immediately after a request in its callback', async () => {
+      const node = await FakeNode.start();
+      const program = run(
+        `changed() {
+          echo "$paxosd_answer"
+          [[ $paxosd_answer == old ]] || return 1
+          value=other seen=99 last=new
+          paxosd_request write
+        }
+        paxosd_open "$1"
+        paxosd_watch key changed`,
+        `${node.port}`,
+      );
+      const watch = { type: 7, read: true, watch: true };
+      const result = { type: 8, request: { no: 1 }, read: true, watch: true };
+      try {
+        const first = await node.accept();
+        expect(await first.hear()).to.deep.equal({ ...watch, request: { no: 1, value: 'key' } });
+        first.say({ ...result, entry: 5, value: 'old' });
+        // The watch's connection has no session, and its results could be mistaken for the response.
+        expect(await first.hear().catch(() => 'closed')).to.equal('closed');
+        const session = await node.accept();
+        expect(await session.hear()).to.include({ type: 11 });
+        session.say({ type: 10, request: { id: 1, no: 1 } });
+        expect(await session.hear()).to.deep.equal({ type: 7, request: { id: 1, no: 1, value: 'write' } });
+        session.say({ type: 8, request: { id: 1, no: 1 }, entry: 5, value: 'written' });
+        const second = await node.accept();
+        expect(await second.hear()).to.deep.equal({ ...watch, request: { no: 1, value: 'key', entry: 5 } });
+        second.say({ ...result, entry: 6, value: 'new' });
+        expect(await program.ended()).to.deep.equal({ code: 0, stdout: 'old\nnew\n', stderr: '' });
+      } finally {
+        program.kill();
+        await node.stop();
+      }
+    });
+
     it('keeps its traps', () =>
       expectLines(
         `trap 'echo "the end: $?"' EXIT

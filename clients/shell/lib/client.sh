@@ -109,6 +109,8 @@ _paxosd_ask() {
     _paxosd_end definite value-too-large 'the value exceeds the size limit of 1048576'
     return
   }
+  # In a watch's callback, the connection has no session, and the watch's results would be consumed here.
+  ((_paxosd_is_watching == 0)) || _paxosd_disconnect
   _paxosd_on_pipe=$(trap -p PIPE)
   _paxosd_now
   until=$((REPLY + paxosd_timeout_ms))

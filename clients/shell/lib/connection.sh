@@ -4,6 +4,8 @@
 # Bash cannot time out a connection attempt, so a coprocess relays the bytes, using cat or openssl.
 
 _paxosd_from='' _paxosd_to='' _paxosd_is_open=0 _paxosd_is_there=0 _paxosd_server='' _paxosd_addresses='' _paxosd_line='' paxosd_rest=''
+# Whether the connection carries a watch.
+_paxosd_is_watching=0
 
 _paxosd_now() {
   # Bash 4 has no clock with millisecond resolution.
@@ -91,7 +93,7 @@ _paxosd_forward() {
 
 _paxosd_disconnect() {
   ((_paxosd_is_open)) || return 0
-  _paxosd_is_open=0
+  _paxosd_is_open=0 _paxosd_is_watching=0
   # Closing the input is not enough, because background jobs of the script may hold it open. Bash unsets the
   # pid after the relay has exited.
   [[ -z ${PAXOSD_NODE_PID:-} ]] || kill "$PAXOSD_NODE_PID" 2>/dev/null || :

@@ -9,11 +9,12 @@ readonly _PAXOSD_QUIET_MS=15000 _PAXOSD_POLL_MS=1000
 # $paxosd_answer and $paxosd_entry set, until the function fails. Any node can serve a watch. $3 is the
 # $paxosd_entry of an earlier response; no response reflects an older state.
 paxosd_watch() {
-  local value _paxosd_callback=$2 seen=${3:-0} last='' _paxosd_has_result=0 until text code
+  # The callback can assign to these variables, so those that must survive it have the library's prefix.
+  local _paxosd_watched _paxosd_callback=$2 _paxosd_seen=${3:-0} _paxosd_last='' _paxosd_has_result=0 until text code
   paxosd_quote "$1"
-  value=$REPLY
+  _paxosd_watched=$REPLY
   paxosd_id=0 paxosd_no=0 paxosd_answer='' paxosd_code='' paxosd_text='' _paxosd_failures=() _paxosd_next=''
-  ((${#value} <= 1048576 + 2)) || {
+  ((${#_paxosd_watched} <= 1048576 + 2)) || {
     _paxosd_end definite value-too-large 'the value exceeds the size limit of 1048576'
     return
   }
@@ -28,7 +29,7 @@ paxosd_watch() {
         _paxosd_disconnect
         return 0
         ;;
-      1) ;; # fail over
+      1) ;; # reconnect or fail over
       *)
         _paxosd_disconnect
         _paxosd_end definite "$code" "$text"
@@ -53,9 +54,10 @@ _paxosd_watch_next() {
 }
 
 # Runs the watch on the connected node, using the variables of paxosd_watch. Returns 0 if the callback has
-# ended the watch, 1 to fail over to another node, and 2 after a permanent error.
+# ended the watch, 1 to reconnect or fail over, and 2 after a permanent error.
 _paxosd_watch_here() {
-  local wait_ms=$paxosd_greeting_ms next=leave
+  local wait_ms=$paxosd_greeting_ms next=leave _paxosd_watch_server=$_paxosd_server _paxosd_is_pushed
+  _paxosd_is_watching=1
   _paxosd_watch_ask "$_paxosd_cluster"
   _paxosd_watch_ping
   while :; do
@@ -82,10 +84,15 @@ _paxosd_watch_here() {
     }
     case ${_paxosd_message[type]:-0}:${_paxosd_message[read]:-} in
       8:true)
-        _paxosd_attempts=0 _paxosd_failures=()
+        _paxosd_attempts=0 _paxosd_failures=() _paxosd_is_pushed=${_paxosd_message[watch]:-}
         _paxosd_watch_deliver || return 0
+        # A request in the callback has closed the watch's connection. Resume on the same node.
+        ((_paxosd_is_watching)) || {
+          _paxosd_next=$_paxosd_watch_server
+          return 1
+        }
         wait_ms=$_PAXOSD_QUIET_MS next=question
-        [[ ${_paxosd_message[watch]:-} == true ]] || wait_ms=$_PAXOSD_POLL_MS next=ask
+        [[ $_paxosd_is_pushed == true ]] || wait_ms=$_PAXOSD_POLL_MS next=ask
         ;;
       10:*) _paxosd_learn ;;
       9:*)
@@ -112,7 +119,7 @@ _paxosd_watch_here() {
 }
 
 _paxosd_watch_ask() {
-  _paxosd_object no 1 value "$value" entry "$seen"
+  _paxosd_object no 1 value "$_paxosd_watched" entry "$_paxosd_seen"
   _paxosd_send type 7 request "$REPLY" read true watch true cluster "${1:-}"
 }
 
@@ -124,8 +131,8 @@ _paxosd_watch_ping() {
 _paxosd_watch_deliver() {
   local entry=${_paxosd_message[entry]:-${_paxosd_message[request.entry]:-0}}
   paxosd_unquote "${_paxosd_message[value]:-}"
-  ((entry >= seen)) || return 0
-  [[ $_paxosd_has_result == 0 || $REPLY != "$last" ]] || return 0
-  last=$REPLY seen=$entry _paxosd_has_result=1 paxosd_answer=$REPLY paxosd_entry=$entry
+  ((entry >= _paxosd_seen)) || return 0
+  [[ $_paxosd_has_result == 0 || $REPLY != "$_paxosd_last" ]] || return 0
+  _paxosd_last=$REPLY _paxosd_seen=$entry _paxosd_has_result=1 paxosd_answer=$REPLY paxosd_entry=$entry
   "$_paxosd_callback"
 }
