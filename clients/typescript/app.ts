@@ -306,12 +306,17 @@ function readLine(line: string, isOver: boolean): Received[] {
   }
 }
 
-/** Sends the buffered responses, waiting at most `FINAL_FLUSH_TIMEOUT_MS` for the node to read them. */
+/**
+ * Sends the buffered responses, waiting at most `FINAL_FLUSH_TIMEOUT_MS` for the node to read them. Drains the
+ * input, because closing a socket with unread data resets the connection and can discard them.
+ */
 function flush(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     socket.once('close', () => resolve());
     socket.setTimeout(FINAL_FLUSH_TIMEOUT_MS, () => socket.destroy());
-    socket.end(() => socket.destroy());
+    socket.removeAllListeners('data').resume();
+    // Input resets the idle timeout above, so draining needs its own limit.
+    socket.end(() => setTimeout(() => socket.destroy(), FINAL_FLUSH_TIMEOUT_MS).unref());
     if (socket.closed) resolve();
   });
 }

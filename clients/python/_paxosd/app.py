@@ -7,6 +7,7 @@ import ssl
 import sys
 import time
 import traceback
+from contextlib import suppress
 from typing import Any, Callable, NamedTuple, NoReturn, Optional, Sequence
 
 from .credentials import Credentials, find_credentials
@@ -29,6 +30,9 @@ from .requests import ActionLimitError, AppRequest, PendingActions, request_of
 
 # Maximum batching delay, so that a slow handler does not hold back earlier responses.
 _MAX_BATCH_DELAY_S = 0.01
+
+# Time limit for the node to read the last responses of a failing application.
+_FINAL_FLUSH_TIMEOUT_S = 1.0
 
 _READ_FAILED = "the read handler failed"
 
@@ -112,6 +116,24 @@ def serve_app(
             _serve_lines(connection, _Handlers(handle, read, save, load, later))
         except (ConnectionError, ssl.SSLError):
             return
+        except (Exception, SystemExit):
+            _drain(connection)
+            raise
+
+
+def _drain(connection: socket.socket) -> None:
+    """Waits until the node has read the responses that preceded a failure. Closing a socket with unread
+    data resets the connection and can discard them.
+    """
+    until = time.monotonic() + _FINAL_FLUSH_TIMEOUT_S
+    left = _FINAL_FLUSH_TIMEOUT_S
+    with suppress(OSError):
+        connection.shutdown(socket.SHUT_WR)
+        while left > 0:
+            connection.settimeout(left)
+            if not connection.recv(65_536):
+                return
+            left = until - time.monotonic()
 
 
 def _connect(node: Server, credentials: Optional[Credentials]) -> socket.socket:

@@ -15,6 +15,9 @@ final class AppConnection implements AutoCloseable {
   /** Maximum batching delay, so that a slow handler does not hold back earlier responses. */
   private static final long MAX_BATCH_DELAY_NS = 10_000_000;
 
+  /** Time limit for the node to read the last responses of a failing application. */
+  private static final int FINAL_FLUSH_TIMEOUT_MS = 1000;
+
   private static final String READ_FAILED = "the read handler failed";
 
   private final Socket socket;
@@ -63,6 +66,7 @@ final class AppConnection implements AutoCloseable {
         messages = lines.next();
         if (leaves) began = System.nanoTime();
       } catch (paxosd.wire.ProtocolException error) {
+        flushAndDrain();
         throw new IllegalStateException(error);
       } catch (IOException error) {
         return;
@@ -71,10 +75,30 @@ final class AppConnection implements AutoCloseable {
       try {
         for (Received message : messages) serve(message, application);
       } catch (Exception error) {
-        // Send the responses that preceded the failure.
-        flush();
+        flushAndDrain();
         throw error;
       }
+    }
+  }
+
+  /**
+   * Delivers the responses that preceded a failure. Drains the input, because closing a socket with unread
+   * data resets the connection and can discard them.
+   */
+  private void flushAndDrain() {
+    try {
+      flush();
+      socket.shutdownOutput();
+      long untilNs = System.nanoTime() + FINAL_FLUSH_TIMEOUT_MS * 1_000_000L;
+      byte[] discarded = new byte[65_536];
+      long leftMs = FINAL_FLUSH_TIMEOUT_MS;
+      while (leftMs > 0) {
+        socket.setSoTimeout((int) leftMs);
+        if (socket.getInputStream().read(discarded) < 0) return;
+        leftMs = (untilNs - System.nanoTime()) / 1_000_000;
+      }
+    } catch (IOException ignored) {
+      // The caller reports the original failure.
     }
   }
 
