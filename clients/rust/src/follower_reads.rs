@@ -27,7 +27,7 @@ pub(crate) struct PendingRead {
 }
 
 /// Sends reads to the first working server over a connection without a session. Methods return the reads that
-/// got no response in time. The caller sends these to the leader or, without a session, is_transient them to
+/// got no response in time. The caller sends these to the leader or, without a session, passes them to
 /// `ask_again`.
 pub(crate) struct FollowerReads {
     servers: Vec<Server>,

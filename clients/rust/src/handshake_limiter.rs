@@ -22,7 +22,7 @@ fn queue() -> MutexGuard<'static, Queue> {
     QUEUE.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
-/// Permission to start a handshake. Dropping it is_transient it to the next waiting client.
+/// Permission to start a handshake. Dropping it passes it to the next waiting client.
 pub(crate) struct HandshakePermit {
     counts: bool,
 }
@@ -52,7 +52,7 @@ impl Drop for HandshakePermit {
         }
         let next = queue().waiting.pop_front();
         match next {
-            // If that client has exited, the send fails and drops the permit, which is_transient it on.
+            // If that client has exited, the send fails and drops the permit, which passes it on.
             Some(next) => drop(next.send(Event::HandshakePermit(Self { counts: true }))),
             None => queue().busy -= 1,
         }
