@@ -57,7 +57,7 @@ class Worker:
         self.stopping = self.idle = False
 
     def work(self, drain: bool) -> None:
-        """Runs until it is stopped or, with `drain`, until all jobs are done."""
+        """Runs until it is stopped or, with `drain`, until no job is waiting or running."""
         while not self.stopping:
             try:
                 self.idle = True
@@ -155,7 +155,7 @@ def read_arguments() -> Any:
     for name in ("retry", "drop"):
         commands.add_parser(name, help="%s a job that was set aside" % name).add_argument("id", type=int)
     work = commands.add_parser("work", help="run COMMAND for each job, with its text on stdin and its id in $JOB_ID")
-    work.add_argument("--drain", action="store_true", help="exit when all jobs are done")
+    work.add_argument("--drain", action="store_true", help="exit when no job is waiting or running, even if some are scheduled")
     work.add_argument("--lease-ms", type=int, default=10_000, metavar="N", help="lease duration of a job")
     work.add_argument("command", nargs="+", metavar="COMMAND", help="the command, after --")
     given = parser.parse_args()
