@@ -50,9 +50,13 @@ function compiled(): string {
   }
   // Tests run side by side: whoever is first has made it, and nobody sees half of it.
   const own = mkdtempSync(`${CACHE}compiling-`);
-  const { status, stderr } = spawnSync('javac', ['-Xlint:all', '-Werror', '-d', own, ...files], {
-    encoding: 'utf8',
-  });
+  const { status, stderr } = spawnSync(
+    'javac',
+    ['-encoding', 'UTF-8', '-Xlint:all', '-Werror', '-d', own, ...files],
+    {
+      encoding: 'utf8',
+    },
+  );
   if (status !== 0) throw new Error(`the Java client can't be compiled:\n${stderr}`);
   try {
     renameSync(own, folder);

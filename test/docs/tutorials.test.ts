@@ -29,7 +29,8 @@ const PAGES: readonly Page[] = [
   { name: 'python', tool: 'python3', npm: 10 },
   { name: 'go', tool: 'go', env: GO.env, npm: 12 },
   { name: 'rust', tool: 'cargo', env: RUST.env, npm: 11 },
-  { name: 'java', tool: 'javac', npm: 10 },
+  // JDK 17 reads sources in the encoding of the locale.
+  { name: 'java', tool: 'javac', env: { LC_ALL: 'C' }, npm: 10 },
 ];
 
 /** Covers installation, compilation and the run. */
