@@ -482,6 +482,7 @@ export class ProgramManager {
     await this.#program.start(lock, onEnded, {
       unlock: () => this.#data.files.unlock(lock),
       beginCommand: () => epoch.beginCommand(),
+      beforeProgram: (isAborted) => epoch.beforeProgram(isAborted),
     });
   }
 

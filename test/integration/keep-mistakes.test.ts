@@ -256,6 +256,7 @@ db.close()`);
     const command = migration(one, one.path);
     one.onStartup('ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()');
     await one.node.start(...one.flags());
+    await exec(one, ['sh', '-c', `cp ${one.path} ${one.folder}/monday.db && head -c 1000000 /dev/zero`]);
     await exec(one, command);
     expect(await one.sql('select v from t')).to.deep.equal(['migrated']);
     expect(one.node.process.log('keep-lost')).to.deep.equal([]);

@@ -1,3 +1,4 @@
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { replicaPath, Replica } from '../../src/keep/replica/replica.js';
@@ -19,6 +20,7 @@ function captureOf(paths: readonly string[], options: Partial<ChangeCaptureOptio
     log: ignore,
     replicaOf: () => '',
     findStray: ignore,
+    mayHaveOpen: () => false,
     onAttached: ignore,
     onLost: ignore,
     ...options,
@@ -120,6 +122,8 @@ describe('keep, a program with several databases', function () {
       capture.confirm();
     };
     await capture.poll();
+    capture.confirm();
+    await capture.endCommand(() => false);
     await command();
     await command();
     await capture.endCommand(() => false);
@@ -132,6 +136,61 @@ describe('keep, a program with several databases', function () {
     expect(await capture.poll()).to.equal(undefined);
     expect(errors.join()).to.include('missing from the -shm file');
     capture.close();
+  });
+
+  describe('after a command', () => {
+    /** Returns the capture of an imported database at the program's first start, and a command's start. */
+    async function inCommand(more: readonly string[], options: Partial<ChangeCaptureOptions> = {}) {
+      const path = sqlite.path();
+      await sqlite.program.runAll(path, 'pragma journal_mode=wal', 'create table t (n)');
+      const capture = captureOf([path, ...more], options);
+      await capture.poll();
+      capture.confirm();
+      await sqlite.program.close(path);
+      await capture.endCommand(() => false);
+      capture.beginCommand();
+      return { path, wal: `${path}-wal`, capture };
+    }
+
+    it("does not count an imported WAL as the program's", async () => {
+      const { wal, capture } = await inCommand([]);
+      expect([existsSync(wal), capture.is_all_opened]).to.deep.equal([false, false]);
+      capture.close();
+    });
+
+    it('keeps a WAL that the program has open without a lock', async () => {
+      let is_open = false;
+      const { wal, capture } = await inCommand([], { mayHaveOpen: () => is_open });
+      writeFileSync(wal, '');
+      is_open = true;
+      await capture.endCommand(() => false);
+      expect(existsSync(wal)).to.equal(true);
+      capture.close();
+    });
+
+    it('ends the epoch if the command has left a commit that bypasses the wal-index', async () => {
+      const { path, capture } = await inCommand([]);
+      const unlocked = `file:${path}?vfs=unix-none`;
+      await sqlite.another().runAll(unlocked, 'pragma locking_mode=exclusive', 'insert into t values (1)');
+      await capture.endCommand(() => false);
+      expect(await capture.poll()).to.equal(undefined);
+      capture.close();
+    });
+
+    it('removes the WAL also if the command has created another database', async () => {
+      const second = sqlite.path();
+      const { path, wal, capture } = await inCommand([second]);
+      await sqlite.program.run(path, 'insert into t values (1)');
+      await sqlite.program.run(second, 'create table t (n)');
+      for (const one of [path, second]) await sqlite.program.close(one);
+      expect(await capture.poll('later')).to.equal('blocked');
+      const ended = capture.endCommand(() => false);
+      expect(await capture.poll('later')).to.equal(2);
+      capture.confirm();
+      await ended;
+      expect(existsSync(wal)).to.equal(false);
+      capture.close();
+    });
   });
 
   it('includes the earlier commit if the program commits to both between two samples', async () => {

@@ -48,6 +48,8 @@ export interface ChangeCaptureOptions {
   readonly replicaOf: (file: number) => string;
   /** See `StrayDatabases.find`. */
   readonly findStray: (unopened: readonly string[], is_all: boolean) => Stray | undefined;
+  /** Whether the program has this file open, or its descriptors are hidden. */
+  readonly mayHaveOpen: (path: string) => boolean;
   readonly log: Log;
   /** A database that did not come from the log was attached. */
   readonly onAttached: (reader: WalReader) => void;
@@ -68,6 +70,8 @@ export class ChangeCapture {
   #pending: PendingChangeset[] = [];
   #is_stopped = false;
   readonly #use = new DatabaseUse(() => this.readers);
+  /** The number of `endCommand` calls in progress. They wait for a poll that is not blocked. */
+  #ending = 0;
   #progress_ms = 0;
   #blocked:
     | { readonly since_ms: number; readonly reason: string | undefined; is_logged: boolean }
@@ -107,9 +111,20 @@ export class ChangeCapture {
     this.#use.beginCommand();
   }
 
-  /** See `DatabaseUse.endCommand`. A blocked capture may be waiting for the program. */
-  endCommand(isAborted: () => boolean): Promise<void> {
-    return this.#use.endCommand(() => this.#is_stopped || this.is_blocked || isAborted());
+  /**
+   * See `DatabaseUse.endCommand`. A blocked capture may be waiting for the program, and a program without
+   * locks would continue to write to a deleted WAL.
+   */
+  async endCommand(isAborted: () => boolean): Promise<void> {
+    this.#ending++;
+    await this.#use.endCommand(
+      (wal) =>
+        this.#is_stopped ||
+        this.#blocked?.reason !== undefined ||
+        isAborted() ||
+        this.#options.mayHaveOpen(wal),
+    );
+    this.#ending--;
   }
 
   #findStray(): Stray | undefined {
@@ -117,7 +132,7 @@ export class ChangeCapture {
     const unopened = paths.flatMap((path, file) => {
       const reader = this.#readers[file];
       if (reader === undefined) return [resolveLinks(path)];
-      return this.#use.mayBeOpened(reader) ? [] : [reader.path];
+      return this.#use.isOpened(reader) ? [] : [reader.path];
     });
     return unopened.length === 0 ? undefined : findStray(unopened, unopened.length === paths.length);
   }
@@ -138,7 +153,7 @@ export class ChangeCapture {
   async poll(mode: AttachMode = 'now'): Promise<number | 'blocked' | undefined> {
     this.#pending = [];
     try {
-      const result = (await this.#attachAll(mode)) ?? (await this.#capture());
+      const result = (await this.#attachAll(this.#ending > 0 ? 'now' : mode)) ?? (await this.#capture());
       if (this.#isStopped()) return undefined;
       if (typeof result !== 'number') return await this.#block(result.reason);
       this.#blocked = undefined;

@@ -9,8 +9,9 @@ import type { WalReader } from '../sqlite/wal-reader.js';
 export class DatabaseUse {
   readonly #readers: () => readonly WalReader[];
   readonly #opened = new Set<WalReader>();
-  /** The number of running commands, and the databases that the program had committed to before they began. */
-  #commands = 0;
+  /** The number of running commands. Any use before the program's first start counts as one. */
+  #commands = 1;
+  /** The databases that the program had committed to before these commands began. */
   #proven: readonly WalReader[] = [];
 
   constructor(readers: () => readonly WalReader[]) {
@@ -18,13 +19,8 @@ export class DatabaseUse {
   }
 
   isOpened(reader: WalReader): boolean {
-    if (this.#commands === 0 && this.mayBeOpened(reader)) this.#opened.add(reader);
+    if (this.#commands === 0 && !this.#opened.has(reader) && hasWal(reader)) this.#opened.add(reader);
     return this.#opened.has(reader);
-  }
-
-  /** Also true if it may be a running command that has opened the database. */
-  mayBeOpened(reader: WalReader): boolean {
-    return this.#opened.has(reader) || existsSync(`${reader.path}-wal`);
   }
 
   beginCommand(): void {
@@ -33,12 +29,17 @@ export class DatabaseUse {
     this.#commands++;
   }
 
-  /** Removes the evidence that a command has left. This waits for its commits, unless `isAborted`. */
-  async endCommand(isAborted: () => boolean): Promise<void> {
+  /** Removes the evidence that a command has left. This waits for its commits, unless `mustKeep`. */
+  async endCommand(mustKeep: (wal: string) => boolean): Promise<void> {
     const readers = this.#readers().filter((reader) => !this.#proven.includes(reader));
     for (const reader of readers) reader.expectNewWriter();
     for (const reader of readers)
-      if (!this.#opened.has(reader) && this.mayBeOpened(reader)) await reader.removeWal(isAborted);
+      if (!this.#opened.has(reader) && hasWal(reader))
+        await reader.removeWal(() => mustKeep(`${reader.path}-wal`));
     this.#commands--;
   }
+}
+
+function hasWal({ path }: WalReader): boolean {
+  return existsSync(`${path}-wal`);
 }

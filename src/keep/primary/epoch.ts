@@ -1,5 +1,6 @@
 import type { Log } from '../../common/logging.js';
 import { TokenBucket } from '../../common/token-bucket.js';
+import { openFilesOf } from '../common/processes.js';
 import type { DatabaseNames } from '../program/database-names.js';
 import { ProgramHealth, type ProgramHealthOptions } from '../program/health.js';
 import type { EpochState, Marker } from '../program/marker.js';
@@ -67,13 +68,14 @@ export class PrimaryEpoch {
   readonly #markings = new TokenBucket({ ...MARKER_RATE, now_ms: () => performance.now() });
   #run: Run | undefined;
   #is_prepared = false;
+  #has_started = false;
   /** The commit index when the log last accepted a changeset of this epoch. */
   #entry: number;
   /** The state and the `#stamps` in the markers. */
   #recorded: { readonly state: EpochState; readonly stamps: string } = { state: 'running', stamps: '' };
 
   constructor(options: PrimaryEpochOptions) {
-    const { paths, folder, log, onLost } = options;
+    const { paths, folder, program, log, onLost } = options;
     this.#options = options;
     this.#entry = options.cluster().entry;
     this.capture = new ChangeCapture({
@@ -82,6 +84,7 @@ export class PrimaryEpoch {
       onLost,
       replicaOf: (file) => replicaPath(folder, file),
       findStray: (unopened, is_all) => this.#findStray(unopened, is_all),
+      mayHaveOpen: (path) => program.serverPids().some((pid) => openFilesOf(pid)?.includes(path) ?? true),
       onAttached: (reader) => this.#onAttached(reader),
     });
   }
@@ -147,10 +150,18 @@ export class PrimaryEpoch {
   /** Call before the pre-start command or a command of `paxosd exec` starts, and the result after its exit. */
   beginCommand(): CommandEnd {
     this.capture.beginCommand();
+    this.#options.strays.commandStarted();
     return async (isAborted) => {
       await this.capture.endCommand(isAborted);
       this.#options.strays.commandExited();
     };
+  }
+
+  /** Call before each start of the program. An imported database may have a WAL from its earlier use. */
+  async beforeProgram(isAborted: () => boolean): Promise<void> {
+    if (this.#has_started) return;
+    this.#has_started = true;
+    await this.capture.endCommand(isAborted);
   }
 
   ended(): void {
@@ -239,7 +250,7 @@ export class PrimaryEpoch {
     const run = this.#run;
     if (run?.health.is_listening === false) {
       const written_ms = Math.max(...paths.map(lastWrite_ms));
-      if (written_ms !== run.written_ms) run.health.noteProgress();
+      if (written_ms !== run.written_ms || this.capture.count > 0) run.health.noteProgress();
       run.written_ms = written_ms;
     }
     if (run !== undefined && this.capture.is_all_opened) {

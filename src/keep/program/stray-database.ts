@@ -49,7 +49,8 @@ export class StrayDatabases {
   #served_ms: number | undefined;
   #others: readonly string[] = [];
   #searched_ms = -Infinity;
-  /** The files that `find` has returned. They count even after a later command. */
+  #commands = 0;
+  /** The files found in place of a missing database. Responses wait for them, so no command excuses them. */
   readonly #found = new Set<string>();
 
   constructor(options: StrayDatabasesOptions) {
@@ -60,8 +61,13 @@ export class StrayDatabases {
     this.#started_ms ??= Date.now() - CLOCK_TICK_MS;
   }
 
-  /** Files that a command has written, such as a backup, do not count. */
+  /** Files that are written while a command runs, such as a backup, do not count. */
+  commandStarted(): void {
+    this.#commands++;
+  }
+
   commandExited(): void {
+    this.#commands--;
     this.#started_ms = Date.now() + 1;
   }
 
@@ -83,17 +89,17 @@ export class StrayDatabases {
     if (is_all || performance.now() - this.#searched_ms >= SEARCH_MS) this.#search();
     for (const path of this.#others) {
       const written_ms = Math.max(...[path, `${path}-wal`].map((file) => statOf(file)?.mtimeMs ?? 0));
-      if (written_ms < this.#started_ms && !this.#found.has(path)) continue;
+      if ((this.#commands > 0 || written_ms < this.#started_ms) && !this.#found.has(path)) continue;
       const instead_of = unopened.find((database) => this.#replaces(path, written_ms, database));
       if (instead_of === undefined) continue;
-      this.#found.add(path);
+      if (isMissing(instead_of)) this.#found.add(path);
       return { path, instead_of };
     }
     return undefined;
   }
 
   #replaces(path: string, written_ms: number, database: string): boolean {
-    if ((statOf(database)?.size ?? 0) === 0) return written_ms >= (this.#served_ms ?? Infinity);
+    if (isMissing(database)) return written_ms >= (this.#served_ms ?? Infinity);
     // A backup that a start script has made.
     if (basename(path).startsWith(`${basename(database)}.`)) return false;
     const [tables, others] = [tablesIn(database), tablesIn(path)];
@@ -163,6 +169,10 @@ function headOf(path: string, bytes: number): string {
   } finally {
     if (fd !== undefined) closeSync(fd);
   }
+}
+
+function isMissing(database: string): boolean {
+  return (statOf(database)?.size ?? 0) === 0;
 }
 
 function statOf(path: string): Stats | undefined {

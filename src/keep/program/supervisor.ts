@@ -26,6 +26,8 @@ interface StartHooks {
   readonly unlock?: () => void;
   /** Called before the pre-start command starts. */
   readonly beginCommand?: () => CommandEnd;
+  /** Called before the program itself starts. */
+  readonly beforeProgram?: CommandEnd;
 }
 
 export function commandOptions(command: string, flag: string): CommandOptions {
@@ -97,11 +99,11 @@ export class Program {
   async start(
     lock: number,
     onEnded: (reason: string) => void,
-    { unlock, beginCommand }: StartHooks = {},
+    { unlock, ...hooks }: StartHooks = {},
   ): Promise<void> {
     this.#is_ending = false;
     await new Promise<void>((onStarted) => {
-      void this.#startAll(lock, onStarted, beginCommand)
+      void this.#startAll(lock, onStarted, hooks)
         .catch((error: unknown) => `could not be started: ${describeError(error)}`)
         .then(async (started) => {
           unlock?.();
@@ -119,7 +121,7 @@ export class Program {
   async #startAll(
     lock: number,
     onPreStart: () => void,
-    beginCommand: StartHooks['beginCommand'],
+    { beginCommand, beforeProgram }: StartHooks,
   ): Promise<SupervisedProcess | string> {
     if (this.#pre_start !== undefined) {
       const { command } = this.#pre_start;
@@ -137,6 +139,7 @@ export class Program {
       }
       this.#is_pre_start = false;
     }
+    await beforeProgram?.(() => this.#is_ending);
     return this.#startOne(this.#run, lock);
   }
 

@@ -248,9 +248,14 @@ export class WalReader {
   /** Resumes the search for hidden commits, before another program opens the database. */
   expectNewWriter(): void {
     if (this.#is_closed) return;
-    // If the wal-index is damaged, the next poll fails.
-    this.#files.index.refresh();
-    this.#guard.expectNewWriter();
+    try {
+      // The previous writer may have left a hidden commit.
+      this.#refresh();
+      this.#guard.expectNewWriter();
+    } catch (error) {
+      // The next poll reports it.
+      this.#fail(error);
+    }
   }
 
   tryBlockWriters(): boolean {
