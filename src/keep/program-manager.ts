@@ -588,7 +588,7 @@ export class ProgramManager {
     const text = JSON.stringify([leads, eligible]);
     if (text !== this.#members_text) this.#dispatch({ type: 'members', leads, eligible });
     this.#members_text = text;
-    candidates.followPrimary();
+    candidates.followPrimary(epochs);
     const { holder } = peers;
     this.#proxy.poll(holder !== undefined);
     peers.look();

@@ -24,11 +24,36 @@ describe('keep, who could run the program', () => {
     const replication = Object.assign(view, { handLeadTo }) as unknown as ReplicationPeers;
     const candidates = new Candidates(replication, () => undefined);
     view.members = [{ ...HOLDER, heard_ms_ago: 300 }];
-    candidates.followPrimary();
+    candidates.followPrimary(NO_EPOCH);
     expect(given, 'it may have died').to.deep.equal([]);
     view.members = [{ ...HOLDER, heard_ms_ago: 0 }];
-    candidates.followPrimary();
+    candidates.followPrimary(NO_EPOCH);
     expect(given).to.deep.equal([2]);
+  });
+
+  it('transfers the leadership to a primary that cannot reach the log, once the log is idle', () => {
+    const transfers = (health: ReplicationMember['health'], growth: number, more = {}): number[] => {
+      const given: number[] = [];
+      const members = [{ ...HOLDER, runs: 0, heard_ms_ago: 0, health }];
+      const handLeadTo = (node: number): Promise<void> => Promise.resolve(void given.push(node));
+      const peers = { self: 1, leads: true, leader_timeout_ms: 250, committed: 0, members, handLeadTo };
+      const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
+      try {
+        for (const now_ms of [0, 1_000, 2_000, 3_000]) {
+          performance.now = () => now_ms;
+          peers.committed += growth;
+          candidates.followPrimary({ ...NO_EPOCH, node: 2, session: 9, has_files: true, ...more });
+        }
+      } finally {
+        Reflect.deleteProperty(performance, 'now');
+      }
+      return given;
+    };
+    expect([transfers('starting', 0), transfers('paused', 0)]).to.deep.equal([[2], [2]]);
+    expect(transfers('starting', 1), 'it is sending its data').to.deep.equal([]);
+    expect(transfers('stopping', 0), 'it is switching over').to.deep.equal([]);
+    expect(transfers('paused', 0, { node: 3 }), 'its epoch has ended').to.deep.equal([]);
+    expect(transfers('starting', 0, { is_directory: true }), 'it is migrating').to.deep.equal([]);
   });
 
   it('waits as long for a silent member as for a leader, and for 400 ms at least', () => {

@@ -10,6 +10,9 @@ import { directorySources, wantsDirectory } from './directory-source.js';
 /** The minimum interval between attempts to transfer leadership to the primary. */
 const TRANSFER_MS = 2_000;
 
+/** A primary that does not serve yet becomes the leader once the log has been idle for this long. */
+const STALL_MS = 2_000;
+
 /** The reason that delays the first start is logged after this time, and then at this interval. */
 const LOG_MS = 10_000;
 
@@ -35,6 +38,8 @@ export class Candidates {
   /** When this node became the leader; undefined if it is not. */
   #leads_ms: number | undefined;
   #transferred_ms = -Infinity;
+  /** The commit index, and since when this node has been the leader without a change of it. */
+  #progress: { readonly committed: number; readonly at_ms: number } | undefined;
   readonly #logged_ms = { 'keep-waits': performance.now(), 'keep-migration': performance.now() };
   #primary = '';
   #migration_wait: string | undefined;
@@ -157,11 +162,14 @@ export class Candidates {
   }
 
   /** Logs a new primary and transfers leadership to it, because each response waits for the leader. */
-  followPrimary(): void {
-    const { self, leads } = this.#peers;
-    const primary = this.#reachable().find(({ runs }) => runs > 0);
-    if (primary !== undefined) this.#notePrimary(primary);
+  followPrimary(epochs: Epochs): void {
+    const { self, leads, committed } = this.#peers;
+    const serving = this.#reachable().find(({ runs }) => runs > 0);
+    if (serving !== undefined) this.#notePrimary(serving);
     const now_ms = performance.now();
+    if (!leads || committed !== this.#progress?.committed) this.#progress = { committed, at_ms: now_ms };
+    const primary =
+      serving ?? (now_ms - this.#progress.at_ms >= STALL_MS ? this.#stalled(epochs) : undefined);
     this.#leads_ms = leads ? (this.#leads_ms ?? now_ms) : undefined;
     if (this.#leads_ms === undefined || primary === undefined || primary.node === self) return;
     // This node may have become the leader because the primary has just failed.
@@ -169,6 +177,17 @@ export class Candidates {
     if (now_ms - this.#transferred_ms < TRANSFER_MS) return;
     this.#transferred_ms = now_ms;
     void this.#peers.handLeadTo(primary.node);
+  }
+
+  /**
+   * Returns the primary if it may be waiting for the log. It may be unable to connect to this node as a client,
+   * as when only one of the two has the cluster key. A leader can always reach its own log.
+   */
+  #stalled({ node: primary, has_files, is_directory, has_tree }: Epochs): ReplicationMember | undefined {
+    if (has_files && is_directory && !has_tree) return undefined;
+    return this.#reachable().find(
+      ({ node, health }) => node === primary && (health === 'starting' || health === 'paused'),
+    );
   }
 
   #notePrimary({ node, address, runs, modes }: ReplicationMember): void {
