@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { WAL_LIMIT_BYTES } from '../../src/keep/primary/wal-throttle.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { freePorts } from '../support/cluster-ports.js';
-import type { Cluster, TestNode } from '../support/cluster.js';
+import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
 import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { itIfEvery } from '../faults/support/mode.js';
@@ -260,6 +260,30 @@ db.close()`);
     await exec(one, command);
     expect(await one.sql('select v from t')).to.deep.equal(['migrated']);
     expect(one.node.process.log('keep-lost')).to.deep.equal([]);
+  });
+
+  itIfEvery('starts the program on a primary without the key under a leader that has it', async () => {
+    const { all, list } = await machines(3);
+    const go = join(all.folder, 'go');
+    const key = join(all.folder, 'cluster.key');
+    const flagsOf = (one: Machine): string[] => [...one.flags(), ...STABLE_PRIMARY_FLAGS];
+    await Promise.all(list.map((one) => one.node.start(...flagsOf(one))));
+    await list[0].rows();
+    const [primary, keyed, keyless] = await byRole(list);
+    await all.command('key', 'new', key);
+    await keyed.node.process.end('SIGTERM');
+    await keyed.node.start(...flagsOf(keyed), '--key', key, '--plain', 'all', '--anonymous', 'write');
+    keyless.onStartup(`import time\nwhile not os.path.exists("${go}"): time.sleep(0.05)`);
+    const moved = all.command('move-program', keyless.node.name);
+    await keyless.node.process.logged('keep-starts');
+    await eventually('the transfer', async () => {
+      await all.command('transfer-leader', keyed.node.name, '--ask', primary.node.name);
+      return keyed.node.process.log('leading')[0];
+    });
+    writeFileSync(go, '');
+    await keyless.node.process.logged('keep-runs');
+    expect(await keyless.rows()).to.deep.equal([]);
+    await moved;
   });
 
   it('serves a program with a cache, and withholds writes to a misspelled second database', async () => {
