@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 import { Program } from '../../support/process.js';
 import type { Build } from './builds.js';
-import { http } from './http.js';
+import { http, type HttpResponse } from './http.js';
 import { TRANSITION_TIMEOUT_MS } from './timeouts.js';
 import { poll, Violation, within } from './violation.js';
 import { Volume } from './volume.js';
@@ -28,6 +28,8 @@ export class Machine {
   overrides: Flags = {};
   /** Every node process that has run here, oldest first. */
   readonly processes: Program[] = [];
+  /** The response to the last HTTP write, for the failure report. */
+  last_write: HttpResponse | undefined;
 
   private constructor(
     readonly name: string,

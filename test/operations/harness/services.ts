@@ -51,7 +51,8 @@ export class SqliteService implements Service {
   }
 
   async write(machine: Machine, id: string): Promise<boolean> {
-    return (await http(machine.ports.proxy, `/${id}`, { method: 'POST' }))?.status === 200;
+    machine.last_write = await http(machine.ports.proxy, `/${id}`, { method: 'POST' });
+    return machine.last_write?.status === 200;
   }
 
   async read(machine: Machine, ids: readonly string[]): Promise<ReadonlySet<string> | undefined> {
@@ -92,7 +93,8 @@ export class KeyValueService implements Service {
     if (!machine.build.hasFlag('--http-requests'))
       return (await this.#kvclient(machine, 'put', id, PADDING)) === 0;
     const options = { method: 'PUT', body: PADDING, token: this.token() };
-    return (await http(machine.ports.http, `/kv/${id}`, options))?.status === 200;
+    machine.last_write = await http(machine.ports.http, `/kv/${id}`, options);
+    return machine.last_write?.status === 200;
   }
 
   async read(machine: Machine, ids: readonly string[]): Promise<ReadonlySet<string> | undefined> {
