@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdir, rename, rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import { configurationOf } from '../core/types/configuration.js';
 import type { Decree } from '../core/types/decree.js';
 import { entry as entryOf, type AgentIndex, type Entry, type Round } from '../core/types/ids.js';
 import {
@@ -34,6 +35,8 @@ export class NewDirectory {
   #journal: Journal | undefined;
   #failure: Error | undefined;
   #next = entryOf(0);
+  /** Where the last application version in the appended entries starts; 0 if it needs no snapshot. */
+  version_from = entryOf(0);
   #onDrain: (() => void)[] = [];
   readonly #cancelCleanup: () => void;
 
@@ -114,12 +117,14 @@ export class NewDirectory {
   async startAfterSnapshot(first: Entry, format: number): Promise<void> {
     await this.#log.compact(first, format);
     this.#next = first;
+    this.version_from = entryOf(0);
   }
 
   append(decree: Decree): void {
     const entry = this.#next;
     this.#log.append({ verdict: 'learnt', entry, peer: this.source, decree });
     this.#next = entryOf(entry + 1);
+    this.version_from = configurationOf(decree)?.app?.from ?? this.version_from;
     if (this.#next % COMMIT_INTERVAL_ENTRIES === 0)
       this.#log.append({ verdict: 'committed', committed: this.#next });
   }

@@ -1,5 +1,6 @@
 import { newAgent, recover, restore } from '../core/agent.js';
 import { DEFAULT_TIMES, type AgentState } from '../core/state/state.js';
+import { mayBegin, missingSnapshotText } from '../core/types/app-version.js';
 import { JournalSummaryBuilder } from '../core/types/journal-summary.js';
 import type { Entry } from '../core/types/ids.js';
 import type { StoredEntry } from '../core/types/record.js';
@@ -12,7 +13,7 @@ import { SegmentIndex } from '../journal/segment-index.js';
 import { lockDirectory } from '../journal/lock.js';
 import { readRecords } from '../journal/recover.js';
 import { disk } from '../journal/storage.js';
-import { appPath, namesOfSnapshots, objectsPath, readSnapshot } from '../snapshots/files.js';
+import { appPath, entryOfName, namesOfSnapshots, objectsPath, readSnapshot } from '../snapshots/files.js';
 import { ObjectDirectory } from '../snapshots/object-directory.js';
 import { objectName, readObjectList } from '../snapshots/objects.js';
 import type { Contents } from '../snapshots/text.js';
@@ -99,6 +100,14 @@ export async function readRecoverySource(
     await lock?.release();
     throw error;
   }
+}
+
+/** Returns a warning if the application could not start on a node that is rebuilt from this source alone. */
+export function startWarning({ state, snapshots }: RecoverySource): string | undefined {
+  const { deciding, first } = state.learner;
+  const states = [first, ...snapshots.map(entryOfName)];
+  if (deciding === undefined || states.some((one) => mayBegin(deciding, one))) return undefined;
+  return missingSnapshotText(deciding);
 }
 
 async function* entries(

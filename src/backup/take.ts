@@ -1,16 +1,18 @@
 import { nameOf, type Address } from '../core/types/address.js';
 import { formatAfterSnapshot } from '../core/types/configuration.js';
-import { round, type Entry, type Round } from '../core/types/ids.js';
+import { entry as entryOf, round, type Entry, type Round } from '../core/types/ids.js';
 import { indexOf, type Membership } from '../core/types/membership.js';
 import type { Predecessor } from '../journal/identity.js';
+import { disk } from '../journal/storage.js';
 import { fetchLog, type FetchOptions } from '../net/log/fetch-log.js';
 import { objectsFromPeer } from '../net/log/fetch-objects.js';
 import { listOf } from '../server/common/member-lists.js';
 import { writeKeyMarker } from '../server/common/security.js';
+import { copySnapshot, type CopyOptions } from '../server/snapshots/snapshot-copy.js';
 import { SnapshotTransfer } from '../server/snapshots/snapshot-transfer.js';
-import type { ObjectSource } from '../snapshots/object-download.js';
+import { entriesOfSnapshots } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
-import { readRecoverySource } from './recovery-source.js';
+import { readRecoverySource, startWarning } from './recovery-source.js';
 
 /** The member from which a backup is taken. */
 export interface Source {
@@ -46,6 +48,7 @@ export async function takeBackup(
   source: Source,
   directory: string,
   onProgress: (done: number, total: number) => void = ignore,
+  onWarning: (text: string) => void = ignore,
 ): Promise<Entry> {
   const { address: self, agents, cluster, before = [], membership, member, is_all } = source;
   const joined = { id: membership.next, membership };
@@ -56,12 +59,16 @@ export async function takeBackup(
   );
   try {
     if (source.committed > 0) await fill(made, source, onProgress);
+    const saved = await addVersionSnapshot(made, source);
+    if (saved > made.next) await fill(made, { ...source, committed: saved }, onProgress);
     await made.finish(round(source.round));
     const copy = await readRecoverySource(made.part);
     await copy.close();
     const found = copy.state.learner.committed;
     if (found !== made.next)
       throw new Error(`backup verification failed: only ${found} of ${made.next} entries are readable`);
+    const warning = startWarning(copy);
+    if (warning !== undefined) onWarning(warning);
     // Credentials imply that the cluster has a key.
     if (source.credentials !== undefined) await writeKeyMarker(made.part);
     await made.publish();
@@ -81,9 +88,7 @@ async function fill(
   source: Source,
   onProgress: (done: number, total: number) => void,
 ): Promise<void> {
-  const transfer = new SnapshotTransfer(made.snapshots, ignore, {
-    sources: (snapshot) => objectSources(source, snapshot),
-  });
+  const transfer = newTransfer(made, source);
   const reached = (): string => `${made.next} ${transfer.status?.bytes ?? 0}`;
   for (;;) {
     const before = reached();
@@ -93,13 +98,40 @@ async function fill(
   }
 }
 
-/** The source member, then the others, which can replace an object that is damaged there. */
-function objectSources(source: Source, snapshot: string): ObjectSource[] {
-  const { node, credentials, agents, member, membership } = source;
+/**
+ * A new application version cannot replay the entries of its predecessor, so the log alone is not enough.
+ * Resolves to the entry of the added snapshot, or to 0 if none is needed or available.
+ */
+async function addVersionSnapshot(made: NewDirectory, source: Source): Promise<Entry> {
+  const least = made.version_from;
+  if (least === 0) return least;
+  const { credentials } = source;
+  const { signal } = new AbortController();
+  for (const peer of peersOf(source)) {
+    const transfer = newTransfer(made, source);
+    try {
+      await copySnapshot({ ...peer, credentials, least, transfer, signal });
+      return entryOf(Math.max(...(await entriesOfSnapshots(disk, made.part))));
+    } catch {
+      await transfer.giveUp();
+    }
+  }
+  return entryOf(0);
+}
+
+function newTransfer(made: NewDirectory, source: Source): SnapshotTransfer {
+  const { credentials } = source;
+  return new SnapshotTransfer(made.snapshots, ignore, {
+    sources: (snapshot) => peersOf(source).map((peer) => objectsFromPeer({ ...peer, credentials }, snapshot)),
+  });
+}
+
+/** The source member, then the others, which can replace what is missing or damaged there. */
+function peersOf(source: Source): Pick<CopyOptions, 'peer' | 'name' | 'members'>[] {
+  const { node, agents, member, membership } = source;
   const others = membership.members.filter(({ id }) => id !== member);
   return [{ id: member, address: node }, ...others].map(({ id, address: peer }) => {
-    const name = nameOf(agents, indexOf({ id }));
-    return objectsFromPeer({ peer, credentials, name, members: listOf(source) }, snapshot);
+    return { peer, name: nameOf(agents, indexOf({ id })), members: listOf(source) };
   });
 }
 

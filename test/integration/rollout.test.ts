@@ -6,6 +6,7 @@ import { itIfEvery } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, PROJECT } from '../support/process.js';
+import { backUp, succeed } from '../support/restoring.js';
 
 /** Responds with WORD and the number of requests. The second argument lists its features and defects. */
 const APP = `import { readFileSync, writeFileSync } from 'node:fs';
@@ -76,6 +77,44 @@ describe('integration: rollouts that go wrong', function () {
     );
     await restart(node, app('place', 'state'));
     expect((await poison).value).to.equal('place 2');
+  });
+
+  describe('and then a restore', () => {
+    /** Upgrades a single node, and returns a backup whose log starts at entry 0. */
+    async function upgradeAndBackUp(): Promise<{ all: Cluster; backup: string }> {
+      const all = await start(1, app('seat', 'state'));
+      const node = all.nodes[0]!;
+      await restart(node, app('place', 'state'));
+      expect(await ask(all)).to.equal('place 2');
+      const backup = await backUp(all, node);
+      await node.kill();
+      return { all, backup };
+    }
+
+    async function restore(all: Cluster, backup: string): Promise<TestNode> {
+      const node = await all.another();
+      await succeed(node, 'restore', backup, '--listen', node.name, '--data-dir', node.directory);
+      await node.start('--app', app('place', 'state'));
+      return node;
+    }
+
+    it('continue with the new version', async () => {
+      const { all, backup } = await upgradeAndBackUp();
+      await restore(all, backup);
+      expect(await ask(all)).to.equal('place 3');
+    });
+
+    itIfEvery('report a backup without the snapshot, and replay it on request', async () => {
+      const { all, backup } = await upgradeAndBackUp();
+      rmSync(join(backup, 'snapshots'), { recursive: true, force: true });
+      expect((await all.command('backup', '--check', backup)).stderr).to.include('needs a snapshot');
+      const node = await restore(all, backup);
+      await node.until('the cause', ({ reason }) => reason?.includes('needs a snapshot') === true);
+      await restart(node, app('place', 'state'), '--app-version', 'replayed');
+      const [, entry = ''] = /paxosd rewrite (\d+)/.exec(await blocked(node, /paxosd rewrite/)) ?? [];
+      await succeed(node, 'rewrite', entry, '--ask', node.name);
+      expect(await ask(all)).to.equal('place 3');
+    });
   });
 
   itIfEvery('show a failed cutover in /readyz, the log and the member list', async () => {

@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander';
-import { readRecoverySource } from '../../backup/recovery-source.js';
+import { readRecoverySource, startWarning } from '../../backup/recovery-source.js';
 import { takeBackup, type Source } from '../../backup/take.js';
 import { entry, round } from '../../core/types/ids.js';
 import { addressAt, indexOf, readMembership } from '../../core/types/membership.js';
@@ -11,6 +11,7 @@ import { addAs, timeoutFlag, type AsFlag } from '../arguments/as.js';
 import { backupKeyOption } from '../arguments/backup-flags.js';
 import { targetOf, wholeNumber } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
+import { standardError } from '../../server/common/output.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
 import { checkBackup, listBackup } from './backup-inspect.js';
@@ -86,7 +87,7 @@ export function addBackup(program: Command): void {
         'this command makes one unencrypted copy in a directory. For a continuous backup, start the nodes with --backup-to',
       );
     const source = await sourceAt(flags, await readCredentials(flags.as));
-    const entries = await takeBackup(source, directory);
+    const entries = await takeBackup(source, directory, undefined, warn);
     const next = commandLine([...ownCommand(), 'restore', directory]);
     print(
       `${directory} contains all entries below ${entries.toLocaleString('en')}, from ${formatAddress(source.node)}.\n` +
@@ -95,12 +96,17 @@ export function addBackup(program: Command): void {
   });
 }
 
+function warn(text: string | undefined): void {
+  if (text !== undefined) standardError.write(`paxosd: ${text}\n`);
+}
+
 async function checked(directory: string): Promise<string> {
   const copy = await readRecoverySource(directory);
   await copy.close();
   const { state, identity } = copy;
   if (identity.is_backup !== true)
     throw new CommandFailure(`${directory} is a valid data directory, but not a backup`);
+  warn(startWarning(copy));
   const entries = state.learner.committed.toLocaleString('en');
   const of = `of a cluster of ${state.learner.membership.voters.length}`;
   const lacking =

@@ -40,6 +40,15 @@ export function mayBegin({ from, at }: ActiveVersion, state: Entry): boolean {
   return from === undefined || state === from || state > at || mutants.older_state_answers;
 }
 
+/** Explains that no available snapshot satisfies `mayBegin`. */
+export function missingSnapshotText({ version, from }: ActiveVersion): string {
+  return (
+    `version ${version} of the application became active at entry ${from ?? 0} and needs a snapshot from then or later, ` +
+    'but none is available. Use a member or a backup that has one. To replay the earlier entries with this version ' +
+    'instead, start it with a new --app-version and follow the advice in /readyz'
+  );
+}
+
 const CHANGED_SUFFIX = /\+changed\.(\d+)$/;
 
 /** Returns a version's name without the suffix that `changedVersion` adds. */

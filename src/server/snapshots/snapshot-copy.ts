@@ -1,12 +1,10 @@
 import type { Address } from '../../core/types/address.js';
 import type { Entry } from '../../core/types/ids.js';
-import type { LocalEndpoint } from '../../net/common/hosts.js';
 import type { LogFetch } from '../../driver/ports.js';
 import { fetchLog, type FetchOptions } from '../../net/log/fetch-log.js';
 import type { SnapshotTransfer } from './snapshot-transfer.js';
 
-export interface CopyOptions {
-  readonly self: LocalEndpoint;
+export interface CopyOptions extends Pick<FetchOptions, 'self' | 'credentials'> {
   readonly peer: Address;
   /** The sender name that the peer uses in its messages. */
   readonly name: Address;
@@ -25,7 +23,7 @@ export interface CopyOptions {
  * Fetches a snapshot from a peer. Rejects if the peer has no acceptable one or the transfer is incomplete.
  */
 export function copySnapshot(options: CopyOptions): Promise<void> {
-  const { self, peer, name, members, least, transfer, signal, open = fetchLog } = options;
+  const { least, transfer, signal, open = fetchLog, ...request } = options;
   let stop = (): void => undefined;
   const copied = new Promise<void>((resolve, reject) => {
     const end = (error: unknown): void => {
@@ -35,10 +33,7 @@ export function copySnapshot(options: CopyOptions): Promise<void> {
     stop = (): void => end(new Error('the node is stopping'));
     let taking: Promise<unknown> = Promise.resolve();
     const fetch: LogFetch = open({
-      self,
-      peer,
-      name,
-      members,
+      ...request,
       first: least,
       onEntry: () => undefined,
       // The last part may be complete although the stream has ended.

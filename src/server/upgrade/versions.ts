@@ -1,7 +1,7 @@
 import { isBehind } from '../../core/liveness/catchup.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import { knowsVersion, runsActiveVersion } from '../../core/state/versions.js';
-import { isActiveVersion } from '../../core/types/app-version.js';
+import { isActiveVersion, mayBegin, missingSnapshotText } from '../../core/types/app-version.js';
 import type { AgentState } from '../../core/state/state.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
 import type { Event } from '../../core/types/event.js';
@@ -289,7 +289,18 @@ export class Versions {
   get obstacle(): string | undefined {
     const { rollout } = this;
     const isReady = rollout?.state === 'able' && this.#options.state.proposer.reign === undefined;
-    return rollout === undefined || isReady ? undefined : this.#describe(rollout);
+    if (rollout === undefined) return this.#missing_snapshot;
+    return isReady ? undefined : this.#describe(rollout);
+  }
+
+  /** Set if the local version is the active one, but has had to start from a state of its predecessor. */
+  get #missing_snapshot(): string | undefined {
+    const { state, application } = this.#options;
+    const [{ deciding }, { life }] = [state.learner, application.standby];
+    if (life === undefined || deciding === undefined || !runsActiveVersion(state)) return undefined;
+    return mayBegin(deciding, life.state) || this.#reloader.is_due
+      ? undefined
+      : missingSnapshotText(deciding);
   }
 
   #describe(rollout: Rollout): string {
@@ -308,10 +319,12 @@ export class Versions {
     if (fingerprint !== this.#progress.fingerprint) this.#progress = { fingerprint, since_ms: now_ms() };
     const { rollout } = this;
     const isOutage = rollout?.state === 'blocked' && state.proposer.reign !== undefined;
-    const key = rollout?.state === 'blocked' ? `${isOutage} ${rollout.reason}` : rollout?.state;
+    const missing = state.proposer.reign === undefined ? undefined : this.#missing_snapshot;
+    const key = rollout?.state === 'blocked' ? `${isOutage} ${rollout.reason}` : (rollout?.state ?? missing);
     if (key === this.#logged) return;
     this.#logged = key;
     peers.greetAll();
+    if (missing !== undefined) log('warn', 'obstacle', `cannot serve requests: ${missing}`);
     if (rollout === undefined) return;
     const text = this.#describe(rollout);
     if (isOutage) log('warn', 'obstacle', `cannot serve requests: ${text}`);
