@@ -49,8 +49,14 @@ const printed = (nodes: readonly TestNode[], text: string): number =>
     0,
   );
 
+/** A leader that completes a cutover first can take longer than `end` allows. */
+async function stop({ process, name }: TestNode): Promise<void> {
+  process.signal('SIGTERM');
+  await process.over(`the exit of ${name}`);
+}
+
 async function restart(node: TestNode, version: number): Promise<void> {
-  if (node.running) await node.process.end('SIGTERM');
+  if (node.running) await stop(node);
   await node.start(...flagsOf(version));
 }
 
@@ -104,7 +110,7 @@ async function round(all: Cluster, work: Load, version: number, [step, who, sign
 
 /** All machines are stopped at once in the midst of requests, and begin with another version. */
 async function restartAll(all: Cluster, version: number): Promise<void> {
-  await Promise.all(all.nodes.map((node) => node.process.end('SIGTERM')));
+  await Promise.all(all.nodes.map((node) => stop(node)));
   await Promise.all(all.nodes.map((node) => restart(node, version)));
 }
 
