@@ -48,7 +48,7 @@ export interface ChangeCaptureOptions {
   readonly replicaOf: (file: number) => string;
   /** See `StrayDatabases.find`. */
   readonly findStray: (unopened: readonly string[], is_all: boolean) => Stray | undefined;
-  /** Whether the program has this file open, or its descriptors are hidden. */
+  /** Whether the program or a command has this file open, or its descriptors are hidden. */
   readonly mayHaveOpen: (path: string) => boolean;
   readonly log: Log;
   /** A database that did not come from the log was attached. */

@@ -84,7 +84,7 @@ export class PrimaryEpoch {
       onLost,
       replicaOf: (file) => replicaPath(folder, file),
       findStray: (unopened, is_all) => this.#findStray(unopened, is_all),
-      mayHaveOpen: (path) => program.serverPids().some((pid) => openFilesOf(pid)?.includes(path) ?? true),
+      mayHaveOpen: (path) => program.pids().some((pid) => openFilesOf(pid)?.includes(path) ?? true),
       onAttached: (reader) => this.#onAttached(reader),
     });
   }

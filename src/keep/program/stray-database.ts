@@ -48,6 +48,8 @@ export class StrayDatabases {
   #started_ms: number | undefined;
   #served_ms: number | undefined;
   #others: readonly string[] = [];
+  /** The files that the program had open at the last search. */
+  #open: readonly string[] = [];
   #searched_ms = -Infinity;
   #commands = 0;
   /** The files found in place of a missing database. Responses wait for them, so no command excuses them. */
@@ -61,7 +63,7 @@ export class StrayDatabases {
     this.#started_ms ??= Date.now() - CLOCK_TICK_MS;
   }
 
-  /** Files that are written while a command runs, such as a backup, do not count. */
+  /** Files that are written while a command runs, such as a backup, count only if the program has them open. */
   commandStarted(): void {
     this.#commands++;
   }
@@ -89,7 +91,8 @@ export class StrayDatabases {
     if (is_all || performance.now() - this.#searched_ms >= SEARCH_MS) this.#search();
     for (const path of this.#others) {
       const written_ms = Math.max(...[path, `${path}-wal`].map((file) => statOf(file)?.mtimeMs ?? 0));
-      if ((this.#commands > 0 || written_ms < this.#started_ms) && !this.#found.has(path)) continue;
+      const is_of_command = this.#commands > 0 && !this.#open.includes(path);
+      if ((is_of_command || written_ms < this.#started_ms) && !this.#found.has(path)) continue;
       const instead_of = unopened.find((database) => this.#replaces(path, written_ms, database));
       if (instead_of === undefined) continue;
       if (isMissing(instead_of)) this.#found.add(path);
@@ -110,7 +113,9 @@ export class StrayDatabases {
     const { paths, ignored, run, pids } = this.#options;
     const excluded = new Set(ignored.map((path) => resolveLinks(path)));
     this.#searched_ms = performance.now();
-    this.#others = [...candidates(paths(), run, pids())].filter(
+    const processes = pids();
+    this.#open = processes.flatMap((pid) => openFilesOf(pid) ?? []).filter((path) => path.startsWith('/'));
+    this.#others = [...new Set([...this.#open, ...candidates(paths(), run, processes[0])])].filter(
       (path) =>
         statOf(path)?.isFile() === true &&
         headOf(path, MAGIC.length) === MAGIC &&
@@ -120,8 +125,7 @@ export class StrayDatabases {
   }
 }
 
-function candidates(databases: readonly string[], run: string, pids: readonly number[]): Set<string> {
-  const [pid] = pids;
+function candidates(databases: readonly string[], run: string, pid: number | undefined): string[] {
   const cwd = (pid !== undefined && linkTarget(`/proc/${pid}/cwd`)) || process.cwd();
   const named = run.split(/[\s='":?]+/).map((word) => resolve(cwd, word));
   const directories = new Set([
@@ -131,12 +135,7 @@ function candidates(databases: readonly string[], run: string, pids: readonly nu
       .filter((path) => existsSync(path))
       .map((path) => (statOf(path)?.isFile() === true ? dirname(path) : path)),
   ]);
-  const open = pids.flatMap((one) => openFilesOf(one) ?? []);
-  return new Set([
-    ...open.filter((path) => path.startsWith('/')),
-    ...named,
-    ...[...directories].flatMap(filesIn),
-  ]);
+  return [...named, ...[...directories].flatMap(filesIn)];
 }
 
 function filesIn(directory: string): string[] {
