@@ -1,5 +1,6 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import { formatAddress, type Address } from '../core/types/address.js';
+import { mayBegin } from '../core/types/app-version.js';
 import { CLUSTER_NAME_BYTES, configurationOf, formatAfterSnapshot } from '../core/types/configuration.js';
 import { NO_OP, type Decree } from '../core/types/decree.js';
 import {
@@ -18,7 +19,7 @@ import { disk } from '../journal/storage.js';
 import { needsKey, writeKeyMarker } from '../server/common/security.js';
 import { copySnapshotFiles, entryOfName } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
-import type { RecoverySource } from './recovery-source.js';
+import { startWarning, type RecoverySource } from './recovery-source.js';
 
 /** The log that can be reconstructed from the remaining data directories. */
 export interface RecoveredLog {
@@ -137,8 +138,10 @@ export async function rebuild(
   const made = await NewDirectory.make(directory, { self, agents, cluster, before, joined });
   try {
     const [oldest] = best.snapshots;
-    if (oldest !== undefined) await made.snapshots.makeFolder();
-    for (const name of best.snapshots) await copySnapshotFiles(disk, best.directory, made.part, name);
+    for (const [from, name] of snapshotsToCopy(best, sources)) {
+      await made.snapshots.makeFolder();
+      await copySnapshotFiles(disk, from, made.part, name);
+    }
     const { first, deciding, skips, time, configuration } = best.state.learner;
     const format = formatAfterSnapshot({
       deciding,
@@ -161,6 +164,21 @@ export async function rebuild(
     await made.discard();
     throw error;
   }
+}
+
+/** Adds another source's snapshot if the active application version cannot start from those of `best`. */
+function snapshotsToCopy(
+  best: RecoverySource,
+  sources: readonly RecoverySource[],
+): (readonly [directory: string, name: string])[] {
+  const all = ({ directory, snapshots }: RecoverySource): (readonly [string, string])[] =>
+    snapshots.map((name) => [directory, name]);
+  const { deciding, first, committed } = best.state.learner;
+  if (deciding === undefined || startWarning(best) === undefined) return all(best);
+  const isUsable = (entry: Entry): boolean =>
+    first <= entry && entry <= committed && mayBegin(deciding, entry);
+  const usable = sources.flatMap(all).filter(([, name]) => isUsable(entryOfName(name)));
+  return [...all(best), ...usable.slice(-1)];
 }
 
 /**

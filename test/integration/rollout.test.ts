@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { itIfEvery } from '../faults/support/mode.js';
@@ -102,6 +102,47 @@ describe('integration: rollouts that go wrong', function () {
       const { all, backup } = await upgradeAndBackUp();
       await restore(all, backup);
       expect(await ask(all)).to.equal('place 3');
+    });
+
+    itIfEvery('recover with the snapshot of another directory', async () => {
+      const { all, backup } = await upgradeAndBackUp();
+      const old = all.nodes[0]!;
+      rmSync(join(old.directory, 'snapshots'), { recursive: true });
+      const node = await all.another();
+      await succeed(
+        node,
+        'recover',
+        old.directory,
+        backup,
+        '--listen',
+        node.name,
+        '--data-dir',
+        node.directory,
+      );
+      await node.start('--app', app('place', 'state'));
+      expect(await ask(all)).to.equal('place 3');
+    });
+
+    itIfEvery('report a continuous backup without the snapshot, which is uploaded promptly', async () => {
+      const all = await start(1, app('seat', 'state'));
+      const [node, store] = [all.nodes[0]!, join(all.folder, 'store')];
+      const manifests = (): string[] =>
+        (existsSync(store) ? readdirSync(store, { recursive: true, encoding: 'utf8' }) : [])
+          .filter((name) => /\/snapshots\/\d[^/]*$/.test(name))
+          .toSorted();
+      await restart(node, app('seat', 'state'), '--backup-to', store);
+      await ask(all);
+      await eventually('the first snapshot', () => manifests()[0]);
+      await restart(node, app('place', 'state'), '--backup-to', store);
+      expect(await ask(all)).to.equal('place 3');
+      const newest = await eventually('the second snapshot', () => manifests()[1]);
+      await node.process.end('SIGTERM');
+      await succeed(node, 'backup', '--check', store);
+      rmSync(join(store, newest));
+      const { code, stderr } = await all.command('backup', '--check', store);
+      expect([code, stderr]).to.match(/^1,.*needs a snapshot/s);
+      const restored = await restore(all, store);
+      await restored.until('the cause', ({ reason }) => reason?.includes('needs a snapshot') === true);
     });
 
     itIfEvery('report a backup without the snapshot, and replay it on request', async () => {

@@ -29,6 +29,7 @@ export class Maintenance {
   /** Monotonic times before which a task does not run. */
   readonly #paused = new Map<Task, number>();
   #restarted_ms = -Infinity;
+  #urgent_from = 0;
   #manifest: { readonly key: string; readonly contents: Manifest } | undefined;
 
   constructor(
@@ -41,6 +42,15 @@ export class Maintenance {
   /** Empty if all tasks have succeeded. */
   get error(): string {
     return [...this.#errors].map(([task, cause]) => `${task} failed: ${cause}`).join('; ');
+  }
+
+  /** True once for each new application version whose snapshot is missing, because no restore could start. */
+  async isUrgent(): Promise<boolean> {
+    const { version_from } = await this.uploader.source.state();
+    const last = this.uploader.current?.history.bases.at(-1);
+    if (last === undefined || version_from <= Math.max(last.entry, this.#urgent_from)) return false;
+    this.#urgent_from = version_from;
+    return true;
   }
 
   /** Runs the tasks that are due. Never rejects. */

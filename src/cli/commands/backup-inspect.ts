@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { restorableFrom } from '../../backup/continuous/history.js';
 import { infoIfIntact } from '../../backup/continuous/resume.js';
 import { hasLostLog, lastTime, readCatalog } from '../../backup/continuous/restore-point.js';
+import { startWarning } from '../../backup/recovery-source.js';
 import { rehearse } from '../../backup/rehearsal.js';
 import { utcText } from '../../server/backup/status.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -57,6 +58,8 @@ export function checkBackup(url: string, flags: SourceFlags & { readonly app?: s
   const report = (line: string): void => print(`${line}\n`);
   return withBackup(url, flags, tmpdir(), report, async (backup) => {
     const { app } = flags;
+    const fault = startWarning(backup.source);
+    if (fault !== undefined) throw new CommandFailure(fault);
     if (hasProgram(backup)) report(await checkDatabases(await replayProgram(backup)));
     else if (app !== undefined) {
       const options = {

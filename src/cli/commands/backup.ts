@@ -87,7 +87,9 @@ export function addBackup(program: Command): void {
         'this command makes one unencrypted copy in a directory. For a continuous backup, start the nodes with --backup-to',
       );
     const source = await sourceAt(flags, await readCredentials(flags.as));
-    const entries = await takeBackup(source, directory, undefined, warn);
+    const entries = await takeBackup(source, directory, undefined, (text) =>
+      standardError.write(`paxosd: ${text}\n`),
+    );
     const next = commandLine([...ownCommand(), 'restore', directory]);
     print(
       `${directory} contains all entries below ${entries.toLocaleString('en')}, from ${formatAddress(source.node)}.\n` +
@@ -96,17 +98,14 @@ export function addBackup(program: Command): void {
   });
 }
 
-function warn(text: string | undefined): void {
-  if (text !== undefined) standardError.write(`paxosd: ${text}\n`);
-}
-
 async function checked(directory: string): Promise<string> {
   const copy = await readRecoverySource(directory);
   await copy.close();
   const { state, identity } = copy;
   if (identity.is_backup !== true)
     throw new CommandFailure(`${directory} is a valid data directory, but not a backup`);
-  warn(startWarning(copy));
+  const fault = startWarning(copy);
+  if (fault !== undefined) throw new CommandFailure(fault);
   const entries = state.learner.committed.toLocaleString('en');
   const of = `of a cluster of ${state.learner.membership.voters.length}`;
   const lacking =

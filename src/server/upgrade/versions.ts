@@ -50,6 +50,8 @@ const SMALL_STATE_BYTES = 4 * 1024 * 1024;
 /** A stopping node may be made leader after its final snapshot and then has to save another. */
 const MAX_LAST_SAVES = 3;
 
+const RELOADING = 'the application has to restart from a snapshot of the active version';
+
 /** Poll interval during a rollout. Otherwise it is `RETRY_MS`. */
 const POLL_MS = 100;
 
@@ -293,14 +295,18 @@ export class Versions {
     return isReady ? undefined : this.#describe(rollout);
   }
 
-  /** Set if the local version is the active one, but has had to start from a state of its predecessor. */
+  /** Set if the local version is the active one, but has only states of its predecessor to start from. */
   get #missing_snapshot(): string | undefined {
-    const { state, application } = this.#options;
+    const { state, application, snapshots } = this.#options;
     const [{ deciding }, { life }] = [state.learner, application.standby];
-    if (life === undefined || deciding === undefined || !runsActiveVersion(state)) return undefined;
-    return mayBegin(deciding, life.state) || this.#reloader.is_due
-      ? undefined
-      : missingSnapshotText(deciding);
+    if (deciding === undefined || !runsActiveVersion(state)) return undefined;
+    const isUsable = (saved: Entry): boolean => mayBegin(deciding, saved);
+    const is_missing =
+      life === undefined
+        ? application.lacks_state && deciding.from !== undefined && !snapshots.kept.some(isUsable)
+        : !isUsable(life.state);
+    if (!is_missing) return undefined;
+    return this.#reloader.is_due ? RELOADING : missingSnapshotText(deciding);
   }
 
   #describe(rollout: Rollout): string {
@@ -324,7 +330,8 @@ export class Versions {
     if (key === this.#logged) return;
     this.#logged = key;
     peers.greetAll();
-    if (missing !== undefined) log('warn', 'obstacle', `cannot serve requests: ${missing}`);
+    if (missing !== undefined && missing !== RELOADING)
+      log('warn', 'obstacle', `cannot serve requests: ${missing}`);
     if (rollout === undefined) return;
     const text = this.#describe(rollout);
     if (isOutage) log('warn', 'obstacle', `cannot serve requests: ${text}`);
