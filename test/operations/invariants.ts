@@ -91,10 +91,20 @@ async function checkData(deployment: Deployment): Promise<void> {
   }
 }
 
+/** Returns nothing if a directory is renamed during the scan. */
+function filesBelow(top: string): string[] {
+  try {
+    return readdirSync(top, { recursive: true, encoding: 'utf8' });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+    throw error;
+  }
+}
+
 function isOnDisk({ path, marker }: UserFile): boolean {
   // With --keep DIR, files are moved aside into a directory within the volume, or next to it.
   const top = dirname(dirname(path));
-  return readdirSync(top, { recursive: true, encoding: 'utf8' })
+  return filesBelow(top)
     .filter((name) => name.startsWith('program') && basename(name).startsWith(basename(path)))
     .some((name) => {
       try {

@@ -212,12 +212,18 @@ const runByHand: Procedure = {
   precondition: isHealthySqlite,
   async run(deployment, random) {
     const machine = random.pick(await deployment.replicas());
-    deletePlaceholder(machine);
     deployment.trace(`run the program by hand on ${machine.name}`);
-    const program = deployment.spawn(
-      programCommand(machine.database, 'serve', String(machine.ports.program)),
-    );
-    await program.until('its port', () => (program.stdout === '' ? undefined : true));
+    // The node may restore the placeholder before the program has opened the path.
+    const program = await within('procedure', 'the program does not start by hand', async () => {
+      deletePlaceholder(machine);
+      const one = deployment.spawn(programCommand(machine.database, 'serve', String(machine.ports.program)));
+      return one
+        .until('its port', () => (one.stdout === '' ? undefined : one))
+        .catch((error: unknown) => {
+          if (!one.stderr.includes('file is not a database')) throw error;
+          return undefined;
+        });
+    });
     const marker = deployment.model.addUserFile(machine.database);
     if ((await http(machine.ports.program, `/${marker}`, { method: 'POST' }))?.status !== 200)
       throw new Error(`the program on ${machine.name} did not accept a write: ${program.stderr}`);
