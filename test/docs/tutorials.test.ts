@@ -138,7 +138,7 @@ async function makeRepository(folder: string): Promise<void> {
 /** Creates a directory for PATH with an `npm` of the given version. */
 async function npmOf(version: number, folder: string): Promise<string> {
   const commands = join(folder, `npm-${version}`);
-  await mkdir(commands);
+  await mkdir(commands, { recursive: true });
   await writeFile(join(commands, 'npm'), `#!/bin/sh\nexec npx --yes npm@${version} "$@"\n`, { mode: 0o755 });
   return commands;
 }

@@ -54,6 +54,8 @@ const CASES: Readonly<Record<string, (cluster: ReturnType<typeof useClusters>) =
     const [, , node] = all.nodes;
     const disk = await moveToSmallDisk(all, node!, SMALL_DISK_KIB);
     await node!.launchUnder(disk.prefix).logged('started');
+    await all.roles();
+    await node!.until('a leader', ({ leader }) => leader !== null);
     const now = await once(all, 'paxosd_disk_size_bytes', (value) => value === SMALL_DISK_KIB * 1024);
     expect(await firing(now)).to.eql([]);
     const used_kib = usedKib(now);

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Charges, type Moment } from '../support/charges.js';
-import type { Cluster } from '../support/cluster.js';
+import type { TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually, PROJECT } from '../support/process.js';
 import { RESTLESS } from './support/load.js';
@@ -28,8 +28,7 @@ describe('faults: calls', function () {
   afterEach(() => charges.close());
 
   /** Kills the leader when the service is at this moment of the next request. */
-  async function killAt(all: Cluster, moment: Moment): Promise<void> {
-    const leader = await all.leader();
+  async function killAt(leader: TestNode, moment: Moment): Promise<void> {
     const killed = new Promise<void>((resolve, reject) => {
       charges.onMoment = async (now) => {
         if (now !== moment) return;
@@ -56,7 +55,7 @@ describe('faults: calls', function () {
       const client = all.client(RESTLESS);
       const orders: string[] = [];
       for (let kill = 0; kill < KILLS; kill++) {
-        const killed = killAt(all, kill % 2 === 0 ? 'before' : 'after');
+        const killed = killAt(await all.leader(), kill % 2 === 0 ? 'before' : 'after');
         const wanted = Array.from({ length: BETWEEN }, (_, i) => `order ${kill}.${i}`);
         await Promise.all(wanted.map((order) => client.request(order, { timeout_ms: PATIENCE_MS })));
         orders.push(...wanted);
