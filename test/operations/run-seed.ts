@@ -92,7 +92,8 @@ async function failureReport(error: unknown): Promise<string> {
     const readiness = machine.is_running ? await http(machine.ports.http, '/readyz') : undefined;
     const state = machine.is_running ? `/readyz: ${JSON.stringify(readiness)}` : 'not running';
     lines.push('', `${machine.name} at ${machine.address}, ${state}`);
-    if (machine.is_running) lines.push(`last write: ${JSON.stringify(machine.last_write)?.slice(0, 500)}`);
+    if (machine.is_running)
+      lines.push(`last write: ${JSON.stringify(machine.last_write ?? null).slice(0, 500)}`);
     lines.push(...log.trimEnd().split('\n').slice(-REPORTED_LOG_LINES));
   }
   const variables = Object.entries(process.env)

@@ -295,7 +295,10 @@ export class WalReader {
         this.#refresh();
         if ((seen ??= this.seen) !== this.seen || this.is_modified) return;
         const { is_logged } = this.position;
-        if (is_logged && this.wal.uncopied === 0) return this.#deleteWal(seen);
+        if (is_logged && this.wal.uncopied === 0) {
+          this.#deleteWal(seen);
+          return;
+        }
         if (is_logged && !this.requestCheckpoint()) return;
         await pause(is_logged ? BUSY_MS : IDLE_MS);
       }
