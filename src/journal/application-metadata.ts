@@ -1,4 +1,4 @@
-import { entry as entryOf, type Entry } from '../core/types/ids.js';
+import { agentIndex, entry as entryOf, type AgentIndex, type Entry } from '../core/types/ids.js';
 import { applicationMetadataPath } from './segment.js';
 import { readSmallFile, type Storage } from './storage.js';
 
@@ -8,6 +8,8 @@ interface MetadataFields {
    * this.
    */
   readonly silent_from?: Entry | undefined;
+  /** The voters when `silent_from` was recorded. It covers the responses of all voters removed before. */
+  readonly voters?: readonly AgentIndex[] | undefined;
   /**
    * An inactive application version has received entries, so the application's own files may contain that
    * version's results.
@@ -55,6 +57,10 @@ export class ApplicationMetadata {
     return this.noted.silent_from;
   }
 
+  get voters(): readonly AgentIndex[] | undefined {
+    return this.noted.voters;
+  }
+
   get is_foreign(): boolean {
     return this.noted.is_foreign === true;
   }
@@ -86,14 +92,16 @@ function read(text: string): MetadataFields {
   try {
     const {
       silent_from,
+      voters,
       is_foreign,
       dependencies,
       earlier = 0,
     } = JSON.parse(text) as Readonly<Record<string, unknown>>;
-    const isEntry = (input: unknown): boolean => Number.isSafeInteger(input) && Number(input) >= 0;
+    const isIndex = (input: unknown): boolean => Number.isSafeInteger(input) && Number(input) >= 0;
     return {
-      ...(isEntry(silent_from) && { silent_from: entryOf(Number(silent_from)) }),
-      ...(isEntry(earlier) && { earlier: entryOf(Number(earlier)) }),
+      ...(isIndex(silent_from) && { silent_from: entryOf(Number(silent_from)) }),
+      ...(Array.isArray(voters) && voters.every(isIndex) && { voters: voters.map(Number).map(agentIndex) }),
+      ...(isIndex(earlier) && { earlier: entryOf(Number(earlier)) }),
       ...(is_foreign === true && { is_foreign }),
       ...(typeof dependencies === 'string' && { dependencies }),
     };

@@ -96,10 +96,10 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const state = firstState(identity, options);
   const snapshots = await openSnapshots(data_dir, log);
   const note = await ApplicationMetadata.open(disk, data_dir);
-  const unanswered_index = new UnansweredIndex(state, note.silent_from);
+  const unanswered_index = new UnansweredIndex(state, note.silent_from, note.voters);
   // The stored index is valid only while the node is down, so clear it now and store it again at shutdown.
-  await note.keep({ silent_from: undefined });
-  cleanup.add(() => note.keep({ silent_from: unanswered_index.from }));
+  await note.keep({ silent_from: undefined, voters: undefined });
+  cleanup.add(() => note.keep(unanswered_index.stored));
   const programs = await callPrograms(options, log);
   const { states } = snapshots;
   const { application, record } = await openApplication(identity, options, { states, note, log });

@@ -79,6 +79,18 @@ describe('integration: rollouts that go wrong', function () {
     expect((await poison).value).to.equal('place 2');
   });
 
+  it('continue from before a crashing entry also after a voter has been removed', async () => {
+    const all = await start(2, app('seat', 'state,crashes'));
+    const { leader, followers } = await all.roles();
+    await succeed(leader, 'remove', followers[0]!.name, '--ask', leader.name);
+    await followers[0]!.kill();
+    expect(await ask(all)).to.equal('seat 2');
+    const poison = all.client().request('poison', { timeout_ms: TEST_TIMEOUT_MS });
+    await leader.until('a crash loop', ({ app }) => 'failing_entry' in app && app.failing_entry !== null);
+    await restart(leader, app('place', 'state'));
+    expect((await poison).value).to.equal('place 3');
+  });
+
   describe('and then a restore', () => {
     /** Upgrades a single node, and returns a backup whose log starts at entry 0. */
     async function upgradeAndBackUp(): Promise<{ all: Cluster; backup: string }> {

@@ -34,13 +34,22 @@ export class UnansweredIndex {
   #answered = entryOf(0);
   #voters: readonly AgentIndex[];
 
-  /** `from` is the index stored by the previous incarnation, if any. */
+  /**
+   * `from` and `voters` are what the previous incarnation stored, if anything. `state` may precede the replay
+   * of the journal, so without `voters` every removal in the log counts as a new one.
+   */
   constructor(
     private readonly state: AgentState,
     from: Entry | undefined,
+    voters = state.learner.membership.voters,
   ) {
     this.#from = from;
-    this.#voters = state.learner.membership.voters;
+    this.#voters = voters;
+  }
+
+  /** The fields to store at shutdown. */
+  get stored(): { readonly silent_from: Entry | undefined; readonly voters: readonly AgentIndex[] } {
+    return { silent_from: this.from, voters: this.#voters };
   }
 
   /** The unanswered index; undefined if unknown. */

@@ -78,6 +78,18 @@ describe('what a node has told clients', () => {
     expect(change([0, 1, 3])).to.deep.equal([2, 2]);
   });
 
+  it('is raised after a restart only by a removal that the previous incarnation had not seen', () => {
+    const { one } = leader(0, 'a', 'b');
+    const state = { ...one.state, proposer: new OneAgent().state.proposer };
+    const restarted = (voters: readonly number[]): unknown => {
+      const index = new UnansweredIndex(state, entry(1), voters.map(agentIndex));
+      index.handled();
+      return index.stored;
+    };
+    expect(restarted([0, 1, 2])).to.deep.equal({ silent_from: 1, voters: [0, 1, 2] });
+    expect(restarted([0, 1, 2, 3])).to.deep.equal({ silent_from: 2, voters: [0, 1, 2] });
+  });
+
   it('is all that a leader knows chosen, if the node has noted nothing before it died', () => {
     const silence = new UnansweredIndex(new OneAgent(1).state, undefined);
     expect(silence.from).to.equal(undefined);

@@ -46,9 +46,9 @@ export interface StoredResponses {
 /** Reads the metadata before the journal, like a real node. */
 export async function openResponses(storage: Storage, state: AgentState, log: Log): Promise<StoredResponses> {
   const note = await ApplicationMetadata.open(storage, DIRECTORY);
-  const unanswered_index = new UnansweredIndex(state, note.silent_from);
+  const unanswered_index = new UnansweredIndex(state, note.silent_from, note.voters);
   // `silent_from` is valid only while the node is down.
-  await note.keep({ silent_from: undefined });
+  await note.keep({ silent_from: undefined, voters: undefined });
   return { record: await ResponseDigests.open(storage, DIRECTORY, log), note, unanswered_index };
 }
 
@@ -299,7 +299,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
     await this.#application.end();
     this.#versions.stop();
     await this.#keeper.stop();
-    await note.keep({ silent_from: unanswered_index.from });
+    await note.keep(unanswered_index.stored);
   }
 
   kill(): void {
