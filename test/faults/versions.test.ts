@@ -7,7 +7,7 @@ import { eventually, PROJECT } from '../support/process.js';
 import { expectDecided, KeptLog, versionName } from './support/decided.js';
 import { expectLinearizable } from './support/history.js';
 import { expectAlive, expectInLog, load, type Load } from './support/load.js';
-import { FAULTS_TIMEOUT_MS, itIfEvery, some } from './support/mode.js';
+import { FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
 import { checkedTitle } from './support/porcupine.js';
 
 /** Acknowledged requests between two faults. */
@@ -115,27 +115,27 @@ async function restartAll(all: Cluster, version: number): Promise<void> {
 }
 
 describe(checkedTitle('faults: versions of an application'), function () {
-  this.timeout(FAULTS_TIMEOUT_MS);
+  // The test restarts nodes about 40 times, which takes 90 s on two idle cores.
+  this.timeout(4 * FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  const strikes = some(2, STRIKES);
   itIfEvery(
-    `row 84: nodes are killed and stopped at each step of a takeover, ${strikes.length} times, and no answer is contradicted`,
+    `row 84: nodes are killed and stopped at each step of a takeover, ${STRIKES.length} times, and no answer is contradicted`,
     async () => {
       const flags = ['--app-on', 'all', ...flagsOf(1)];
       const all = await cluster({ nodes: 3, flags });
       const kept = new KeptLog(all);
       const work = load(all);
       await work.more(BETWEEN);
-      for (const [i, strike] of strikes.entries()) await round(all, work, i + 2, strike);
-      await restartAll(all, strikes.length + 2);
+      for (const [i, strike] of STRIKES.entries()) await round(all, work, i + 2, strike);
+      await restartAll(all, STRIKES.length + 2);
       await work.more(BETWEEN);
       await expectAlive(all);
       await work.stop();
       await work.readAll();
       const log = await kept.whole();
       expectInLog(log, work.acknowledged, work.refused);
-      expect(expectDecided(log, work.acknowledged)).to.be.above(strikes.length + 1);
+      expect(expectDecided(log, work.acknowledged)).to.be.above(STRIKES.length + 1);
       await expectLinearizable(work.history);
     },
   );
