@@ -127,7 +127,7 @@ export async function rebuild(
   self: Address,
   directory: string,
   has_key = sources.some((source) => needsKey(source.directory)),
-): Promise<{ readonly member: number; readonly entries: Entry }> {
+): Promise<{ readonly member: number; readonly entries: Entry; readonly warning: string | undefined }> {
   const { best, known, accepted } = recoverLog(sources);
   const membership = singleMembership(self, newestMembers(sources), accepted);
   const member = membership.next - 1;
@@ -138,7 +138,8 @@ export async function rebuild(
   const made = await NewDirectory.make(directory, { self, agents, cluster, before, joined });
   try {
     const [oldest] = best.snapshots;
-    for (const [from, name] of snapshotsToCopy(best, sources)) {
+    const snapshots = snapshotsToCopy(best, sources);
+    for (const [from, name] of snapshots) {
       await made.snapshots.makeFolder();
       await copySnapshotFiles(disk, from, made.part, name);
     }
@@ -159,7 +160,8 @@ export async function rebuild(
     await made.finish(freshRound(sources));
     if (has_key) await writeKeyMarker(made.part);
     await made.publish();
-    return { member, entries: made.next };
+    const warning = startWarning({ ...best, snapshots: snapshots.map(([, name]) => name) });
+    return { member, entries: made.next, warning };
   } catch (error) {
     await made.discard();
     throw error;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { itIfEvery } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
-import { eventually, PROJECT } from '../support/process.js';
+import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
 import { backUp, succeed } from '../support/restoring.js';
 
 /** Responds with WORD and the number of requests. The second argument lists its features and defects. */
@@ -114,6 +114,22 @@ describe('integration: rollouts that go wrong', function () {
       const { all, backup } = await upgradeAndBackUp();
       await restore(all, backup);
       expect(await ask(all)).to.equal('place 3');
+    });
+
+    itIfEvery('warn in recover if the other directory predates the upgrade', async () => {
+      const all = await start(1, app('seat', 'state'));
+      const old = all.nodes[0]!;
+      const backup = await backUp(all, old);
+      await restart(old, app('place', 'state'));
+      await ask(all);
+      await old.kill();
+      rmSync(join(old.directory, 'snapshots'), { recursive: true });
+      const { name, directory } = await all.another();
+      const ended = await runToEnd(
+        paxosd('recover', old.directory, backup, '--listen', name, '--data-dir', directory),
+      );
+      expect(ended.code, ended.stderr).to.equal(0);
+      expect(ended.stderr).to.include('snapshot');
     });
 
     itIfEvery('recover with the snapshot of another directory', async () => {

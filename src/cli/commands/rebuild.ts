@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { requireEmptyTarget } from '../../backup/new-directory.js';
 import { rebuild, recoverLog, type RecoveredLog } from '../../backup/rebuild.js';
-import { readRecoverySource, startWarning, type RecoverySource } from '../../backup/recovery-source.js';
+import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
 import { formatAddress, OptionError, type Address } from '../../index.js';
 import { identityPath } from '../../journal/segment.js';
 import { ownCredentials } from '../../keys/credentials.js';
@@ -215,9 +215,8 @@ async function make(
     if (running.length > 0) throw new CommandFailure(splitWarning(listen, running));
   }
   const had_key = sources.some(({ directory }) => needsKey(directory));
-  const { member, entries } = await rebuild(sources, listen, dataDir, had_key || key !== undefined);
-  const warnings = sources.map(startWarning);
-  if (!warnings.includes(undefined)) standardError.write(`paxosd: ${warnings[0]}\n`);
+  const { member, entries, warning } = await rebuild(sources, listen, dataDir, had_key || key !== undefined);
+  if (warning !== undefined) standardError.write(`paxosd: ${warning}\n`);
   const secured = had_key || key !== undefined ? ['--key', key ?? UNKNOWN_KEY] : [];
   const settings = config === undefined ? [] : ['--config', config];
   const next = commandLine([...ownCommand(), 'start', ...settings, '--data-dir', dataDir, ...secured]);
