@@ -146,7 +146,7 @@ export class ProgramManager {
     const ports = fronts.map(({ port }) => port);
     this.#options = { ...options, log };
     this.#start_timeout_ms = options.start_timeout_ms;
-    this.#unreplicated = new UnreplicatedFiles(options);
+    this.#unreplicated = new UnreplicatedFiles({ ...options, pids: () => this.#program.serverPids() });
     const program = (this.#program = new Program(
       run,
       paths[0] ?? options.directory?.path ?? '',
@@ -461,8 +461,7 @@ export class ProgramManager {
     }
     const started_ms = performance.now();
     this.#stats.started();
-    const path = epoch.directory && this.#options.directory?.path;
-    const directory = path ? { path, pids: () => this.#program.serverPids() } : undefined;
+    const directory = epoch.directory && this.#options.directory?.path;
     this.#unreplicated.started(this.#state.primary?.is_first === true, directory);
     log('info', 'keep-starts', `starting ${run} (epoch ${epoch.number})`);
     epoch.started({

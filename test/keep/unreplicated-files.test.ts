@@ -6,6 +6,7 @@ import {
   closeSync,
   mkdtempSync,
   rmSync,
+  symlinkSync,
   truncateSync,
   utimesSync,
   writeFileSync,
@@ -20,6 +21,7 @@ const MINUTE_MS = 60_000;
 describe("keep: what of a program isn't kept", () => {
   let folder: string;
   let lines: string[];
+  let pids: number[];
   let unkept: UnreplicatedFiles;
   const file = (name: string): string => join(folder, name);
 
@@ -31,12 +33,28 @@ describe("keep: what of a program isn't kept", () => {
     utimesSync(file(name), at, at);
   }
 
+  /** Runs `use` while a program has these files open. */
+  async function withOpen(names: readonly string[], cwd: string, use: () => Promise<void>): Promise<void> {
+    const fds = names.map((name) => openSync(file(name), name === 'read-only.db' ? 'r' : 'r+'));
+    const program = spawn('cat', { cwd: file(cwd), stdio: ['pipe', 'ignore', 'ignore', ...fds] });
+    for (const fd of fds) closeSync(fd);
+    try {
+      await once(program, 'spawn');
+      pids = [program.pid!];
+      await use();
+    } finally {
+      program.kill();
+    }
+  }
+
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'paxosd-unkept-'));
     lines = [];
+    pids = [];
     unkept = new UnreplicatedFiles({
       ...{
         run: 'notes.py',
+        pids: () => pids,
         files: [file('data.db'), file('log.db')],
         names: ['notes/data.db', 'notes/log.db'],
       },
@@ -75,12 +93,8 @@ describe("keep: what of a program isn't kept", () => {
         mkdirSync(file(name), { recursive: true });
       const databases = ['project/files/kept.db', 'outside.db', 'read-only.db'];
       for (const name of databases) writeFileSync(file(name), 'SQLite format 3\0');
-      const fds = databases.map((name) => openSync(file(name), name === 'read-only.db' ? 'r' : 'r+'));
-      const program = spawn('cat', { cwd: file(cwd), stdio: ['pipe', 'ignore', 'ignore', ...fds] });
-      for (const fd of fds) closeSync(fd);
-      try {
-        await once(program, 'spawn');
-        unkept.started(false, { path: file('project/files'), pids: () => [program.pid!] });
+      await withOpen(databases, cwd, async () => {
+        unkept.started(false, file('project/files'));
         for (const name of [
           ...databases.map((one) => `${one}-wal`),
           'project/media/photo',
@@ -88,14 +102,35 @@ describe("keep: what of a program isn't kept", () => {
         ])
           write(name);
         await unkept.poll(Date.now() + MINUTE_MS);
-      } finally {
-        program.kill();
-      }
+      });
       const reported = [...(cwd === 'project' ? ['project/media/photo'] : []), 'outside.db'];
       expect(lines.map((line) => line.split(' is not replicated')[0])).to.eql(reported.map(file));
       expect(lines[0]).to.include(`Move it into ${file('project/files')}`);
     });
   }
+
+  it('is reported for an open database outside the directory of --keep FILE, but not for its link target', async () => {
+    mkdirSync(file('kept'));
+    symlinkSync(file('target.db'), file('kept/data.db'));
+    const databases = ['target.db', 'wrong.db'];
+    for (const name of databases) writeFileSync(file(name), 'SQLite format 3\0');
+    unkept = new UnreplicatedFiles({
+      run: 'notes.py',
+      pids: () => pids,
+      files: [file('kept/data.db')],
+      names: ['data.db'],
+      folder: file('node/kept'),
+      log: (_level, _code, text) => lines.push(text),
+    });
+    await withOpen(databases, '.', async () => {
+      unkept.started(false);
+      for (const name of databases) write(`${name}-wal`);
+      await unkept.poll(Date.now());
+    });
+    expect(lines).to.eql([
+      `${file('wrong.db')} is not replicated: after a failover it is missing or outdated`,
+    ]);
+  });
 
   it('is everything if the program makes its database elsewhere', async () => {
     unkept.started(false);

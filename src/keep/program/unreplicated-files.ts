@@ -1,8 +1,9 @@
 import { existsSync, statSync, type Dirent, type Stats } from 'node:fs';
-import { lstat, readdir } from 'node:fs/promises';
+import { lstat, readdir, realpath } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import type { Log } from '../../common/logging.js';
-import { isWithin } from '../files/paths.js';
+import { isDatabase } from '../files/ignore.js';
+import { isWithin, toBytePath } from '../files/paths.js';
 import { resolveLinks } from '../sqlite/paths.js';
 import { filesOpenForWriting, isTransient, projectDirectory } from './outside-files.js';
 
@@ -43,13 +44,9 @@ export interface UnreplicatedFilesOptions {
   readonly names: readonly string[];
   /** The directory of this node's replica, which is inside its data directory. */
   readonly folder: string;
-  readonly log: Log;
-}
-
-/** The directory of `--keep DIR`, and the processes of the program. */
-export interface ReplicatedDirectory {
-  readonly path: string;
+  /** Returns the program's processes, the oldest first. */
   readonly pids: () => readonly number[];
+  readonly log: Log;
 }
 
 interface Database {
@@ -63,12 +60,14 @@ interface Database {
 
 /**
  * Warns about data of the running program that is not replicated: other files below the databases'
- * directories, or files outside the directory of `--keep DIR`.
+ * directories and open databases elsewhere, or files outside the directory of `--keep DIR`.
  */
 export class UnreplicatedFiles {
   readonly #options: UnreplicatedFilesOptions;
   #databases: readonly Database[] = [];
-  #directory: ReplicatedDirectory | undefined;
+  #directory: string | undefined;
+  /** The replicated and ignored files, as named and with links resolved. */
+  #own: readonly string[] = [];
   /** The current warnings, by subject. */
   readonly #warnings = new Map<string, string>();
   #started_ms = 0;
@@ -83,13 +82,14 @@ export class UnreplicatedFiles {
     return [...this.#warnings.values()];
   }
 
-  /** `is_first`: this is the first start of the program in this cluster. */
-  started(is_first: boolean, directory?: ReplicatedDirectory): void {
-    const { run, files, names, log } = this.#options;
+  /** `is_first`: this is the first start of the program in this cluster. `directory`: `--keep DIR`. */
+  started(is_first: boolean, directory?: string): void {
+    const { run, files, ignored = [], names, log } = this.#options;
     this.ended();
     // A migration has replicated the files that were reported until now.
     if (directory !== undefined && this.#directory === undefined) this.#warnings.clear();
-    this.#directory = directory && { ...directory, path: resolveLinks(directory.path) };
+    this.#directory = directory && resolveLinks(directory);
+    this.#own = [...files, ...ignored].flatMap((file) => [file, resolveLinks(file)]);
     this.#databases = (directory === undefined ? files : []).map((file, i) => {
       return { file, name: names[i] ?? file, open_ms: undefined, written_ms: 0 };
     });
@@ -124,30 +124,29 @@ export class UnreplicatedFiles {
     if (now_ms < this.#next_scan_ms) return;
     const start_ms = performance.now();
     this.#next_scan_ms = Infinity;
-    for (const [root, named] of new Map(
-      this.#databases.map(({ file, name }) => [dirname(file), dirname(name)]),
-    ))
-      await this.#scan(root, named);
-    if (this.#directory !== undefined) await this.#scanOutside(this.#directory);
+    const roots = new Map(this.#databases.map(({ file, name }) => [dirname(file), dirname(name)]));
+    const pids = this.#options.pids();
+    const project = this.#directory && projectDirectory(pids[0], this.#directory);
+    if (project !== undefined) roots.set(project, project);
+    for (const [root, named] of roots) await this.#scan(root, named);
+    await this.#scanOpen(pids, [...roots.keys()]);
     const idle_ms = (performance.now() - start_ms) * IDLE_RATIO;
     this.#next_scan_ms = idle_ms > SCAN_MS ? now_ms + idle_ms : 0;
   }
 
-  async #scanOutside({ path, pids }: ReplicatedDirectory): Promise<void> {
-    const processes = pids();
-    const project = projectDirectory(processes[0], path);
-    if (project !== undefined) await this.#scan(project, project);
-    for (const file of await filesOpenForWriting(processes)) {
-      if (this.#isOwn(file) || (project !== undefined && isWithin(file, project))) continue;
+  /** Searches the open files outside `roots`. With `--keep FILE`, only databases count. */
+  async #scanOpen(pids: readonly number[], roots: readonly string[]): Promise<void> {
+    const scanned = await Promise.all(roots.map((root) => realpath(root).catch(() => root)));
+    for (const file of await filesOpenForWriting(pids)) {
+      if (this.#isOwn(file) || scanned.some((root) => isWithin(file, root))) continue;
+      if (this.#directory === undefined && !isDatabase(toBytePath(file))) continue;
       const written_ms = Math.max(...[file, `${file}-wal`].map((one) => statOf(one)?.mtimeMs ?? 0));
       if (written_ms > this.#started_ms && this.#warnings.size < MAX_WARNINGS) this.#warnFile(file, file);
     }
   }
 
   #warnFile(subject: string, name: string): void {
-    const remedy = this.#directory
-      ? `. Move it into ${this.#directory.path}, or add it to --keep-ignore`
-      : '';
+    const remedy = this.#directory ? `. Move it into ${this.#directory}, or add it to --keep-ignore` : '';
     this.#warn(subject, `${name} is not replicated: after a failover it is missing or outdated${remedy}`);
   }
 
@@ -223,15 +222,13 @@ export class UnreplicatedFiles {
 
   #isOwn(path: string): boolean {
     if (path === dirname(resolve(this.#options.folder))) return true;
-    const directory = this.#directory?.path;
+    const directory = this.#directory;
     if (directory !== undefined) {
       // Another node on this machine may replicate a directory next to this one.
       const is_other = path.endsWith('.paxosd') || existsSync(`${path}.paxosd`);
       if (is_other || isWithin(path, directory) || isTransient(path)) return true;
     }
-    return [...this.#options.files, ...(this.#options.ignored ?? [])].some(
-      (file) => path.startsWith(file) && OWN_SUFFIX.test(path.slice(file.length)),
-    );
+    return this.#own.some((file) => path.startsWith(file) && OWN_SUFFIX.test(path.slice(file.length)));
   }
 }
 
