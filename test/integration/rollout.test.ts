@@ -151,7 +151,7 @@ describe('integration: rollouts that go wrong', function () {
       expect(await ask(all)).to.equal('place 3');
     });
 
-    itIfEvery('report a continuous backup without the snapshot, which is uploaded promptly', async () => {
+    itIfEvery('report a continuous backup without the snapshot', async () => {
       const all = await start(1, app('seat', 'state'));
       const [node, store] = [all.nodes[0]!, join(all.folder, 'store')];
       const manifests = (): string[] =>

@@ -88,6 +88,7 @@ export class FakeNode implements UploadSource {
   /** The number of entries at the end of the log that are accepted but not chosen. */
   unchosen = 0;
   first = 0;
+  version_from = 0;
   origin = '127.0.0.1:7001';
   timeline: string | undefined;
   was_interrupted = false;
@@ -211,13 +212,13 @@ export class FakeNode implements UploadSource {
   }
 
   readonly state: UploadSource['state'] = () => {
-    const { first, timeline, was_interrupted, is_stored, retain_ms } = this;
+    const { first, version_from, timeline, was_interrupted, is_stored, retain_ms } = this;
     const [committed, time_ms] = [this.log.length - this.unchosen, this.store.time_ms + this.skew_ms];
     return Promise.resolve({
       first,
       committed,
       time_ms,
-      version_from: 0,
+      version_from,
       timeline,
       was_interrupted,
       is_stored,
