@@ -1,11 +1,13 @@
 import { expect } from 'chai';
+import type { AgentState } from '../../../src/core/state/state.js';
 import { entry } from '../../../src/core/types/ids.js';
-import type { AgentIndex } from '../../../src/core/types/ids.js';
+import type { AgentIndex, Entry } from '../../../src/core/types/ids.js';
 import { UnansweredIndex } from '../../../src/server/upgrade/unanswered-index.js';
 import { Standby } from '../../../src/server/app/divergence/standby.js';
 import { Versions } from '../../../src/server/upgrade/versions.js';
 import { NOTHING_REPORTED, type PeerState } from '../../../src/server/members/peer-state.js';
 import { digestOf } from '../../../src/server/app/divergence/digests.js';
+import { whyNotReady } from '../../../src/server/monitoring/readiness.js';
 import { OneAgent } from '../../support/one-agent.js';
 
 const CONNECTED = { state: 'connected', next: 1, done: 1, unanswered: 0, hanging_entry: null } as const;
@@ -18,16 +20,21 @@ class Harness {
   readonly away = new Set<number>();
   /** Members that haven't said yet which version they run. */
   readonly unsaid = new Set<number>();
+  /** The entries of the local snapshots. */
+  readonly kept: Entry[] = [];
+  readonly standby = new Standby({ get: (at) => this.told.get(at) ?? 0 });
+  reloads = 0;
+  readonly state: AgentState;
   readonly versions: Versions;
   readonly #poll: () => void;
 
   constructor() {
     const one = new OneAgent(0, 3, { has_app: true, app_follows: true });
     one.step({ type: 'app-version', version: 'old' }).lead();
-    const { state } = one;
+    const state = (this.state = one.state);
     state.learner.deciding = { version: 'old', at: entry(0) };
     one.step({ type: 'app-version', version: 'new' });
-    const standby = new Standby({ get: (at) => this.told.get(at) ?? 0 });
+    const { standby } = this;
     standby.begin(entry(0), true);
     standby.take(entry(0), 'mine');
     let poll = (): void => undefined;
@@ -44,10 +51,10 @@ class Harness {
         ...{ replaced_version: undefined, unsaved_crash: undefined, is_stopped: false },
         stopBefore: () => undefined,
         refresh: () => undefined,
-        reload: () => undefined,
+        reload: () => this.reloads++,
       },
       snapshots: {
-        ...{ kept: [], newest: entry(0), state_bytes: 0 },
+        ...{ kept: this.kept, newest: entry(0), state_bytes: 0 },
         copy: () => Promise.resolve(),
         saveNow: () => Promise.resolve(entry(0)),
         saveBefore: () => Promise.resolve(),
@@ -122,5 +129,29 @@ describe('a leader whose version is not active', () => {
     expect(harness.after(1_000)).to.match(
       /Start member 3 again, or one member with version old \(as a last resort: paxosd rewrite 0\)$/,
     );
+  });
+});
+
+describe("a leader whose version is active, but has started from its predecessor's state", () => {
+  it('is not ready until it has reloaded, and warns only if it has no snapshot to reload', () => {
+    const harness = new Harness();
+    const { state, standby, kept, log } = harness;
+    const whyUnready = (): string | undefined =>
+      whyNotReady(state, {
+        app: { ...CONNECTED, obstacle: null },
+        other_version: harness.after(0),
+        no_substitute: undefined,
+        isFull: false,
+        obstacleOf: () => '',
+      });
+    state.learner.deciding = { version: 'new', from: entry(1), at: entry(1) };
+    kept.push(entry(1));
+    expect(whyUnready()).to.equal('the application has to restart from a snapshot of the active version');
+    expect([harness.reloads, log]).to.eql([1, []]);
+    kept.pop();
+    expect(whyUnready()).to.include('needs a snapshot');
+    expect(log).to.eql(['warn obstacle']);
+    standby.begin(entry(1), true);
+    expect(whyUnready()).to.equal(undefined);
   });
 });
