@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { mkdirSync, utimesSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { StrayDatabases } from '../../src/keep/program/stray-database.js';
 import { needsPython } from '../support/python.js';
@@ -9,7 +9,7 @@ describe('keep, a database that the program writes instead of the replicated one
   needsPython();
   const sqlite = useSqlite();
 
-  function setUp() {
+  function setUp(pids: readonly number[] = []) {
     const folder = sqlite.path();
     mkdirSync(folder);
     const database = join(folder, 'data.db');
@@ -17,7 +17,7 @@ describe('keep, a database that the program writes instead of the replicated one
       paths: () => [database],
       ignored: [],
       run: 'program',
-      pids: () => [],
+      pids: () => pids,
     });
     strays.started();
     const create = async (name: string, ...tables: string[]): Promise<string> => {
@@ -36,6 +36,19 @@ describe('keep, a database that the program writes instead of the replicated one
     expect(find()).to.equal(undefined);
     const other = await create('date.db', 'users', 'posts');
     expect(find()).to.equal(other);
+  });
+
+  it('counts while a command runs only if the program has it open', async () => {
+    const { strays, create, find } = setUp([process.pid]);
+    await create('data.db.held', 'unrelated');
+    await create('data.db', 'users');
+    strays.commandStarted();
+    const other = await create('date.db', 'users');
+    expect(find(), 'it may be a backup by the command').to.equal(undefined);
+    const fd = openSync(other, 'r');
+    const found = find();
+    closeSync(fd);
+    expect(found).to.equal(other);
   });
 
   it('counts only once clients write to it, if the replicated one does not exist yet', async () => {
