@@ -50,7 +50,9 @@ describe('keep, the epoch of a primary', function () {
       await eventually('a commit that is not checkpointed yet', async () => {
         await replicate(10_000);
         epoch.record('unconfirmed');
-        return epoch.capture.readers[0]?.requestCheckpoint() === true || undefined;
+        const reader = epoch.capture.readers[0]!;
+        // A request without frames stays pending, so the next commit would be checkpointed at once too.
+        return (reader.wal.uncopied > 0 && reader.requestCheckpoint()) || undefined;
       });
       await epoch.poll();
       expect(readMarker(path)).to.nested.include({ 'file.stamp': stampAt(path), state: 'unconfirmed' });
