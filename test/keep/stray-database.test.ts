@@ -15,7 +15,8 @@ describe('keep, a database that the program writes instead of the replicated one
     const database = join(folder, 'data.db');
     const strays = new StrayDatabases({
       paths: () => [database],
-      ignored: [],
+      // A path that cannot be resolved must not end the search.
+      ignored: [join(process.execPath, 'cache', 'pages.db')],
       run: 'program',
       pids: () => pids,
     });

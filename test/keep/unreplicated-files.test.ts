@@ -109,27 +109,55 @@ describe("keep: what of a program isn't kept", () => {
     });
   }
 
-  it('is reported for an open database outside the directory of --keep FILE, but not for its link target', async () => {
-    mkdirSync(file('kept'));
-    symlinkSync(file('target.db'), file('kept/data.db'));
-    const databases = ['target.db', 'wrong.db'];
-    for (const name of databases) writeFileSync(file(name), 'SQLite format 3\0');
-    unkept = new UnreplicatedFiles({
-      run: 'notes.py',
-      pids: () => pids,
-      files: [file('kept/data.db')],
-      names: ['data.db'],
-      folder: file('node/kept'),
-      log: (_level, _code, text) => lines.push(text),
+  describe('outside the directory of --keep FILE', () => {
+    function setUp(...ignored: string[]): void {
+      for (const name of ['kept', 'cache']) mkdirSync(file(name));
+      symlinkSync(file('target.db'), file('kept/data.db'));
+      unkept = new UnreplicatedFiles({
+        run: 'notes.py',
+        pids: () => pids,
+        files: [file('kept/data.db')],
+        ignored: ignored.map(file),
+        names: ['data.db'],
+        folder: file('node/kept'),
+        log: (_level, _code, text) => lines.push(text),
+      });
+    }
+
+    it('is an open database that is written, unless it is the link target or ignored', async () => {
+      setUp('cache');
+      const databases = ['target.db', 'wrong.db', 'cache/pages.db', 'unchanged.db'];
+      for (const name of databases) {
+        writeFileSync(file(name), 'SQLite format 3\0');
+        utimesSync(file(name), 1, 1);
+      }
+      await withOpen(databases, '.', async () => {
+        unkept.started(false);
+        // A reader creates an empty WAL.
+        for (const name of databases) write(`${name}-wal`, 1_000, name === 'unchanged.db' ? 0 : 1);
+        await unkept.poll(Date.now());
+      });
+      expect(lines.map((line) => line.split(' is not replicated')[0])).to.eql([file('wrong.db')]);
     });
-    await withOpen(databases, '.', async () => {
+
+    it('is searched although an ignored path cannot be resolved or an earlier scan has failed', async () => {
+      write('site');
+      symlinkSync(file('loop'), file('loop'));
+      setUp('site/cache/*', 'loop');
       unkept.started(false);
-      for (const name of databases) write(`${name}-wal`);
+      pids = Object.assign([], {
+        [Symbol.iterator]: () => {
+          throw new Error('EIO');
+        },
+      });
       await unkept.poll(Date.now());
+      expect(lines.splice(0)).to.eql(['cannot search for unreplicated files: EIO']);
+      pids = [];
+      write('kept/upload');
+      await unkept.poll(Date.now() + MINUTE_MS);
+      expect(lines.join()).to.include('upload is not replicated');
+      expect(unkept.lines.join()).not.to.include('EIO');
     });
-    expect(lines).to.eql([
-      `${file('wrong.db')} is not replicated: after a failover it is missing or outdated`,
-    ]);
   });
 
   it('is everything if the program makes its database elsewhere', async () => {

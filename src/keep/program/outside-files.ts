@@ -13,6 +13,8 @@ const MAX_DESCRIPTORS = 2_000;
 const TRANSIENT = /^\/(dev|proc|run|sys|var\/(cache|log))\/|\.(lock|log|pid)$| \(deleted\)$/;
 const TEMPORARY = /^(\/var)?\/tmp\//;
 
+type FileKind = 'databases' | 'all';
+
 export function isTransient(path: string): boolean {
   return TRANSIENT.test(path);
 }
@@ -21,20 +23,21 @@ export function isTransient(path: string): boolean {
  * Returns the files that the processes have open for writing, with each SQLite database in place of its
  * journal. Of temporary files, only databases count.
  */
-export async function filesOpenForWriting(pids: readonly number[]): Promise<Set<string>> {
+export async function filesOpenForWriting(pids: readonly number[], kind: FileKind): Promise<Set<string>> {
   const files = new Set<string>();
   let count = 0;
   for (const pid of pids) {
     for (const name of await readdir(`/proc/${pid}/fd`).catch((): string[] => [])) {
       if (++count > MAX_DESCRIPTORS) return files;
-      const file = Number(name) >= FIRST_OWN_DESCRIPTOR && (await writtenFile(`/proc/${pid}/fd/${name}`));
+      const file =
+        Number(name) >= FIRST_OWN_DESCRIPTOR && (await writtenFile(`/proc/${pid}/fd/${name}`, kind));
       if (file) files.add(file);
     }
   }
   return files;
 }
 
-async function writtenFile(descriptor: string): Promise<string | undefined> {
+async function writtenFile(descriptor: string, kind: FileKind): Promise<string | undefined> {
   try {
     const path = await readlink(descriptor);
     // The mode of the link is the access mode of the descriptor.
@@ -43,7 +46,7 @@ async function writtenFile(descriptor: string): Promise<string | undefined> {
     if (!(await lstat(path)).isFile()) return undefined;
     const database = path.replace(/-(wal|shm|journal)$/, '');
     if (isDatabase(toBytePath(database))) return database;
-    return TEMPORARY.test(path) ? undefined : path;
+    return kind === 'databases' || TEMPORARY.test(path) ? undefined : path;
   } catch {
     // The descriptor was closed.
     return undefined;

@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { linkTarget, openFilesOf } from '../common/processes.js';
 import { MAGIC } from '../sqlite/database-file.js';
 import { markerPath } from './marker.js';
-import { resolveLinks } from '../sqlite/paths.js';
+import { resolveLinks, tryResolveLinks } from '../sqlite/paths.js';
 
 /** Bounds on the search, which blocks the event loop. */
 const MAX_FILES_PER_DIRECTORY = 500;
@@ -111,7 +111,7 @@ export class StrayDatabases {
 
   #search(): void {
     const { paths, ignored, run, pids } = this.#options;
-    const excluded = new Set(ignored.map((path) => resolveLinks(path)));
+    const excluded = new Set(ignored.map(tryResolveLinks));
     this.#searched_ms = performance.now();
     const processes = pids();
     this.#open = processes.flatMap((pid) => openFilesOf(pid) ?? []).filter((path) => path.startsWith('/'));

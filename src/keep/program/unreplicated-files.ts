@@ -1,10 +1,10 @@
 import { existsSync, statSync, type Dirent, type Stats } from 'node:fs';
-import { lstat, readdir, realpath } from 'node:fs/promises';
+import { lstat, readdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
+import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import { isDatabase } from '../files/ignore.js';
-import { isWithin, toBytePath } from '../files/paths.js';
-import { resolveLinks } from '../sqlite/paths.js';
+import { isWithin } from '../files/paths.js';
+import { tryResolveLinks } from '../sqlite/paths.js';
 import { filesOpenForWriting, isTransient, projectDirectory } from './outside-files.js';
 
 /** The minimum interval between scans, and the ratio of that interval to the duration of a scan. */
@@ -88,8 +88,8 @@ export class UnreplicatedFiles {
     this.ended();
     // A migration has replicated the files that were reported until now.
     if (directory !== undefined && this.#directory === undefined) this.#warnings.clear();
-    this.#directory = directory && resolveLinks(directory);
-    this.#own = [...files, ...ignored].flatMap((file) => [file, resolveLinks(file)]);
+    this.#directory = directory && tryResolveLinks(directory);
+    this.#own = [...files, ...ignored].flatMap((file) => [file, tryResolveLinks(file)]);
     this.#databases = (directory === undefined ? files : []).map((file, i) => {
       return { file, name: names[i] ?? file, open_ms: undefined, written_ms: 0 };
     });
@@ -124,23 +124,35 @@ export class UnreplicatedFiles {
     if (now_ms < this.#next_scan_ms) return;
     const start_ms = performance.now();
     this.#next_scan_ms = Infinity;
+    try {
+      await this.#scanAll();
+      this.#warnings.delete('error');
+    } catch (error) {
+      this.#warn('error', `cannot search for unreplicated files: ${describeError(error)}`);
+    }
+    const idle_ms = (performance.now() - start_ms) * IDLE_RATIO;
+    this.#next_scan_ms = idle_ms > SCAN_MS ? now_ms + idle_ms : 0;
+  }
+
+  async #scanAll(): Promise<void> {
     const roots = new Map(this.#databases.map(({ file, name }) => [dirname(file), dirname(name)]));
     const pids = this.#options.pids();
     const project = this.#directory && projectDirectory(pids[0], this.#directory);
     if (project !== undefined) roots.set(project, project);
     for (const [root, named] of roots) await this.#scan(root, named);
-    await this.#scanOpen(pids, [...roots.keys()]);
-    const idle_ms = (performance.now() - start_ms) * IDLE_RATIO;
-    this.#next_scan_ms = idle_ms > SCAN_MS ? now_ms + idle_ms : 0;
+    await this.#scanOpen(pids, [...roots.keys()].map(tryResolveLinks));
   }
 
   /** Searches the open files outside `roots`. With `--keep FILE`, only databases count. */
   async #scanOpen(pids: readonly number[], roots: readonly string[]): Promise<void> {
-    const scanned = await Promise.all(roots.map((root) => realpath(root).catch(() => root)));
-    for (const file of await filesOpenForWriting(pids)) {
-      if (this.#isOwn(file) || scanned.some((root) => isWithin(file, root))) continue;
-      if (this.#directory === undefined && !isDatabase(toBytePath(file))) continue;
-      const written_ms = Math.max(...[file, `${file}-wal`].map((one) => statOf(one)?.mtimeMs ?? 0));
+    for (const file of await filesOpenForWriting(pids, this.#directory === undefined ? 'databases' : 'all')) {
+      if (this.#isOwn(file) || roots.some((root) => isWithin(file, root))) continue;
+      // A reader creates an empty WAL.
+      const wal = statOf(`${file}-wal`);
+      const written_ms = Math.max(
+        statOf(file)?.mtimeMs ?? 0,
+        wal !== undefined && wal.size > 0 ? wal.mtimeMs : 0,
+      );
       if (written_ms > this.#started_ms && this.#warnings.size < MAX_WARNINGS) this.#warnFile(file, file);
     }
   }
@@ -228,7 +240,9 @@ export class UnreplicatedFiles {
       const is_other = path.endsWith('.paxosd') || existsSync(`${path}.paxosd`);
       if (is_other || isWithin(path, directory) || isTransient(path)) return true;
     }
-    return this.#own.some((file) => path.startsWith(file) && OWN_SUFFIX.test(path.slice(file.length)));
+    return this.#own.some(
+      (file) => isWithin(path, file) || (path.startsWith(file) && OWN_SUFFIX.test(path.slice(file.length))),
+    );
   }
 }
 

@@ -22,6 +22,15 @@ export function resolveLinks(path: string, depth = 0): string {
   }
 }
 
+/** Like `resolveLinks`, but returns a path that cannot be resolved, such as one below a file, unchanged. */
+export function tryResolveLinks(path: string): string {
+  try {
+    return resolveLinks(path);
+  } catch {
+    return path;
+  }
+}
+
 /** Whether a resolved path is a mount point, such as a file that is mounted into a container. */
 export function isMountPoint(path: string): boolean {
   return mountPointsIn(readFileSync('/proc/self/mountinfo', 'utf8')).includes(path);
