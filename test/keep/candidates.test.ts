@@ -11,23 +11,34 @@ const HOLDER: Omit<ReplicationMember, 'heard_ms_ago'> = {
 };
 
 describe('keep, who could run the program', () => {
-  it('gives the lead to who runs the program, if that was heard since this node leads', () => {
+  it('transfers the leadership to the primary after 2 s, if that has sent a message since the election', () => {
     const given: number[] = [];
     const view = {
       self: 1,
       leads: true,
-      leader_timeout_ms: 250,
+      leader_timeout_ms: 5_000,
+      committed: 0,
       voters: 2,
       members: [] as ReplicationMember[],
     };
     const handLeadTo = (node: number): Promise<void> => Promise.resolve(void given.push(node));
     const replication = Object.assign(view, { handLeadTo }) as unknown as ReplicationPeers;
     const candidates = new Candidates(replication, () => undefined);
-    view.members = [{ ...HOLDER, heard_ms_ago: 300 }];
-    candidates.followPrimary(NO_EPOCH);
+    const poll = (now_ms: number, heard_ms_ago: number): void => {
+      view.members = [{ ...HOLDER, heard_ms_ago }];
+      performance.now = () => now_ms;
+      try {
+        candidates.followPrimary(NO_EPOCH);
+      } finally {
+        Reflect.deleteProperty(performance, 'now');
+      }
+    };
+    poll(10_000, 0);
+    poll(11_900, 0);
+    expect(given, 'the primary may have transferred it for "paxosd move"').to.deep.equal([]);
+    poll(12_000, 2_100);
     expect(given, 'it may have died').to.deep.equal([]);
-    view.members = [{ ...HOLDER, heard_ms_ago: 0 }];
-    candidates.followPrimary(NO_EPOCH);
+    poll(12_000, 0);
     expect(given).to.deep.equal([2]);
   });
 

@@ -7,7 +7,10 @@ import type { Upstream } from '../proxy/router.js';
 import { timeoutsFor, type Member } from './state-machine.js';
 import { directorySources, wantsDirectory } from './directory-source.js';
 
-/** The minimum interval between attempts to transfer leadership to the primary. */
+/**
+ * The minimum time between an election or a failed attempt and the transfer of leadership to the primary. A
+ * primary that is being moved gives up the leadership, and its successor needs this time to commit the change.
+ */
 const TRANSFER_MS = 2_000;
 
 /** A primary that does not serve yet becomes the leader once the log has been idle for this long. */
@@ -174,7 +177,7 @@ export class Candidates {
     if (this.#leads_ms === undefined || primary === undefined || primary.node === self) return;
     // This node may have become the leader because the primary has just failed.
     if (now_ms - primary.heard_ms_ago < this.#leads_ms) return;
-    if (now_ms - this.#transferred_ms < TRANSFER_MS) return;
+    if (now_ms - Math.max(this.#leads_ms, this.#transferred_ms) < TRANSFER_MS) return;
     this.#transferred_ms = now_ms;
     void this.#peers.handLeadTo(primary.node);
   }

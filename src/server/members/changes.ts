@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { knownLeader } from '../../core/liveness/election.js';
 import { formatAddress, sameAddress, type Address } from '../../core/types/address.js';
 import { FORMAT, formatAfterSnapshot } from '../../core/types/configuration.js';
 import type { AgentIndex } from '../../core/types/ids.js';
@@ -219,18 +220,19 @@ export class MembershipChanges {
     return this.#waiter.waitFor(isOver, timeout_ms);
   }
 
-  /**
-   * Proposes `members` as the successor of the given membership. Resolves to an error message, or undefined
-   * on success.
-   */
-  async #commit({ no }: Membership, members: MemberList): Promise<string | undefined> {
-    const ready = await this.#waitFor(() => this.#mayLog || this.#membership.no > no);
+  /** Proposes `members` as the successor of the given membership. Resolves to undefined on success. */
+  async #commit({ no }: Membership, members: MemberList): Promise<ChangeResult | undefined> {
+    const { state } = this.#options;
+    const isElsewhere = (): boolean => (knownLeader(state) ?? state.config.self) !== state.config.self;
+    const ready = await this.#waitFor(() => this.#mayLog || this.#membership.no > no || isElsewhere());
+    if (isElsewhere()) return { ok: false, is_elsewhere: true };
     if (ready && this.#membership.no === no) this.#log(members);
-    const isOver = await this.#waitFor(() => this.#membership.no > no);
-    if (!isOver)
-      return commandTimeout('the change', `check "${this.#command('members')}" before you try again`);
+    if (!(await this.#waitFor(() => this.#membership.no > no))) {
+      const advice = `check "${this.#command('members')}" before you try again`;
+      return { ok: false, text: commandTimeout('the change', advice) };
+    }
     if (isDeepStrictEqual(this.#membership.members, members.members)) return undefined;
-    return 'another membership change was applied first; try again';
+    return { ok: false, text: 'another membership change was applied first; try again' };
   }
 
   /** Adds a member, which then catches up with the log. Idempotent. */
@@ -248,11 +250,11 @@ export class MembershipChanges {
       if (member.id !== instead?.id) return member;
       return member.role === 'voter' ? { ...member, leaving: next } : [];
     });
-    const text = await this.#commit(before, {
+    const failure = await this.#commit(before, {
       next: next + 1,
       members: [...withJournals(others, this.#conditionOf), fresh],
     });
-    return text === undefined ? { ok: true, member: next } : { ok: false, text };
+    return failure ?? { ok: true, member: next };
   }
 
   /** Starts promoting a learner to a voter. */
@@ -264,8 +266,8 @@ export class MembershipChanges {
     const changed = members.map((member): Member => {
       return member.id === id ? { ...member, role: 'joining' } : member;
     });
-    const text = await this.#commit(before, { next, members: changed });
-    return text === undefined ? { ok: true, member: id, is_here: true } : { ok: false, text };
+    const failure = await this.#commit(before, { next, members: changed });
+    return failure ?? { ok: true, member: id, is_here: true };
   }
 
   #whyNotAdd(
@@ -318,8 +320,8 @@ export class MembershipChanges {
     }
     const refusal = this.#whyNotRemove(member) ?? (await this.#whyNeeded(member));
     if (refusal !== undefined) return { ok: false, text: refusal };
-    const text = await this.#commit(before, { next, members: without(members, member) });
-    if (text !== undefined) return { ok: false, text };
+    const failure = await this.#commit(before, { next, members: without(members, member) });
+    if (failure !== undefined) return failure;
     this.poll();
     const isGone = await this.#waitFor(() => this.#isDoneWithout(id));
     if (isGone) return { ok: true, member: id };
@@ -381,8 +383,8 @@ export class MembershipChanges {
     // a timeout.
     if (this.#isSelf(member) && (await this.#options.handOver())) return { ok: false, is_elsewhere: true };
     const moved = members.map((one) => (one === member ? { ...one, address } : one));
-    const text = await this.#commit(before, { next, members: moved });
-    return text === undefined ? { ok: true, member: id } : { ok: false, text };
+    const failure = await this.#commit(before, { next, members: moved });
+    return failure ?? { ok: true, member: id };
   }
 
   #isSelf(member: Member): boolean {

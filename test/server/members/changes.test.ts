@@ -60,6 +60,16 @@ describe('changes among the members', () => {
     expect(await asked([2], true)).to.match(/^timed out, and the change may still be applied/);
   });
 
+  it('are redirected if another node becomes the leader before they are proposed', async () => {
+    const state = newAgent(config(0, 3));
+    state.learner.configuration = { cluster: 'c', format: 2 };
+    Object.assign(state.election, { leader: 2, confirmed: true });
+    expect(await changesOf(state, [2]).add(PLACE, 'joining')).to.deep.equal({
+      ok: false,
+      is_elsewhere: true,
+    });
+  });
+
   it('take nobody’s place who doesn’t vote, and say so', async () => {
     const state = newAgent(config(0, 3));
     const { next, members } = state.learner.membership;
