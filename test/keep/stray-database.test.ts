@@ -11,13 +11,13 @@ describe('keep, a database that the program writes instead of the replicated one
 
   function setUp(pids: readonly number[] = []) {
     const folder = sqlite.path();
-    mkdirSync(folder);
+    mkdirSync(join(folder, 'ignored'), { recursive: true });
     const database = join(folder, 'data.db');
     const strays = new StrayDatabases({
       paths: () => [database],
       // A path that cannot be resolved must not end the search.
-      ignored: [join(process.execPath, 'cache', 'pages.db')],
-      run: 'program',
+      ignored: [join(process.execPath, 'cache', 'pages.db'), join(folder, 'ignored')],
+      run: `program ${folder}/ignored`,
       pids: () => pids,
     });
     strays.started();
@@ -34,6 +34,7 @@ describe('keep, a database that the program writes instead of the replicated one
     await create('data.db', 'schema_migrations', 'users', 'posts');
     await create('cache.db', 'schema_migrations', 'entries');
     await create('data.db.bak', 'users', 'posts');
+    await create('ignored/copy.db', 'users', 'posts');
     expect(find()).to.equal(undefined);
     const other = await create('date.db', 'users', 'posts');
     expect(find()).to.equal(other);

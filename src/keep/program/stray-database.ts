@@ -1,6 +1,7 @@
 import { closeSync, existsSync, openSync, readdirSync, readSync, statSync, type Stats } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { linkTarget, openFilesOf } from '../common/processes.js';
+import { isWithin } from '../files/paths.js';
 import { MAGIC } from '../sqlite/database-file.js';
 import { markerPath } from './marker.js';
 import { resolveLinks, tryResolveLinks } from '../sqlite/paths.js';
@@ -111,7 +112,7 @@ export class StrayDatabases {
 
   #search(): void {
     const { paths, ignored, run, pids } = this.#options;
-    const excluded = new Set(ignored.map(tryResolveLinks));
+    const excluded = ignored.map(tryResolveLinks);
     this.#searched_ms = performance.now();
     const processes = pids();
     this.#open = processes.flatMap((pid) => openFilesOf(pid) ?? []).filter((path) => path.startsWith('/'));
@@ -119,7 +120,7 @@ export class StrayDatabases {
       (path) =>
         statOf(path)?.isFile() === true &&
         headOf(path, MAGIC.length) === MAGIC &&
-        !excluded.has(resolveLinks(path)) &&
+        !excluded.some((one) => isWithin(resolveLinks(path), one)) &&
         !existsSync(markerPath(resolveLinks(path))),
     );
   }
