@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { knownLeader } from '../../core/liveness/election.js';
+import { isHandingOver, knownLeader } from '../../core/liveness/election.js';
 import { formatAddress, sameAddress, type Address } from '../../core/types/address.js';
 import { FORMAT, formatAfterSnapshot } from '../../core/types/configuration.js';
 import type { AgentIndex } from '../../core/types/ids.js';
@@ -87,13 +87,16 @@ export class MembershipChanges {
   }
 
   /**
-   * Whether this node can propose a change: it leads the current set of voters and no other change is in
-   * flight.
+   * Whether this node can propose a change: it leads the current set of voters, has committed the inherited
+   * entries, and no other change or leadership transfer is in progress. Otherwise the core drops the proposal.
    */
   get #mayLog(): boolean {
-    const { reign } = this.#options.state.proposer;
+    const { state } = this.#options;
+    const { reign } = state.proposer;
+    if (reign === undefined || isHandingOver(state)) return false;
+    if (state.learner.committed < reign.gap + reign.inherited.length) return false;
     const { generation, no } = this.#membership;
-    return reign !== undefined && reign.electorate.generation === generation && reign.configures <= no;
+    return reign.electorate.generation === generation && reign.configures <= no;
   }
 
   readonly #conditionOf = (member: Member): Condition => {

@@ -11,7 +11,11 @@ const PLACE = { address: '10.0.0.1', port: '7009' };
 const OLD = 'it runs an older release';
 
 /** What a node of three answers where agent 1 can't read other members, and the agents `present` are there. */
-function changesOf(state: AgentState, present: readonly number[]): MembershipChanges {
+function changesOf(
+  state: AgentState,
+  present: readonly number[],
+  dispatch = (): void => undefined,
+): MembershipChanges {
   return new MembershipChanges({
     state,
     journal: 'j0',
@@ -28,7 +32,7 @@ function changesOf(state: AgentState, present: readonly number[]): MembershipCha
       journalOf: () => '',
       whyNotAll: (_format, isExempt) => (isExempt?.(1 as AgentIndex) === true ? undefined : OLD),
     },
-    driver: { dispatch: () => undefined },
+    driver: { dispatch },
     handOver: () => Promise.resolve(false),
     command: (words) => `paxosd ${words}`,
     drawHex: () => '00',
@@ -68,6 +72,18 @@ describe('changes among the members', () => {
       ok: false,
       is_elsewhere: true,
     });
+  });
+
+  it('wait for a leadership transfer, during which the core would drop them', async () => {
+    const one = new OneAgent(0, 3).lead();
+    const { state } = one;
+    state.learner.configuration = { cluster: 'c', format: 2 };
+    one.step({ type: 'hand-over', successor: 2 as AgentIndex });
+    const result = changesOf(state, [2], () => expect.fail('proposed')).add(PLACE, 'joining');
+    await Promise.resolve();
+    state.proposer.reign = undefined;
+    Object.assign(state.election, { leader: 2, confirmed: true });
+    expect(await result).to.deep.equal({ ok: false, is_elsewhere: true });
   });
 
   it('take nobody’s place who doesn’t vote, and say so', async () => {
