@@ -11,7 +11,7 @@ const HOLDER: Omit<ReplicationMember, 'heard_ms_ago'> = {
 };
 
 describe('keep, who could run the program', () => {
-  it('transfers the leadership to the primary after 2 s, if that has sent a message since the election', () => {
+  it('transfers the leadership to the primary once that has sent a message 2 s after the election', () => {
     const given: number[] = [];
     const view = {
       self: 1,
@@ -38,7 +38,9 @@ describe('keep, who could run the program', () => {
     expect(given, 'the primary may have transferred it for "paxosd move"').to.deep.equal([]);
     poll(12_000, 2_100);
     expect(given, 'it may have died').to.deep.equal([]);
-    poll(12_000, 0);
+    poll(12_500, 1_500);
+    expect(given, 'its address may have changed').to.deep.equal([]);
+    poll(13_000, 500);
     expect(given).to.deep.equal([2]);
   });
 

@@ -175,9 +175,9 @@ export class Candidates {
       serving ?? (now_ms - this.#progress.at_ms >= STALL_MS ? this.#stalled(epochs) : undefined);
     this.#leads_ms = leads ? (this.#leads_ms ?? now_ms) : undefined;
     if (this.#leads_ms === undefined || primary === undefined || primary.node === self) return;
-    // This node may have become the leader because the primary has just failed.
-    if (now_ms - primary.heard_ms_ago < this.#leads_ms) return;
-    if (now_ms - Math.max(this.#leads_ms, this.#transferred_ms) < TRANSFER_MS) return;
+    // This node may have become the leader because the primary has just failed or is changing its address.
+    if (now_ms - primary.heard_ms_ago < this.#leads_ms + TRANSFER_MS) return;
+    if (now_ms - this.#transferred_ms < TRANSFER_MS) return;
     this.#transferred_ms = now_ms;
     void this.#peers.handLeadTo(primary.node);
   }
