@@ -179,8 +179,18 @@ const editOnReplica: Procedure = {
   precondition: isHealthySqlite,
   async run(deployment, random) {
     const machine = random.pick(await deployment.replicas());
-    deletePlaceholder(machine);
-    await insertByHand(deployment, machine, deployment.model.addUserFile(machine.database));
+    const id = deployment.model.addUserFile(machine.database);
+    // The node may restore the placeholder before the command has opened the path.
+    await within('procedure', 'the placeholder is always restored first', async () => {
+      deletePlaceholder(machine);
+      try {
+        await insertByHand(deployment, machine, id);
+        return true;
+      } catch (error) {
+        if (isPlaceholder(machine.database)) return false;
+        throw error;
+      }
+    });
     recordEditedDatabase(deployment, machine);
     await trySwitchover(deployment, machine);
   },
