@@ -4,7 +4,7 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import type { AgentIndex } from '../../../src/core/types/ids.js';
 import { changeMembers, type Member } from '../../../src/core/types/membership.js';
 import { MembershipChanges } from '../../../src/server/members/changes.js';
-import { config } from '../../support/make.js';
+import { accepted, accepted_at, config, decree, promise } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
 
 const PLACE = { address: '10.0.0.1', port: '7009' };
@@ -84,6 +84,21 @@ describe('changes among the members', () => {
     state.proposer.reign = undefined;
     Object.assign(state.election, { leader: 2, confirmed: true });
     expect(await result).to.deep.equal({ ok: false, is_elsewhere: true });
+  });
+
+  it('wait until a new leader has committed the entries that it inherited', async () => {
+    const inherited = decree('x');
+    const one = new OneAgent(0, 3).stand();
+    one.message(1, promise(0, 0, { length: 1, roundvalue: accepted_at(0, inherited) }));
+    one.state.learner.configuration = { cluster: 'c', format: 2 };
+    const committed_at_proposal: number[] = [];
+    const changes = changesOf(one.state, [2], () => void committed_at_proposal.push(one.committed));
+    const result = changes.add(PLACE, 'joining');
+    await Promise.resolve();
+    one.message(1, accepted(0, 0, inherited));
+    changes.poll();
+    await result;
+    expect(committed_at_proposal).to.deep.equal([1]);
   });
 
   it('take nobody’s place who doesn’t vote, and say so', async () => {
