@@ -176,6 +176,29 @@ describe('integration: a program that is kept', function () {
     }
   });
 
+  itIfEvery('keeps every write when the primary moves to another address', async () => {
+    // Rare heartbeats delay the new leader's quorum check, during which it must keep the leadership.
+    const flags = [...STABLE_PRIMARY_FLAGS, '--heartbeat-ms', '500'];
+    const all = await cluster({ nodes: 3, starting: [], flags });
+    const machines = await machinesOf(all);
+    await Promise.all(machines.map(({ start }) => start()));
+    await write(machines[0] as Machine, 'before');
+    const primary = await holder(machines);
+    const replica = machines.find((machine) => machine !== primary) as Machine;
+    await eventually('the primary to become the leader', async () =>
+      (await all.roles()).leader === primary.node ? true : undefined,
+    );
+    const { name: address } = await all.another();
+    const moved = await all.command('move', primary.node.name, address, '--ask', replica.node.name);
+    expect(moved.code, moved.stderr).to.equal(0);
+    await primary.node.process.end('SIGTERM');
+    primary.node.launch(...primary.flags, '--listen', address);
+    const { stdout } = await all.command('members', replica.node.name, '--wait');
+    expect(stdout).to.include(address).and.include('3 of 3 voters are reachable');
+    await write(primary, 'after');
+    expect(await notes(replica)).to.deep.equal(['before', 'after']);
+  });
+
   const full = 'leaves a machine whose disk is full, as others have room';
   itIfMounts(NO_MOUNTS === undefined ? full : `${full} (skipped: ${NO_MOUNTS})`, async () => {
     const all = await cluster({ nodes: 3, starting: [] });
