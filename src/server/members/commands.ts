@@ -1,5 +1,5 @@
 import { formatAddress, type Address } from '../../core/types/address.js';
-import { otherMember } from '../../core/types/membership.js';
+import { addressAt, otherMember } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Identity } from '../../journal/identity.js';
 import type { AgentOptions } from '../common/options.js';
@@ -40,5 +40,6 @@ export function removalOf(
   other = otherMember(learner.membership, config.self),
 ): RemovedError {
   const via = other === undefined ? 'HOST:PORT' : formatAddress(other);
-  return new RemovedError(config.self + 1, self, commandsVia(via, key !== undefined));
+  const address = addressAt(learner.membership, config.self) ?? self;
+  return new RemovedError(config.self + 1, address, commandsVia(via, key !== undefined));
 }
