@@ -182,6 +182,7 @@ export class ProgramManager {
     });
     this.#strays = new StrayDatabases({
       paths: () => data.files.paths,
+      files: options.files,
       ignored: options.ignored,
       run,
       pids: () => program.serverPids(),

@@ -25,7 +25,13 @@ describe('keep, the epoch of a primary', function () {
       cluster: () => ({ journal: 'j', entry: 0, is_only_copy: false }),
       files: new WorkingFiles({ paths: [path], folder, log, isOwn: () => true }),
       program: new Program('true', path, log),
-      strays: new StrayDatabases({ paths: () => [path], ignored: [], run: 'true', pids: () => [] }),
+      strays: new StrayDatabases({
+        paths: () => [path],
+        files: [path],
+        ignored: [],
+        run: 'true',
+        pids: () => [],
+      }),
     };
     return { path, epoch: new PrimaryEpoch(options as PrimaryEpochOptions) };
   }

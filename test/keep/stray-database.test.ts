@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { closeSync, mkdirSync, openSync, utimesSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, symlinkSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { StrayDatabases } from '../../src/keep/program/stray-database.js';
 import { needsPython } from '../support/python.js';
@@ -15,6 +15,7 @@ describe('keep, a database that the program writes instead of the replicated one
     const database = join(folder, 'data.db');
     const strays = new StrayDatabases({
       paths: () => [database],
+      files: [database],
       // A path that cannot be resolved must not end the search.
       ignored: [join(process.execPath, 'cache', 'pages.db'), join(folder, 'ignored')],
       run: `program ${folder}/ignored`,
@@ -39,6 +40,28 @@ describe('keep, a database that the program writes instead of the replicated one
     const other = await create('date.db', 'users', 'posts');
     expect(find()).to.equal(other);
   });
+
+  for (const ignored of ['.', 'site', 'volume', 'alias']) {
+    it(`is found although --keep-ignore names a directory of the replicated database: ${ignored}`, async () => {
+      const folder = sqlite.path();
+      const path = (name: string): string => join(folder, name);
+      for (const directory of ['site', 'volume']) mkdirSync(path(directory), { recursive: true });
+      symlinkSync(path('volume/data.db'), path('site/data.db'));
+      symlinkSync(path('site'), path('alias'));
+      const other = path(ignored === 'volume' ? 'volume/date.db' : 'site/date.db');
+      const strays = new StrayDatabases({
+        paths: () => [path('volume/data.db')],
+        files: [path('site/data.db')],
+        ignored: [path(ignored)],
+        run: `program ${other}`,
+        pids: () => [],
+      });
+      strays.started();
+      strays.served();
+      await sqlite.program.run(other, 'create table users (v)');
+      expect(strays.find([path('volume/data.db')], true)?.path).to.equal(other);
+    });
+  }
 
   it('counts while a command runs only if the program has it open', async () => {
     const { strays, create, find } = setUp([process.pid]);

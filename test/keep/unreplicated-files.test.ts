@@ -109,6 +109,27 @@ describe("keep: what of a program isn't kept", () => {
     });
   }
 
+  it('is reported although a pattern for --keep DIR also names a parent of the directory', async () => {
+    mkdirSync(file('files'));
+    unkept = new UnreplicatedFiles({
+      run: 'notes.py',
+      pids: () => pids,
+      files: [],
+      ignored: [folder, file('cache.db')],
+      names: [],
+      folder: file('node/kept'),
+      log: (_level, _code, text) => lines.push(text),
+    });
+    const databases = ['outside.db', 'cache.db'];
+    for (const name of databases) writeFileSync(file(name), 'SQLite format 3\0');
+    await withOpen(databases, '.', async () => {
+      unkept.started(false, file('files'));
+      for (const name of databases) write(`${name}-wal`);
+      await unkept.poll(Date.now());
+    });
+    expect(lines.join()).to.include('outside.db').and.not.include('cache.db');
+  });
+
   describe('outside the directory of --keep FILE', () => {
     function setUp(...ignored: string[]): void {
       for (const name of ['kept', 'cache']) mkdirSync(file(name));

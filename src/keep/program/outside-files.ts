@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { linkTarget } from '../common/processes.js';
 import { isDatabase } from '../files/ignore.js';
 import { isWithin, toBytePath } from '../files/paths.js';
+import { tryResolveLinks } from '../sqlite/paths.js';
 
 /** Descriptors below this are the standard streams, which the program has inherited. */
 const FIRST_OWN_DESCRIPTOR = 3;
@@ -61,4 +62,10 @@ export function projectDirectory(pid: number | undefined, directory: string): st
   const cwd = pid === undefined ? undefined : linkTarget(join('/proc', String(pid), 'cwd'));
   const is_own = cwd && isWithin(dirname(directory), cwd) && dirname(cwd) !== '/' && cwd !== homedir();
   return is_own ? cwd : undefined;
+}
+
+/** Returns the `ignored` paths that contain none of the `replicated` paths and none of their link targets. */
+export function withoutParentsOf(replicated: readonly string[], ignored: readonly string[]): string[] {
+  const places = replicated.flatMap((path) => [path, dirname(path)]).map(tryResolveLinks);
+  return ignored.filter((one) => !places.some((place) => isWithin(place, tryResolveLinks(one))));
 }

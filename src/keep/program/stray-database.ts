@@ -4,6 +4,7 @@ import { linkTarget, openFilesOf } from '../common/processes.js';
 import { isWithin } from '../files/paths.js';
 import { MAGIC } from '../sqlite/database-file.js';
 import { markerPath } from './marker.js';
+import { withoutParentsOf } from './outside-files.js';
 import { resolveLinks, tryResolveLinks } from '../sqlite/paths.js';
 
 /** Bounds on the search, which blocks the event loop. */
@@ -22,6 +23,8 @@ const BOOKKEEPING = /^sqlite_|migrat|schema|version|metadata/i;
 export interface StrayDatabasesOptions {
   /** Returns the resolved `--keep` paths. */
   readonly paths: () => readonly string[];
+  /** The `--keep` paths with their links unresolved. */
+  readonly files: readonly string[];
   /** The `--keep-ignore` paths. */
   readonly ignored: readonly string[];
   readonly run: string;
@@ -111,8 +114,9 @@ export class StrayDatabases {
   }
 
   #search(): void {
-    const { paths, ignored, run, pids } = this.#options;
-    const excluded = ignored.map(tryResolveLinks);
+    const { paths, files, ignored, run, pids } = this.#options;
+    // A wrong path is most often next to the right one.
+    const excluded = withoutParentsOf(files, ignored).map(tryResolveLinks);
     this.#searched_ms = performance.now();
     const processes = pids();
     this.#open = processes.flatMap((pid) => openFilesOf(pid) ?? []).filter((path) => path.startsWith('/'));

@@ -5,7 +5,7 @@ import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { isWithin } from '../files/paths.js';
 import { tryResolveLinks } from '../sqlite/paths.js';
-import { filesOpenForWriting, isTransient, projectDirectory } from './outside-files.js';
+import { filesOpenForWriting, isTransient, projectDirectory, withoutParentsOf } from './outside-files.js';
 
 /** The minimum interval between scans, and the ratio of that interval to the duration of a scan. */
 const SCAN_MS = 5_000;
@@ -89,7 +89,9 @@ export class UnreplicatedFiles {
     // A migration has replicated the files that were reported until now.
     if (directory !== undefined && this.#directory === undefined) this.#warnings.clear();
     this.#directory = directory && tryResolveLinks(directory);
-    this.#own = [...files, ...ignored].flatMap((file) => [file, tryResolveLinks(file)]);
+    // With `--keep DIR`, a pattern such as `/var` refers to the top of the directory.
+    const excluded = directory === undefined ? ignored : withoutParentsOf([directory], ignored);
+    this.#own = [...files, ...excluded].flatMap((file) => [file, tryResolveLinks(file)]);
     this.#databases = (directory === undefined ? files : []).map((file, i) => {
       return { file, name: names[i] ?? file, open_ms: undefined, written_ms: 0 };
     });
