@@ -305,7 +305,7 @@ def connect():
       () => 'acknowledged',
       () => 'reset',
     );
-    await one.notReady(/writes to .*two\.db, .* has not opened .*tow\.db/);
+    await one.notReady(/writes to .*two\.db, .* has not opened .*tow\.db.*--keep-ignore \S*two\.db/);
     await one.node.process.end('SIGTERM');
     expect(await write).to.equal('reset');
   });

@@ -200,7 +200,7 @@ export class ChangeCapture {
     if (stray === undefined) return undefined;
     const reason =
       `the program writes to ${stray.path}, which is not replicated, and has not opened ${stray.instead_of}. ` +
-      'Make --keep name the file that the program opens, or add --keep-ignore for a file that need not be replicated';
+      `Make --keep name the file that the program opens. If it need not be replicated, add --keep-ignore ${stray.path}`;
     // The program may still create the right database.
     if (sizeOf(stray.instead_of) === 0) return { reason };
     throw new KeepError('bypassed', reason);
