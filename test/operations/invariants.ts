@@ -153,7 +153,7 @@ async function checkTolerance(deployment: Deployment, random: SeededRandom): Pro
 }
 
 /** Reads `may_fail` once it has had time to reflect the last step. */
-async function settledTolerance(deployment: Deployment, reporter: Machine): Promise<number> {
+export async function settledTolerance(deployment: Deployment, reporter: Machine): Promise<number> {
   const { model } = deployment;
   let reported = -1;
   const read = async (): Promise<number> => (reported = await reportedTolerance(deployment, reporter));

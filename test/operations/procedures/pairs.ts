@@ -3,7 +3,7 @@ import type { Deployment } from '../harness/deployment.js';
 import type { Flags, Machine } from '../harness/machine.js';
 import { LEADER_TIMEOUT_MS } from '../harness/timeouts.js';
 import { within } from '../harness/violation.js';
-import { awaitRecovery } from '../invariants.js';
+import { awaitRecovery, settledTolerance } from '../invariants.js';
 import { isInstalled, pickSignal, type Procedure } from './procedure.js';
 
 /** The procedures of docs/how-to/two-machines.md. */
@@ -112,8 +112,10 @@ const replaceMachine: Procedure = {
   async run(deployment, random) {
     const { model } = deployment;
     const lost = random.pick(model.members);
-    await deployment.stop([lost], 'SIGKILL');
     const survivor = model.members.find((machine) => machine !== lost)!;
+    // A node that has just rejoined is ready shortly before the tiebreaker is armed again.
+    await settledTolerance(deployment, survivor);
+    await deployment.stop([lost], 'SIGKILL');
     model.members = [survivor];
     await within('recovery', `${survivor.name} serves no write alone`, () => deployment.write(survivor));
     const successor = await deployment.newMachine();
