@@ -1,6 +1,7 @@
 import { expect } from 'chai';
-import { closeSync, mkdirSync, openSync, symlinkSync, utimesSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { tryLockRange } from '../../src/journal/native-lock.js';
 import { StrayDatabases } from '../../src/keep/program/stray-database.js';
 import { needsPython } from '../support/python.js';
 import { useSqlite } from './support.js';
@@ -31,7 +32,6 @@ describe('keep, a database that the program writes instead of the replicated one
 
   it('is recognized by its tables, which a cache does not share and a backup may', async () => {
     const { create, find } = setUp();
-    await create('data.db.held', 'unrelated');
     await create('data.db', 'schema_migrations', 'users', 'posts');
     await create('cache.db', 'schema_migrations', 'entries');
     await create('data.db.bak', 'users', 'posts');
@@ -63,9 +63,42 @@ describe('keep, a database that the program writes instead of the replicated one
     });
   }
 
+  describe('that has the marker of a node', () => {
+    /** Creates `other.db` with a marker that names `lock`, and locks that file until `release`. */
+    async function marked(lock: string) {
+      const { create, find } = setUp();
+      await create('data.db', 'users');
+      const other = await create('other.db', 'users');
+      const lock_path = join(other, '..', lock);
+      writeFileSync(`${other}.held`, JSON.stringify({ journal: 'j', state: 'running', lock: lock_path }));
+      utimesSync(`${other}.held`, 1, 1);
+      const fd = openSync(lock_path, 'a+');
+      expect(tryLockRange(fd, { offset: 0, length: 0 }, 'exclusive')).to.equal(true);
+      return { other, find, release: () => closeSync(fd) };
+    }
+
+    for (const lock of ['other.db.held', 'first.db.held']) {
+      it(`counts only if that node has stopped using it, with the lock ${lock}`, async () => {
+        const { other, find, release } = await marked(lock);
+        const while_locked = find();
+        release();
+        expect(while_locked).to.equal(undefined);
+        expect(find()).to.equal(other);
+        utimesSync(`${other}.held`, new Date(), new Date());
+        expect(find(), 'the node has used it since the program started').to.equal(undefined);
+      });
+    }
+
+    it('counts if the lock that the marker names is held by this node', async () => {
+      const { other, find, release } = await marked('data.db.held');
+      const found = find();
+      release();
+      expect(found).to.equal(other);
+    });
+  });
+
   it('counts while a command runs only if the program has it open', async () => {
     const { strays, create, find } = setUp([process.pid]);
-    await create('data.db.held', 'unrelated');
     await create('data.db', 'users');
     strays.commandStarted();
     const other = await create('date.db', 'users');

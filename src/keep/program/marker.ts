@@ -124,6 +124,20 @@ function freshnessNow(database: string): Freshness {
   }
 }
 
+/**
+ * Whether another node replicates `database`: it holds the lock, or has updated the marker since `since_ms`.
+ * The marker alone proves nothing, because it outlives its node. `own` are the databases of this node.
+ */
+export function isUsedByOtherNode(database: string, since_ms: number, own: readonly string[]): boolean {
+  try {
+    if (statSync(markerPath(database)).mtimeMs >= since_ms) return true;
+    const lock = readMarker(database)?.lock ?? markerPath(database);
+    return !own.some((path) => markerPath(path) === lock) && isLocked(lock);
+  } catch {
+    return false;
+  }
+}
+
 function isLocked(path: string): boolean {
   const fd = openToUse(path, constants.O_RDONLY);
   if (fd === undefined) return false;

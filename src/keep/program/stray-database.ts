@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { linkTarget, openFilesOf } from '../common/processes.js';
 import { isWithin } from '../files/paths.js';
 import { MAGIC } from '../sqlite/database-file.js';
-import { markerPath } from './marker.js';
+import { isUsedByOtherNode } from './marker.js';
 import { withoutParentsOf } from './outside-files.js';
 import { resolveLinks, tryResolveLinks } from '../sqlite/paths.js';
 
@@ -92,7 +92,7 @@ export class StrayDatabases {
   /** `unopened` are the resolved paths that the program has not opened. `is_all`: it has opened none. */
   find(unopened: readonly string[], is_all: boolean): Stray | undefined {
     if (this.#started_ms === undefined) return undefined;
-    if (is_all || performance.now() - this.#searched_ms >= SEARCH_MS) this.#search();
+    if (is_all || performance.now() - this.#searched_ms >= SEARCH_MS) this.#search(this.#started_ms);
     for (const path of this.#others) {
       const written_ms = Math.max(...[path, `${path}-wal`].map((file) => statOf(file)?.mtimeMs ?? 0));
       const is_of_command = this.#commands > 0 && !this.#open.includes(path);
@@ -113,19 +113,20 @@ export class StrayDatabases {
     return 2 * [...tables].filter((table) => others.has(table)).length > tables.size;
   }
 
-  #search(): void {
+  #search(started_ms: number): void {
     const { paths, files, ignored, run, pids } = this.#options;
     // A wrong path is most often next to the right one.
     const excluded = withoutParentsOf(files, ignored).map(tryResolveLinks);
     this.#searched_ms = performance.now();
-    const processes = pids();
+    const [processes, own] = [pids(), paths()];
     this.#open = processes.flatMap((pid) => openFilesOf(pid) ?? []).filter((path) => path.startsWith('/'));
-    this.#others = [...new Set([...this.#open, ...candidates(paths(), run, processes[0])])].filter(
+    this.#others = [...new Set([...this.#open, ...candidates(own, run, processes[0])])].filter(
       (path) =>
         statOf(path)?.isFile() === true &&
         headOf(path, MAGIC.length) === MAGIC &&
         !excluded.some((one) => isWithin(resolveLinks(path), one)) &&
-        !existsSync(markerPath(resolveLinks(path))),
+        !own.includes(resolveLinks(path)) &&
+        !isUsedByOtherNode(resolveLinks(path), started_ms, own),
     );
   }
 }
