@@ -1,3 +1,4 @@
+import type { Build } from './builds.js';
 import type { Machine } from './machine.js';
 
 /** Data that a user wrote outside paxosd. It must survive in a file whose name begins with `path`. */
@@ -13,6 +14,8 @@ export interface Backup {
   readonly acknowledged: ReadonlySet<string>;
   /** The number of writes that had been sent when the backup ended. */
   readonly sent: number;
+  /** The release that took the backup, unless it is a continuous one. */
+  readonly build?: Build;
 }
 
 /** An operator's mistake that has not been corrected. The affected nodes may exit or return 503. */

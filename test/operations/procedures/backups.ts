@@ -17,7 +17,7 @@ const backup: Procedure = {
     const directory = deployment.newPath('backup');
     const acknowledged = new Set(model.acknowledged);
     await deployment.request('backup', directory, '--ask', random.pick(model.members).address);
-    model.backup = { directory, acknowledged, sent: model.sent };
+    model.backup = { directory, acknowledged, sent: model.sent, build: deployment.build };
     await deployment.succeed('backup', '--check', directory);
   },
 };
@@ -36,6 +36,20 @@ export async function regrow(deployment: Deployment, first: Machine, random: See
   }
 }
 
+/**
+ * An upgrade of paxosd can change the application's version. A restored node without a snapshot is then
+ * blocked, and reports the command that replays the log with the current version.
+ */
+async function activateCurrentVersion(deployment: Deployment, machine: Machine): Promise<void> {
+  await deployment.start([machine]);
+  const entry = await within('recovery', `${machine.name} is neither ready nor blocked`, async () => {
+    if (await machine.isReady()) return 'none';
+    return /paxosd rewrite (\d+)/.exec(JSON.stringify((await deployment.status(machine)) ?? {}))?.[1];
+  });
+  if (entry !== 'none') await deployment.request('rewrite', entry, '--ask', machine.address);
+  await deployment.stop([machine]);
+}
+
 /** Restores the latest backup, after taking one if there is none. */
 const restore: Procedure = {
   name: 'restore',
@@ -50,6 +64,8 @@ const restore: Procedure = {
     first.useNewDataDirectory();
     await deployment.succeed('restore', model.backup!.directory, ...deployment.directoryFlags(first));
     model.rollBackTo(model.backup!);
+    if (deployment.options.mode === 'app' && model.backup!.build !== deployment.build)
+      await activateCurrentVersion(deployment, first);
     await regrow(deployment, first, random);
   },
 };

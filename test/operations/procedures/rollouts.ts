@@ -106,7 +106,11 @@ function rollout(name: string, run: Procedure['run']): Procedure {
     name,
     // The releases change responses, which is possible only if the active version saves snapshots.
     precondition: (deployment) =>
-      isHealthy(deployment) && deployment.options.mode === 'app' && serviceOf(deployment).can_save,
+      isHealthy(deployment) &&
+      deployment.options.mode === 'app' &&
+      serviceOf(deployment).can_save &&
+      // A fixed version would declare all releases equivalent.
+      deployment.common_flags['--app-version'] === undefined,
     run,
   };
 }
