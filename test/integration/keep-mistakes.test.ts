@@ -310,6 +310,24 @@ def connect():
     expect(await write).to.equal('reset');
   });
 
+  it('acknowledges no write to the working file of an earlier --keep path', async () => {
+    const {
+      list: [one],
+    } = await machines(1);
+    await one.node.start(...one.flags());
+    await one.sql("insert into t values ('replicated')");
+    await one.node.process.end('SIGTERM');
+    await one.node.start(...one.flags(join(one.folder, 'date.db')), '--keep-renamed');
+    const write = one.sql("insert into t values ('unprotected')").then(
+      () => 'acknowledged',
+      () => 'reset',
+    );
+    const { msg } = await one.node.process.logged('keep-lost');
+    expect(msg).to.match(/writes to .*data\.db, .* has not opened .*date\.db/);
+    await one.node.process.end('SIGTERM');
+    expect(await write).to.equal('reset');
+  });
+
   it('keeps the working file if the data directory is put back from an older copy', async () => {
     const {
       all,
