@@ -89,12 +89,33 @@ describe('keep, a database that the program writes instead of the replicated one
       });
     }
 
+    it('counts if it is written after that node has stopped, or the clock has been set back', async () => {
+      const { other, find, release } = await marked('other.db.held');
+      release();
+      const touch = (path: string, after_s: number): void =>
+        utimesSync(path, 1, Date.now() / 1_000 + after_s);
+      touch(`${other}.held`, 3_600);
+      expect(find(), 'the marker is dated in the future').to.equal(other);
+      touch(`${other}.held`, 0);
+      touch(other, 5);
+      expect(find(), 'the database is newer than the marker').to.equal(other);
+    });
+
     it('counts if the lock that the marker names is held by this node', async () => {
       const { other, find, release } = await marked('data.db.held');
       const found = find();
       release();
       expect(found).to.equal(other);
     });
+  });
+
+  it('does not count if it has only been read', async () => {
+    const { create, find } = setUp();
+    await create('data.db', 'users');
+    const other = await create('other.db', 'users');
+    utimesSync(other, 1, 1);
+    writeFileSync(`${other}-wal`, '');
+    expect(find()).to.equal(undefined);
   });
 
   it('counts while a command runs only if the program has it open', async () => {

@@ -1,3 +1,4 @@
+import { statSync, type Stats } from 'node:fs';
 import { lstat, readdir, readlink } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -68,4 +69,19 @@ export function projectDirectory(pid: number | undefined, directory: string): st
 export function withoutParentsOf(replicated: readonly string[], ignored: readonly string[]): string[] {
   const places = replicated.flatMap((path) => [path, dirname(path)]).map(tryResolveLinks);
   return ignored.filter((one) => !places.some((place) => isWithin(place, tryResolveLinks(one))));
+}
+
+/** Returns the Unix time of the last write to a file or its WAL. An empty WAL may be that of a reader. */
+export function lastWriteOf(path: string): number {
+  const wal = statOf(`${path}-wal`);
+  return Math.max(statOf(path)?.mtimeMs ?? 0, wal !== undefined && wal.size > 0 ? wal.mtimeMs : 0);
+}
+
+/** Returns undefined if the file is missing or inaccessible. */
+export function statOf(path: string): Stats | undefined {
+  try {
+    return statSync(path, { throwIfNoEntry: false });
+  } catch {
+    return undefined;
+  }
 }

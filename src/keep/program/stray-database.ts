@@ -1,10 +1,10 @@
-import { closeSync, existsSync, openSync, readdirSync, readSync, statSync, type Stats } from 'node:fs';
+import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { linkTarget, openFilesOf } from '../common/processes.js';
 import { isWithin } from '../files/paths.js';
 import { MAGIC } from '../sqlite/database-file.js';
-import { isUsedByOtherNode } from './marker.js';
-import { withoutParentsOf } from './outside-files.js';
+import { isWrittenByOtherNode } from './marker.js';
+import { lastWriteOf, statOf, withoutParentsOf } from './outside-files.js';
 import { resolveLinks, tryResolveLinks } from '../sqlite/paths.js';
 
 /** Bounds on the search, which blocks the event loop. */
@@ -92,11 +92,13 @@ export class StrayDatabases {
   /** `unopened` are the resolved paths that the program has not opened. `is_all`: it has opened none. */
   find(unopened: readonly string[], is_all: boolean): Stray | undefined {
     if (this.#started_ms === undefined) return undefined;
-    if (is_all || performance.now() - this.#searched_ms >= SEARCH_MS) this.#search(this.#started_ms);
+    if (is_all || performance.now() - this.#searched_ms >= SEARCH_MS) this.#search();
     for (const path of this.#others) {
-      const written_ms = Math.max(...[path, `${path}-wal`].map((file) => statOf(file)?.mtimeMs ?? 0));
+      const written_ms = lastWriteOf(path);
       const is_of_command = this.#commands > 0 && !this.#open.includes(path);
       if ((is_of_command || written_ms < this.#started_ms) && !this.#found.has(path)) continue;
+      const times = { since_ms: this.#started_ms, written_ms };
+      if (isWrittenByOtherNode(tryResolveLinks(path), times, this.#options.paths())) continue;
       const instead_of = unopened.find((database) => this.#replaces(path, written_ms, database));
       if (instead_of === undefined) continue;
       if (isMissing(instead_of)) this.#found.add(path);
@@ -113,7 +115,7 @@ export class StrayDatabases {
     return 2 * [...tables].filter((table) => others.has(table)).length > tables.size;
   }
 
-  #search(started_ms: number): void {
+  #search(): void {
     const { paths, files, ignored, run, pids } = this.#options;
     // A wrong path is most often next to the right one.
     const excluded = withoutParentsOf(files, ignored).map(tryResolveLinks);
@@ -125,8 +127,7 @@ export class StrayDatabases {
         statOf(path)?.isFile() === true &&
         headOf(path, MAGIC.length) === MAGIC &&
         !excluded.some((one) => isWithin(resolveLinks(path), one)) &&
-        !own.includes(resolveLinks(path)) &&
-        !isUsedByOtherNode(resolveLinks(path), started_ms, own),
+        !own.includes(resolveLinks(path)),
     );
   }
 }
@@ -178,12 +179,4 @@ function headOf(path: string, bytes: number): string {
 
 function isMissing(database: string): boolean {
   return (statOf(database)?.size ?? 0) === 0;
-}
-
-function statOf(path: string): Stats | undefined {
-  try {
-    return statSync(path, { throwIfNoEntry: false });
-  } catch {
-    return undefined;
-  }
 }

@@ -1,11 +1,18 @@
-import { existsSync, statSync, type Dirent, type Stats } from 'node:fs';
+import { existsSync, type Dirent } from 'node:fs';
 import { lstat, readdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { isWithin } from '../files/paths.js';
 import { tryResolveLinks } from '../sqlite/paths.js';
-import { filesOpenForWriting, isTransient, projectDirectory, withoutParentsOf } from './outside-files.js';
+import {
+  filesOpenForWriting,
+  isTransient,
+  lastWriteOf,
+  projectDirectory,
+  statOf,
+  withoutParentsOf,
+} from './outside-files.js';
 
 /** The minimum interval between scans, and the ratio of that interval to the duration of a scan. */
 const SCAN_MS = 5_000;
@@ -149,13 +156,8 @@ export class UnreplicatedFiles {
   async #scanOpen(pids: readonly number[], roots: readonly string[]): Promise<void> {
     for (const file of await filesOpenForWriting(pids, this.#directory === undefined ? 'databases' : 'all')) {
       if (this.#isOwn(file) || roots.some((root) => isWithin(file, root))) continue;
-      // A reader creates an empty WAL.
-      const wal = statOf(`${file}-wal`);
-      const written_ms = Math.max(
-        statOf(file)?.mtimeMs ?? 0,
-        wal !== undefined && wal.size > 0 ? wal.mtimeMs : 0,
-      );
-      if (written_ms > this.#started_ms && this.#warnings.size < MAX_WARNINGS) this.#warnFile(file, file);
+      if (lastWriteOf(file) > this.#started_ms && this.#warnings.size < MAX_WARNINGS)
+        this.#warnFile(file, file);
     }
   }
 
@@ -245,13 +247,5 @@ export class UnreplicatedFiles {
     return this.#own.some(
       (file) => isWithin(path, file) || (path.startsWith(file) && OWN_SUFFIX.test(path.slice(file.length))),
     );
-  }
-}
-
-function statOf(path: string): Stats | undefined {
-  try {
-    return statSync(path, { throwIfNoEntry: false });
-  } catch {
-    return undefined;
   }
 }
