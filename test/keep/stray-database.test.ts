@@ -78,27 +78,22 @@ describe('keep, a database that the program writes instead of the replicated one
     }
 
     for (const lock of ['other.db.held', 'first.db.held']) {
-      it(`counts only if that node has stopped using it, with the lock ${lock}`, async () => {
-        const { other, find, release } = await marked(lock);
+      it(`does not count if that node held ${lock}, even after it has crashed`, async () => {
+        const { find, release } = await marked(lock);
         const while_locked = find();
         release();
-        expect(while_locked).to.equal(undefined);
-        expect(find()).to.equal(other);
-        utimesSync(`${other}.held`, new Date(), new Date());
-        expect(find(), 'the node has used it since the program started').to.equal(undefined);
+        expect([while_locked, find()]).to.deep.equal([undefined, undefined]);
       });
     }
 
-    it('counts if it is written after that node has stopped, or the clock has been set back', async () => {
+    it('counts unless that node has updated the marker since the program started', async () => {
       const { other, find, release } = await marked('other.db.held');
       release();
-      const touch = (path: string, after_s: number): void =>
-        utimesSync(path, 1, Date.now() / 1_000 + after_s);
-      touch(`${other}.held`, 3_600);
-      expect(find(), 'the marker is dated in the future').to.equal(other);
-      touch(`${other}.held`, 0);
-      touch(other, 5);
-      expect(find(), 'the database is newer than the marker').to.equal(other);
+      expect(find()).to.equal(other);
+      utimesSync(`${other}.held`, 1, Date.now() / 1_000 + 3_600);
+      expect(find(), 'the clock has been set back').to.equal(other);
+      utimesSync(`${other}.held`, 1, new Date());
+      expect(find()).to.equal(undefined);
     });
 
     it('counts if the lock that the marker names is held by this node', async () => {

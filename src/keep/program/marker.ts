@@ -124,23 +124,14 @@ function freshnessNow(database: string): Freshness {
   }
 }
 
-/** A program that is killed with its node can commit for this long after the last update of the marker. */
-export const LAST_COMMIT_MS = 1_000;
-
 /**
- * Whether the last write to `database` is due to another node: that node holds the lock, or has updated the marker
- * since `since_ms` and at the time of the write. The marker alone proves nothing, because it outlives its node.
- * `own` are the databases of this node.
+ * Whether another node replicates `database`: it holds the lock, or has updated the marker since `since_ms`.
+ * The marker alone proves nothing, because it outlives its node. `own` are the databases of this node.
  */
-export function isWrittenByOtherNode(
-  database: string,
-  { since_ms, written_ms }: { readonly since_ms: number; readonly written_ms: number },
-  own: readonly string[],
-): boolean {
+export function isUsedByOtherNode(database: string, since_ms: number, own: readonly string[]): boolean {
   try {
-    const { mtimeMs } = statSync(markerPath(database));
-    const is_recent = mtimeMs >= since_ms && mtimeMs <= Date.now() + LAST_COMMIT_MS;
-    if (is_recent && written_ms <= mtimeMs + LAST_COMMIT_MS) return true;
+    const updated_ms = Math.floor(statSync(markerPath(database)).mtimeMs);
+    if (updated_ms >= since_ms && updated_ms <= Date.now()) return true;
     const lock = readMarker(database)?.lock ?? markerPath(database);
     return !own.some((path) => markerPath(path) === lock) && isLocked(lock);
   } catch {

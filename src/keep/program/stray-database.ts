@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { linkTarget, openFilesOf } from '../common/processes.js';
 import { isWithin } from '../files/paths.js';
 import { MAGIC } from '../sqlite/database-file.js';
-import { isWrittenByOtherNode } from './marker.js';
+import { isUsedByOtherNode } from './marker.js';
 import { lastWriteOf, statOf, withoutParentsOf } from './outside-files.js';
 import { resolveLinks, tryResolveLinks } from '../sqlite/paths.js';
 
@@ -58,6 +58,8 @@ export class StrayDatabases {
   #commands = 0;
   /** The files found in place of a missing database. Responses wait for them, so no command excuses them. */
   readonly #found = new Set<string>();
+  /** The databases that other nodes have used. A node that crashes leaves writes that its marker does not cover. */
+  readonly #neighbours = new Set<string>();
 
   constructor(options: StrayDatabasesOptions) {
     this.#options = options;
@@ -87,18 +89,17 @@ export class StrayDatabases {
   reset(): void {
     this.#started_ms = this.#served_ms = undefined;
     this.#found.clear();
+    this.#neighbours.clear();
   }
 
   /** `unopened` are the resolved paths that the program has not opened. `is_all`: it has opened none. */
   find(unopened: readonly string[], is_all: boolean): Stray | undefined {
     if (this.#started_ms === undefined) return undefined;
-    if (is_all || performance.now() - this.#searched_ms >= SEARCH_MS) this.#search();
+    if (is_all || performance.now() - this.#searched_ms >= SEARCH_MS) this.#search(this.#started_ms);
     for (const path of this.#others) {
       const written_ms = lastWriteOf(path);
       const is_of_command = this.#commands > 0 && !this.#open.includes(path);
       if ((is_of_command || written_ms < this.#started_ms) && !this.#found.has(path)) continue;
-      const times = { since_ms: this.#started_ms, written_ms };
-      if (isWrittenByOtherNode(tryResolveLinks(path), times, this.#options.paths())) continue;
       const instead_of = unopened.find((database) => this.#replaces(path, written_ms, database));
       if (instead_of === undefined) continue;
       if (isMissing(instead_of)) this.#found.add(path);
@@ -115,20 +116,23 @@ export class StrayDatabases {
     return 2 * [...tables].filter((table) => others.has(table)).length > tables.size;
   }
 
-  #search(): void {
+  #search(started_ms: number): void {
     const { paths, files, ignored, run, pids } = this.#options;
     // A wrong path is most often next to the right one.
     const excluded = withoutParentsOf(files, ignored).map(tryResolveLinks);
     this.#searched_ms = performance.now();
     const [processes, own] = [pids(), paths()];
     this.#open = processes.flatMap((pid) => openFilesOf(pid) ?? []).filter((path) => path.startsWith('/'));
-    this.#others = [...new Set([...this.#open, ...candidates(own, run, processes[0])])].filter(
+    const databases = [...new Set([...this.#open, ...candidates(own, run, processes[0])])].filter(
       (path) =>
         statOf(path)?.isFile() === true &&
         headOf(path, MAGIC.length) === MAGIC &&
         !excluded.some((one) => isWithin(resolveLinks(path), one)) &&
         !own.includes(resolveLinks(path)),
     );
+    for (const path of databases)
+      if (isUsedByOtherNode(resolveLinks(path), started_ms, own)) this.#neighbours.add(path);
+    this.#others = databases.filter((path) => !this.#neighbours.has(path));
   }
 }
 

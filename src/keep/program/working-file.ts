@@ -18,7 +18,7 @@ import { sizeOf } from '../replica/snapshot.js';
 import { areEqual, committedBlocks, mainBlocks, readCommittedFrames } from '../sqlite/committed-state.js';
 import { ALL_OF_DATABASE } from '../sqlite/locks.js';
 import { isSameFile, resolveLinks, stampAt } from '../sqlite/paths.js';
-import { LAST_COMMIT_MS, markerPath, readMarker, type Marker } from './marker.js';
+import { markerPath, readMarker, type Marker } from './marker.js';
 import {
   bytesWithJournals,
   discardedPath,
@@ -38,6 +38,9 @@ const PLACEHOLDER =
 
 /** The mode of a working file if neither this machine nor the previous primary has one to copy. */
 const DEFAULT_MODE = 0o600;
+
+/** A program that is killed with its node can commit for this long after the last update of the marker. */
+const LAST_COMMIT_MS = 1_000;
 
 /**
  * `replicated`: the log has every commit in the file. `unacknowledged`: the file also has the commits that
