@@ -35,8 +35,8 @@ const LARGE_REQUESTS = deep(200, 12_000);
 /** Requests on their way at once, below what one connection may have. */
 const MAX_IN_FLIGHT = 100;
 
-/** Clients that fill what waits for an application with that many each. */
-const SESSIONS = deep(3, 30);
+/** Sessions that each send that many requests. The total must stay below the limit of waiting requests. */
+const SESSIONS = deep(3, 20);
 
 /** Of so large answers a node keeps more than this. */
 const KEPT_ANSWERS = 250;
@@ -163,7 +163,9 @@ describe(
       async () => {
         const { command, quick } = await slowApp(folder);
         await writeFile(quick, '');
-        const all = await cluster({ nodes: 3, app: command, flags: PATIENT });
+        // A node stops an application that has not responded within the request timeout.
+        const flags = [...PATIENT, '--request-timeout-ms', String(FAULTS_TIMEOUT_MS)];
+        const all = await cluster({ nodes: 3, app: command, flags });
         const work = load(all);
         await work.more(50);
         const leader = await all.leader();
