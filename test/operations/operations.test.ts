@@ -1,7 +1,10 @@
 import { expect } from 'chai';
+import { tmpdir } from 'node:os';
 import { itIfEvery } from '../faults/support/mode.js';
 import { MINIO } from '../support/minio.js';
+import type { Program } from '../support/process.js';
 import { needsPython } from '../support/python.js';
+import { Deployment } from './harness/deployment.js';
 import { launchSeed, type SeedOptions } from './launch.js';
 
 /** Far more than a passing seed needs. A failing seed waits for a transition to time out. */
@@ -53,4 +56,24 @@ describe('operations: reported status matches behavior', function () {
       if (!passed) expect.fail(report);
     });
   }
+});
+
+describe('operations: the end of a run', () => {
+  it('kills a process that an interrupted step starts during the cleanup', async () => {
+    const deployment = new Deployment({
+      directory: tmpdir(),
+      mode: 'app',
+      has_key: false,
+      has_releases: false,
+      can_mount: false,
+      trace: () => undefined,
+    });
+    const started: Program[] = [];
+    deployment.cleanups.push(() => {
+      started.push(deployment.spawn(['sleep', '10']));
+      return Promise.resolve();
+    });
+    await deployment.destroy();
+    expect(started.map(({ running }) => running)).to.eql([false]);
+  });
 });

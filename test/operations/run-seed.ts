@@ -107,7 +107,12 @@ async function failureReport(error: unknown): Promise<string> {
   return lines.join('\n');
 }
 
-async function exit(code: number, report: string): Promise<never> {
+let is_exiting = false;
+
+/** Only the first call has an effect, because an interrupted step fails once its nodes are killed. */
+async function exit(code: number, report: string): Promise<void> {
+  if (is_exiting) return;
+  is_exiting = true;
   await new Promise((resolve) => process.stdout.write(`${report}\n`, resolve));
   await deployment.destroy();
   process.exit(code);

@@ -232,12 +232,16 @@ export class Deployment {
 
   /** Kills every process of the run. */
   async destroy(): Promise<void> {
-    // An interrupted step can start another process at any time, so each round lists them again.
-    await poll(() => {
-      const all = [...this.#processes, ...this.machines.flatMap(({ processes }) => processes)];
-      for (const child of all) child.signal('SIGKILL');
-      return all.every(({ running }) => !running);
-    }, TRANSITION_TIMEOUT_MS);
-    for (const cleanup of this.cleanups) await cleanup();
+    try {
+      for (const cleanup of this.cleanups) await cleanup();
+    } finally {
+      // An interrupted step can start another process at any time, so this comes last and each round
+      // lists them again.
+      await poll(() => {
+        const all = [...this.#processes, ...this.machines.flatMap(({ processes }) => processes)];
+        for (const child of all) child.signal('SIGKILL');
+        return all.every(({ running }) => !running);
+      }, TRANSITION_TIMEOUT_MS);
+    }
   }
 }
