@@ -45,7 +45,8 @@ export function describeRows(name: string, url: string, rows: Rows, whyNot?: str
       this.timeout(HOOK_TIMEOUT_MS);
       // Whatever the row has started is in its tree of processes and ends with it.
       if (runner !== undefined) await ended(runner);
-      if (folder !== undefined) await rm(folder, { recursive: true, force: true });
+      // The kernel kills those processes shortly after the runner has exited, so they can still create a file.
+      if (folder !== undefined) await rm(folder, { recursive: true, force: true, maxRetries: 5 });
       runner = folder = undefined;
     });
 
