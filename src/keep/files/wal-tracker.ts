@@ -63,7 +63,9 @@ export class WalTracker {
       rest.next_salts !== sample.salts &&
       rest.commits + commits === (sample.changes - (before?.changes ?? 0)) >>> 0;
     if (!is_same && !is_gapless && !mutants.missed_frames_unnoticed) this.#is_complete = false;
-    this.#sample = { ...sample, frames: Math.min(sample.frames, last) };
+    // `size` is older than the sample, and the caller compares nothing beyond it.
+    const whole = Math.floor((size - WAL_HEADER_BYTES) / (FRAME_HEADER_BYTES + page_size));
+    this.#sample = { ...sample, frames: Math.max(0, Math.min(sample.frames, last, whole)) };
     this.#is_current = true;
     return [first === 0 ? 0 : frameOffset(first + 1, page_size), frameOffset(last + 1, page_size)];
   }

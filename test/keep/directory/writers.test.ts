@@ -2,7 +2,8 @@ import { expect } from 'chai';
 import { execFileSync, spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import * as fs from 'node:fs';
+import nodeFs, * as fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { itIfEvery } from '../../faults/support/mode.js';
@@ -38,6 +39,11 @@ db = sqlite3.connect(sys.argv[1])
 try: print(db.execute('pragma integrity_check').fetchone()[0], *db.execute(sys.argv[2]).fetchone())
 except sqlite3.DatabaseError as error: print(error)`;
   return execFileSync('python3', ['-c', code, join(directory, 'db'), statement], { encoding: 'utf8' }).trim();
+}
+
+function replaceFstat(fstatSync: typeof fs.fstatSync): void {
+  Object.assign(nodeFs, { fstatSync });
+  syncBuiltinESMExports();
 }
 
 describe('keep, directory: programs that write', function () {
@@ -221,6 +227,29 @@ db.execute('commit')`;
       }
     },
   );
+
+  it('replicates all of a WAL frame that is completed just after the size of the WAL was read', async () => {
+    const [pair, program] = await started();
+    await program.run(`
+db = sqlite3.connect('db', isolation_level=None)
+db.executescript('pragma journal_mode=wal; create table t (n)')`);
+    await pair.cut();
+    await program.run(`db.execute('insert into t values (randomblob(3000))')`);
+    const wal = fs.statSync(pair.primary.at('db-wal'), { bigint: true });
+    const { fstatSync } = nodeFs;
+    // The size is that of the moment between SQLite's writes of the frame's header and of its page.
+    const stale = ((fd: number, options: { bigint: true }) => {
+      const stats = fstatSync(fd, options);
+      if (stats.ino !== wal.ino) return stats;
+      replaceFstat(fstatSync);
+      return Object.assign(stats, { size: wal.size - 4_096n });
+    }) as typeof fstatSync;
+    replaceFstat(stale);
+    await pair.cut().finally(() => replaceFstat(fstatSync));
+    await program.run(`db.execute('insert into t values (2)')`);
+    await pair.cut();
+    expect(query(await pair.exported(), 'select count(*) from t')).to.equal('ok 2');
+  });
 
   itIfEvery(
     'keeps rows and files in order while a program commits continuously and reopens its database',
