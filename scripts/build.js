@@ -2,8 +2,8 @@
  * Builds `dist` incrementally: a step is skipped while its inputs are unchanged. npm runs this after an
  * install, and before starting and testing.
  *
- * After `npm ci --omit=dev` there is no compiler. The build then fetches esbuild and preact temporarily and
- * produces only the runtime files. Without a network, it prints a warning and lets the install succeed.
+ * After `npm ci --omit=dev` there is no compiler. The build then fetches esbuild, preact and koffi temporarily
+ * and produces only the runtime files. Without a network, it prints a warning and lets the install succeed.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -31,6 +31,7 @@ const STEPS = {
   compile: { reads: [...PROGRAM, 'bench', 'test', 'tsconfig.json'], makes: 'dist/src/cli/paxosd.js' },
   checks: { reads: ['schema', 'scripts/compile-schemas.js'], makes: 'dist/checks.cjs' },
   scan: { reads: ['src/wire/bytes/scan.wat', 'scripts/compile-scan.js'], makes: 'dist/scan.cjs' },
+  native: { reads: ['scripts/copy-native.js'], makes: 'dist/native/LICENSE.txt' },
   bundle: { reads: PROGRAM, makes: 'dist/main.js' },
   pages: { reads: ['src', 'scripts/make-pages.js'], makes: 'dist/pages/lab.html' },
   manual: { reads: [...PROGRAM, 'package.json', 'scripts/make-manual.js'], makes: 'dist/paxosd.1' },
@@ -60,14 +61,15 @@ function commandsWithoutCompilers() {
   const flagFor = (name) => `--package=${name}@${packages[`node_modules/${name}`].version}`;
   const fetching = (...names) => `npm exec --yes ${names.map(flagFor).join(' ')} --`;
   const fetched = fetching('esbuild');
-  // `npm exec` installs both packages in one directory outside the project. NODE_PATH lets esbuild find preact there.
-  const pages = 'NODE_PATH="$(dirname "$(command -v esbuild)")/.." npm run --silent pages';
+  // `npm exec` installs its packages in one directory outside the project, where NODE_PATH finds them.
+  const beside = 'NODE_PATH="$(dirname "$(command -v esbuild)")/.."';
   const sources = PROGRAM.flatMap(filesIn).filter((file) => file.endsWith('.ts'));
   return {
     compile: `${fetched} esbuild ${sources.join(' ')} --outdir=dist --outbase=. --log-level=warning`,
     checks: scripts.checks,
+    native: `${fetching('esbuild', 'koffi')} sh -c '${beside} npm run --silent native'`,
     bundle: `${fetched} npm run --silent bundle`,
-    pages: `${fetching('esbuild', 'preact')} sh -c '${pages}'`,
+    pages: `${fetching('esbuild', 'preact')} sh -c '${beside} npm run --silent pages'`,
     manual: scripts.manual,
   };
 }

@@ -77,6 +77,7 @@ describe('the package', () => {
   it('holds what is needed', () => {
     expect(files).to.include.members([
       'dist/pages/lab.html',
+      ...['linux_x64', 'linux_arm64', 'musl_x64', 'musl_arm64'].map((name) => `dist/native/${name}.node`),
       'README.md',
       'LICENSE',
       'CHANGELOG.md',

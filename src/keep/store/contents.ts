@@ -14,6 +14,7 @@ import {
 import { join } from 'node:path';
 import { BLOCK_BYTES, checksumOfBlocks } from '../../common/block-checksum.js';
 import { hasCode } from '../../common/errors.js';
+import { nextData } from '../../common/holes.js';
 import type { Work } from '../common/work.js';
 import { writeAt } from '../sqlite/pages.js';
 import { databaseInode, FIRST_FREE_INODE } from './inode-table.js';
@@ -139,6 +140,11 @@ export class Contents {
       throw hasCode(error, 'EIO') ? this.damaged(id, 'it is unreadable') : error;
     }
     return buffer.fill(0, length);
+  }
+
+  /** Returns the first offset from `offset` on that may hold bytes other than zeros, or Infinity. */
+  nextData(id: number, offset: number): number {
+    return offset < this.sizeOf(id) ? nextData(this.descriptor(id), offset) : Infinity;
   }
 
   write(id: number, offset: number, bytes: Buffer): void {

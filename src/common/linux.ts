@@ -1,0 +1,80 @@
+import { createRequire } from 'node:module';
+import { getSystemErrorName } from 'node:util';
+
+/** The system calls that Node.js lacks. Their constants and structures are the same on x64 and arm64. */
+
+type NativeFunction = (...args: readonly unknown[]) => number | bigint;
+
+/** The subset of koffi that is used here. */
+interface Koffi {
+  load(library: null): { func(declaration: string): NativeFunction };
+  errno(): number;
+  readonly node: {
+    poll(fd: number, options: { readable: true }, callback: () => void): Poll & { unref(): void };
+  };
+}
+
+export interface Poll {
+  close(): void;
+}
+
+const require = createRequire(import.meta.url);
+let loaded: Koffi | undefined;
+
+/** Loads the binary for this C library on first use, since most commands need none. */
+function koffi(): Koffi {
+  if (loaded !== undefined) return loaded;
+  const failures: unknown[] = [];
+  for (const libc of ['linux', 'musl']) {
+    try {
+      return (loaded = require(`#native/${libc}_${process.arch}.node`) as Koffi);
+    } catch (error) {
+      failures.push(error);
+    }
+  }
+  const text = `cannot load the native module in dist/native on ${process.platform} ${process.arch}. Use Linux on x64 or arm64, and install paxosd again`;
+  throw new Error(text, { cause: failures[0] });
+}
+
+/** Binds a function of the C library. On failure it throws an error with a `code`, like those of Node.js. */
+function bind<Args extends readonly unknown[]>(declaration: string): (...args: Args) => number {
+  const name = /(\w+)\(/.exec(declaration)?.[1];
+  let native: NativeFunction | undefined;
+  return (...args) => {
+    const result = Number((native ??= koffi().load(null).func(declaration))(...args));
+    if (result !== -1) return result;
+    const code = getSystemErrorName(-koffi().errno());
+    throw Object.assign(new Error(`${code}: ${name} failed`), { code });
+  };
+}
+
+/** Tests delay these calls by replacing the properties. */
+export const libc = {
+  inotifyInit: bind<[flags: number]>('int inotify_init1(int)'),
+  inotifyAddWatch: bind<[fd: number, path: Buffer, mask: number]>(
+    'int inotify_add_watch(int, void *, uint32_t)',
+  ),
+  inotifyRemoveWatch: bind<[fd: number, watch: number]>('int inotify_rm_watch(int, int)'),
+  /** Returns the number of unread bytes in `count`, for FIONREAD. */
+  ioctl: bind<[fd: number, request: number, count: Int32Array]>('int ioctl(int, unsigned long, void *)'),
+  fcntl: bind<[fd: number, command: number, argument: number]>('int fcntl(int, int, long)'),
+  poll: bind<[fds: Int32Array, count: number, timeout_ms: number]>('int poll(void *, unsigned long, int)'),
+  lseek: bind<[fd: number, offset: number, whence: number]>('int64_t lseek(int, int64_t, int)'),
+  clockGettime: bind<[clock: number, time: BigInt64Array]>('int clock_gettime(int, void *)'),
+  setfsuid: bind<[uid: number]>('int setfsuid(unsigned)'),
+  setfsgid: bind<[gid: number]>('int setfsgid(unsigned)'),
+  /** Addresses are numbers, because those of a process have at most 52 bits. */
+  mmap: bind<[address: 0, bytes: number, protection: number, flags: number, fd: number, offset: number]>(
+    'intptr_t mmap(intptr_t, size_t, int, int, int, int64_t)',
+  ),
+  munmap: bind<[address: number, bytes: number]>('int munmap(intptr_t, size_t)'),
+  strnlen: bind<[address: number, bytes: number]>('size_t strnlen(intptr_t, size_t)'),
+  memset: bind<[address: number, value: number, bytes: number]>('intptr_t memset(intptr_t, int, size_t)'),
+};
+
+/** Calls `callback` from the event loop while `fd` is readable. This does not keep the process alive. */
+export function onReadable(fd: number, callback: () => void): Poll {
+  const poll = koffi().node.poll(fd, { readable: true }, callback);
+  poll.unref();
+  return poll;
+}
