@@ -8,7 +8,12 @@ import { registryEnvironment } from './environment.js';
 import { PROJECT } from './project.js';
 
 /** The commit of each release from which a rolling upgrade must work. */
-export const RELEASES = { '0.1.0': '53c6164', '0.2.0': 'a690255', '0.3.0': '788ea381' } as const;
+export const RELEASES = {
+  '0.1.0': '53c6164',
+  '0.2.0': 'a690255',
+  '0.3.0': '788ea381',
+  '0.4.0': '99065b87',
+} as const;
 
 export type Release = keyof typeof RELEASES;
 
@@ -41,7 +46,7 @@ export async function releaseDirectory(release: Release): Promise<string> {
   await mkdir(cache, { recursive: true });
   const staging = await mkdtemp(`${folder}-`);
   try {
-    await buildInto(staging, RELEASES[release]);
+    await buildInto(staging, release);
     await rename(staging, folder);
   } catch (error) {
     // A parallel test may have finished the same build first.
@@ -65,29 +70,39 @@ async function extract(cwd: string, commit: string, paths: readonly string[] = [
 }
 
 /** The release's own build, which needs the npm registry. */
-async function installAndBuild(cwd: string, commit: string): Promise<void> {
-  await extract(cwd, commit);
+async function installAndBuild(cwd: string, release: Release): Promise<void> {
+  await extract(cwd, RELEASES[release]);
   const options = { cwd, env: { ...process.env, ...registryEnvironment() }, timeout: BUILD_TIMEOUT_MS };
   await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], options);
   await run('npm', ['run', 'build'], options);
 }
 
 /** The build steps of the release, without the type check, the web pages and the manual page. */
-async function transpile(cwd: string, commit: string): Promise<void> {
+async function transpile(cwd: string, release: Release): Promise<void> {
+  // Release 0.4.0 moved the build scripts and added a bundle for the replica process.
+  const is_before_0_4 = release < '0.4.0';
   const sources = ['src', 'clients/typescript'];
-  const generators = ['compile-schemas.js', 'compile-scan.js'];
-  await extract(cwd, commit, [...sources, ...generators, 'schema', 'package.json', 'tsconfig.json']);
+  const generators = ['compile-schemas.js', 'compile-scan.js'].map((name) =>
+    is_before_0_4 ? name : `scripts/${name}`,
+  );
+  await extract(cwd, RELEASES[release], [
+    ...sources,
+    ...generators,
+    'schema',
+    'package.json',
+    'tsconfig.json',
+  ]);
   const files = (await readdir(cwd, { recursive: true })).filter((file) => /(?<!\.d)\.ts$/.test(file));
   const common = { absWorkingDir: cwd, target: 'node20', logLevel: 'error' } as const;
   await build({ ...common, entryPoints: files, outdir: 'dist', outbase: '.', tsconfig: 'tsconfig.json' });
   for (const generator of generators) await run(process.execPath, [generator], { cwd });
+  const bundle = { ...common, bundle: true, packages: 'external', platform: 'node', format: 'esm' } as const;
+  await build({ ...bundle, entryPoints: ['dist/src/cli/main.js'], outfile: 'dist/main.js' });
+  if (is_before_0_4) return;
   await build({
-    ...common,
-    entryPoints: ['dist/src/cli/main.js'],
-    outfile: 'dist/main.js',
-    bundle: true,
-    packages: 'external',
-    platform: 'node',
-    format: 'esm',
+    ...bundle,
+    entryPoints: ['dist/src/keep/replica/main.js'],
+    outfile: 'dist/replica.js',
+    alias: { 'paxosd/client': './dist/clients/typescript/app.js' },
   });
 }
