@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Command } from 'commander';
 import { formatAddress, OptionError, parseAddress, type AgentOptions, type Log } from '../../index.js';
+import { unescapePattern, whyInvalidPatterns } from '../../keep/program/ignore-flag.js';
 import { classifyKeepPaths } from '../../keep/program/keep-paths.js';
 import { ProgramManager, type ProxyPorts } from '../../keep/program-manager.js';
 import { joinWords } from '../../process/shell-words.js';
@@ -81,7 +82,7 @@ export function addKeepFlags(command: Command): Command {
     )
     .option(
       '--keep-ignore <pattern>',
-      'files that need not be replicated, such as a cache: a pattern as in .gitignore, or with --keep FILE a path; repeatable',
+      'files that need not be replicated, such as a cache: one pattern with the wildcards *, ** and ? (no ! or [...]), or with --keep FILE a path; repeatable',
       (file: string, before?: readonly string[]) => [...(before ?? []), file],
     )
     .option('--keep-adopt', "replicate this node's directory if several nodes have files at the first start")
@@ -131,7 +132,9 @@ export function checkKeepFlags(
     throw new OptionError(
       `${missing.join(' and ')}: missing; replicating a program requires --run, --keep and --front`,
     );
-  classifyKeepPaths(keep ?? []);
+  const { databases, directory } = classifyKeepPaths(keep ?? []);
+  const invalid = directory && whyInvalidPatterns(flags.keepIgnore ?? [], !databases.includes(directory));
+  if (invalid) throw new OptionError(invalid);
   const others = { '--app': app, '--http-requests': httpRequests, '--call': call, '--call-once': callOnce };
   const [other] = Object.entries(others).find(([, value]) => value !== undefined) ?? [];
   if (other !== undefined)
@@ -187,7 +190,7 @@ export function programManagerFrom(
       directory === undefined
         ? undefined
         : { path: resolve(directory), patterns, is_source: flags.keepAdopt === true },
-    ignored: patterns.map((file) => resolve(file)),
+    ignored: [...new Set([...patterns, ...patterns.map(unescapePattern)])].map((file) => resolve(file)),
     run,
     fronts: front,
     is_renamed: flags.keepRenamed === true,

@@ -24,6 +24,7 @@ import {
 } from '../replica/control.js';
 import { resolveLinks } from '../sqlite/paths.js';
 import { DiskSpace } from './disk-space.js';
+import { unescapePattern, whyInvalidPatterns } from './ignore-flag.js';
 import { isDirectory, whyUnsupported } from './keep-paths.js';
 import { MARKER_MODE, markerPath } from './marker.js';
 import { discardedPath, JOURNALS, MAX_SET_ASIDE } from './set-aside.js';
@@ -120,10 +121,13 @@ export class KeptDirectory {
   /** The ignore patterns, relative to the directory. */
   get patterns(): string[] {
     const { path, patterns } = this.#options;
-    return patterns.toSorted().map((pattern) => {
-      const top = [path, this.path].find((one) => pattern.startsWith(`${one}/`));
-      return top === undefined ? pattern : pattern.slice(top.length);
-    });
+    return patterns
+      .map(unescapePattern)
+      .toSorted()
+      .map((pattern) => {
+        const top = [path, this.path].find((one) => pattern.startsWith(`${one}/`));
+        return top === undefined ? pattern : pattern.slice(top.length);
+      });
   }
 
   /** The files that this node itself has in the directory. */
@@ -154,7 +158,9 @@ export class KeptDirectory {
     const isIgnored = (one: string): boolean =>
       rules.matches(toBytePath(one), () => isRealDirectory(toBytePath(`${path}/${one}`)));
     try {
-      return whyUnsupported(path, isIgnored) ?? this.#claim();
+      return (
+        whyInvalidPatterns(this.#options.patterns, true) ?? whyUnsupported(path, isIgnored) ?? this.#claim()
+      );
     } catch (error) {
       return `--keep: cannot write to ${path} (${describeError(error)}). Give the node write access; under systemd, add the directory to ReadWritePaths=`;
     }

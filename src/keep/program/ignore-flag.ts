@@ -1,0 +1,75 @@
+/**
+ * The syntax of `--keep-ignore`. A backslash makes the next character literal. It is removed before the
+ * pattern is logged, because `IgnoreRules` has no special characters other than `*`, `?` and `/`.
+ */
+
+interface Mistake {
+  /** Applies to a value whose escaped characters have been replaced. */
+  readonly syntax: RegExp;
+  readonly text: string;
+  /** Whether a path of `--keep FILE` could well look like this. */
+  readonly may_be_path?: true;
+}
+
+const ESCAPED = /\\([ !"#',[\\\]^{}~])/g;
+const ONE_EACH = 'Repeat the flag for each pattern, or use a list in a configuration file';
+
+const MISTAKES: readonly Mistake[] = [
+  { syntax: /^\s*$/, text: 'is empty. Remove it' },
+  { syntax: /\p{Cc}/u, text: `contains a line break or another control character. ${ONE_EACH}` },
+  {
+    syntax: /^!/,
+    text: 'starts with "!", but negation is not supported. Narrow the other patterns instead, or write \\! for that character',
+  },
+  {
+    syntax: /^#|\s#/,
+    text: 'contains a comment. Remove it, or write \\# for that character',
+    may_be_path: true,
+  },
+  { syntax: /^ | $/, text: 'starts or ends with a space. Remove it, or put a backslash before it' },
+  {
+    syntax: /^(["']).*\1$/,
+    text: 'is enclosed in quotes that no shell has removed. Remove them, or put a backslash before each',
+  },
+  { syntax: /^~\//, text: 'starts with "~", which is not expanded. Write the full path' },
+  {
+    syntax: /\[.+\]/,
+    text: 'contains [...], but character classes are not supported. Use ? or one pattern for each character, or write \\[ and \\] for brackets',
+    may_be_path: true,
+  },
+  {
+    syntax: /\{.*,.*\}/,
+    text: `contains {...}, but alternatives are not supported. ${ONE_EACH}; write \\{ and \\, for those characters`,
+    may_be_path: true,
+  },
+  {
+    syntax: /,|\/ | \/|^\*.* \*/,
+    text: `looks like several patterns. ${ONE_EACH}; put a backslash before a comma or space that is part of a name`,
+    may_be_path: true,
+  },
+  {
+    syntax: /^\^|\\/,
+    text: 'has a backslash or "^" that is not supported. Separate names with /, use only the wildcards *, ** and ?, and write \\\\ or \\^ for those characters',
+    may_be_path: true,
+  },
+];
+
+/**
+ * Returns why one of `values` was evidently not meant as paxosd would read it, or undefined. Unless
+ * `is_directory` is certain, the values may still turn out to be paths.
+ */
+export function whyInvalidPatterns(values: readonly string[], is_directory: boolean): string | undefined {
+  for (const value of values) {
+    const bare = value.replace(ESCAPED, '_');
+    const mistake = MISTAKES.find(
+      ({ syntax, may_be_path }) => (is_directory || may_be_path !== true) && syntax.test(bare),
+    );
+    if (mistake !== undefined)
+      return `--keep-ignore: "${value.replace(/\p{Cc}/gu, (one) => JSON.stringify(one).slice(1, -1))}" ${mistake.text}`;
+  }
+  return undefined;
+}
+
+export function unescapePattern(value: string): string {
+  return value.replace(ESCAPED, '$1');
+}

@@ -1,0 +1,82 @@
+import { expect } from 'chai';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { checkKeepFlags } from '../../src/cli/arguments/keep-flags.js';
+import { IgnoreRules } from '../../src/keep/files/ignore.js';
+import { KeptDirectory, type KeptDirectoryOptions } from '../../src/keep/program/kept-directory.js';
+import { PAXOSD, runToEnd } from '../support/process.js';
+
+describe('cli: --keep-ignore', () => {
+  let top = '';
+  before(() => (top = mkdtempSync(join(tmpdir(), 'paxosd-ignore-'))));
+  after(() => rmSync(top, { recursive: true, force: true }));
+
+  const check = (keep: string, value: string) => (): void =>
+    checkKeepFlags({ keep: [join(top, keep)], keepIgnore: [value], run: 'true', front: [] });
+  const directoryWith = (...patterns: string[]): KeptDirectory =>
+    new KeptDirectory({
+      path: top,
+      folder: '/missing/kept',
+      databases: [],
+      patterns,
+    } as unknown as KeptDirectoryOptions);
+
+  for (const [value, cause] of [
+    ['!orders.log', 'negation'],
+    ['*.py[cod]', 'character classes'],
+    ['*.{log,tmp}', 'alternatives'],
+    ['cache/\ntmp/\n', 'line break'],
+    ['cache/\r', 'line break'],
+    ['cache/, tmp/', 'several patterns'],
+    ['cache/ tmp/', 'several patterns'],
+    ['*.log *.tmp', 'several patterns'],
+    ['cache # rebuilt', 'comment'],
+    ['cache ', 'space'],
+    ["'*.log'", 'quotes'],
+    ['~/cache', 'not expanded'],
+    ['.*\\.log', 'backslash'],
+    ['a\\*', 'backslash'],
+    ['', 'empty'],
+  ] as const)
+    it(`refuses ${JSON.stringify(value)}`, () => expect(check('data/', value)).to.throw(cause));
+
+  it('accepts ordinary patterns', () => {
+    for (const value of ['log/**', '*.pyc', '/a b/c d', 'Copy of *', '~*', 'a!b', '../x', 'ü#?', '{x}'])
+      check('data/', value)();
+  });
+
+  it('matches escaped characters literally, in the form that 0.4.0 has logged', () => {
+    const values = ['\\!a', '\\[id\\]', 'a\\,b', 'c\\\\d'];
+    for (const value of values) check('data/', value)();
+    const { patterns } = directoryWith(...values);
+    expect(patterns).to.deep.equal(['!a', '[id]', 'a,b', 'c\\d']);
+    const rules = new IgnoreRules(patterns);
+    expect([...patterns, 'a', 'i'].filter((name) => rules.matches(name, () => false))).to.deep.equal(
+      patterns,
+    );
+  });
+
+  it('takes the values for paths with --keep FILE, also before the database exists', () => {
+    writeFileSync(join(top, 'app.db'), '');
+    check('app.db', '!cache[1].db')();
+    check('missing.db', '/srv/[a,b]/cache.db')();
+    expect(check('missing', '!orders.log')).to.throw('negation');
+    expect(directoryWith('[ab]').check()).to.include('character classes');
+  });
+
+  it('is refused alike by start, cluster and config check', async () => {
+    const [keep, file] = [join(top, 'data/'), join(top, 'node.yaml')];
+    writeFileSync(file, `run: sleep 1\nkeep: ${keep}\nfront: 1=2\nkeep-ignore: ['!a']\n`);
+    const flags = ['--data-dir', join(top, 'node'), '--run', 'sleep 1', '--keep', keep, '--front', '1=2'];
+    for (const words of [
+      ['start', ...flags, '--keep-ignore', '!a'],
+      ['cluster', '--nodes', '1', '--base-port', '7001', ...flags, '--keep-ignore', '!a'],
+      ['config', 'check', file],
+    ]) {
+      const { code, stderr } = await runToEnd([process.execPath, PAXOSD, ...words]);
+      expect(stderr).to.include('--keep-ignore: "!a" starts with "!"');
+      expect(code).to.equal(2);
+    }
+  }).timeout(60_000);
+});
