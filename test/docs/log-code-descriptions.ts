@@ -98,6 +98,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-costly': 'A file is compared in full at each write, which delays responses.',
   'keep-damaged': "A file in a replica's directory differed from the replicated one, and was replaced.",
   'keep-migration': 'A member has `--keep DIR`, but only the databases are replicated so far.',
+  'keep-unmovable': 'A replica cannot move an entry out of its directory, and has renamed it or left it.',
   'keep-unprotected': 'A link leads out of the directory, or a write to a file was noticed late.',
   'keep-watches': 'The directory uses most or all of the available inotify watches.',
   'keep-calls': "A reminder that the program's outgoing mail and calls are not buffered.",

@@ -1,6 +1,8 @@
 import {
+  accessSync,
   chmodSync,
   closeSync,
+  constants,
   lchownSync,
   linkSync,
   mkdirSync,
@@ -12,7 +14,8 @@ import {
   unlinkSync,
   type BigIntStats,
 } from 'node:fs';
-import { hasCode } from '../../common/errors.js';
+import { dirname } from 'node:path';
+import { errorCode, hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { Work } from '../common/work.js';
 import { WAL_VERSION } from '../sqlite/wal-index.js';
@@ -25,6 +28,7 @@ import { FileWriter, MIXED } from './file-writer.js';
 import { headOf, identityOf, isSameButForNames, list, lstat, raw, shown, stampOf, typeOf } from './paths.js';
 import type { KnownFiles } from './state-directory.js';
 import type { Node, Tree } from './tree.js';
+import { isEntryError, Unmovable, UnmovableError } from './unmovable.js';
 
 export interface CheckoutOptions {
   readonly tree: Tree;
@@ -45,6 +49,9 @@ interface Origin {
 /** On a replica the node needs these permissions on every directory. */
 const OWNER_ACCESS = 0o700;
 
+/** System calls refuse a path of this length. */
+const PATH_MAX = 4_096;
+
 /**
  * Keeps a replica's directory equal to its store. Commits and inotify events both only mark names and files;
  * `update` then makes each of them equal to the store, whatever it finds there. The same steps therefore
@@ -58,6 +65,7 @@ export class Checkout {
   readonly #tree: Tree;
   readonly #store: Store;
   readonly #writer: FileWriter;
+  readonly #unmovable: Unmovable;
   /** What was moved to the work directory because its name is gone, by its path there. */
   readonly #parked = new Map<string, Origin>();
   /** The directories that changed while the node was not watching. They may have come from elsewhere. */
@@ -66,7 +74,10 @@ export class Checkout {
   readonly #parked_at = new Map<Node, string>();
   /** The nodes that have lost a name. */
   readonly #unlinked = new Set<Node>();
-  #serial = 0;
+  /** Advances only when a name is used, so that a repeated failure has the same message. */
+  #serial = Date.now() * 1_000;
+  /** The first entry that this pass could not update. The pass continues with the others. */
+  #failure: Error | undefined;
 
   constructor(options: CheckoutOptions) {
     const { tree, store, work_path } = options;
@@ -74,6 +85,7 @@ export class Checkout {
     this.#tree = tree;
     this.#store = store;
     this.#writer = new FileWriter(tree, store);
+    this.#unmovable = new Unmovable(tree, options.log);
     mkdirSync(raw(work_path), { recursive: true, mode: OWNER_ACCESS });
     for (const name of list(work_path))
       this.#parked.set(`${work_path}/${name}`, { relative: `/${name}`, is_foreign: true });
@@ -112,19 +124,52 @@ export class Checkout {
   /** One pass over everything that is marked. Repeat it until `is_current`. */
   *update(): Work {
     const tree = this.#tree;
+    this.#failure = undefined;
     for (const directory of new Set([...tree.unlisted, ...tree.dirty_names.keys()]))
       yield* this.#updateBelow(directory);
     for (const [path, origin] of this.#parked) {
-      yield* this.#dispose(path, origin);
+      yield* this.#disposeParked(path, origin);
       this.#parked.delete(path);
     }
     this.#parked_at.clear();
     for (const node of this.#unlinked) if (node.links.length === 0) tree.forget(node);
     this.#unlinked.clear();
     for (const node of Array.from(tree.dirty_files)) {
-      yield* this.#updateFile(node);
+      try {
+        yield* this.#updateFile(node);
+      } catch (error) {
+        this.#recover(node.links[0]?.directory ?? tree.root, error);
+      }
       yield;
     }
+    this.#throwFailure();
+  }
+
+  #throwFailure(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  /** Removing the immutable attribute causes no event. */
+  retryUnmovable(): void {
+    this.#unmovable.markAll();
+  }
+
+  /** Handles an error inside `directory`, by regaining access to it or by replacing it for the next pass. */
+  #recover(directory: Node, error: unknown): void {
+    if (!isEntryError(error)) throw error;
+    const found = error instanceof UnmovableError ? undefined : this.#unmovable.nearestReachable(directory);
+    if (found === undefined) {
+      this.#failure ??= error;
+      return;
+    }
+    const { node, path, stats } = found;
+    // A replacement would have this owner, which on some file systems is not the node's user.
+    const user = lstat(this.#options.work_path)?.uid ?? 0n;
+    if (user !== 0n && user !== stats.uid) {
+      if (node !== this.#tree.root && this.#unmovable.rename(path)) return this.#replace(node);
+    } else if ((Number(stats.mode) & OWNER_ACCESS) !== OWNER_ACCESS && tryGrantAccess(path, stats))
+      return void this.#tree.unlisted.add(node);
+    this.#failure ??= new UnmovableError(path, error);
   }
 
   /** Updates the marked names of a directory, and then the directories that it has gained. */
@@ -132,13 +177,23 @@ export class Checkout {
     const tree = this.#tree;
     for (const pending = [top]; pending.length > 0;) {
       const directory = pending.pop() as Node;
-      if (tree.unlisted.has(directory)) this.#list(directory);
+      try {
+        if (tree.unlisted.has(directory)) this.#list(directory);
+      } catch (error) {
+        this.#recover(directory, error);
+        continue;
+      }
       const names = tree.dirty_names.get(directory) ?? new Map<string, boolean>();
       for (const name of Array.from(names.keys())) {
-        const path = this.#pathIfInPlace(directory);
-        if (path === undefined) break;
-        this.#updateName(directory, name, `${path}/${name}`);
-        names.delete(name);
+        try {
+          const path = this.#pathIfInPlace(directory);
+          if (path === undefined) break;
+          if (path.length + 1 + name.length < PATH_MAX) this.#updateName(directory, name, `${path}/${name}`);
+          else this.#updateLongName(directory, name, path);
+          names.delete(name);
+        } catch (error) {
+          this.#recover(directory, error);
+        }
         const child = directory.entries?.get(name);
         if (child !== undefined && (tree.unlisted.has(child) || tree.dirty_names.has(child)))
           pending.push(child);
@@ -205,8 +260,17 @@ export class Checkout {
     const is_foreign =
       this.#foreign.has(directory) ||
       (stats !== undefined && (this.#isForeign(stats) || tree.isIgnored(path, typeOf(stats))));
-    if (node === undefined && stats !== undefined)
-      this.#evict(path, stats, { relative: path.slice(tree.path.length), is_foreign });
+    if (node === undefined && stats !== undefined) {
+      const cause = this.#tryEvict(path, stats, { relative: path.slice(tree.path.length), is_foreign });
+      if (cause !== undefined) {
+        const identity = identityOf(stats);
+        if (before?.identity === identity || this.#options.known.has(identity))
+          this.#unmovable.noteOutdated(stats);
+        if (!isWritable(dirname(path))) throw cause;
+        if (inode !== undefined) throw new UnmovableError(path, cause);
+        this.#unmovable.leave({ directory, name }, path, stats, cause);
+      }
+    }
     if (node?.type === 'directory' && !this.#judged.has(node) && is_foreign) this.#foreign.add(node);
     node ??= inode && (this.#reuse(path, id, inode) ?? this.#create(path, id, inode));
     for (const link of node?.type === 'directory' ? node.links : [])
@@ -214,6 +278,29 @@ export class Checkout {
     tree.setName(directory, name, node);
     if (node?.type === 'file') tree.dirty_files.add(node);
     else if (node !== undefined) this.#judged.add(node);
+  }
+
+  /** A program can create a name beyond PATH_MAX with a relative path. It is reached through its directory. */
+  #updateLongName(directory: Node, name: string, parent: string): void {
+    const [tree, path] = [this.#tree, `${parent}/${name}`];
+    const inode = this.#store.table.get(this.#store.table.child(directory.id, name) ?? 0);
+    if (inode !== undefined && !tree.isIgnored(path, inode.type))
+      throw new UnmovableError(path, Object.assign(new Error('name too long'), { code: 'ENAMETOOLONG' }));
+    const fd = openSync(raw(parent), constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+    try {
+      const short = `/proc/self/fd/${fd}/${name}`;
+      const stats = lstat(short);
+      const before = tree.setName(directory, name, undefined);
+      if (before !== undefined) this.#unlinked.add(before);
+      if (stats === undefined || tree.isIgnored(path, typeOf(stats) ?? 'file')) return;
+      const cause = this.#tryEvict(short, stats, {
+        relative: path.slice(tree.path.length),
+        is_foreign: true,
+      });
+      if (cause !== undefined) throw new UnmovableError(path, cause);
+    } finally {
+      closeSync(fd);
+    }
   }
 
   /** The checkout's own changes also move a directory's ctime, so a known one retains its first verdict. */
@@ -257,17 +344,35 @@ export class Checkout {
     });
   }
 
+  /** Returns the cause if the entry remains at `path`. */
+  #tryEvict(path: string, stats: BigIntStats, origin: Origin): Error | undefined {
+    try {
+      this.#evict(path, stats, origin);
+      return undefined;
+    } catch (error) {
+      if (!isEntryError(error)) throw error;
+      const is_renamed =
+        stats.isDirectory() && this.#unmovable.rename(path, this.#tree.path + origin.relative);
+      return is_renamed ? undefined : error;
+    }
+  }
+
   /** Empties a path. What the store still has under another name is parked, so that a rename copies nothing. */
   #evict(path: string, stats: BigIntStats, origin: Origin): void {
     const node = this.#tree.byStats(stats);
     const is_wanted = node !== undefined && this.#store.table.get(node.id) !== undefined;
     if (!stats.isDirectory() && (!is_wanted || this.#contentAt(stats) === undefined)) {
-      this.#remove(path, stats, origin);
-      return;
+      try {
+        return this.#remove(path, stats, origin);
+      } catch (error) {
+        // Its path below `before-N` would be too long, so `#disposeParked` chooses another.
+        if (!hasCode(error, 'ENAMETOOLONG')) throw error;
+      }
     }
-    const to = `${this.#options.work_path}/${Date.now()}-${this.#serial++}`;
-    if (stats.isDirectory()) grantAccess(path, stats);
+    const to = `${this.#options.work_path}/${this.#serial}`;
+    if (stats.isDirectory()) this.#enter(path, stats);
     this.#changeName(stats, () => renameSync(raw(path), raw(to)), to);
+    this.#serial++;
     this.#parked.set(to, origin);
     if (node !== undefined) this.#parked_at.set(node, to);
   }
@@ -302,11 +407,15 @@ export class Checkout {
       this.#replace(node);
       return undefined;
     }
-    if (node.type !== 'directory') this.#changeName(stats, () => linkSync(raw(from), raw(path)), path);
-    else {
-      renameSync(raw(from), raw(path));
-      if (this.#tree.ignore.is_anchored) this.#tree.markSubtree(node);
+    try {
+      if (node.type === 'directory') renameSync(raw(from), raw(path));
+      else this.#changeName(stats, () => linkSync(raw(from), raw(path)), path);
+    } catch (error) {
+      if (!isEntryError(error)) throw error;
+      this.#replace(node);
+      return undefined;
     }
+    if (node.type === 'directory' && this.#tree.ignore.is_anchored) this.#tree.markSubtree(node);
     return node;
   }
 
@@ -341,11 +450,33 @@ export class Checkout {
     this.#unlinked.add(node);
   }
 
-  /** Removes what was parked and not reused. */
+  /** Gives the node access to a directory that it is about to remove. A mounted volume is never touched. */
+  #enter(path: string, stats: BigIntStats): void {
+    if (stats.dev !== this.#tree.device) throw Object.assign(new Error('mount point'), { code: 'EBUSY' });
+    grantAccess(path, stats);
+  }
+
+  /** Removes what was parked and not reused. If that fails for a part of it, the rest is set aside whole. */
+  *#disposeParked(path: string, origin: Origin): Work {
+    const { displaced, log } = this.#options;
+    try {
+      return yield* this.#dispose(path, origin);
+    } catch (error) {
+      if (!isEntryError(error)) throw error;
+    }
+    try {
+      displaced.moveWhole(path, this.#tree.path + origin.relative);
+    } catch (error) {
+      if (!isEntryError(error)) throw error;
+      const text = `cannot move ${shown(path)} aside (${errorCode(error)}). It is not replicated; review it, and remove it as root`;
+      log('warn', 'keep-unmovable', text);
+    }
+  }
+
   *#dispose(path: string, origin: Origin): Work {
     const stats = lstat(path);
     if (stats?.isDirectory() === true) {
-      grantAccess(path, stats);
+      this.#enter(path, stats);
       for (const name of list(path)) {
         const [child, relative] = [lstat(`${path}/${name}`), `${origin.relative}/${name}`];
         const is_watched = child !== undefined && !this.#isForeign(child);
@@ -385,8 +516,9 @@ export class Checkout {
     this.#replace(node);
   }
 
-  /** Gives the directories their exact modes, before the program starts. */
+  /** Gives the directories their exact modes, and the capture the unmovable entries, before the program starts. */
   restrict(): void {
+    this.#unmovable.markAll();
     for (const [id, { type, mode }] of this.#store.table.all()) {
       const node = type === 'directory' && (mode & OWNER_ACCESS) !== OWNER_ACCESS && this.#tree.byId(id);
       if (node) this.#setMode(node, mode);
@@ -402,6 +534,24 @@ function grantAccess(path: string, { mode }: BigIntStats): void {
   if ((Number(mode) & OWNER_ACCESS) !== OWNER_ACCESS) chmodSync(raw(path), OWNER_ACCESS);
 }
 
+function tryGrantAccess(path: string, stats: BigIntStats): boolean {
+  try {
+    grantAccess(path, stats);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function isWritable(directory: string): boolean {
+  try {
+    accessSync(raw(directory), constants.W_OK | constants.X_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 /** A wal-index that SQLite has truncated has at most this size. */
 const EMPTY_INDEX_BYTES = 3;
 
@@ -409,8 +559,11 @@ const EMPTY_INDEX_BYTES = 3;
 function isLeftoverMemory(path: string, stats: BigIntStats): boolean {
   if (!stats.isFile()) return false;
   if (path.endsWith('/lock.mdb')) return true;
-  return (
-    path.endsWith('-shm') &&
-    (stats.size <= EMPTY_INDEX_BYTES || headOf(path, 4).readUInt32LE() === WAL_VERSION)
-  );
+  if (!path.endsWith('-shm')) return false;
+  try {
+    return stats.size <= EMPTY_INDEX_BYTES || headOf(path, 4).readUInt32LE() === WAL_VERSION;
+  } catch (error) {
+    if (hasCode(error, 'EACCES')) return false;
+    throw error;
+  }
 }

@@ -1,14 +1,17 @@
-import { existsSync, mkdirSync, readdirSync, renameSync, type BigIntStats } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, type BigIntStats } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
-import { identityOf, lstat, raw, shown, toBytePath } from './paths.js';
+import { identityOf, list, lstat, raw, shown, toBytePath } from './paths.js';
 import type { DirectoryMarker } from './state-directory.js';
 import type { Tree } from './tree.js';
 
 /** A node with this many `before-N` directories moves nothing more aside. It never deletes them. */
 export const MAX_SET_ASIDE_DIRECTORIES = 10;
+
+/** Leaves room for a suffix within the limit on names. */
+const MAX_KEPT_NAME_BYTES = 200;
 
 /** Returns the `before-N` directories. */
 export function setAsideDirectories(state_path: string): string[] {
@@ -60,6 +63,16 @@ export class Displaced {
       this.#discarded ??= this.#newDiscarded();
       if (moveInto(this.#discarded, relative, path)) return;
     }
+    this.#setAside(path, origin, relative);
+  }
+
+  /** Moves an entry as a whole, to a short path, because its contents cannot be moved one by one. */
+  moveWhole(path: string, origin: string): void {
+    const name = basename(origin).slice(0, MAX_KEPT_NAME_BYTES);
+    this.#setAside(path, origin, `/${name}.${basename(path)}`);
+  }
+
+  #setAside(path: string, origin: string, relative: string): void {
     const is_empty = this.#set_aside === undefined || !existsSync(this.#set_aside);
     if (!is_empty && moveInto(this.#set_aside ?? '', relative, path)) return;
     this.#set_aside = this.#newSetAside(origin);
@@ -101,6 +114,17 @@ function moveInto(directory: string, relative: string, path: string): boolean {
     if (lstat(parent)?.isDirectory() === false) return false;
   if (lstat(to) !== undefined) return false;
   mkdirSync(raw(dirname(to)), { recursive: true, mode: 0o700 });
-  renameSync(raw(path), raw(to));
+  try {
+    renameSync(raw(path), raw(to));
+  } catch (error) {
+    removeEmpty(dirname(to), top);
+    throw error;
+  }
   return true;
+}
+
+/** An empty `before-N` would count towards the limit. */
+function removeEmpty(from: string, top: string): void {
+  for (let path = from; path.length >= top.length && list(path).length === 0; path = dirname(path))
+    rmdirSync(raw(path));
 }

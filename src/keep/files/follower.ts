@@ -55,6 +55,7 @@ export class Follower {
 
   /** Resolves when the directory equals the store, which must not be changing. Rejects if a pass fails. */
   async settle(): Promise<void> {
+    this.checkout.retryUnmovable();
     do await this.#runPass();
     while (!this.checkout.is_current);
   }

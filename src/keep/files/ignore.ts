@@ -1,6 +1,10 @@
 import { MAGIC } from '../sqlite/database-file.js';
 import { headOf, lstat, toBytePath } from './paths.js';
 
+/** Starts the name of a directory that the checkout could only rename (`Unmovable`). A number follows. */
+export const UNMOVABLE_PREFIX = '.paxosd-unmovable-';
+const UNMOVABLE = new RegExp(`(?:^|/)\\${UNMOVABLE_PREFIX}\\d+$`);
+
 /**
  * Decides which paths of a directory are not replicated. Patterns follow `.gitignore`, without negation and
  * character classes: `*` and `?` match within a name, `**` matches across names, a pattern with an inner or
@@ -33,7 +37,7 @@ export class IgnoreRules {
    */
   matches(path: string, isDirectory: () => boolean): boolean {
     if (this.#private.has(path) || this.#expression?.test(path) === true) return true;
-    return this.#directory_expression?.test(path) === true && isDirectory();
+    return (this.#directory_expression?.test(path) === true || UNMOVABLE.test(path)) && isDirectory();
   }
 
   /** Whether a path is private or contains a private path. */
