@@ -37,14 +37,17 @@ function koffi(): Koffi {
 }
 
 /** Binds a function of the C library. On failure it throws an error with a `code`, like those of Node.js. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- it types the returned function
 function bind<Args extends readonly unknown[]>(declaration: string): (...args: Args) => number {
   const name = /(\w+)\(/.exec(declaration)?.[1];
   let native: NativeFunction | undefined;
   return (...args) => {
-    const result = Number((native ??= koffi().load(null).func(declaration))(...args));
-    if (result !== -1) return result;
-    const code = getSystemErrorName(-koffi().errno());
-    throw Object.assign(new Error(`${code}: ${name} failed`), { code });
+    for (;;) {
+      const result = Number((native ??= koffi().load(null).func(declaration))(...args));
+      if (result !== -1) return result;
+      const code = getSystemErrorName(-koffi().errno());
+      if (code !== 'EINTR') throw Object.assign(new Error(`${code}: ${name} failed`), { code });
+    }
   };
 }
 

@@ -197,7 +197,7 @@ export class ProgramManager {
       isProgram: (front) => this.#epoch?.health?.ownsPort(front) === true,
       listenerOf: (front) => this.#epoch?.health?.listenerOf(front),
       onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
-      isPaced: () => this.#epoch?.directory !== undefined,
+      pacedBytes: () => this.#epoch?.directory?.paced_bytes,
       peers: () => this.#peers,
     });
   }
@@ -409,6 +409,7 @@ export class ProgramManager {
       hasOutput,
       hasLeft,
       whyHeld,
+      isReplicated: () => this.#state.epochs.has_tree === true,
       onLost,
       log,
     };
@@ -700,7 +701,7 @@ export class ProgramManager {
       log('info', 'keep-runs', text);
     }
     if (hasFailed(this.#state)) this.#failure ??= this.#stats.problem;
-    const { fault } = this.#data;
+    const fault = this.#data.fault ?? this.#epoch?.directory?.fault;
     const { is_unsettled } = this.#data;
     const is_leaving = this.#is_stopping && !isLeaving(this.#state) && !this.#proxy.is_draining;
     const is_overdue = this.#epoch?.health?.is_overdue === true;

@@ -53,11 +53,7 @@ export const directoryMutants = {
   overflow_unnoticed: false,
   /** D3: a new directory is watched but not listed. */
   new_directory_unlisted: false,
-  /** D3: a file with a name outside the directory gets no watch of its own. */
-  file_unwatched: false,
-  /** Any file that grows is read only by its tail. */
-  growth_is_appending: false,
-  /** Files with a writable shared mapping are compared only after an event. */
+  /** D12: files with a writable shared mapping are compared only after an event. */
   mappings_ignored: false,
   /** D7: checkpointed pages are taken from the frames that were seen, although some were missed. */
   missed_frames_unnoticed: false,

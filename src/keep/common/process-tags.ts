@@ -20,9 +20,14 @@ export function newProcessTag(database: string): {
   return { env: { [NAME]: database, [RUN]: run }, mark: `${RUN}=${run}` };
 }
 
+/** Returns the environment entry that all runs of the program that uses `database` have. */
+export function tagOf(database: string): string {
+  return `${NAME}=${database}`;
+}
+
 /** Returns the processes of the program that uses `database`. */
 export function taggedFor(database: string): number[] {
-  return allProcesses().filter((pid) => pid !== process.pid && hasTag(pid, `${NAME}=${database}`));
+  return allProcesses().filter((pid) => pid !== process.pid && hasTag(pid, tagOf(database)));
 }
 
 /** Whether the environment of a process contains the entry `mark`. */

@@ -52,14 +52,16 @@ export class ProcessTree {
   /** Finds the live processes. Without a free file descriptor, returns those of the last scan. */
   scan(): ProcessInfo[] {
     try {
-      this.#update(allProcesses());
+      this.update();
     } catch {
       // The next scan catches up.
     }
     return this.members;
   }
 
-  #update(pids: readonly number[]): void {
+  /** Like `scan`, but throws if `/proc` cannot be read. */
+  update(): void {
+    const pids = allProcesses();
     const candidates = pids
       .flatMap((pid) => (this.#unrelated.has(pid) ? [] : (processInfo(pid) ?? [])))
       .toSorted((a, b) => a.started - b.started || a.pid - b.pid);

@@ -1,24 +1,28 @@
+import { existsSync } from 'node:fs';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
-import { directoryMutants as mutants } from '../common/mutants.js';
 import { runSlice, type Work } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import { databaseInode, ROOT } from '../store/inode-table.js';
-import { encodeRecords, type Attributes, type ChangeRecord } from '../store/records.js';
+import { encodeRecords, type Attributes, type ChangeRecord, type FileType } from '../store/records.js';
 import type { Store } from '../store/store.js';
-import { BlindSpots } from './blind-spots.js';
 import { contentOf, differs } from './compare.js';
 import { Costs } from './costs.js';
-import { FileReader, type Reading } from './file-reader.js';
+import { Databases } from './databases.js';
+import { FileReader } from './file-reader.js';
+import type { Abilities } from './file-system.js';
 import { MIXED } from './file-writer.js';
+import { Location } from './location.js';
+import { OpenFiles, PauseNeeded } from './open-files.js';
 import { Patches } from './patches.js';
-import { lstat, shown, stampOf } from './paths.js';
-import { areStopped } from './program-files.js';
+import { lstat, raw, shown, shownBriefly, stampOf } from './paths.js';
+import { areStopped, readMappings } from './program-files.js';
+import { findChanged, Round, type Reading, type RoundContext } from './round.js';
 import { attributesOf, Scanner } from './scanner.js';
 import { TICK_MS } from './state-directory.js';
-import { WatchLimitError, type Node, type Tree } from './tree.js';
+import type { Link, Node, Tree } from './tree.js';
 
 export interface CutRequest {
   /** Whether output waits for this cut. */
@@ -41,7 +45,10 @@ export interface Cut {
   readonly chunks: readonly string[];
   /** Whether the program should be paused until the log has the chunks of a complete cut. */
   readonly needs_pause: boolean;
+  /** What prevents or occupies a cut that is not complete. */
   readonly reason?: string;
+  /** See `Costs.recompared_bytes`. */
+  readonly recompared_bytes?: number;
 }
 
 export interface CaptureOptions {
@@ -49,6 +56,13 @@ export interface CaptureOptions {
   readonly store: Store;
   /** The byte paths of the databases that the store has from `--keep FILE`, in order. */
   readonly databases: readonly string[];
+  /** The byte path of the directory as the user named it. */
+  readonly configured_path: string;
+  readonly abilities: Abilities;
+  /** Whether the tree is empty although the store is not, so that the local files replace the store's. */
+  readonly is_replacing: boolean;
+  /** Lists the processes that may belong to the program now. */
+  readonly processes: () => readonly number[];
   readonly log: Log;
 }
 
@@ -57,45 +71,68 @@ const MIB = 2 ** 20;
 /** The most data per result, and the amount from which the program waits for the log (D6). */
 const BATCH_BYTES = 4 * MIB;
 const BACKLOG_BYTES = MIB;
+/** D6: a file that is compared again at each cut may grow by this share between two cuts. */
+export const GROWTH_PER_CUT = 1 / 32;
 /** The backlog is estimated from this many changed files. */
 const MAX_BACKLOG_FILES = 16;
 
 /** A request returns after this time, so that the node can confirm its epoch. */
 const REQUEST_MS = 50;
 
-/** The program is paused after this many invalid rounds (D2), and the cause is reported after that many. */
+/** The program is paused after this many invalid rounds (D2). */
 const ROUNDS_BEFORE_PAUSE = 2;
-const ROUNDS_BEFORE_REPORT = 100;
+/** The cut is blocked if the program is paused, and this many rounds in this time have all been invalid. */
+const UNSTABLE = { rounds: 5, ms: 2_000 };
 
-/** Timestamps are coarse, up to 2 s. A file that is read sooner after a write can change under one stamp. */
+/** A program that has not stopped is resumed after this many requests, and blocks the cut after that many. */
+const REQUESTS_PER_PAUSE = 5;
+const REQUESTS_BEFORE_BLOCK = 20;
+
+/** A file that was read within this time may still have a racy stamp. */
 const RACY_MS = 2_000;
 
-export const MAX_MAPPED_BYTES = 64 * MIB;
 const MAX_OUTSIDE_LINKS = 10;
 
+/** The state of a cut that has needed more than one check. */
+interface Progress {
+  /** The invalid rounds, and when the first one with a paused program ended. */
+  rounds: number;
+  unstable_ms: number | undefined;
+  has_staged: boolean;
+  /** Whether the rounds need a stopped program, and the number of requests that have waited for that in vain. */
+  needs_stop: boolean;
+  waits: number;
+}
+
 /**
- * Takes cuts of the directory on the primary (docs/explanation/directory-replication.md). A round reads all
- * that has changed, and is valid if no event arrived meanwhile (D2). The store must have applied the chunks of
- * one result before the next request.
+ * Takes cuts of the directory on the primary (docs/explanation/directory-replication.md). A cut repeats its
+ * `Round` until one is valid. The store must have applied the chunks of one result before the next request.
  */
 export class Capture {
   readonly #options: CaptureOptions;
   readonly #tree: Tree;
   readonly #patches = new Patches();
   readonly #scanner: Scanner;
-  readonly #reader: FileReader;
-  readonly #blind: BlindSpots;
+  readonly #open: OpenFiles;
+  readonly #location: Location;
+  readonly #context: RoundContext;
   readonly costs: Costs;
   #next_id: number;
-  #round: Work<Node | undefined> | undefined;
-  /** The state of the cut in progress. */
-  #cut: { rounds: number; has_staged: boolean; has_mapped: boolean } | undefined;
+  #is_replacing: boolean;
+  #running: { readonly round: Round; readonly work: Work<boolean> } | undefined;
+  #cut: Progress | undefined;
+  /** What this cut has compared in each file that is still open for writing. */
+  readonly #recompared = new Map<Node, number>();
   /** The files that this cut has compared in full, and those of the previous cut. */
   #exact = new Set<Node>();
   #committed = new Set<Node>();
-  /** The files that were read in this epoch, and when the racy ones were. */
+  /** Whether the store has applied the last cut. */
+  #is_applied = true;
+  /** The files that were read in this epoch, and when the last one was. */
   readonly #was_read = new WeakSet<Node>();
-  readonly #racy = new Map<Node, number>();
+  #read_ms = -Infinity;
+  /** Whether the program has exited, and a cut has followed. */
+  #is_final = false;
   readonly #outside_links = new Set<string>();
   /** The bytes staged by the cut in progress. */
   staged_bytes = 0;
@@ -104,28 +141,44 @@ export class Capture {
   #has_imports = false;
   /** D8: whether the log lacks files that may exist nowhere else, and may lack them for long. */
   has_only_copies = false;
-  /** Set while the inotify limit blocks the cut, and no watch can be given up. */
-  watch_problem: string | undefined;
 
   constructor(options: CaptureOptions) {
-    const { tree, store, log } = options;
+    const { tree, store, abilities, processes, log } = options;
+    const databases = new Databases(tree);
     this.#options = options;
     this.#tree = tree;
     this.#next_id = store.table.next_id;
-    this.#reader = new FileReader(tree, store, this.#patches);
-    this.#blind = new BlindSpots(tree, log);
+    this.#is_replacing = options.is_replacing;
+    this.#open = new OpenFiles(tree, abilities, databases);
+    this.#location = new Location(tree, options.configured_path);
     this.costs = new Costs(log);
+    this.costs.noteAbilities(tree.path, abilities);
     this.#scanner = new Scanner({
       tree,
-      newId: (path, type) => (type === 'file' && this.#databaseAt(path)) || this.#next_id++,
-      isRacy: (node) => this.#racy.has(node),
-      onNewFile: (node, path, { birthtimeMs }) => {
-        this.#has_imports ||= birthtimeMs < this.#complete_ms - TICK_MS;
-        if (this.#reader.pids.length > 0) this.#blind.watch(node, path);
-      },
+      newId: (link, path, type) =>
+        this.#replacedAt(link, type) ?? ((type === 'file' && this.#databaseAt(path)) || this.#next_id++),
+      onNewFile: ({ birthtimeMs }) => (this.#has_imports ||= birthtimeMs < this.#complete_ms - TICK_MS),
       onOutsideLink: (path, target) => this.#noteOutsideLink(path, target),
     });
+    this.#context = {
+      tree,
+      databases,
+      scanner: this.#scanner,
+      open: this.#open,
+      reader: new FileReader(store, this.#patches),
+      patches: this.#patches,
+      silent: new Map(),
+      readMappings: (are_stopped) => readMappings(processes(), are_stopped),
+      onRead: (node, reading) => this.#note(node, reading),
+    };
     if (this.#has_new_settings) tree.markSubtree(tree.root);
+  }
+
+  /** A file that replaces the store's takes its inode, so that only the differences are sent. */
+  #replacedAt({ directory, name }: Link, type: FileType): number | undefined {
+    const { table } = this.#options.store;
+    const id = (this.#is_replacing && table.child(directory.id, name)) || 0;
+    return table.get(id)?.type === type && this.#tree.byId(id) === undefined ? id : undefined;
   }
 
   get #has_new_settings(): boolean {
@@ -163,6 +216,7 @@ export class Capture {
         Number((path === undefined ? undefined : lstat(path))?.size ?? 0) -
           Number.parseInt(node?.stamp ?? '0', 10),
       );
+    const limit = Math.max(BACKLOG_BYTES, 2 * GROWTH_PER_CUT * this.costs.recompared_bytes);
     let [bytes, remaining] = [0, MAX_BACKLOG_FILES];
     for (const node of tree.dirty_files) {
       if (remaining-- <= 0) break;
@@ -171,19 +225,17 @@ export class Capture {
     for (const [directory, names] of tree.dirty_names) {
       const path = tree.pathOf(directory);
       for (const name of names.keys()) {
-        if (remaining-- <= 0) return bytes >= BACKLOG_BYTES;
+        if (remaining-- <= 0) return bytes >= limit;
         bytes += growthAt(path && `${path}/${name}`, directory.entries?.get(name));
       }
     }
-    return bytes >= BACKLOG_BYTES;
+    return bytes >= limit;
   }
 
-  /** Whether it is certain that nothing has changed since the last complete cut. */
-  async isLatest(): Promise<boolean> {
-    await this.#tree.drain();
-    // Closing a file causes no event.
-    this.#reader.pollGrowing();
-    return this.#cut === undefined && this.#blind.mapped.size === 0 && this.#changed(undefined) === undefined;
+  /** Whether it is certain that nothing has changed since the last complete cut. May throw like `cut`. */
+  isLatest(): boolean {
+    this.#location.verify();
+    return this.#cut === undefined && findChanged(this.#context) === undefined;
   }
 
   /** Rejects with a KeepError whose `endsEpoch` is true if the directory can no longer be replicated. */
@@ -192,164 +244,153 @@ export class Capture {
     if (this.#cut === undefined) this.has_only_copies = this.#has_imports = false;
     const cut = await this.#attempt(request);
     if (cut.outcome === 'complete') this.#complete_ms = requested_ms;
-    if (cut.outcome !== 'blocked') this.watch_problem = undefined;
     this.has_only_copies ||= cut.outcome === 'blocked' || (this.#has_imports && cut.needs_pause);
-    return cut;
+    return { ...cut, recompared_bytes: this.costs.recompared_bytes };
   }
 
   async #attempt(request: CutRequest): Promise<Cut> {
     this.#settle();
-    await this.#tree.drain();
-    if (this.#tree.locate(this.#tree.root) === undefined)
-      throw new KeepError(
-        'replaced',
-        `cannot replicate ${shown(this.#tree.path)}: it was moved, deleted or replaced`,
-      );
     try {
+      this.#location.verify();
       return await this.#continue(request);
     } catch (error) {
-      if (error instanceof DamagedReplicaError) throw error;
-      this.#round = undefined;
-      // At the inotify limit, the watches of new files may be all that blocks the cut.
-      const is_stuck = error instanceof WatchLimitError && !this.#blind.releaseWatches();
-      this.watch_problem = is_stuck ? error.message : undefined;
-      const reason =
-        error instanceof KeepError
-          ? error.message
-          : `cannot read a file: ${describeError(error)}. Give the node read access, or add the file to --keep-ignore`;
-      return this.#block(reason);
+      this.#abandon();
+      if (error instanceof DamagedReplicaError || (error instanceof KeepError && error.endsEpoch))
+        throw error;
+      if (error instanceof PauseNeeded) {
+        this.#progress.needs_stop = true;
+        return this.#partial();
+      }
+      const reason = describeError(error);
+      return this.#block(
+        error instanceof KeepError ? reason : `cannot read ${shown(this.#tree.path)}: ${reason}`,
+      );
     }
   }
 
-  async #continue({ has_output, paused, is_held, is_final }: CutRequest): Promise<Cut> {
-    this.#reader.pollGrowing();
-    const is_due = this.#cut !== undefined || (has_output && this.#blind.mapped.size > 0);
-    if (!is_due && this.#changed(undefined) === undefined) {
-      if (is_final === true) this.#proveAll();
-      return { outcome: 'complete', chunks: [], needs_pause: false };
-    }
-    const cut = (this.#cut ??= { rounds: 0, has_staged: false, has_mapped: false });
-    if (!this.#markMapped(paused)) return this.#partial();
+  get #progress(): Progress {
+    return (this.#cut ??= {
+      rounds: 0,
+      unstable_ms: undefined,
+      has_staged: false,
+      needs_stop: false,
+      waits: 0,
+    });
+  }
+
+  #abandon(): void {
+    this.#running?.work.return(false);
+    this.#running = undefined;
+  }
+
+  async #continue(request: CutRequest): Promise<Cut> {
+    const { has_output, paused, is_held, is_final } = request;
     const end_ms = performance.now() + REQUEST_MS;
+    const isStopped = (): boolean => paused !== undefined && areStopped(paused);
+    if (paused === undefined && this.#running?.round.is_stopped === true) this.#abandon();
     for (;;) {
       // Only a round that began after the request can have missed no write that preceded it.
-      const is_fresh = this.#round === undefined;
-      const round = await this.#advance((this.#round ??= this.#read()), end_ms);
-      if (round === undefined) return this.#partial();
-      this.#round = undefined;
-      await this.#tree.drain();
-      const changed = mutants.cut_unvalidated
-        ? undefined
-        : this.#changed(is_fresh ? round.appended : undefined);
+      const is_fresh = this.#running === undefined;
+      if (this.#running === undefined) {
+        let is_stopped = isStopped();
+        for (; !is_stopped && this.#cut?.needs_stop === true; is_stopped = isStopped()) {
+          if (paused === undefined) return this.#partial();
+          if (performance.now() > end_ms) return this.#retryPause();
+          await pause(1);
+        }
+        this.#open.drain();
+        const round = new Round(this.#context, is_stopped);
+        this.#running = { round, work: round.run(has_output || this.#cut !== undefined) };
+      }
+      const { round, work } = this.#running;
+      const has_changes = await this.#advance(round, work, request, end_ms);
+      if (has_changes === undefined) return this.#partial();
+      this.#running = undefined;
+      if (!has_changes && this.#cut === undefined) {
+        if (is_final === true) this.#proveAll();
+        return { outcome: 'complete', chunks: [], needs_pause: false };
+      }
+      const cut = this.#progress;
+      const changed = round.validate(is_fresh, round.is_stopped && isStopped());
       if (is_held) return this.#block('');
       if (changed === undefined) return this.#commit();
-      if (++cut.rounds >= ROUNDS_BEFORE_REPORT)
+      cut.rounds++;
+      if (paused !== undefined) cut.unstable_ms ??= performance.now();
+      if (cut.rounds >= UNSTABLE.rounds && performance.now() - (cut.unstable_ms ?? Infinity) > UNSTABLE.ms)
         return { ...(await this.#block(unstable(this.#tree.pathOf(changed) ?? ''))), needs_pause: true };
       if ((cut.rounds >= ROUNDS_BEFORE_PAUSE && paused === undefined) || performance.now() > end_ms)
         return this.#partial();
     }
   }
 
-  /** A mapped file changes without events, so it is read once, while the program is paused. */
-  #markMapped(paused: readonly number[] | undefined): boolean {
-    const mapped = [...this.#blind.mapped].filter((node) => this.#tree.has(node));
-    const large = mapped.find(({ stamp }) => Number.parseInt(stamp, 10) > MAX_MAPPED_BYTES);
-    if (large !== undefined && this.#tree.locate(large) !== undefined)
-      throw new KeepError('unsupported', tooLargeToMap(this.#tree.pathOf(large) ?? ''));
-    const cut = this.#cut;
-    if (cut === undefined || mapped.length === 0) return true;
-    cut.has_mapped &&= paused !== undefined;
-    if (paused === undefined || (!cut.has_mapped && !areStopped(paused))) return false;
-    if (!cut.has_mapped) for (const node of mapped) this.#reader.distrust(node);
-    return (cut.has_mapped = true);
+  /** A parent that waits for its stopped child in `vfork` can keep its other threads from stopping. */
+  async #retryPause(): Promise<Cut> {
+    const waits = ++this.#progress.waits;
+    if (waits >= REQUESTS_BEFORE_BLOCK)
+      return this.#block("cannot pause the program to read its files. Run the node as the program's user");
+    return { ...this.#partial(), needs_pause: waits % REQUESTS_PER_PAUSE !== 0 };
   }
 
-  /** Returns undefined if the round must continue in the next request. */
+  /** Returns the result of a round, or undefined if the cut must continue in the next request. */
   async #advance(
-    round: Work<Node | undefined>,
+    round: Round,
+    work: Work<boolean>,
+    { paused, is_held }: CutRequest,
     end_ms: number,
-  ): Promise<{ appended: Node | undefined } | undefined> {
+  ): Promise<boolean | undefined> {
+    const { reader } = this.#context;
     const isFull = (): boolean => this.#patches.bytes >= BATCH_BYTES;
-    for (;;) {
-      const result = runSlice(round, isFull);
-      if (result.done === true) return { appended: result.value };
+    for (const before = reader.bytes; ;) {
+      const result = runSlice(work, isFull);
+      if (result.done === true) return result.value;
+      // Other requests must find the cut in progress.
+      const cut = this.#progress;
       if (isFull() || performance.now() > end_ms) return undefined;
       await turn();
+      // A large file that is being written would be compared in vain.
+      const is_futile = round.current !== undefined && this.#tree.dirty_files.has(round.current);
+      if (!is_futile || paused !== undefined || is_held || reader.bytes - before < BATCH_BYTES) continue;
+      cut.rounds += ROUNDS_BEFORE_PAUSE;
+      this.#abandon();
+      return undefined;
     }
   }
 
-  /**
-   * One round. If the only file in it that changes afterwards was read as a prefix, the round is still valid:
-   * it has the directory as it was when that prefix was the whole file. Returns the last such file.
-   */
-  *#read(): Work<Node | undefined> {
-    const tree = this.#tree;
-    yield* this.#scanner.scan();
-    const isWal = ({ links }: Node): number => Number(links[0]?.name.endsWith('-wal') === true);
-    const files = [...tree.dirty_files].sort((a, b) => isWal(a) - isWal(b));
-    let appended: Node | undefined;
-    tree.dirty_files.clear();
-    try {
-      for (let node; (node = files.at(-1)) !== undefined; files.pop()) {
-        node.content = undefined;
-        const reading = yield* this.#reader.read(node);
-        if (reading === undefined) {
-          tree.dirty_files.add(node);
-          tree.markLinks(node);
-        } else this.#note(node, reading);
-        if (reading?.extent === 'prefix') appended = node;
-        yield;
-      }
-    } finally {
-      for (const node of files) tree.dirty_files.add(node);
-    }
-    return appended;
-  }
-
-  #note(node: Node, { path, stats, extent, is_overwritten, is_late }: Reading): void {
-    const is_mapped = this.#blind.mapped.has(node);
-    node.stamp = stampOf(stats);
+  #note(node: Node, { stats, is_full, bytes }: Reading): void {
+    const path = this.#tree.pathOf(node) ?? '';
+    const silent = this.#context.silent.get(node);
     this.#scanner.attributes.set(node, attributesOf('file', stats));
     this.#was_read.add(node);
-    if (Math.abs(Date.now() - Number(stats.ctimeMs)) < RACY_MS) this.#racy.set(node, performance.now());
-    if (extent === 'all' && !is_mapped) this.#exact.add(node);
+    this.#read_ms = performance.now();
+    this.#is_final = false;
+    if (is_full && silent === undefined) this.#exact.add(node);
     else this.#exact.delete(node);
-    if (extent !== 'all') this.costs.clear(path);
-    else if (is_overwritten || is_mapped) this.costs.note(path, Number(stats.size), is_mapped);
-    if (is_late) {
-      const text = `${shown(path)} was replicated as an append-only file, but has been overwritten. It is compared in full from now on`;
-      this.#options.log('warn', 'keep-unprotected', text);
-    }
-    if (stats.nlink > node.links.length && !this.#tree.isWatched(node) && !mutants.file_unwatched) {
-      this.#blind.watch(node, path);
-      this.#tree.dirty_files.add(node);
-    }
-  }
-
-  /** Returns a reachable node with unread changes, other than `except`. */
-  #changed(except: Node | undefined): Node | undefined {
-    const tree = this.#tree;
-    for (const nodes of [tree.dirty_files, tree.dirty_names.keys(), tree.unlisted])
-      for (const node of nodes) if (node !== except && tree.relativePath(node) !== undefined) return node;
-    return undefined;
+    if (this.#open.mayHaveWriter(node)) this.#recompared.set(node, bytes);
+    if (is_full) this.costs.note(path, bytes, silent);
+    else this.costs.clear(path);
   }
 
   async #block(reason: string): Promise<Cut> {
     const { chunks } = this.#partial();
-    if (this.#cut !== undefined) this.#cut.has_mapped = false;
     await pause(REQUEST_MS);
     return { outcome: 'blocked', chunks, needs_pause: false, reason };
   }
 
   /** D5: staged data takes effect only with the commit. */
   #partial(): Cut {
-    const cut = (this.#cut ??= { rounds: 0, has_staged: false, has_mapped: false });
+    const cut = this.#progress;
     const is_backlog = this.#patches.bytes >= BACKLOG_BYTES;
     if (is_backlog) this.staged_bytes += this.#patches.bytes;
     const chunks = is_backlog ? [...encodeRecords(this.#takeData())] : [];
     cut.has_staged ||= is_backlog;
-    const needs_pause = cut.has_staged || cut.rounds >= ROUNDS_BEFORE_PAUSE || this.#blind.mapped.size > 0;
-    return { outcome: 'partial', chunks, needs_pause };
+    const needs_pause = cut.has_staged || cut.rounds >= ROUNDS_BEFORE_PAUSE || cut.needs_stop;
+    const path = this.#tree.pathOf(this.#running?.round.current ?? this.#tree.root) ?? '';
+    return {
+      outcome: 'partial',
+      chunks,
+      needs_pause,
+      reason: `reading the changes to ${shownBriefly(path)}`,
+    };
   }
 
   #takeData(): ChangeRecord[] {
@@ -362,6 +403,7 @@ export class Capture {
       if (tree.relativePath(node) === undefined) tree.forget(node, (gone) => this.#forget(gone));
     const has_staged = this.#cut?.has_staged === true;
     const needs_pause = has_staged || this.#patches.bytes >= BACKLOG_BYTES;
+    if (this.#is_replacing) this.#dropOtherNames();
     const records = [...this.#records()].concat(this.#takeData());
     // Staged bytes must be resolved by a commit, even if the directory is unchanged after all.
     if (this.#has_new_settings || (has_staged && records.length === 0))
@@ -369,18 +411,30 @@ export class Capture {
     for (const node of scanner.attributes.keys()) if (node.type === 'symlink') this.#exact.add(node);
     for (const changes of [scanner.names, scanner.attributes, scanner.unlinked]) changes.clear();
     this.#patches.committed();
-    this.#reader.committed();
+    this.#context.databases.committed();
+    this.costs.noteRecompared([...this.#recompared.values()].reduce((sum, bytes) => sum + bytes, 0));
+    this.#recompared.clear();
+    this.#is_applied = false;
     [this.#committed, this.#exact] = [this.#exact, new Set()];
     this.#cut = undefined;
     this.staged_bytes = 0;
     return { outcome: 'complete', chunks: [...encodeRecords(records)], needs_pause };
   }
 
+  /** Adds the store's names to the changed ones, so that those without a local file are removed. */
+  #dropOtherNames(): void {
+    const { names } = this.#scanner;
+    for (const node of this.#tree.nodes) {
+      const stored = this.#options.store.table.get(node.id)?.entries;
+      if (stored !== undefined) names.set(node, new Set([...stored.keys(), ...(names.get(node) ?? [])]));
+    }
+    this.#is_replacing = false;
+  }
+
   #forget(node: Node): void {
     this.#patches.drop(node.id);
-    this.#reader.forget(node);
-    this.#blind.forget(node);
-    this.#racy.delete(node);
+    this.#open.forget(node);
+    this.#context.silent.delete(node);
   }
 
   *#records(): Generator<ChangeRecord> {
@@ -406,33 +460,33 @@ export class Capture {
       node.content = inode && contentOf(node.id, inode);
     }
     this.#committed.clear();
+    this.#is_applied = true;
   }
 
   /** The log has every write of the program, so after a switchover no file needs to be retained (D8). */
   #proveAll(): void {
-    this.#racy.clear();
+    this.#is_final = true;
     for (const node of this.#tree.nodes) if (this.#was_read.has(node)) node.content ??= MIXED;
   }
 
   get has_racy_files(): boolean {
-    return this.#racy.size > 0;
+    return performance.now() - this.#read_ms < RACY_MS;
   }
 
   /** Whether a node's stamp proves that it has `node.content`. */
   isProven(node: Node): boolean {
-    return !this.#racy.has(node) && !this.#tree.dirty_files.has(node);
+    return (this.#is_final || this.#open.isSettled(node)) && !this.#tree.dirty_files.has(node);
   }
 
-  /** Called every second with the program's processes. */
-  async poll(pids: readonly number[]): Promise<void> {
-    const quiet_ms = performance.now() - RACY_MS;
-    this.#reader.pids = pids;
-    await this.#tree.drain();
-    if (this.#cut !== undefined) return;
-    // A later write under the same stamp would have been reported by now, unless events were lost.
-    if (this.#tree.unlisted.size === 0)
-      for (const [node, read_ms] of this.#racy) if (read_ms < quiet_ms) this.#racy.delete(node);
-    this.#blind.poll(pids, (node) => this.#reader.distrust(node));
+  /** Called every second. */
+  poll(): void {
+    const tree = this.#tree;
+    this.#open.drain();
+    // Otherwise only output would cause their replication.
+    if (this.#cut === undefined) for (const node of this.#context.silent.keys()) tree.dirty_files.add(node);
+    this.costs.noteOpenSet(this.#open.lasting_files, tree.watches.has_room);
+    this.#open.probeAgain();
+    this.costs.prune((path) => existsSync(raw(path)));
   }
 
   /**
@@ -444,21 +498,30 @@ export class Capture {
     const node = tree.byId(id);
     const path = node && tree.pathOf(node);
     // Only the frames of a WAL are replicated, not the leftovers behind them.
-    if (node === undefined || path === undefined || path.endsWith('-wal')) return;
+    if (node === undefined || path === undefined || this.#context.databases.of(node)?.wal === node) return;
     const isQuiet = (): boolean =>
-      this.#cut === undefined && this.#committed.size === 0 && !tree.dirty_files.has(node);
+      this.#cut === undefined &&
+      this.#is_applied &&
+      !tree.dirty_files.has(node) &&
+      !this.#context.silent.has(node);
     if (!(yield* differs(path, this.#options.store, id, isQuiet))) return;
-    const found = tree.locate(node);
-    if (found !== undefined && stampOf(found.stats) === node.stamp && !this.#was_read.has(node))
-      throw new KeepError(
-        'damaged',
-        `${shown(path)} is damaged: it differs from the replica, although it was not written`,
-      );
-    this.#reader.distrust(node);
+    this.#open.drain();
+    const found = isQuiet() && this.#open.isSettled(node) ? tree.locate(node) : undefined;
+    if (found !== undefined && stampOf(found.stats) === node.stamp) {
+      if (!this.#was_read.has(node))
+        throw new KeepError(
+          'damaged',
+          `${shown(path)} is damaged: it differs from the replica, although it was not written`,
+        );
+      this.#options.log('error', 'keep-unprotected', unnoticed(path));
+    }
+    this.#context.databases.forget(node);
+    tree.dirty_files.add(node);
   }
 
   close(): void {
-    this.#round?.return(undefined);
+    this.#abandon();
+    this.#location.close();
   }
 }
 
@@ -467,9 +530,9 @@ function areEqual(a: Attributes, b: Attributes | undefined): boolean {
 }
 
 function unstable(path: string): string {
-  return `a process other than the program changes ${shown(path)} faster than it can be read. Stop that process, run it with "paxosd exec", or add the path to --keep-ignore`;
+  return `a process other than the program changes ${shownBriefly(path)} faster than it can be read. Stop that process, run it with "paxosd exec", or add the path to --keep-ignore`;
 }
 
-function tooLargeToMap(path: string): string {
-  return `${shown(path)} has a writable memory mapping and is larger than ${MAX_MAPPED_BYTES / MIB} MiB, so its changes cannot be replicated. Turn off writable mappings in the program, or add the file to --keep-ignore`;
+function unnoticed(path: string): string {
+  return `${shown(path)} has changed unnoticed, and is replicated only now. Run every process that writes to it with "paxosd exec", and change an open SQLite database only through SQLite`;
 }

@@ -226,7 +226,7 @@ export class Checkout {
     const [path, inode] = [this.#pathIfInPlace(directory), this.#store.table.get(directory.id)];
     if (path === undefined || inode === undefined) return;
     this.#setMode(directory, inode.mode | OWNER_ACCESS);
-    tree.watch(directory, path);
+    tree.watches.add(directory, path);
     const names = [...list(path), ...(directory.entries?.keys() ?? []), ...(inode.entries?.keys() ?? [])];
     for (const name of names) tree.markName(directory, name);
     tree.unlisted.delete(directory);
@@ -276,8 +276,11 @@ export class Checkout {
     for (const link of node?.type === 'directory' ? node.links : [])
       tree.setName(link.directory, link.name, undefined);
     tree.setName(directory, name, node);
-    if (node?.type === 'file') tree.dirty_files.add(node);
-    else if (node !== undefined) this.#judged.add(node);
+    if (node?.type === 'file') {
+      // The capture needs these watches, and adding them at the promotion would delay it.
+      tree.watches.add(node, path);
+      tree.dirty_files.add(node);
+    } else if (node !== undefined) this.#judged.add(node);
   }
 
   /** A program can create a name beyond PATH_MAX with a relative path. It is reached through its directory. */

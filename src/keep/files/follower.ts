@@ -71,7 +71,8 @@ export class Follower {
       marker.touch();
     };
     try {
-      await tree.drain();
+      await turn();
+      tree.watches.drain();
       this.#stopped.signal.throwIfAborted();
       if (!this.checkout.is_current) marker.touch();
       await runSliced(this.checkout.update(), this.#stopped.signal, wait);

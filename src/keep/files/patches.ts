@@ -21,6 +21,8 @@ export class Patches {
   readonly #spooled = new Map<number, Set<number>>();
   /** The memory that the unsent blocks occupy. */
   bytes = 0;
+  /** Counts the comparisons of a block whose result may differ from the previous one. */
+  revision = 0;
 
   /** Whether the store lacks the result of an earlier comparison of this block. */
   isPending(id: number, offset: number): boolean {
@@ -32,20 +34,29 @@ export class Patches {
     return (this.#unsent.get(id)?.size ?? 0) > 0 || this.#spooled.has(id);
   }
 
-  /**
-   * Records how the block at `offset` differs from the store's, which is `stored` and undefined beyond its end.
-   * Returns the offset of the first difference.
-   */
-  compare(id: number, offset: number, block: Buffer, stored: Buffer | undefined): number | undefined {
+  /** Returns the first offset from `offset` on for which `isPending` is true, or Infinity. */
+  nextPending(id: number, offset: number): number {
+    let next = Infinity;
+    for (const offsets of [this.#unsent.get(id)?.keys(), this.#spooled.get(id)])
+      for (const one of offsets ?? []) if (one >= offset) next = Math.min(next, one);
+    return next;
+  }
+
+  /** Records how the block at `offset` differs from the store's, which is `stored` and undefined beyond its end. */
+  compare(id: number, offset: number, block: Buffer, stored: Buffer | undefined): void {
     const patches = this.#unsent.get(id) ?? new Map<number, Patch>();
-    if (patches.delete(offset)) this.bytes -= BLOCK_BYTES;
+    const previous = patches.get(offset);
+    if (previous?.block.equals(block) === true) return;
     const is_spooled = this.#spooled.get(id)?.has(offset) === true;
-    if (!is_spooled && block.equals(stored ?? ZEROS.subarray(0, block.length))) return undefined;
+    const is_stored = !is_spooled && block.equals(stored ?? ZEROS.subarray(0, block.length));
+    if (is_stored && previous === undefined) return;
+    this.revision++;
+    if (patches.delete(offset)) this.bytes -= BLOCK_BYTES;
+    if (is_stored) return;
     const ranges =
       is_spooled || stored === undefined ? [[0, block.length] as const] : differences(stored, block);
     this.#unsent.set(id, patches.set(offset, { block: Buffer.from(block), ranges }));
     this.bytes += BLOCK_BYTES;
-    return offset + (ranges[0]?.[0] ?? 0);
   }
 
   drop(id: number): void {

@@ -1,5 +1,6 @@
 import { closeSync, constants, lstatSync, openSync, readdirSync, readSync, type BigIntStats } from 'node:fs';
-import { hasCode } from '../../common/errors.js';
+import { errorCode, hasCode } from '../../common/errors.js';
+import { KeepError } from '../common/errors.js';
 import type { FileType } from '../store/records.js';
 
 /**
@@ -33,6 +34,29 @@ export function unlessGone<T>(act: () => T): T | undefined {
   } catch (error) {
     if (isGone(error)) return undefined;
     throw error;
+  }
+}
+
+/** A reason is sent to the other members in a datagram. */
+const MAX_SHOWN_BYTES = 300;
+
+export function shownBriefly(path: string): string {
+  return shown(path.length > MAX_SHOWN_BYTES ? `${path.slice(0, MAX_SHOWN_BYTES)}...` : path);
+}
+
+/** Adds the file and the remedy to the error of a system call on the primary. */
+function accessError(path: string, error: unknown): unknown {
+  if (error instanceof KeepError || !(error instanceof Error) || !('code' in error)) return error;
+  const remedy = hasCode(error, 'ENAMETOOLONG') ? 'Shorten the path' : 'Make it readable for the node';
+  const text = `cannot read ${shownBriefly(path)} (${errorCode(error)}). ${remedy}, or add it to --keep-ignore`;
+  return new KeepError('unreadable', text, { cause: error });
+}
+
+export function accessing<T>(path: string, act: () => T): T {
+  try {
+    return act();
+  } catch (error) {
+    throw accessError(path, error);
   }
 }
 
@@ -85,6 +109,10 @@ export function identityOf({ ino, birthtimeNs, mode }: BigIntStats): string {
 /** Changes with every write, except for writes within one tick of the kernel's clock. */
 export function stampOf({ size, mtimeNs, ctimeNs }: BigIntStats): string {
   return [size, mtimeNs, ctimeNs].join('/');
+}
+
+export function ctimeOf(stamp: string): bigint {
+  return BigInt(stamp.slice(stamp.lastIndexOf('/') + 1));
 }
 
 /** Whether two stamps differ at most in ctime, which also changes when a name is added or removed. */

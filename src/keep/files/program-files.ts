@@ -1,70 +1,97 @@
-import { constants, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { constants, readdirSync, readFileSync, statSync } from 'node:fs';
+import { hasCode } from '../../common/errors.js';
+import { linkTarget } from '../common/processes.js';
+import { asOwnerIfDenied } from './file-system.js';
+import { isGone } from './paths.js';
 
 /**
- * Reads from `/proc` how the program's processes use files. A process may exit at any point, and then uses
- * none. Paths are byte paths.
+ * Reads from `/proc` how the program's processes can change files without events (D12). A process may exit at
+ * any point, and then changes none. Paths are byte paths.
  */
 
-/** A descriptor that is open for writing. */
-export interface Writer {
-  readonly is_append: boolean;
-  readonly position: number;
+export interface Mappings {
+  /** Whether each shared mapping is writable, by inode number and by path. Either can be wrong on overlayfs. */
+  readonly shared: Map<string, boolean>;
+  /** Why any file that is open for writing may change without an event; undefined if only mapped ones may. */
+  unseen_writes: string | undefined;
 }
 
-function orElse<T>(read: () => T, fallback: T): T {
+const SHARED_MAPPING = /^\S+ .(.).s \S+ \S+ (\d+) +(.*)$/gm;
+const RING = 'anon_inode:[io_uring]';
+
+/** Returns `fallback` if the process or descriptor is gone. */
+function unlessExited<T>(read: () => T, fallback: T): T {
   try {
     return read();
-  } catch {
-    return fallback;
+  } catch (error) {
+    if (isGone(error) || hasCode(error, 'ESRCH')) return fallback;
+    throw error;
   }
 }
 
-function targetOf(descriptor: string): string {
-  return orElse(() => readlinkSync(descriptor, 'latin1'), '');
+function read(path: string): string {
+  return unlessExited(() => readFileSync(path, 'latin1'), '');
 }
 
-/** Yields the descriptors of all processes, as paths in `/proc`. */
-function* descriptorsOf(pids: readonly number[]): Generator<string> {
-  for (const pid of pids)
-    for (const name of orElse(() => readdirSync(`/proc/${pid}/fd`), [])) yield `/proc/${pid}/fd/${name}`;
+function namesIn(path: string): string[] {
+  return unlessExited(() => readdirSync(path), []);
 }
 
-export function descriptorsTo(pids: readonly number[], path: string): string[] {
-  return [...descriptorsOf(pids)].filter((descriptor) => targetOf(descriptor) === path);
+/**
+ * The kernel lists mappings page by page, so one that `mremap` moves meanwhile can be missing. Unless the
+ * processes are stopped, the list is read twice.
+ */
+export function readMappings(pids: readonly number[], are_stopped: boolean): Mappings {
+  const mappings: Mappings = { shared: new Map(), unseen_writes: undefined };
+  for (const pid of are_stopped ? pids : [...pids, ...pids]) {
+    const folder = `/proc/${pid}`;
+    try {
+      asOwnerIfDenied(
+        () => statSync(folder),
+        () => addMappings(mappings, folder),
+      );
+    } catch (error) {
+      if (isGone(error)) continue;
+      if (!hasCode(error, 'EACCES') && !hasCode(error, 'EPERM')) throw error;
+      mappings.unseen_writes = `the node may not read ${folder}/maps`;
+    }
+  }
+  return mappings;
 }
 
-/** Returns the state of those descriptors that still write to `path`. */
-export function writersAmong(descriptors: readonly string[], path: string): Writer[] {
-  return descriptors.flatMap((descriptor) => {
-    const info = orElse(() => readFileSync(descriptor.replace('/fd/', '/fdinfo/'), 'latin1'), '');
-    const [, position = '0', octal = '0'] = /^pos:\s*(\d+)\nflags:\s*(\d+)/.exec(info) ?? [];
-    const flags = Number.parseInt(octal, 8);
-    if ((flags & (constants.O_WRONLY | constants.O_RDWR)) === 0 || targetOf(descriptor) !== path) return [];
-    return [{ is_append: (flags & constants.O_APPEND) !== 0, position: Number(position) }];
+function addMappings(mappings: Mappings, folder: string): void {
+  let text = read(`${folder}/maps`);
+  // The first thread has no memory once it has exited.
+  if (text === '') for (const task of namesIn(`${folder}/task`)) text ||= read(`${folder}/task/${task}/maps`);
+  for (const [, write, inode = '', path = ''] of text.matchAll(SHARED_MAPPING))
+    for (const key of [inode, path])
+      mappings.shared.set(key, write === 'w' || mappings.shared.get(key) === true);
+  if (text.includes(' /[aio]')) mappings.unseen_writes = 'the program uses Linux AIO';
+  else if (text.includes(RING) && mayWriteDirectly(folder))
+    mappings.unseen_writes = 'the program uses io_uring with direct I/O';
+}
+
+/** A direct write of io_uring completes without an event on older kernels, and on a polled ring. */
+function mayWriteDirectly(folder: string): boolean {
+  return namesIn(`${folder}/fd`).some((fd) => {
+    const target = linkTarget(`${folder}/fd/${fd}`);
+    const info = target === RING || target.startsWith('/') ? read(`${folder}/fdinfo/${fd}`) : '';
+    const flags = Number.parseInt(/^flags:\s*(\d+)/m.exec(info)?.[1] ?? '0', 8);
+    // The flags of a file that is registered with a ring are not visible.
+    return (flags & constants.O_DIRECT) !== 0 || /^UserFiles:\s*[1-9]/m.test(info);
   });
 }
 
-/** Returns the inode numbers of the open files, under whatever name they were opened. */
-export function openInodes(pids: readonly number[]): Set<string> {
-  const files = [...descriptorsOf(pids)].filter((descriptor) => targetOf(descriptor).startsWith('/'));
-  return new Set(files.map((file) => orElse(() => String(statSync(file, { bigint: true }).ino), '')));
-}
-
-/** Returns the files below `directory` that have a writable shared mapping. */
-export function mappedFiles(pids: readonly number[], directory: string): Set<string> {
-  const paths = pids.flatMap((pid) => {
-    const maps = orElse(() => readFileSync(`/proc/${pid}/maps`, 'latin1'), '');
-    return Array.from(maps.matchAll(/^\S+ .w.s \S+ \S+ \d+ +(.*)$/gm), ([, path = '']) => path);
-  });
-  return new Set(paths.filter((path) => path.startsWith(`${directory}/`)));
-}
-
-/** Whether no thread of the processes can execute. */
+/**
+ * Whether no thread of the processes, which were sent SIGSTOP, can execute. A thread in an uninterruptible
+ * system call stops when that returns, provided that its process has begun to stop or has no other thread.
+ */
 export function areStopped(pids: readonly number[]): boolean {
-  return pids.every((pid) =>
-    orElse(() => readdirSync(`/proc/${pid}/task`), []).every((task) => {
-      const stat = orElse(() => readFileSync(`/proc/${pid}/task/${task}/stat`, 'latin1'), ') X');
-      return !/^[RS]/.test(stat.slice(stat.lastIndexOf(')') + 2));
-    }),
-  );
+  return pids.every((pid) => {
+    const states = namesIn(`/proc/${pid}/task`).map((task) => {
+      const stat = read(`/proc/${pid}/task/${task}/stat`);
+      return stat.charAt(stat.lastIndexOf(')') + 2);
+    });
+    return /^(D|[ZX]*|[DZX]*[Tt][TtDZX]*)$/.test(states.join(''));
+  });
 }

@@ -1,20 +1,31 @@
-import { readlinkSync, type BigIntStats } from 'node:fs';
+import { closeSync, constants, fstatSync, opendirSync, readlinkSync, type BigIntStats } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { KeepError } from '../common/errors.js';
 import { directoryMutants as mutants } from '../common/mutants.js';
 import type { Work } from '../common/work.js';
 import { MAX_MTIME_MS, PERMISSION_BITS, type Attributes, type FileType } from '../store/records.js';
 import { isSharedMemory } from './ignore.js';
-import { isWithin, list, lstat, raw, shown, stampOf, typeOf } from './paths.js';
-import type { Node, Tree } from './tree.js';
+import {
+  accessing,
+  identityOf,
+  isRealDirectory,
+  isWithin,
+  list,
+  lstat,
+  openFile,
+  raw,
+  shown,
+  stampOf,
+  typeOf,
+  unlessGone,
+} from './paths.js';
+import type { Link, Node, Tree } from './tree.js';
 
 export interface ScannerOptions {
   readonly tree: Tree;
   /** Returns the inode number for a new file, directory or link. */
-  readonly newId: (path: string, type: FileType) => number;
-  /** Whether a file may have changed although its stamp has not. */
-  readonly isRacy: (node: Node) => boolean;
-  readonly onNewFile: (node: Node, path: string, stats: BigIntStats) => void;
+  readonly newId: (link: Link, path: string, type: FileType) => number;
+  readonly onNewFile: (stats: BigIntStats) => void;
   readonly onOutsideLink: (path: string, target: string) => void;
 }
 
@@ -45,54 +56,70 @@ export class Scanner {
     for (let has_progress = true; has_progress;) {
       has_progress = false;
       for (const directory of new Set([...tree.unlisted, ...tree.dirty_names.keys()])) {
-        if (visited.has(directory) || tree.locate(directory) === undefined) continue;
+        if (visited.has(directory) || !(yield* this.#visit(directory))) continue;
         visited.add(directory);
         has_progress = true;
-        if (tree.unlisted.has(directory)) this.#list(directory);
-        yield* this.#examineAll(directory);
       }
     }
     for (const directory of [...tree.unlisted, ...tree.dirty_names.keys()])
       if (!visited.has(directory)) tree.markLinks(directory);
   }
 
-  /** D3: the watch precedes the listing, so that no new name is missed. */
-  #list(directory: Node): void {
+  /**
+   * Returns false if the directory is not at its path. D3: its names are examined through a descriptor, so a
+   * concurrent rename of an ancestor cannot make them appear deleted.
+   */
+  *#visit(directory: Node): Work<boolean> {
     const { tree } = this.#options;
-    const path = tree.pathOf(directory) ?? '';
-    tree.watch(directory, path);
-    const names = mutants.new_directory_unlisted ? [] : list(path);
-    const found = tree.locate(directory);
-    if (found === undefined) return;
+    const path = tree.pathOf(directory);
+    if (path === undefined) return false;
+    const fd = accessing(path, () => openFile(path, constants.O_RDONLY | constants.O_DIRECTORY));
+    if (fd === undefined) return false;
+    try {
+      const stats = fstatSync(fd, { bigint: true });
+      if (identityOf(stats) !== directory.identity || stats.dev !== tree.device) return false;
+      if (tree.unlisted.has(directory)) accessing(path, () => this.#list(directory, fd));
+      yield* this.#examineAll(directory, fd);
+      return true;
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  /** D3: the watch precedes the listing, so that no new name is missed. */
+  #list(directory: Node, fd: number): void {
+    const { tree } = this.#options;
+    tree.watches.add(directory, fd);
+    const names = mutants.new_directory_unlisted ? [] : list(`/proc/self/fd/${fd}`);
     tree.unlisted.delete(directory);
-    this.attributes.set(directory, attributesOf('directory', found.stats));
+    this.attributes.set(directory, attributesOf('directory', fstatSync(fd, { bigint: true })));
     for (const name of [...names, ...(directory.entries?.keys() ?? [])]) tree.markName(directory, name);
   }
 
-  *#examineAll(directory: Node): Work {
+  *#examineAll(directory: Node, fd: number): Work {
     const { tree } = this.#options;
     const names = tree.dirty_names.get(directory) ?? new Map<string, boolean>();
-    const examined: string[] = [];
+    const unlinked = this.unlinked.size;
     for (const name of Array.from(names.keys())) {
-      const path = tree.pathOf(directory);
-      if (path === undefined) break;
-      this.#examine(directory, name, `${path}/${name}`, names.get(name) === true);
+      const parent = tree.pathOf(directory);
+      if (parent === undefined) break;
+      const [path, handle] = [`${parent}/${name}`, `/proc/self/fd/${fd}/${name}`];
+      accessing(path, () => this.#examine({ directory, name }, path, handle, names.get(name) === true));
       names.delete(name);
-      examined.push(name);
       yield;
     }
-    // If the directory was moved meanwhile, even there and back, some of these were the wrong files. In the
-    // latter case its own event has scheduled another listing.
-    if (tree.locate(directory) === undefined)
-      for (const name of examined) tree.markName(directory, name, true);
     if (names.size === 0) tree.dirty_names.delete(directory);
+    if (this.unlinked.size > unlinked) awaitRenames(fd);
   }
 
-  #examine(directory: Node, name: string, path: string, has_event: boolean): void {
-    const { tree, newId, isRacy, onNewFile } = this.#options;
-    const stats = tree.isIgnored(path) ? undefined : lstat(path);
+  /** `handle` is the path through the directory's descriptor. */
+  #examine(link: Link, path: string, handle: string, has_event: boolean): void {
+    const { tree, newId, onNewFile } = this.#options;
+    const { directory, name } = link;
+    const is_ignored = tree.ignore.matches(path.slice(tree.path.length + 1), () => isRealDirectory(handle));
+    const stats = is_ignored ? undefined : lstat(handle);
     const type = stats && typeOf(stats);
-    if (stats === undefined || type === undefined || (type === 'file' && isSharedMemory(path))) {
+    if (stats === undefined || type === undefined || (type === 'file' && isSharedMemory(handle))) {
       this.#setName(directory, name, undefined);
       return;
     }
@@ -104,24 +131,22 @@ export class Scanner {
     // Only a bind mount can show the root below itself.
     if (known === tree.root)
       throw new KeepError('unsupported', `${shown(path)} is a mount point. Unmount it`);
-    const node = known ?? tree.add(newId(path, type), stats);
+    const node = known ?? tree.add(newId(link, path, type), stats);
     const is_moved = known !== undefined && directory.entries?.get(name) !== node;
     this.#setName(directory, name, node);
-    if (type === 'symlink') this.#readLink(node, path, stats);
+    if (type === 'symlink') this.#readLink(node, path, handle, stats);
     else if (type === 'directory') {
       if (is_moved && tree.ignore.is_anchored) tree.markSubtree(node);
     } else {
-      if (known === undefined || has_event || node.stamp !== stampOf(stats) || isRacy(node))
-        tree.dirty_files.add(node);
-      // Last, because it throws at the inotify limit.
-      if (known === undefined) onNewFile(node, path, stats);
+      if (known === undefined || has_event || node.stamp !== stampOf(stats)) tree.dirty_files.add(node);
+      if (known === undefined) onNewFile(stats);
     }
   }
 
-  #readLink(node: Node, path: string, stats: BigIntStats): void {
+  #readLink(node: Node, path: string, handle: string, stats: BigIntStats): void {
     const { tree, onOutsideLink } = this.#options;
     try {
-      const target = readlinkSync(raw(path), 'latin1');
+      const target = readlinkSync(raw(handle), 'latin1');
       this.attributes.set(node, attributesOf('symlink', stats, target));
       node.stamp = stampOf(stats);
       if (!isWithin(resolve(dirname(path), target), tree.path)) onOutsideLink(path, target);
@@ -140,7 +165,18 @@ export class Scanner {
     const before = tree.setName(directory, name, node);
     this.names.set(directory, (this.names.get(directory) ?? new Set<string>()).add(name));
     if (before !== undefined) this.unlinked.add(before);
-    // A write through the removed name may be reported only now, and the file may have other names.
-    if (before?.type === 'file') tree.dirty_files.add(before);
+  }
+}
+
+/**
+ * A rename is visible before its events are queued, but holds the locks of both directories until they are.
+ * Reading a directory takes its lock, so the round learns where a file has moved before it counts as deleted.
+ */
+function awaitRenames(fd: number): void {
+  const entries = unlessGone(() => opendirSync(`/proc/self/fd/${fd}`, { bufferSize: 1 }));
+  try {
+    entries?.readSync();
+  } finally {
+    entries?.closeSync();
   }
 }

@@ -1,12 +1,12 @@
-import { readFileSync, watch, type BigIntStats, type FSWatcher } from 'node:fs';
-import { setImmediate as turn } from 'node:timers/promises';
-import { hasCode } from '../../common/errors.js';
+import type { BigIntStats } from 'node:fs';
 import { KeepError } from '../common/errors.js';
 import { directoryMutants as mutants } from '../common/mutants.js';
 import { ROOT } from '../store/inode-table.js';
 import type { FileType } from '../store/records.js';
 import type { IgnoreRules } from './ignore.js';
-import { identityOf, isRealDirectory, isGone, lstat, raw, shown, stampOf, typeOf } from './paths.js';
+import { IN } from './inotify.js';
+import { identityOf, isRealDirectory, lstat, shown, stampOf, typeOf } from './paths.js';
+import { Watches } from './watches.js';
 
 /** A file, directory or link in the local directory, as last seen. */
 export class Node {
@@ -18,6 +18,8 @@ export class Node {
   stamp: string;
   /** Identifies the replicated contents that the file had at `stamp`; undefined if that is not known. */
   content: string | undefined;
+  /** The number of its inotify watch; 0 if it has none. */
+  watch = 0;
   /** A single name is stored without an array, which would double the size of most nodes. */
   #parent: Node | readonly Link[] = NO_LINKS;
   #name = '';
@@ -51,14 +53,6 @@ const NO_LINKS: readonly Link[] = [];
 /** Only a tree that is being rearranged has longer chains, which may be cycles. */
 const MAX_DEPTH = 2_048;
 
-function inotifyLimit(name: string, fallback: number): number {
-  try {
-    return Number(readFileSync(`/proc/sys/fs/inotify/${name}`, 'latin1'));
-  } catch {
-    return fallback;
-  }
-}
-
 /**
  * The local directory as last seen, and the parts of it that inotify has reported changed since. The checkout
  * maintains it on a replica and hands it to the capture at promotion, so a failover reads no files.
@@ -76,13 +70,15 @@ export class Tree {
   readonly dirty_files = new Set<Node>();
   /** The directories that must be watched and listed again. */
   readonly unlisted = new Set<Node>();
-  /** `names`: libuv reports an event about a watched node itself under the name that its first watch had. */
-  readonly #watches = new Map<Node, { readonly watcher: FSWatcher; readonly names: readonly string[] }>();
-  readonly max_watches = inotifyLimit('max_user_watches', Infinity);
-  readonly #half_queue = Math.ceil(inotifyLimit('max_queued_events', 16_384) / 2);
-  /** The events in this turn of the event loop, and the watches closed in it. */
-  #burst = 0;
-  /** Called for each event, with false if it concerns an ignored path. */
+  readonly watches: Watches<Node>;
+  /**
+   * Collected only for a capture: the files that were opened, with true for those that a writer has closed or
+   * whose events may be missing.
+   */
+  opened: Map<Node, boolean> | undefined;
+  /** Set when events were lost. */
+  has_overflowed = false;
+  /** Called for each event that may be a change, with false if it concerns an ignored path. */
   onEvent: (is_relevant: boolean) => void = () => undefined;
 
   constructor(path: string, ignore: IgnoreRules) {
@@ -92,14 +88,11 @@ export class Tree {
     this.ignore = ignore;
     this.device = stats.dev;
     this.root = this.add(ROOT, stats);
+    this.watches = new Watches((node, mask, name) => this.#note(node, mask, name));
   }
 
   get size(): number {
     return this.#by_identity.size;
-  }
-
-  get watches(): number {
-    return this.#watches.size;
   }
 
   get nodes(): MapIterator<Node> {
@@ -159,7 +152,8 @@ export class Tree {
       }
       this.#by_identity.delete(next.identity);
       if (this.#by_id.get(next.id) === next) this.#by_id.delete(next.id);
-      this.unwatch(next);
+      this.watches.remove(next);
+      this.opened?.delete(next);
       for (const set of [this.dirty_names, this.dirty_files, this.unlisted]) set.delete(next);
       onForgotten?.(next);
     }
@@ -219,84 +213,51 @@ export class Tree {
     }
   }
 
-  /** Starts or renews the watch on a node. It follows the inode, wherever that is moved. */
-  watch(node: Node, path: string): void {
-    const own_name = path.slice(path.lastIndexOf('/') + 1);
-    // If the inode number was reused, this is the first watch of another inode.
-    const names = [...new Set([this.#watches.get(node)?.names[0] ?? own_name, own_name])];
-    let watcher: FSWatcher;
-    try {
-      watcher = watch(raw(path), { encoding: 'latin1', persistent: false }, (kind, name) => {
-        this.#count();
-        if (node.entries === undefined) this.dirty_files.add(node);
-        this.onEvent(node.entries === undefined || this.#note(node, name ?? '', kind === 'change', names));
-      });
-    } catch (error) {
-      // The event that reports the removal brings the caller back here.
-      if (isGone(error)) return;
-      throw hasCode(error, 'ENOSPC') || hasCode(error, 'EMFILE') ? new WatchLimitError(path, error) : error;
+  /** The files whose changes cause no event. */
+  unwatchedFiles(): Node[] {
+    return [...this.nodes].filter(({ type, watch }) => type === 'file' && watch === 0);
+  }
+
+  #note(node: Node | undefined, mask: number, name: string): void {
+    if (node === undefined) this.#noteOverflow();
+    else if (node.entries !== undefined) this.onEvent(this.#noteName(node, mask, name));
+    else if (mask === IN.open) this.opened?.set(node, this.opened.get(node) === true);
+    else {
+      const is_write = (mask & (IN.modify | IN.attrib)) !== 0;
+      if (is_write || this.opened === undefined) this.dirty_files.add(node);
+      else this.opened.set(node, true);
+      this.onEvent(true);
     }
-    this.unwatch(node);
-    this.#watches.set(node, { watcher: watcher.on('error', () => this.markSubtree(this.root)), names });
   }
 
   /** Returns false for an ignored path. */
-  #note(directory: Node, name: string, is_write: boolean, own_names: readonly string[]): boolean {
-    // An event about the directory itself has its name. If it was deleted, another may have its identity.
-    if (own_names.includes(name)) this.unlisted.add(directory);
+  #noteName(directory: Node, mask: number, name: string): boolean {
     const child = directory.entries?.get(name);
     // An event does not report the type, so a name that is ignored only as a directory must be examined.
-    if (child === undefined && this.isIgnored(`${this.pathOf(directory) ?? ''}/${name}`, 'file'))
+    if (
+      name !== '' &&
+      child === undefined &&
+      this.isIgnored(`${this.pathOf(directory) ?? ''}/${name}`, 'file')
+    )
       return false;
-    if (is_write && child?.type === 'file') this.dirty_files.add(child);
+    // The directory has a new mode, or was deleted, after which another may have its identity.
+    if (name === '') this.unlisted.add(directory);
+    else if (mask === IN.attrib && child?.type === 'file') this.dirty_files.add(child);
     else this.markName(directory, name, true);
     return true;
   }
 
-  isWatched(node: Node): boolean {
-    return this.#watches.has(node);
-  }
-
-  unwatch(node: Node): void {
-    this.#watches.get(node)?.watcher.close();
-    if (!this.#watches.delete(node)) return;
-    // Closing a watch queues an event that libuv does not pass on.
-    this.#count();
-  }
-
-  /**
-   * D4: libuv drops IN_Q_OVERFLOW, but it empties the queue in one turn of the event loop. A burst of half the
-   * queue's length therefore counts as an overflow, after which everything is examined.
-   */
-  #count(): void {
-    if (this.#burst++ === 0) setImmediate(() => (this.#burst = 0));
-    if (this.#burst !== this.#half_queue || mutants.overflow_unnoticed) return;
+  /** D4: every directory is listed again, and every file is checked as if it had been opened. */
+  #noteOverflow(): void {
+    if (mutants.overflow_unnoticed) return;
+    this.has_overflowed = true;
     this.markSubtree(this.root);
+    for (const node of this.nodes) if (node.type === 'file') this.opened?.set(node, true);
     this.onEvent(true);
-  }
-
-  /**
-   * D1: resolves when all events of system calls that have returned are processed. The kernel queues an event
-   * before the call returns, and two turns include one complete poll phase.
-   */
-  async drain(): Promise<void> {
-    await turn();
-    await turn();
   }
 
   close(): void {
     this.onEvent = () => undefined;
-    for (const { watcher } of this.#watches.values()) watcher.close();
-  }
-}
-
-export class WatchLimitError extends KeepError {
-  constructor(path: string, cause: unknown) {
-    const limit = hasCode(cause, 'EMFILE') ? 'max_user_instances=1024' : 'max_user_watches=1048576';
-    super(
-      'unreadable',
-      `cannot watch ${shown(path)}: the inotify limit is reached. Raise it as root: sysctl -w fs.inotify.${limit}`,
-      { cause },
-    );
+    this.watches.close();
   }
 }

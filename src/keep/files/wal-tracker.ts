@@ -1,115 +1,198 @@
-import { closeSync } from 'node:fs';
+import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import { directoryMutants as mutants } from '../common/mutants.js';
 import type { Work } from '../common/work.js';
+import { FrameChain } from '../sqlite/frame-chain.js';
 import { FRAME, FRAME_HEADER_BYTES, frameOffset, WAL_HEADER_BYTES } from '../sqlite/wal-frames.js';
-import { WalIndex } from '../sqlite/wal-index.js';
+import { WalIndex, type Sums } from '../sqlite/wal-index.js';
 import { openFile, readAt } from './paths.js';
 
 /** Offsets in the WAL header. The first salt is incremented at each reset. */
-const HEADER = { page_size: 8, salts: 16 } as const;
+const HEADER = { magic: 0, page_size: 8, salts: 16 } as const;
+const LITTLE_ENDIAN_MAGIC = 0x377f0682;
 
 const FRAMES_PER_STEP = 128;
 
 export type Range = readonly [start: number, end: number];
 
+/** Some ranges of a file, and everything after `from`. */
+export interface Extent {
+  readonly ranges: readonly Range[];
+  readonly from: number;
+}
+
+/** Compares a range of a file of `size` bytes, and passes on the bytes that the store will hold. */
+export type Compare = (range: Range, size: number, onBytes: (bytes: Buffer, offset: number) => void) => Work;
+
 /** The fields of the wal-index at one instant. */
 interface Sample {
   readonly salts: bigint;
-  /** The number of committed frames, and SQLite's commit counter. */
+  /** The number of committed frames, the checksums of the last one, and SQLite's commit counter. */
   readonly frames: number;
+  readonly sums: Sums;
   readonly changes: number;
-  /** The number of frames that a checkpoint has begun to copy. */
+  /** The number of frames that a checkpoint has begun to copy, and that it has copied. */
   readonly attempted: number;
+  readonly copied: number;
+}
+
+/** The pages that checkpoints of some frames write, and the smallest size to which they truncate the database. */
+class Pages {
+  readonly numbers = new Set<number>();
+  smallest = Infinity;
+
+  /** `size` is 0 except in a commit frame. */
+  add(page: number, size: number): void {
+    this.numbers.add(page);
+    if (size !== 0) this.smallest = Math.min(this.smallest, size);
+  }
 }
 
 /**
  * D7: narrows the comparison of a SQLite database in WAL mode, whose two files are replicated like any others.
  * Committed frames do not change until the WAL is reset, and a checkpoint writes only pages that have frames.
- * The tracker takes no lock, so it can miss frames. SQLite's commit counter reveals that, and the database is
- * then compared in full.
+ * The tracker takes no lock, so it can miss frames. It then has the database compared in full.
  */
 export class WalTracker {
+  readonly #index_path: () => string;
   readonly #header = Buffer.alloc(WAL_HEADER_BYTES);
   readonly #frame = Buffer.alloc(FRAME_HEADER_BYTES);
-  /** The wal-index before the last scan. Its committed frames have been compared. */
-  #sample: Sample | undefined;
+  /** The wal-index before the last scan. The store will hold its committed frames, with valid checksums. */
+  #verified: Sample | undefined;
+  /** The last sample, and the last one before the last valid cut. */
+  #latest: Sample | undefined;
+  #baseline: Sample | undefined;
   #page_size = 0;
   /** The pages with frames since the last reset, and those before it, until the next valid cut. */
-  #pages = new Set<number>();
-  readonly #earlier = new Set<number>();
-  /** Whether the last scan succeeded, and whether every frame since the last commit to the log was seen. */
-  #is_current = false;
+  #pages = new Pages();
+  #earlier: Pages[] = [];
+  /** Whether every frame since the last valid cut was seen. */
   #is_complete = false;
+  /** Whether each commit frame is one commit. Without powersafe overwrite, SQLite repeats it as padding. */
+  #is_counting = true;
+  /** Whether a scan has seen the WAL as it was last read. The reader clears this before it reads the WAL. */
+  is_current = false;
 
-  /** Returns the range of the WAL that may have changed, or undefined if it may be anywhere. */
-  *scan(fd: number, size: number, index_path: string): Work<Range | undefined> {
-    const [before, sample] = [this.#sample, sampleIndex(index_path)];
-    const header = readAt(fd, this.#header, 0);
-    const page_size = header.readUInt32BE(HEADER.page_size);
-    this.#is_current = false;
-    if (sample?.salts !== header.readBigUInt64LE(HEADER.salts) || !isPageSize(page_size)) return undefined;
-    const is_same = before?.salts === sample.salts && before.frames <= sample.frames;
-    const is_next = before !== undefined && page_size === this.#page_size && follows(before, sample);
-    const rest = is_next ? yield* this.#read(fd, size, before, before.frames, Infinity) : undefined;
-    if (!is_same) {
-      for (const page of this.#pages) this.#earlier.add(page);
-      this.#pages = new Set();
-    }
-    this.#page_size = page_size;
-    const first = is_same ? before.frames : 0;
-    const { last, commits } = yield* this.#read(fd, size, sample, first, sample.frames);
-    const is_gapless =
-      rest !== undefined &&
-      rest.next_salts !== sample.salts &&
-      rest.commits + commits === (sample.changes - (before?.changes ?? 0)) >>> 0;
-    if (!is_same && !is_gapless && !mutants.missed_frames_unnoticed) this.#is_complete = false;
-    // `size` is older than the sample, and the caller compares nothing beyond it.
-    const whole = Math.floor((size - WAL_HEADER_BYTES) / (FRAME_HEADER_BYTES + page_size));
-    this.#sample = { ...sample, frames: Math.max(0, Math.min(sample.frames, last, whole)) };
-    this.#is_current = true;
-    return [first === 0 ? 0 : frameOffset(first + 1, page_size), frameOffset(last + 1, page_size)];
+  constructor(index_path: () => string) {
+    this.#index_path = index_path;
   }
 
-  /** Notes the pages of the frames after `first` that have the sample's salts. Counts commits up to `limit`. */
-  *#read(
+  /** The number of resets since the last valid cut. After each, the database must be read. */
+  get resets(): number {
+    return this.#earlier.length;
+  }
+
+  /** Compares the frames that may have changed. Returns undefined if the WAL must be compared in full. */
+  *scan(fd: number, compare: Compare): Work<BigIntStats | undefined> {
+    const [before, sample] = [this.#verified, this.#sample()];
+    // The size must include every frame that the sample counts.
+    const stats = fstatSync(fd, { bigint: true });
+    const size = Number(stats.size);
+    const page_size = sample && this.#pageSizeIf(fd, sample);
+    if (sample === undefined || page_size === undefined) return undefined;
+    const is_same = before?.salts === sample.salts && before.frames <= sample.frames;
+    const is_next = before !== undefined && page_size === this.#page_size && follows(before, sample);
+    const rest = is_next ? yield* this.#readHeaders(fd, size, before, this.#pages) : undefined;
+    this.#page_size = page_size;
+    const pages = is_same ? this.#pages : new Pages();
+    let commits = 0;
+    const chain = new FrameChain({
+      ...(is_same ? { first: before.frames, sums: before.sums } : { first: 0, sums: [0, 0] }),
+      page_size,
+      salts: sample.salts,
+      last: sample.frames,
+      onFrame: (page, size) => (pages.add(page, size), (commits += Number(size !== 0))),
+    });
+    // A commit is published in the wal-index after its last event, so later frames are replicated too.
+    const { last } = yield* this.#readHeaders(fd, size, sample, pages);
+    yield* compare([chain.start, frameOffset(last + 1, page_size)], size, (bytes, at) =>
+      chain.add(bytes, at),
+    );
+    // A reset rewrites the header before any frame.
+    if (this.#pageSizeIf(fd, sample) === undefined || !chain.endsIn(sample.sums))
+      return (this.#verified = undefined);
+    const counted = (sample.changes - (before?.changes ?? 0)) >>> 0;
+    if (is_same) this.#is_counting &&= commits <= counted;
+    else this.#begin(pages, rest?.next_salts !== sample.salts && rest?.commits === counted - commits);
+    this.#verified = sample;
+    this.is_current = true;
+    return stats;
+  }
+
+  /** Starts a generation. `is_gapless`: the last frames of the previous one were still there. */
+  #begin(pages: Pages, is_gapless: boolean): void {
+    if (this.#baseline !== undefined) this.#earlier.push(this.#pages);
+    this.#pages = pages;
+    if (!(is_gapless && this.#is_counting) && !mutants.missed_frames_unnoticed) this.#is_complete = false;
+  }
+
+  /** Returns the page size if the WAL's header belongs to the generation of `sample`. */
+  #pageSizeIf(fd: number, { salts }: Sample): number | undefined {
+    const header = readAt(fd, this.#header, 0);
+    const page_size = header.readUInt32BE(HEADER.page_size);
+    const is_valid = header.readUInt32BE(HEADER.magic) === LITTLE_ENDIAN_MAGIC && isPageSize(page_size);
+    return is_valid && header.readBigUInt64LE(HEADER.salts) === salts ? page_size : undefined;
+  }
+
+  /** Notes the pages of the frames that follow those of a sample and have its salts. */
+  *#readHeaders(
     fd: number,
     size: number,
-    { salts }: Sample,
-    first: number,
-    limit: number,
+    { salts, frames }: Sample,
+    pages: Pages,
   ): Work<{ last: number; commits: number; next_salts?: bigint }> {
-    for (let last = first, commits = 0; ; last++) {
+    for (let last = frames, commits = 0; ; last++) {
       const offset = frameOffset(last + 1, this.#page_size);
       if (offset + FRAME_HEADER_BYTES > size) return { last, commits };
       const frame = readAt(fd, this.#frame, offset);
       const next_salts = frame.readBigUInt64LE(FRAME.salts);
       if (next_salts !== salts) return { last, commits, next_salts };
-      this.#pages.add(frame.readUInt32BE(FRAME.page));
-      if (last < limit && frame.readUInt32BE(FRAME.size) !== 0) commits++;
+      pages.add(frame.readUInt32BE(FRAME.page), frame.readUInt32BE(FRAME.size));
+      if (frame.readUInt32BE(FRAME.size) !== 0) commits++;
       if (last % FRAMES_PER_STEP === FRAMES_PER_STEP - 1) yield;
     }
-  }
-
-  /** Whether the WAL has not been reset since the last scan. */
-  isSameGeneration(fd: number): boolean {
-    return readAt(fd, this.#header, 0).readBigUInt64LE(HEADER.salts) === this.#sample?.salts;
   }
 
   /**
    * Returns the ranges of the database that checkpoints may have changed, or undefined if it must be compared
    * in full. A write without a checkpoint did not come from SQLite.
    */
-  checkpointed(index_path: string): Range[] | undefined {
-    const has_checkpoint = this.#earlier.size > 0 || (sampleIndex(index_path)?.attempted ?? 0) > 0;
-    const pages = [...new Set([...this.#earlier, ...this.#pages])].sort((a, b) => a - b);
-    if (!this.#is_current || !this.#is_complete || !has_checkpoint) return undefined;
-    return pages.map((page) => [(page - 1) * this.#page_size, page * this.#page_size]);
+  checkpointed(): Extent | undefined {
+    const [before, now] = [this.#baseline, this.#sample()];
+    const has_checkpoint =
+      before !== undefined &&
+      now !== undefined &&
+      (before.salts !== now.salts || before.copied < now.attempted || this.resets > 0);
+    this.#is_complete &&= this.is_current && has_checkpoint;
+    if (!this.#is_complete) return undefined;
+    const generations = [...this.#earlier, this.#pages];
+    const pages = [...new Set(generations.flatMap(({ numbers }) => [...numbers]))].sort((a, b) => a - b);
+    return {
+      ranges: pages.map((page) => [(page - 1) * this.#page_size, page * this.#page_size]),
+      from: Math.min(...generations.map(({ smallest }) => smallest)) * this.#page_size,
+    };
   }
 
   /** A valid cut has the database as it is, so later checkpoints copy only frames that a scan sees. */
   committed(): void {
-    this.#is_complete = this.#is_current;
-    this.#earlier.clear();
+    this.#is_complete = this.is_current;
+    this.#baseline = this.#latest;
+    this.#earlier = [];
+  }
+
+  #sample(): Sample | undefined {
+    let fd: number | undefined;
+    try {
+      fd = openFile(this.#index_path());
+      const index = fd === undefined ? undefined : new WalIndex(fd);
+      if (index?.refresh() !== true) return undefined;
+      const { salts, frames, sums, changes, attempted, copied } = index;
+      return (this.#latest = { salts, frames, sums, changes, attempted, copied });
+    } catch {
+      // The file is not a readable wal-index.
+      return undefined;
+    } finally {
+      if (fd !== undefined) closeSync(fd);
+    }
   }
 }
 
@@ -125,20 +208,4 @@ function follows(before: Sample, after: Sample): boolean {
     return bytes.readUInt32BE();
   };
   return (counterOf(before) + 1) >>> 0 === counterOf(after);
-}
-
-function sampleIndex(path: string): Sample | undefined {
-  const fd = openFile(path);
-  if (fd === undefined) return undefined;
-  try {
-    const index = new WalIndex(fd);
-    if (!index.refresh()) return undefined;
-    const { salts, frames, changes, attempted } = index;
-    return { salts, frames, changes, attempted };
-  } catch {
-    // The file is not a wal-index.
-    return undefined;
-  } finally {
-    closeSync(fd);
-  }
 }

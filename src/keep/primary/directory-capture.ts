@@ -1,11 +1,21 @@
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { FileChunk } from '../common/log-entries.js';
+import { GROWTH_PER_CUT, type Cut } from '../files/capture.js';
 import type { Program } from '../program/supervisor.js';
+import { PACED_BYTES } from '../proxy/socket-channel.js';
 import type { ControlClient } from '../replica/control.js';
 
-/** The reason for blocked cuts is reported once it has lasted this long. */
-const REPORT_MS = 2_000;
+/** D15: a blocked cut is reported after the first time, and causes a failover after the second. */
+const BLOCKED_REPORT_MS = 2_000;
+const BLOCKED_FAILOVER_MS = 4_000;
+/** A cut that makes progress is only reported. */
+const SLOW_REPORT_MS = 5_000;
+/** A request counts as blocked after this time. A replica process that copies a large file needs seconds. */
+const UNRESPONSIVE_MS = 30_000;
+
+/** D6: without output, cuts take about a tenth of the time at most, however much they must compare again. */
+const REST_MS_PER_BYTE = 3 / 2 ** 20;
 
 /** Without output or events, a cut is requested this often, for the changes that periodic checks find. */
 const IDLE_CUT_MS = 1_000;
@@ -19,6 +29,8 @@ export interface DirectoryCaptureOptions {
   readonly hasLeft: () => boolean;
   /** Why the directory must not be committed yet; undefined if it may. */
   readonly whyHeld: () => Promise<string | undefined>;
+  /** Whether the log has the directory, so that another node could serve from it. */
+  readonly isReplicated: () => boolean;
   readonly onLost: () => void;
   readonly log: Log;
 }
@@ -28,7 +40,16 @@ export class DirectoryCapture {
   readonly #options: DirectoryCaptureOptions;
   #chunks: readonly string[] = [];
   #paused: readonly number[] | undefined;
-  #blocked: { readonly since_ms: number; readonly reason: string; is_logged: boolean } | undefined;
+  /** When the cut in progress began, and when its pending request was sent. */
+  #began_ms: number | undefined;
+  #requested_ms: number | undefined;
+  /** What occupies the cut in progress, and since when it has been blocked. */
+  #activity = '';
+  #blocked: { readonly since_ms: number; readonly reason: string; readonly is_held: boolean } | undefined;
+  /** The stages of this cut that were logged. */
+  readonly #logged = new Set<'slow' | 'blocked' | 'fault'>();
+  #recompared_bytes = 0;
+  #rest_end_ms = -Infinity;
   #is_stopped = false;
   /** When the last cut was requested, if it had no output to cover and found nothing. */
   #idle_ms = -Infinity;
@@ -39,9 +60,24 @@ export class DirectoryCapture {
     this.#options = options;
   }
 
-  /** Why responses have been withheld for some time; undefined if they have not. */
+  /** Why cuts have been blocked for some time; undefined if they have not. */
   get problem(): string | undefined {
-    return this.#blocked?.is_logged === true ? this.#blocked.reason : undefined;
+    return this.#logged.has('blocked') ? this.#blocked?.reason : undefined;
+  }
+
+  /** Why responses have been waiting for seconds for a cut that makes progress. */
+  get delay(): string | undefined {
+    return this.#logged.has('slow') ? `responses are delayed: ${this.#activity}` : undefined;
+  }
+
+  /** D15: why another node should become the primary. */
+  get fault(): string | undefined {
+    return this.#logged.has('fault') ? this.#blocked?.reason : undefined;
+  }
+
+  /** D6: how much of an upload the program may receive per cut. Growing with the file, it keeps the time linear. */
+  get paced_bytes(): number {
+    return Math.max(PACED_BYTES, GROWTH_PER_CUT * this.#recompared_bytes);
   }
 
   /** See `ChangeCapture.poll`. */
@@ -51,7 +87,10 @@ export class DirectoryCapture {
       const held = await whyHeld();
       const now_ms = performance.now();
       const is_quiet = held === undefined && this.#paused === undefined && !hasOutput();
-      if (is_quiet && !control.has_changes && now_ms - this.#idle_ms < IDLE_CUT_MS) return 0;
+      const is_idle = !control.has_changes && now_ms - this.#idle_ms < IDLE_CUT_MS;
+      if (is_quiet && (is_idle || now_ms < this.#rest_end_ms)) return 0;
+      this.#began_ms ??= now_ms;
+      this.#requested_ms = now_ms;
       control.has_changes = false;
       const request = {
         has_output: hasOutput(),
@@ -59,14 +98,15 @@ export class DirectoryCapture {
         is_held: held !== undefined,
         is_final: hasLeft(),
       };
-      const { outcome, chunks, needs_pause, reason } = await control.request('cut', request);
+      const cut = await control.request('cut', request);
+      const { outcome, chunks, needs_pause } = cut;
+      this.#requested_ms = undefined;
       if (this.#is_stopped) return undefined;
       this.#chunks = chunks;
       this.#idle_ms = is_quiet && outcome === 'complete' && chunks.length === 0 ? now_ms : -Infinity;
       this.is_partial = outcome !== 'complete';
       this.#pause(needs_pause && (this.is_partial || chunks.length > 0));
-      if (outcome === 'blocked') this.#block(held ?? reason ?? '');
-      else if (outcome === 'complete') this.#blocked = undefined;
+      this.#note(cut, held);
       return outcome === 'blocked' && chunks.length === 0 ? 'blocked' : chunks.length;
     } catch (error) {
       if (this.#is_stopped) return undefined;
@@ -76,12 +116,42 @@ export class DirectoryCapture {
     }
   }
 
-  #block(reason: string): void {
+  #note({ outcome, chunks, reason = '', recompared_bytes }: Cut, held: string | undefined): void {
     const now_ms = performance.now();
-    if (this.#blocked?.reason !== reason) this.#blocked = { since_ms: now_ms, reason, is_logged: false };
-    if (this.#blocked.is_logged || now_ms - this.#blocked.since_ms < REPORT_MS) return;
-    this.#blocked.is_logged = true;
-    this.#options.log('warn', 'keep-waits', `withholding responses: ${reason}`);
+    this.#activity = reason;
+    this.#recompared_bytes = recompared_bytes ?? this.#recompared_bytes;
+    if (outcome === 'blocked') this.#block(held ?? reason, held !== undefined, now_ms);
+    if (outcome !== 'complete') return;
+    if (chunks.length > 0) this.#rest_end_ms = now_ms + REST_MS_PER_BYTE * this.#recompared_bytes;
+    this.#began_ms = this.#blocked = undefined;
+    this.#logged.clear();
+  }
+
+  /** The stages follow from a repeated result, so that one failure in a long cut causes no failover. */
+  #block(reason: string, is_held: boolean, since_ms: number): void {
+    const { isReplicated } = this.#options;
+    const earlier = this.#blocked?.is_held === is_held ? this.#blocked.since_ms : since_ms;
+    this.#blocked = { since_ms: earlier, reason, is_held };
+    const blocked_ms = performance.now() - earlier;
+    if (blocked_ms >= BLOCKED_REPORT_MS) this.#logOnce('blocked', `withholding responses: ${reason}`);
+    if (blocked_ms >= BLOCKED_FAILOVER_MS && !is_held && isReplicated())
+      this.#logOnce('fault', `failing over if another node is eligible: ${reason}`);
+  }
+
+  #logOnce(stage: 'slow' | 'blocked' | 'fault', text: string): void {
+    if (!this.#logged.has(stage)) this.#options.log('warn', 'keep-waits', text);
+    this.#logged.add(stage);
+  }
+
+  /** Called periodically. */
+  tick(): void {
+    const now_ms = performance.now();
+    const requested_ms = this.#requested_ms ?? now_ms;
+    if (now_ms - requested_ms >= UNRESPONSIVE_MS)
+      this.#block('the replica process does not respond. Check the disks of this node', false, requested_ms);
+    if (now_ms - (this.#began_ms ?? now_ms) < SLOW_REPORT_MS || this.problem !== undefined) return;
+    this.#activity ||= 'the replica process is busy';
+    if (this.#options.hasOutput()) this.#logOnce('slow', `responses are delayed: ${this.#activity}`);
   }
 
   /** D6: pauses the program until the result of the next poll. */

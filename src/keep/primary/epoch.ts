@@ -118,7 +118,7 @@ export class PrimaryEpoch {
 
   /** Why some requests would get no response; undefined if all would. */
   get problem(): string | undefined {
-    return this.source.problem ?? this.#run?.health.problem;
+    return this.source.problem ?? this.directory?.delay ?? this.#run?.health.problem;
   }
 
   /** The file modes of the databases in octal, separated by commas. */
@@ -248,6 +248,7 @@ export class PrimaryEpoch {
   tick(): void {
     const { paths, names, program, isRunning } = this.#options;
     const run = this.#run;
+    this.directory?.tick();
     if (run?.health.is_listening === false) {
       const written_ms = Math.max(...paths.map(lastWrite_ms));
       if (written_ms !== run.written_ms || this.capture.count > 0) run.health.noteProgress();

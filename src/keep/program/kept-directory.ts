@@ -16,6 +16,7 @@ import {
   readDirectoryMarker,
   statePathOf,
 } from '../files/state-directory.js';
+import { MAX_WATCH_SHARE } from '../files/watches.js';
 import {
   ReplicaUnavailableError,
   type ControlClient,
@@ -49,7 +50,6 @@ export interface KeptDirectoryOptions {
 
 const MIB = 2 ** 20;
 const PROGRESS_MS = 5_000;
-const MAX_WATCH_SHARE = 0.8;
 /** A directory with this many subdirectories counts as having files. */
 const MAX_SEARCHED = 1_000;
 /** A migration is abandoned after this many interrupted copies, because each pauses the service. */
@@ -212,7 +212,8 @@ export class KeptDirectory {
     const marker = readDirectoryMarker(state_path);
     const { path, databases, patterns: ignore } = this;
     const is_own = marker !== undefined && isOwn(marker);
-    return { path, state_path, ignore, private_paths: this.#private_paths, databases, is_own, ...cluster() };
+    const paths = { path, state_path, configured_path: this.#options.path };
+    return { ...paths, ignore, private_paths: this.#private_paths, databases, is_own, ...cluster() };
   }
 
   /** Resolves to false if the replica is not in `epoch`. */
@@ -261,14 +262,7 @@ export class KeptDirectory {
         this.#has_files = true;
         this.#has_files = hasFiles(toBytePath(this.path), this.#rules, this.#replicated.map(toBytePath));
       } else if (is_replica && !is_shared) await control.request('follow', this.#settings);
-      const { watch_problem } = this.#status ?? {};
       this.#status = await control.request('status', { pids: pids(), entry: cluster().entry });
-      if (watch_problem === undefined && this.#has_tree && this.#status.watch_problem !== undefined)
-        log(
-          'warn',
-          'keep-watches',
-          `failing over if another node is eligible: ${this.#status.watch_problem}`,
-        );
       this.#problem = this.#status.problem;
       this.#logStatus(this.#status);
     } catch (error) {
@@ -298,13 +292,13 @@ export class KeptDirectory {
     }
     if (this.#has_warned || max_watches === null || watches < MAX_WATCH_SHARE * max_watches) return;
     this.#has_warned = true;
-    const text = `${path} uses ${watches} of ${max_watches} inotify watches; this node cannot be the primary when they run out. Raise the limit as root: sysctl -w fs.inotify.max_user_watches=${4 * max_watches}`;
+    const text = `${path} uses ${watches} of ${max_watches} inotify watches; as the primary, this node checks every further file before each response. Raise the limit as root: sysctl -w fs.inotify.max_user_watches=${4 * max_watches}`;
     log('warn', 'keep-watches', text);
   }
 
-  /** A full volume or the inotify limit, which are reasons to fail over from the primary too. */
+  /** A full volume, which is a reason to fail over from the primary too. */
   get shortage(): string | undefined {
-    return this.#space.problem ?? (this.#has_tree ? this.#status?.watch_problem : undefined);
+    return this.#space.problem;
   }
 
   /** Why this node's directory cannot be brought up to date. */

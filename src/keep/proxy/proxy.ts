@@ -49,7 +49,7 @@ export interface ProxySettings {
 export interface ProxyOptions
   extends
     ProxySettings,
-    Pick<RouterOptions, 'upstream' | 'isProgram' | 'listenerOf' | 'onOutput' | 'isPaced' | 'peers'> {
+    Pick<RouterOptions, 'upstream' | 'isProgram' | 'listenerOf' | 'onOutput' | 'pacedBytes' | 'peers'> {
   /** By front. */
   readonly listen: readonly Address[];
   readonly max_connections: number;

@@ -15,7 +15,7 @@ const SHORT_READ_BUFFER = READ_BUFFER.subarray(0, BLOCK_BYTES);
 
 /**
  * Socket buffers hold about 10 MB, which a program writes to disk faster than it can be paused. All responses
- * would wait for that backlog, so a paced connection sends this much and then waits for the gate.
+ * would wait for that backlog, so a paced connection sends at least this much and then waits for the gate.
  */
 export const PACED_BYTES = 512 * 1024;
 
@@ -24,8 +24,8 @@ export interface Gate {
   readonly limits: ProxyLimits;
   /** Called for each read, and with 0 bytes for the end or a reset. `send` passes it on. */
   readonly onOutput: (bytes: number, send: () => void) => void;
-  /** Whether the data that clients send to the program is paced by replication. */
-  readonly isPaced?: () => boolean;
+  /** How much a client may send to the program per round of replication; undefined if that is not limited. */
+  readonly pacedBytes?: () => number | undefined;
 }
 
 /**
@@ -117,8 +117,8 @@ export class SocketChannel extends Channel {
 
   #pace(bytes: number): void {
     if ((this.#paced_bytes += bytes) < PACED_BYTES || this.#is_pacing) return;
+    if (this.#gate === undefined || this.#paced_bytes < (this.#gate.pacedBytes?.() ?? Infinity)) return;
     this.#paced_bytes = 0;
-    if (this.#gate?.isPaced?.() !== true) return;
     this.#is_pacing = true;
     this.#gate.onOutput(1, () => {
       this.#is_pacing = false;

@@ -14,6 +14,8 @@ export interface DirectorySettings {
   /** The directory with links resolved, and the node's state directory for it. */
   readonly path: string;
   readonly state_path: string;
+  /** The absolute path of the directory as the user named it. */
+  readonly configured_path: string;
   readonly ignore: readonly string[];
   /** Relative paths that belong to the node, such as its data directory. */
   readonly private_paths: readonly string[];
@@ -38,8 +40,6 @@ export interface DirectoryStatus {
   readonly costly: readonly string[];
   readonly staged_bytes: number;
   readonly adopted_bytes?: number | undefined;
-  /** On the primary: set while the inotify limit blocks all cuts. */
-  readonly watch_problem?: string | undefined;
 }
 
 export interface Methods {

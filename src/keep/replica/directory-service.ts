@@ -7,10 +7,12 @@ import { KeepError } from '../common/errors.js';
 import { runSliced, type Work } from '../common/work.js';
 import { Capture, type Cut, type CutRequest } from '../files/capture.js';
 import { Displaced } from '../files/displaced.js';
+import { NO_ABILITIES, testFileSystem, type Abilities } from '../files/file-system.js';
 import { Follower } from '../files/follower.js';
 import { IgnoreRules } from '../files/ignore.js';
 import { toBytePath } from '../files/paths.js';
 import { PinnedDatabase } from '../files/pinned-database.js';
+import { ProgramProcesses } from '../files/program-processes.js';
 import {
   addKnownFiles,
   loadKnownFiles,
@@ -29,6 +31,8 @@ import { sparePath } from './spare-copy.js';
 
 export interface DirectoryServiceOptions {
   readonly replica: Replica;
+  /** The node's process, whose descendants include the program. */
+  readonly node_pid: number;
   readonly notify: (notice: Notice) => void;
   readonly onDamaged: (error: DamagedReplicaError) => void;
 }
@@ -52,14 +56,15 @@ interface Primary {
   readonly epoch: number;
   readonly capture: Capture;
   readonly pins: readonly PinnedDatabase[];
+  readonly processes: ProgramProcesses;
   /** The number of chunks handed to the node. */
   chunks: number;
   /** The events since the last cut. */
   events: number;
   /** Whether the node may skip its polls until it is notified of an event. */
   is_idle: boolean;
-  /** When the backlog was last estimated. */
-  checked_ms: number;
+  /** Runs for a while after each estimate of the backlog. */
+  backlog_timer: NodeJS.Timeout | undefined;
   failure: Error | undefined;
 }
 
@@ -81,6 +86,7 @@ const PROGRAM_LEASE_MS = 6_000;
 
 /** How long a cut waits for the local replica to apply the previous one before it returns without progress. */
 const APPLY_MS = 50;
+const APPLYING = 'the replica process is saving a snapshot or applying earlier changes';
 
 /** Executes the node's requests in the replica process, which owns the store and watches the directory. */
 export class DirectoryService implements Methods, ReplicaListener {
@@ -210,10 +216,15 @@ export class DirectoryService implements Methods, ReplicaListener {
     follower?.stop();
     follower?.checkout.restrict();
     tree.ignore = rulesOf(ignore, settings);
+    const processes = new ProgramProcesses(this.#options.node_pid, databases[0] ?? settings.configured_path);
     const capture = new Capture({
       tree,
       store: replica.store,
       databases: databases.map(toBytePath),
+      configured_path: toBytePath(settings.configured_path),
+      abilities: this.#testFileSystem(settings),
+      is_replacing: false,
+      processes: () => processes.list(),
       log: this.#log,
     });
     const pins = databases.map((path) => new PinnedDatabase(path, this.#log));
@@ -221,10 +232,11 @@ export class DirectoryService implements Methods, ReplicaListener {
       epoch,
       capture,
       pins,
+      processes,
       chunks: 0,
       events: 0,
       is_idle: false,
-      checked_ms: -Infinity,
+      backlog_timer: undefined,
       failure: undefined,
     };
     Object.assign(session, { follower: undefined, primary });
@@ -242,17 +254,38 @@ export class DirectoryService implements Methods, ReplicaListener {
     const { notify } = this.#options;
     if (primary.events === 0 && primary.is_idle) notify({ type: 'changed' });
     if (++primary.events === BUSY_EVENTS) notify({ type: 'busy', has_backlog: false });
-    if (performance.now() - primary.checked_ms < BACKLOG_CHECK_MS) return;
-    primary.checked_ms = performance.now();
+    if (primary.backlog_timer === undefined) this.#checkBacklog(primary);
+  }
+
+  /** A new file grows without events until a cut has found it, so it is checked repeatedly. */
+  #checkBacklog(primary: Primary): void {
+    primary.backlog_timer = setTimeout(() => {
+      primary.backlog_timer = undefined;
+      const session = this.#session;
+      const is_new = session?.primary === primary && primary.events > 0 && session.tree.dirty_names.size > 0;
+      if (is_new) this.#checkBacklog(primary);
+    }, BACKLOG_CHECK_MS).unref();
     try {
-      if (primary.capture.has_backlog) notify({ type: 'busy', has_backlog: true });
+      if (primary.capture.has_backlog) this.#options.notify({ type: 'busy', has_backlog: true });
     } catch {
       // A path is inaccessible, which the next cut reports.
     }
   }
 
+  /** D13: without a result, the capture relies on neither timestamps nor leases. */
+  #testFileSystem({ path, state_path }: DirectorySettings): Abilities {
+    try {
+      return testFileSystem(state_path);
+    } catch (error) {
+      this.#log('warn', 'keep-costly', `cannot test the file system of ${path}: ${describeError(error)}`);
+      return NO_ABILITIES;
+    }
+  }
+
   async #prepare(): Promise<void> {
     const { store } = this.#options.replica;
+    const tree = this.#session?.tree;
+    for (const node of tree?.unwatchedFiles() ?? []) tree?.dirty_files.add(node);
     await this.settle();
     if (store.bytes > MAX_VERIFIED.bytes || store.table.size > MAX_VERIFIED.files) return;
     await runSliced(this.scrubAll());
@@ -280,7 +313,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     }
     const primary = this.#primary;
     if (replica.epochs.no < primary.chunks)
-      return { outcome: 'partial', chunks: [], needs_pause: request.paused !== undefined };
+      return { outcome: 'partial', chunks: [], needs_pause: request.paused !== undefined, reason: APPLYING };
     primary.events = 0;
     primary.is_idle = !request.has_output;
     const cut = await this.#guard(primary.capture.cut(request));
@@ -290,11 +323,20 @@ export class DirectoryService implements Methods, ReplicaListener {
     return cut;
   }
 
-  async isLatest(): Promise<boolean> {
-    return (await this.#session?.primary?.capture.isLatest()) === true;
+  isLatest(): Promise<boolean> {
+    try {
+      return Promise.resolve(this.#primary.capture.isLatest());
+    } catch {
+      // The next cut reports the cause.
+      return Promise.resolve(false);
+    }
   }
 
-  async status({ pids, entry }: Parameters<Methods['status']>[0]): Promise<DirectoryStatus> {
+  status(request: Parameters<Methods['status']>[0]): Promise<DirectoryStatus> {
+    return new Promise((resolve) => resolve(this.#poll(request)));
+  }
+
+  #poll({ pids, entry }: Parameters<Methods['status']>[0]): DirectoryStatus {
     const { store } = this.#options.replica;
     const session = this.#session;
     const { tree, follower, primary } = session ?? {};
@@ -305,17 +347,18 @@ export class DirectoryService implements Methods, ReplicaListener {
       if (Date.now() - session.saved_ms > interval_ms) void this.#save(session);
     }
     if (store.has_tree) for (const pin of primary?.pins ?? []) pin.poll(false);
-    await primary?.capture.poll(pids);
+    tree?.watches.readLimit();
+    primary?.processes.poll(pids);
+    primary?.capture.poll();
     return {
       files: Math.max(0, store.table.size - 1),
       bytes: store.bytes,
       ignore: store.ignore,
-      watches: tree?.watches ?? 0,
-      max_watches: tree?.max_watches ?? null,
+      watches: tree?.watches.size ?? 0,
+      max_watches: tree?.watches.limit ?? null,
       is_ready: primary !== undefined || follower?.is_ready === true,
       problem: follower?.problem,
       costly: primary?.capture.costs.warnings ?? [],
-      watch_problem: primary?.capture.watch_problem,
       staged_bytes: primary?.capture.staged_bytes ?? 0,
       adopted_bytes: store.has_tree ? undefined : primary?.capture.local_bytes,
     };
@@ -347,7 +390,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   async release(): Promise<true> {
     const session = this.#session ?? this.#ended;
     if (session === undefined) return true;
-    await session.tree.drain();
+    session.tree.watches.drain();
     if (session === this.#session) this.#close();
     this.#ended = undefined;
     if (this.#options.replica.epochs.has_tree && this.#session === undefined) session.marker.end();
@@ -363,9 +406,10 @@ export class DirectoryService implements Methods, ReplicaListener {
     this.#session = undefined;
     const { tree, follower, primary, marker } = session;
     if (primary !== undefined) this.#ended = session;
+    // This marks the files that an abandoned round has not finished.
+    primary?.capture.close();
     addKnownFiles(this.#known, tree, provenIn(session));
     follower?.stop();
-    primary?.capture.close();
     tree.close();
     // The program of an epoch that has ended is being killed.
     if (primary !== undefined && this.#options.replica.store.has_tree) marker.touch();

@@ -40,6 +40,7 @@ function guarded<T>(act: () => T): T {
 
 const service: DirectoryService = new DirectoryService({
   replica,
+  node_pid: process.ppid,
   notify: (notice) => notify(notice),
   onDamaged: fail,
 });

@@ -136,6 +136,11 @@ export class WalIndex {
     return this.#bytes.readBigUInt64LE(this.#at + COPY.salts);
   }
 
+  /** The checksums of the last committed frame. */
+  get sums(): Sums {
+    return [this.#number(COPY.sums), this.#number(COPY.sums + 4)];
+  }
+
   /** Whether these are the checksums of the last committed frame. */
   hasSums(sum1: number, sum2: number): boolean {
     return this.#number(COPY.sums) === sum1 && this.#number(COPY.sums + 4) === sum2;

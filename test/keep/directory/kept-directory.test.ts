@@ -91,6 +91,7 @@ describe('keep, directory: the node', () => {
       hasOutput: () => has_output,
       hasLeft: () => false,
       whyHeld: () => Promise.resolve(undefined),
+      isReplicated: () => true,
       onLost: () => undefined,
       log: () => undefined,
     });

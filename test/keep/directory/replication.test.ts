@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { libc } from '../../../src/common/linux.js';
 import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
-import { Tree, WatchLimitError } from '../../../src/keep/files/tree.js';
 import { changeSomething, generator, linkSomething } from './operations.js';
 import { describeTree, itDetecting, usePair, type Machine } from './support.js';
 
@@ -22,14 +22,18 @@ async function untilLater(machine: Machine): Promise<void> {
   } while (fs.statSync(probe).ctimeMs <= periods.at(-1)![1]! + 1);
 }
 
-/** Simulates an inotify limit of 8 watches during `act`. */
+/** Simulates an inotify limit of 8 watches per queue during `act`. */
 async function withWatchLimit(act: () => Promise<void>): Promise<void> {
-  const watch = Object.getOwnPropertyDescriptor(Tree.prototype, 'watch')!;
-  Tree.prototype.watch = function (node, path) {
-    if (this.watches >= 8 && !this.isWatched(node)) throw new WatchLimitError(path, { code: 'ENOSPC' });
-    (watch.value as Tree['watch']).call(this, node, path);
+  const { inotifyAddWatch, inotifyRemoveWatch } = libc;
+  const count = (fd: number): number =>
+    fs.readFileSync(`/proc/self/fdinfo/${fd}`, 'latin1').match(/^inotify/gm)?.length ?? 0;
+  libc.inotifyAddWatch = (fd, path, mask) => {
+    const watch = inotifyAddWatch(fd, path, mask);
+    if (count(fd) <= 8) return watch;
+    inotifyRemoveWatch(fd, watch);
+    throw Object.assign(new Error('ENOSPC'), { code: 'ENOSPC' });
   };
-  await act().finally(() => Object.defineProperty(Tree.prototype, 'watch', watch));
+  await act().finally(() => Object.assign(libc, { inotifyAddWatch }));
 }
 
 describe('keep, directory: replication', function () {
@@ -221,38 +225,35 @@ describe('keep, directory: replication', function () {
     expect(await problem()).to.equal(undefined);
   });
 
-  it('gives up the watches of closed files when the inotify limit is reached', async () => {
+  it('replicates files without a watch at the inotify limit, and gives directories the watches of files', async () => {
     const pair = newPair();
     const { primary } = pair;
     await pair.promote();
-    await pair.cut();
-    // No process has this ID, so the program has no open files.
-    await primary.service.status({ pids: [2 ** 30], entry: 0 });
     await withWatchLimit(async () => {
       for (let i = 0; i < 3; i++) {
         fs.mkdirSync(primary.at(`${i}/below`), { recursive: true });
         for (let j = 0; j < 4; j++) fs.writeFileSync(primary.at(`${i}/${j}`), 'upload');
+        await pair.cut();
       }
-      let steps = 0;
-      while ((await pair.step()).outcome !== 'complete') expect(++steps, 'blocked cuts').to.be.below(30);
+      for (let i = 0; i < 12; i++) {
+        fs.writeFileSync(primary.at(`${i % 3}/${i % 4}`), 'change', { flag: 'r+' });
+        expect(await primary.service.isLatest()).to.equal(false);
+        await pair.cut();
+        expect(describeTree(await pair.exported())).to.deep.equal(describeTree(primary.path));
+      }
     });
-    expect(await pair.replicated()).to.deep.equal(describeTree(primary.path));
   });
 
-  it('reports the inotify limit on the primary for as long as it blocks the cut', async () => {
+  it('blocks cuts for as long as a directory cannot be watched', async () => {
     const pair = newPair();
     const { primary } = pair;
-    const limit = async (): Promise<unknown> =>
-      (await primary.service.status({ pids: [], entry: 0 })).watch_problem;
     await pair.promote();
     await pair.cut();
     await withWatchLimit(async () => {
       for (let i = 0; i < 8; i++) fs.mkdirSync(primary.at(`${i}`));
-      expect(await pair.cut().catch(String)).to.include('the inotify limit is reached');
-      expect(await limit()).to.include('sysctl -w fs.inotify.max_user_watches');
+      expect(await pair.cut().catch(String)).to.include('sysctl -w fs.inotify.max_user_watches');
     });
-    await pair.cut();
-    expect(await limit()).to.equal(undefined);
+    expect(await pair.replicated()).to.deep.equal(describeTree(primary.path));
   });
 
   it('follows the mode of a directory after it was renamed', async () => {

@@ -52,6 +52,7 @@ export class Machine {
     this.replica = new Replica(this.folder);
     this.service = new DirectoryService({
       replica: this.replica,
+      node_pid: process.pid,
       notify: (notice) => {
         if (notice.type === 'log') this.logged.push(`${notice.code}: ${notice.text}`);
         else if (notice.type === 'busy') this.has_backlog ||= notice.has_backlog;
@@ -67,6 +68,7 @@ export class Machine {
     return {
       path,
       state_path,
+      configured_path: path,
       ignore,
       private_paths: ['.paxosd'],
       databases: [],

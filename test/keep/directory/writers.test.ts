@@ -1,6 +1,5 @@
 import { expect } from 'chai';
 import { execFileSync, spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import nodeFs, * as fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
@@ -98,81 +97,59 @@ for n in itertools.count(1):
     expect(await pair.replicated()).to.deep.equal(describeTree(primary.path));
   });
 
-  itDetecting(
-    'sees writes through a name that is outside the directory or gone',
-    ['file_unwatched'],
-    async () => {
-      const [pair, program] = await started();
-      await program.run(`
+  it('replicates writes through a name that is outside the directory or gone', async () => {
+    const [pair, program] = await started();
+    await program.run(`
+for name in 'abc': open(name, 'w').close()
 outside = open('../upload', 'wb', 0); os.link('../upload', 'kept')
-gone = open('../temporary', 'wb', 0); os.link('../temporary', 'moved'); os.unlink('../temporary')`);
-      await pair.cut();
-      await pair.poll();
-      await program.run(`outside.write(b'one'); gone.write(b'two')`);
-      expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
-    },
-  );
+gone = open('../temporary', 'wb', 0); os.link('../temporary', 'moved'); os.unlink('../temporary')
+renamed = open('a', 'ab', 0)`);
+    await pair.cut();
+    for (const write of [
+      `outside.write(b'one'); gone.write(b'two')`,
+      `os.link('a', 'z'); os.unlink('a')`,
+      `renamed.write(b'three')`,
+      `os.link('b', 'y'); open('y', 'wb', 0).write(b'four'); os.unlink('y')`,
+      `os.link('c', '../x'); open('../x', 'wb', 0).write(b'five')`,
+    ]) {
+      await program.run(write);
+      expect(await pair.replicated(), write).to.deep.equal(describeTree(pair.primary.path));
+    }
+  });
 
-  itDetecting(
-    'compares a growing file in full unless it is appended to',
-    ['growth_is_appending'],
-    async () => {
-      const [pair, program] = await started();
-      fs.writeFileSync(pair.primary.at('file'), randomBytes(3 * MIB));
-      await program.run(`fd = os.open('file', os.O_RDWR)`);
-      await pair.cut();
-      await program.run(`os.pwrite(fd, b'start', 0); os.pwrite(fd, b'end', 3 << 20)`);
-      await pair.step();
-      await pair.replica.follow();
-      expect(describeTree(pair.replica.path)).to.deep.equal(describeTree(pair.primary.path));
-    },
-  );
-
-  it('reads the tail of an append-only file, and reports an overwrite further back once it finds it', async () => {
+  it('replicates an overwrite in a large file that is being appended to', async () => {
     const [pair, program] = await started();
     await program.run(`log = open('log', 'ab', 0); log.write(os.urandom(3 << 20))`);
     await pair.cut();
     await program.run(`log.write(b'appended')`);
+    await pair.cut();
+    await program.run(`os.pwrite(os.open('log', os.O_RDWR), b'overwritten', 0); log.write(b'appended')`);
     expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
-    fs.writeFileSync(pair.primary.at('log'), 'overwritten', { flag: 'r+' });
-    await program.run(`log.write(b'appended')`);
-    expect(await pair.replicated(), 'the documented gap').to.not.deep.equal(describeTree(pair.primary.path));
-    await program.run(`log.close()`);
-    expect(await pair.primary.service.isLatest(), 'a response may use the last cut').to.equal(false);
-    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
-    expect(pair.primary.logged.join()).to.include('replicated as an append-only file');
   });
 
-  itDetecting(
-    'compares a mapped file for each response, and refuses a large one',
-    ['mappings_ignored'],
-    async () => {
-      const [pair, program] = await started();
-      await program.run(
-        `fd = os.open('map', os.O_RDWR | os.O_CREAT); os.ftruncate(fd, 8192); view = mmap.mmap(fd, 8192)`,
-      );
-      await pair.cut();
-      await pair.poll();
-      for (const value of [1, 2]) {
-        await program.run(`view[5000] = ${value}`);
-        await pair.replicated();
-        expect(fs.readFileSync(pair.replica.at('map'))[5_000]).to.equal(value);
-      }
-      expect(pair.primary.logged.join()).to.include('has a writable memory mapping');
-      await program.run(`os.ftruncate(fd, 65 << 20)`);
-      await pair.cut().catch(String);
-      expect(await pair.cut().catch(String)).to.include('larger than 64 MiB');
-    },
-  );
+  itDetecting('compares a mapped file of any size for each response', ['mappings_ignored'], async () => {
+    const [pair, program] = await started();
+    await program.run(
+      `fd = os.open('map', os.O_RDWR | os.O_CREAT); os.ftruncate(fd, 65 << 20); view = mmap.mmap(fd, 8192)`,
+    );
+    for (const value of [1, 2, 3]) {
+      await program.run(`view[5000] = ${value}`);
+      expect(await pair.primary.service.isLatest()).to.equal(false);
+      await pair.replicated();
+      expect(fs.readFileSync(pair.replica.at('map'))[5_000]).to.equal(value);
+    }
+    expect(pair.primary.logged.join()).to.include('has a writable memory mapping');
+    await program.run(`view[5000] = 4; view.close(); os.close(fd)`);
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+    expect(await pair.step(), 'a cut after the mapping has ended').to.include({ outcome: 'complete' });
+  });
 
-  it('finds a write through a mapping that ended before a poll', async () => {
+  it('replicates a write through a mapping that ended before the cut', async () => {
     const [pair, program] = await started();
     fs.writeFileSync(pair.primary.at('map'), Buffer.alloc(4_096, 1));
     fs.utimesSync(pair.primary.at('map'), 1, 1);
     await pair.cut();
     await program.run(`view = mmap.mmap(os.open('map', os.O_RDWR), 4096); view[0] = 2; view.close()`);
-    for (let i = 0; i < 3; i++) await pair.poll();
-    await pair.primary.scrub();
     expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
   });
 

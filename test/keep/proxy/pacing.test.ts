@@ -11,7 +11,7 @@ describe('the proxy with paced uploads', () => {
       const total = 8 * PACED_BYTES;
       let received = 0;
       const port = await rig.tcpProgram((socket) => socket.on('data', ({ length }) => (received += length)));
-      const { primary, entry } = await rig.cluster(route, port, { isPaced: () => true });
+      const { primary, entry } = await rig.cluster(route, port, { pacedBytes: () => PACED_BYTES });
       primary.is_withholding = true;
       rig.client(entry).write(Buffer.alloc(total));
       for (let round = 1; round <= 3; round++) {

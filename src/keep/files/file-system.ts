@@ -1,0 +1,128 @@
+import { closeSync, fstatSync, futimesSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { hasCode } from '../../common/errors.js';
+import { libc } from '../../common/linux.js';
+
+/** What the capture may conclude from timestamps and leases on one file system (D13). */
+export interface Abilities {
+  /**
+   * `exact`: every change after a `stat` gives a new ctime. `coarse`: only once the clock has ticked.
+   * `unreliable`: a store through a mapping can leave ctime unchanged.
+   */
+  readonly timestamps: 'exact' | 'coarse' | 'unreliable';
+  /** The writers that make a lease fail. On overlayfs, a mapping whose descriptor is closed does not. */
+  readonly leases: 'all' | 'descriptors' | 'none';
+}
+
+export const NO_ABILITIES: Abilities = { timestamps: 'unreliable', leases: 'none' };
+
+const F_SETLEASE = 1_024;
+const [F_RDLCK, F_UNLCK] = [0, 2];
+const [PROT_READ_WRITE, MAP_SHARED] = [3, 1];
+const CLOCK_REALTIME_COARSE = 5;
+const PAGE_BYTES = 4_096;
+const SECOND_NS = 1_000_000_000n;
+
+/** The clock may tick during an attempt to observe fine-grained timestamps. */
+const TIMESTAMP_ATTEMPTS = 3;
+
+/** Tests the file system of `directory`, which is private to the node. */
+export function testFileSystem(directory: string): Abilities {
+  const path = join(directory, `self-test-${process.pid}`);
+  // A writer that opens a file during its lease sends this signal, which would terminate the process.
+  if (process.listenerCount('SIGIO') === 0) process.on('SIGIO', () => undefined);
+  writeFileSync(path, Buffer.alloc(PAGE_BYTES), { mode: 0o600 });
+  try {
+    return withFile(path, 'r', (reader) => {
+      const { address, is_exact, sees_descriptors } = withFile(path, 'r+', (writer) => ({
+        is_exact: hasExactTimestamps(writer),
+        sees_descriptors: !hasNoWriter(reader),
+        address: libc.mmap(0, PAGE_BYTES, PROT_READ_WRITE, MAP_SHARED, writer, 0),
+      }));
+      const [sees_mappings, sees_stores] = [!hasNoWriter(reader), isStoreTimestamped(reader, address)];
+      libc.munmap(address, PAGE_BYTES);
+      return {
+        timestamps: sees_stores ? (is_exact ? 'exact' : 'coarse') : 'unreliable',
+        leases: sees_descriptors && hasNoWriter(reader) ? (sees_mappings ? 'all' : 'descriptors') : 'none',
+      };
+    });
+  } finally {
+    rmSync(path, { force: true });
+  }
+}
+
+function withFile<T>(path: string, flags: string, act: (fd: number) => T): T {
+  const fd = openSync(path, flags);
+  try {
+    return act(fd);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/** Reads a mapped page and then stores to it. The kernel sets ctime together with mtime, which can be set back. */
+function isStoreTimestamped(fd: number, address: number): boolean {
+  libc.strnlen(address, 1);
+  futimesSync(fd, 0, 0);
+  libc.memset(address, 1, 1);
+  return fstatSync(fd).mtimeMs > 0;
+}
+
+/** Since Linux 6.13, some file systems give two changes within one tick different timestamps. */
+function hasExactTimestamps(fd: number): boolean {
+  const write = (): bigint => (writeSync(fd, 'x', 0), fstatSync(fd, { bigint: true }).ctimeNs);
+  for (let attempt = 0; attempt < TIMESTAMP_ATTEMPTS; attempt++) {
+    const before_ns = coarseClock();
+    const times = new Set([write(), write(), write()]);
+    if (coarseClock() === before_ns) return times.size === 3;
+  }
+  return false;
+}
+
+const time = new BigInt64Array(2);
+
+/** The clock from which the kernel takes timestamps, in nanoseconds. */
+export function coarseClock(): bigint {
+  libc.clockGettime(CLOCK_REALTIME_COARSE, time);
+  return (time[0] ?? 0n) * SECOND_NS + (time[1] ?? 0n);
+}
+
+/** Whether every change after `now_ns` gives a file another ctime than `ctime_ns`, which it had at that time. */
+export function isTrusted({ timestamps }: Abilities, ctime_ns: bigint, now_ns: bigint): boolean {
+  if (timestamps !== 'coarse') return timestamps === 'exact';
+  // A file system rounds to a power of ten, or to 2 s.
+  let unit_ns = 1n;
+  while (unit_ns < SECOND_NS && ctime_ns % (10n * unit_ns) === 0n) unit_ns *= 10n;
+  return ctime_ns + (unit_ns === SECOND_NS ? 2n : 1n) * unit_ns <= now_ns;
+}
+
+/** True only if no process has the file open for writing, which is the condition for a read lease. */
+export function hasNoWriter(fd: number): boolean {
+  const probe = (): void => {
+    libc.fcntl(fd, F_SETLEASE, F_RDLCK);
+    libc.fcntl(fd, F_SETLEASE, F_UNLCK);
+  };
+  try {
+    asOwnerIfDenied(() => fstatSync(fd), probe);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** In a container, root lacks CAP_LEASE and CAP_SYS_PTRACE, but may act as the owner, who needs neither. */
+export function asOwnerIfDenied<T>(ownerOf: () => { uid: number; gid: number }, act: () => T): T {
+  try {
+    return act();
+  } catch (error) {
+    if (!hasCode(error, 'EACCES') || process.geteuid?.() !== 0) throw error;
+  }
+  const { uid, gid } = ownerOf();
+  const [own_gid, own_uid] = [libc.setfsgid(gid), libc.setfsuid(uid)];
+  try {
+    return act();
+  } finally {
+    libc.setfsuid(own_uid);
+    libc.setfsgid(own_gid);
+  }
+}

@@ -1,0 +1,83 @@
+import { closeSync, constants, readSync } from 'node:fs';
+import { hasCode } from '../../common/errors.js';
+import { libc, onReadable, type Poll } from '../../common/linux.js';
+import { raw } from './paths.js';
+
+/** The event bits of inotify(7). */
+export const IN = {
+  modify: 0x2,
+  attrib: 0x4,
+  close_write: 0x8,
+  open: 0x20,
+  moved_from: 0x40,
+  moved_to: 0x80,
+  create: 0x100,
+  delete: 0x200,
+  overflow: 0x4000,
+  ignored: 0x8000,
+} as const;
+
+const IN_DONT_FOLLOW = 0x200_0000;
+const IN_CLOEXEC = 0x8_0000;
+const FIONREAD = 0x541b;
+
+/** The offsets in `struct inotify_event`. */
+const EVENT = { watch: 0, mask: 4, name_bytes: 12, name: 16 } as const;
+
+const buffer = Buffer.allocUnsafeSlow(64 * 1024);
+const queued = new Int32Array(1);
+
+/** An inotify queue. Unlike `fs.watch`, it reports opens, closes and overflows, and can be read at any time. */
+export class Inotify {
+  readonly #fd: number;
+  readonly #onEvent: (watch: number, mask: number, name: string) => void;
+  #poll: Poll | undefined;
+
+  /** `name` is empty if the event concerns the watched inode itself. `onEvent` must not call `drain`. */
+  constructor(onEvent: (watch: number, mask: number, name: string) => void) {
+    this.#fd = libc.inotifyInit(constants.O_NONBLOCK | IN_CLOEXEC);
+    this.#onEvent = onEvent;
+    this.#poll = onReadable(this.#fd, () => this.drain());
+  }
+
+  /** Watches the inode at a byte path or behind a descriptor. Each inode has one watch number. */
+  add(target: string | number, mask: number): number {
+    if (this.#poll === undefined) throw new Error('cannot add a watch: the inotify queue is closed');
+    return typeof target === 'number'
+      ? libc.inotifyAddWatch(this.#fd, raw(`/proc/self/fd/${target}\0`), mask)
+      : libc.inotifyAddWatch(this.#fd, raw(`${target}\0`), mask | IN_DONT_FOLLOW);
+  }
+
+  remove(watch: number): void {
+    try {
+      if (this.#poll !== undefined) libc.inotifyRemoveWatch(this.#fd, watch);
+    } catch (error) {
+      // The watch has ended with its inode.
+      if (!hasCode(error, 'EINVAL')) throw error;
+    }
+  }
+
+  /** Delivers the events that are queued now, which include those of every system call that has returned. */
+  drain(): void {
+    if (this.#poll === undefined) return;
+    libc.ioctl(this.#fd, FIONREAD, queued);
+    for (let remaining = queued[0] ?? 0; remaining > 0;) {
+      const length = readSync(this.#fd, buffer, 0, buffer.length, null);
+      remaining -= length;
+      for (let at = 0; at < length;) {
+        const start = at + EVENT.name;
+        const end = start + buffer.readUInt32LE(at + EVENT.name_bytes);
+        const name = end === start ? '' : buffer.toString('latin1', start, buffer.indexOf(0, start));
+        this.#onEvent(buffer.readInt32LE(at + EVENT.watch), buffer.readUInt32LE(at + EVENT.mask), name);
+        at = end;
+      }
+    }
+  }
+
+  close(): void {
+    if (this.#poll === undefined) return;
+    this.#poll.close();
+    this.#poll = undefined;
+    closeSync(this.#fd);
+  }
+}

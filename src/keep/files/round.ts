@@ -1,0 +1,221 @@
+import { closeSync, fdatasyncSync, fstatSync, type BigIntStats } from 'node:fs';
+import { directoryMutants as mutants } from '../common/mutants.js';
+import type { Work } from '../common/work.js';
+import type { Database, Databases } from './databases.js';
+import type { FileReader, Source } from './file-reader.js';
+import { PauseNeeded, type OpenFiles } from './open-files.js';
+import type { Patches } from './patches.js';
+import { accessing, identityOf, openFile } from './paths.js';
+import type { Mappings } from './program-files.js';
+import type { Scanner } from './scanner.js';
+import type { Node, Tree } from './tree.js';
+import type { Compare } from './wal-tracker.js';
+
+/** One comparison of a file with the store. */
+export interface Reading {
+  readonly stats: BigIntStats;
+  /** Whether it covered the whole file. */
+  readonly is_full: boolean;
+  readonly bytes: number;
+}
+
+/** The state that the rounds of an epoch share. */
+export interface RoundContext {
+  readonly tree: Tree;
+  readonly scanner: Scanner;
+  readonly open: OpenFiles;
+  readonly databases: Databases;
+  readonly reader: FileReader;
+  readonly patches: Patches;
+  /** D12: the files that can change without an event or a new stamp, each with the cause. */
+  readonly silent: Map<Node, string>;
+  /** Lists the program's processes, and then reads their mappings. */
+  readonly readMappings: (are_stopped: boolean) => Mappings;
+  readonly onRead: (node: Node, reading: Reading) => void;
+}
+
+/**
+ * One attempt to read everything that has changed (docs/explanation/directory-replication.md). The order of
+ * its steps matters: names, leases and stamps, mappings, contents, and the WALs last.
+ */
+export class Round {
+  readonly #context: RoundContext;
+  /** Whether the program was stopped before the round began. */
+  readonly is_stopped: boolean;
+  #mappings: Mappings | undefined;
+  /** The files that were compared in full, and those with a racy stamp that were equal a second time. */
+  readonly #compared = new Set<Node>();
+  readonly #confirmed = new Set<Node>();
+  /** The last file that was read, if it is a WAL whose checksums were verified. */
+  #last_wal: Node | undefined;
+  /** The file that is being compared. */
+  current: Node | undefined;
+
+  constructor(context: RoundContext, is_stopped: boolean) {
+    this.#context = context;
+    this.is_stopped = is_stopped;
+  }
+
+  /** Returns false if nothing had changed. With `has_output`, the files of silent writers count as changed. */
+  *run(has_output: boolean): Work<boolean> {
+    const { tree, scanner, open, databases, silent } = this.#context;
+    const had_changes = findMarked(tree, undefined) !== undefined;
+    yield* scanner.scan();
+    const checked = yield* open.check();
+    for (const node of checked)
+      if (open.isLeased(node) && this.#mappingOf(node) === undefined) open.noteUnmapped(node);
+    const is_due =
+      had_changes || (has_output && silent.size > 0) || findMarked(tree, undefined) !== undefined;
+    if (!is_due) return false;
+    if (silent.size > 0 && !this.is_stopped) throw new PauseNeeded();
+    for (const node of silent.keys()) tree.dirty_files.add(node);
+    const changed = checked.filter((node) => tree.dirty_files.has(node));
+    const wals = changed.flatMap((node) => {
+      const database = databases.of(node);
+      return database?.wal === node ? database : [];
+    });
+    const narrowed = new Set<Node>();
+    for (const node of changed) if (yield* this.#readCheckpoint(node, wals)) narrowed.add(node);
+    const others = changed.filter((node) => !narrowed.has(node) && !this.#isTrackedWal(node));
+    this.#findSilent(changed, others);
+    for (const node of others)
+      if (databases.of(node)?.wal !== node)
+        yield* this.#read(node, (source) => this.#compareAll(node, source));
+    for (const database of wals) yield* this.#readWal(database, others.includes(database.wal));
+    if (!this.is_stopped) for (const node of others) if (open.isRacy(node)) yield* this.#confirm(node);
+    return true;
+  }
+
+  /** Whether the program has a shared mapping of the file that is writable; undefined if it has none at all. */
+  #mappingOf(node: Node): boolean | undefined {
+    const { shared } = this.#readMappings();
+    const found = [node.identity.split('/')[0], this.#context.tree.pathOf(node)].map((key) =>
+      shared.get(key ?? ''),
+    );
+    return found.includes(true) || (found[0] ?? found[1]);
+  }
+
+  /** Call only after `OpenFiles.check`: a mapping that begins later changes a stamp that has been taken. */
+  #readMappings(): Mappings {
+    return (this.#mappings ??= this.#context.readMappings(this.is_stopped));
+  }
+
+  /** D12: a file that stops being silent in this round is still compared in it. */
+  #findSilent(changed: readonly Node[], others: readonly Node[]): void {
+    const { open, silent } = this.#context;
+    for (const node of changed) silent.delete(node);
+    for (const node of mutants.mappings_ignored ? [] : others) {
+      if (!open.mayHaveWriter(node)) continue;
+      const unseen = open.isTracked(node) ? undefined : this.#readMappings().unseen_writes;
+      const cause = this.#mappingOf(node) === true ? 'it has a writable memory mapping' : unseen;
+      if (cause !== undefined) silent.set(node, cause);
+    }
+    if (silent.size > 0 && !this.is_stopped) throw new PauseNeeded();
+  }
+
+  #isTrackedWal(node: Node): boolean {
+    const { open, databases } = this.#context;
+    return databases.of(node)?.wal === node && open.isTracked(node);
+  }
+
+  /** Returns false, and leaves the file marked, if it is gone or `compare` returns undefined. */
+  *#read(node: Node, compare: (source: Source) => Work<BigIntStats | undefined>): Work<boolean> {
+    const { tree, open, reader, onRead } = this.#context;
+    const before = reader.bytes;
+    this.#last_wal = undefined;
+    this.current = node;
+    const stats = yield* open.read(node, this.is_stopped, (fd, path) => compare({ id: node.id, fd, path }));
+    this.current = undefined;
+    if (stats === undefined) tree.dirty_files.add(node);
+    else onRead(node, { stats, is_full: this.#compared.has(node), bytes: reader.bytes - before });
+    yield;
+    return stats !== undefined;
+  }
+
+  *#compareAll(node: Node, source: Source): Work<BigIntStats> {
+    const { open, reader } = this.#context;
+    // `mprotect` can make a page writable without a fault, unless writeback has cleaned it.
+    if (this.#mappings !== undefined && open.mayHaveWriter(node) && this.#mappingOf(node) === false)
+      accessing(source.path, () => fdatasyncSync(source.fd));
+    this.#compared.add(node);
+    return yield* reader.compareFile(source);
+  }
+
+  /** D7: compares the pages that checkpoints have written. Returns false unless that suffices for `node`. */
+  *#readCheckpoint(node: Node, wals: readonly Database[]): Work<boolean> {
+    const { open, databases, reader } = this.#context;
+    const database = databases.of(node);
+    if (database?.main !== node || !open.isTracked(node)) return false;
+    if (wals.includes(database)) yield* this.#readWal(database, false);
+    const extent = database.tracker.checkpointed();
+    if (extent !== undefined) yield* this.#read(node, (source) => reader.compareFile(source, extent));
+    return extent !== undefined;
+  }
+
+  /**
+   * D7: compares the new frames of a WAL. If that is not possible, it compares the whole file, but only if it
+   * `is_cleared` by the search for silent writers.
+   */
+  *#readWal({ main, wal, tracker }: Database, is_cleared: boolean): Work {
+    const { tree, open, reader } = this.#context;
+    const { resets } = tracker;
+    const compareAll = (source: Source): Work<BigIntStats> => this.#compareAll(wal, source);
+    const is_read = yield* this.#read(wal, function* (source) {
+      const compare: Compare = (range, size, onBytes) => reader.compare(source, size, range, onBytes);
+      tracker.is_current = false;
+      const stats = open.mayHaveWriter(main) ? yield* tracker.scan(source.fd, compare) : undefined;
+      return stats ?? (is_cleared ? yield* compareAll(source) : undefined);
+    });
+    if (open.isTracked(wal) && is_read) this.#last_wal = wal;
+    if (tracker.resets > resets) tree.dirty_files.add(main);
+  }
+
+  /** D2: a stamp that is too recent validates nothing, so the file must compare equal a second time. */
+  *#confirm(node: Node): Work {
+    const { tree, reader, patches } = this.#context;
+    const path = tree.pathOf(node) ?? '';
+    const fd = tree.dirty_files.has(node) ? undefined : accessing(path, () => openFile(path));
+    if (fd === undefined) return;
+    try {
+      const { revision } = patches;
+      if (identityOf(fstatSync(fd, { bigint: true })) !== node.identity) return;
+      yield* reader.compareFile({ id: node.id, fd, path });
+      if (patches.revision === revision) this.#confirmed.add(node);
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  /**
+   * D2: returns a file or directory that may have changed since it was read; undefined if the round is valid.
+   * Only a round that `is_fresh`, having begun after the last request, may lack later writes: it has the
+   * directory as it was when its last WAL was read.
+   */
+  validate(is_fresh: boolean, is_still_stopped: boolean): Node | undefined {
+    const isProven = (node: Node): boolean =>
+      (is_still_stopped && this.#compared.has(node)) || (is_fresh && this.#confirmed.has(node));
+    if (mutants.cut_unvalidated) return undefined;
+    return findChanged(this.#context, is_fresh ? this.#last_wal : undefined, isProven);
+  }
+}
+
+/** Returns a node other than `except` that is not known to be as it was read. */
+export function findChanged(
+  { tree, open, silent }: RoundContext,
+  except?: Node,
+  isProven: (node: Node) => boolean = () => false,
+): Node | undefined {
+  open.drain();
+  return (
+    findMarked(tree, except) ??
+    [...silent.keys()].find((node) => !isProven(node) && tree.relativePath(node) !== undefined) ??
+    open.findChanged(except, isProven)
+  );
+}
+
+/** Returns a reachable node with unread changes, other than `except`. */
+function findMarked(tree: Tree, except: Node | undefined): Node | undefined {
+  for (const nodes of [tree.dirty_files, tree.dirty_names.keys(), tree.unlisted])
+    for (const node of nodes) if (node !== except && tree.relativePath(node) !== undefined) return node;
+  return undefined;
+}

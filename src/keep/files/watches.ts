@@ -1,0 +1,129 @@
+import { readFileSync } from 'node:fs';
+import { hasCode } from '../../common/errors.js';
+import { KeepError } from '../common/errors.js';
+import { IN, Inotify } from './inotify.js';
+import { isGone } from './paths.js';
+
+const DIRECTORY_EVENTS = IN.attrib | IN.moved_from | IN.moved_to | IN.create | IN.delete;
+const FILE_EVENTS = IN.attrib | IN.modify | IN.open | IN.close_write;
+
+/** Files get no watch beyond this share of the user's limit. The rest is for directories and other programs. */
+export const MAX_WATCH_SHARE = 0.8;
+
+export interface Watched {
+  /** Defined for a directory. */
+  readonly entries: object | undefined;
+  /** Its watch number; 0 if it has none. */
+  watch: number;
+}
+
+export class WatchLimitError extends KeepError {
+  constructor(cause: unknown) {
+    const limit = hasCode(cause, 'EMFILE') ? 'max_user_instances=1024' : 'max_user_watches=1048576';
+    super(
+      'unreadable',
+      `cannot watch the directory: the inotify limit is reached. Raise it as root: sysctl -w fs.inotify.${limit}`,
+      { cause },
+    );
+  }
+}
+
+/** The inotify watches of a tree. A directory must have one; a file without one is only slower (D3). */
+export class Watches<Node extends Watched> {
+  readonly #queue: Inotify;
+  readonly #nodes = new Map<number, Node>();
+  readonly #onEvent: (node: Node | undefined, mask: number, name: string) => void;
+  /** `fs.inotify.max_user_watches`, and the number of watches from which files get none. */
+  limit = Infinity;
+  #budget = Infinity;
+
+  /** `node` is undefined after an overflow. Every watch that ends, except by `remove`, causes `IN.ignored`. */
+  constructor(onEvent: (node: Node | undefined, mask: number, name: string) => void) {
+    this.#onEvent = onEvent;
+    try {
+      this.#queue = new Inotify((watch, mask, name) => {
+        const node = this.#nodes.get(watch);
+        if (node !== undefined && (mask & IN.ignored) !== 0) this.#end(node);
+        else if (node !== undefined || (mask & IN.overflow) !== 0) onEvent(node, mask, name);
+      });
+    } catch (error) {
+      throw hasCode(error, 'EMFILE') ? new WatchLimitError(error) : error;
+    }
+    this.readLimit();
+  }
+
+  get size(): number {
+    return this.#nodes.size;
+  }
+
+  /** Whether another file could get a watch. */
+  get has_room(): boolean {
+    return this.#nodes.size < this.#budget;
+  }
+
+  readLimit(): void {
+    try {
+      this.limit = Number(readFileSync('/proc/sys/fs/inotify/max_user_watches', 'latin1'));
+    } catch {
+      // The kernel still enforces it.
+    }
+    this.#budget = this.limit * MAX_WATCH_SHARE;
+  }
+
+  /**
+   * Starts or renews the watch on a node, given its byte path or a descriptor. It follows the inode. At the
+   * limit, a directory or a file that `is_urgent` takes the watch of another file.
+   */
+  add(node: Node, target: string | number, is_urgent = false): void {
+    const is_file = node.entries === undefined;
+    if (is_file && node.watch === 0 && !is_urgent && !this.has_room) return;
+    let watch: number;
+    try {
+      watch = this.#queue.add(target, is_file ? FILE_EVENTS : DIRECTORY_EVENTS);
+    } catch (error) {
+      // The event that reports a removal brings the caller back here. An unreadable file retains its watch.
+      if ((isGone(error) && typeof target === 'string') || (is_file && hasCode(error, 'EACCES'))) return;
+      if (!hasCode(error, 'ENOSPC')) throw error;
+      this.#budget = 0;
+      if ((!is_file || is_urgent) && this.#evictFile()) return this.add(node, target, is_urgent);
+      if (!is_file) throw new WatchLimitError(error);
+      return this.remove(node);
+    }
+    if (watch === node.watch) return;
+    this.remove(node);
+    // On overlayfs, a file that is copied up keeps its watch and changes its identity.
+    const previous = this.#nodes.get(watch);
+    if (previous !== undefined) this.#end(previous);
+    this.#nodes.set((node.watch = watch), node);
+  }
+
+  #evictFile(): boolean {
+    for (const [watch, node] of this.#nodes) {
+      if (node.entries !== undefined) continue;
+      this.#queue.remove(watch);
+      this.#end(node);
+      return true;
+    }
+    return false;
+  }
+
+  #end(node: Node): void {
+    this.#nodes.delete(node.watch);
+    node.watch = 0;
+    this.#onEvent(node, IN.ignored, '');
+  }
+
+  remove(node: Node): void {
+    if (this.#nodes.delete(node.watch)) this.#queue.remove(node.watch);
+    node.watch = 0;
+  }
+
+  /** D1: processes the events of all system calls that have returned. */
+  drain(): void {
+    this.#queue.drain();
+  }
+
+  close(): void {
+    this.#queue.close();
+  }
+}
