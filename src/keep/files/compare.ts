@@ -1,4 +1,5 @@
 import { closeSync } from 'node:fs';
+import { nextData, nextRead } from '../../common/holes.js';
 import type { Work } from '../common/work.js';
 import { PIECE_BYTES } from '../store/contents.js';
 import type { Inode } from '../store/inode-table.js';
@@ -26,11 +27,14 @@ export function* differs(
   const fd = openFile(path);
   if (fd === undefined) return true;
   try {
-    for (let offset = 0; ; offset += PIECE_BYTES) {
-      const length = Math.min(PIECE_BYTES, (store.table.get(id)?.size ?? 0) - offset);
+    const seek = (at: number): number => Math.min(nextData(fd, at), store.contents.nextData(id, at));
+    for (let offset = 0; ;) {
+      const size = store.table.get(id)?.size ?? 0;
+      const length = Math.min(PIECE_BYTES, size - offset);
       if (length <= 0) return false;
-      const [a, b] = [local.subarray(0, length), stored.subarray(0, length)];
-      if (isComparable() && !readAt(fd, a, offset).equals(store.contents.read(id, b, offset))) return true;
+      const bytes = store.contents.read(id, stored.subarray(0, length), offset);
+      if (isComparable() && !readAt(fd, local.subarray(0, length), offset).equals(bytes)) return true;
+      offset = nextRead(bytes, offset, size, seek);
       yield;
     }
   } finally {

@@ -9,6 +9,7 @@ import {
 } from 'node:fs';
 import { checksumOfBlocks } from '../../common/block-checksum.js';
 import { hasCode } from '../../common/errors.js';
+import { changedRuns, nextRead } from '../../common/holes.js';
 import { directoryMutants as mutants } from '../common/mutants.js';
 import type { Work } from '../common/work.js';
 import { writeAt } from '../sqlite/pages.js';
@@ -17,7 +18,7 @@ import type { Inode } from '../store/inode-table.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
 import { contentOf, differs } from './compare.js';
-import { identityOf, openFile, stampOf } from './paths.js';
+import { identityOf, openFile, readAt, stampOf } from './paths.js';
 import type { Node, Tree } from './tree.js';
 
 /** How a local file differs from the store: the pieces in `offsets`, and everything from `from` on. */
@@ -37,7 +38,7 @@ export const MIXED = 'mixed';
 const MTIME_TOLERANCE_MS = 0.01;
 
 const piece = Buffer.allocUnsafeSlow(PIECE_BYTES);
-const ZEROS = Buffer.alloc(PIECE_BYTES);
+const present = Buffer.allocUnsafeSlow(PATCH_BYTES);
 
 /** Brings the contents and attributes of a replica's files up to date with the store. */
 export class FileWriter {
@@ -94,7 +95,7 @@ export class FileWriter {
     if (mutants.rollback_by_stamp && !this.#deltas.has(node)) node.content = contentOf(node.id, inode);
     // D9: a write would also change a hard link outside the directory.
     if (stats.nlink > node.links.length) return false;
-    if (this.#deltas.has(node)) return yield* this.#write(node, path, constants.O_WRONLY);
+    if (this.#deltas.has(node)) return yield* this.#write(node, path, constants.O_RDWR);
     if (!this.isCurrent(node)) return false;
     return (
       hasAttributes(stats, inode) ||
@@ -151,12 +152,9 @@ export class FileWriter {
     const from = Math.min(delta.from, table.get(id)?.size ?? 0);
     if (fstatSync(fd).size > from) ftruncateSync(fd, from);
     for (const offset of delta.offsets) {
-      if (offset < from)
-        writeAt(
-          fd,
-          offset,
-          contents.read(id, piece.subarray(0, Math.min(PATCH_BYTES, from - offset)), offset),
-        );
+      if (offset >= from) continue;
+      const bytes = contents.read(id, piece.subarray(0, Math.min(PATCH_BYTES, from - offset)), offset);
+      for (const run of changedRuns(bytes, offset, readAt(fd, present, offset))) writeAt(fd, ...run);
       yield;
     }
     yield* copyFromStore(this.#store, id, fd, from);
@@ -168,10 +166,11 @@ export function* copyFromStore({ table, contents }: Store, id: number, fd: numbe
   const size = table.get(id)?.size ?? 0;
   const before = { ...contents.get(id) };
   let checksum = 0n;
-  for (let offset = from; offset < size; offset += PIECE_BYTES) {
+  for (let offset = from; offset < size;) {
     const bytes = contents.read(id, piece.subarray(0, Math.min(PIECE_BYTES, size - offset)), offset);
     if (from === 0) checksum ^= checksumOfBlocks(bytes, offset);
-    if (!bytes.equals(ZEROS.subarray(0, bytes.length))) writeAt(fd, offset, bytes);
+    for (const run of changedRuns(bytes, offset)) writeAt(fd, ...run);
+    offset = nextRead(bytes, offset, size, (at) => contents.nextData(id, at));
     yield;
   }
   ftruncateSync(fd, size);

@@ -1,7 +1,5 @@
 import {
   closeSync,
-  constants,
-  copyFileSync,
   fstatSync,
   ftruncateSync,
   mkdirSync,
@@ -14,9 +12,10 @@ import {
 import { join } from 'node:path';
 import { BLOCK_BYTES, checksumOfBlocks } from '../../common/block-checksum.js';
 import { hasCode } from '../../common/errors.js';
-import { nextData } from '../../common/holes.js';
+import { changedRuns, nextData, nextRead } from '../../common/holes.js';
 import type { Work } from '../common/work.js';
 import { writeAt } from '../sqlite/pages.js';
+import { copyWithHolesSync } from './copy.js';
 import { databaseInode, FIRST_FREE_INODE } from './inode-table.js';
 
 /** The local copy of the replicated data differs from what the log produced. */
@@ -144,7 +143,17 @@ export class Contents {
 
   /** Returns the first offset from `offset` on that may hold bytes other than zeros, or Infinity. */
   nextData(id: number, offset: number): number {
-    return offset < this.sizeOf(id) ? nextData(this.descriptor(id), offset) : Infinity;
+    if (offset >= this.sizeOf(id)) return Infinity;
+    const fd = this.descriptor(id);
+    const next = nextData(fd, offset);
+    // A missing end must not pass for a hole.
+    if (next === Infinity && fstatSync(fd).size < this.sizeOf(id)) throw this.damaged(id, 'it is truncated');
+    return next;
+  }
+
+  /** Returns the offset of the next read after `bytes`, which were read at `offset`. See `nextRead`. */
+  nextRead(id: number, bytes: Buffer, offset: number): number {
+    return nextRead(bytes, offset, this.sizeOf(id), (at) => this.nextData(id, at));
   }
 
   write(id: number, offset: number, bytes: Buffer): void {
@@ -155,10 +164,14 @@ export class Contents {
       const length = Math.ceil((at + piece.length - start) / BLOCK_BYTES) * BLOCK_BYTES;
       const blocks = this.read(id, this.#piece.subarray(0, length), start);
       if (start < content.size) this.#toggle(id, content, blocks, start);
+      const runs = changedRuns(piece, at, blocks.subarray(at - start));
       piece.copy(blocks, at - start);
       this.#toggle(id, content, blocks, start);
-      writeAt(this.descriptor(id), at, piece);
-      content.size = Math.max(content.size, at + piece.length);
+      for (const [from, run] of runs) {
+        writeAt(this.descriptor(id), from, run);
+        content.size = Math.max(content.size, from + run.length);
+      }
+      if (content.size < at + piece.length) this.truncate(id, at + piece.length);
     }
   }
 
@@ -170,10 +183,11 @@ export class Contents {
       for (const cursor of this.#cursors) if (cursor.id === id) cursor.checksum = 0n;
     }
     const start = size - (size % BLOCK_BYTES);
-    for (let at = start; size > 0 && size < content.size && at < content.size; at += PIECE_BYTES) {
+    for (let at = start; size > 0 && size < content.size && at < content.size;) {
       const blocks = this.read(id, this.#piece.subarray(0, Math.min(PIECE_BYTES, content.size - at)), at);
       this.#toggle(id, content, blocks, at);
       if (at === start) this.#toggle(id, content, blocks.subarray(0, size - start), at);
+      at = this.nextRead(id, blocks, at);
     }
     ftruncateSync(this.descriptor(id), size);
     content.size = size;
@@ -193,7 +207,7 @@ export class Contents {
     if (content.sharing === 'linked') {
       const path = this.path(id);
       this.#close(id);
-      copyFileSync(path, `${path}.new`, constants.COPYFILE_FICLONE);
+      copyWithHolesSync(path, `${path}.new`);
       renameSync(`${path}.new`, path);
       content.sharing = 'rewritten';
     }
@@ -230,7 +244,8 @@ export class Contents {
         const length = Math.min(PIECE_BYTES, content.size - cursor.offset);
         const blocks = this.read(id, this.#piece.subarray(0, length), cursor.offset);
         cursor.checksum ^= checksumOfBlocks(blocks, cursor.offset);
-        cursor.offset += PIECE_BYTES;
+        // The cursor stays at a block boundary, because the file may grow.
+        cursor.offset = Math.max(cursor.offset + PIECE_BYTES, this.nextRead(id, blocks, cursor.offset));
         yield;
         if (this.#contents.get(id) !== content) return;
       }

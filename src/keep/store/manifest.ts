@@ -1,7 +1,6 @@
 import {
   appendFileSync,
   closeSync,
-  constants,
   existsSync,
   linkSync,
   openSync,
@@ -9,7 +8,7 @@ import {
   rmSync,
   statSync,
 } from 'node:fs';
-import { copyFile, mkdir, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { OBJECT_LIST_MAGIC, objectName, objectsDirectory, parseObjectName } from '../../snapshots/objects.js';
@@ -18,6 +17,7 @@ import { loadEpochs, saveEpochs, type Epochs } from '../common/log-entries.js';
 import { directoryMutants as mutants } from '../common/mutants.js';
 import { runSliced } from '../common/work.js';
 import { DamagedReplicaError, type Content } from './contents.js';
+import { copyWithHoles } from './copy.js';
 import { flushFile, flushFiles } from './flush.js';
 import { FIRST_FREE_INODE } from './inode-table.js';
 import { decodeRecords, encodeRecords, type ChangeRecord } from './records.js';
@@ -80,7 +80,7 @@ async function addObjects(store: Store, added: readonly number[], directory: str
     if (isLinkable(id) && share(id, content, from, to)) continue;
     const temporary = `${to}.new`;
     try {
-      await copyFile(from, temporary, constants.COPYFILE_FICLONE);
+      await copyWithHoles(from, temporary);
       await flushFile(temporary);
       await rename(temporary, to);
     } finally {
@@ -160,7 +160,7 @@ async function loadObject({ contents }: Store, from: string, name: string): Prom
   if (present?.ino === source.ino && present.dev === source.dev) content.sharing = 'linked';
   else {
     if (present !== undefined) rmSync(to);
-    if (!share(id, content, from, to)) await copyFile(from, to, constants.COPYFILE_FICLONE);
+    if (!share(id, content, from, to)) await copyWithHoles(from, to);
   }
   contents.adopt(id, content);
 }

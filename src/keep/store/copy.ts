@@ -1,0 +1,57 @@
+import {
+  closeSync,
+  constants,
+  copyFileSync,
+  fstatSync,
+  ftruncateSync,
+  openSync,
+  readSync,
+  statSync,
+} from 'node:fs';
+import { copyFile } from 'node:fs/promises';
+import { allocatedBytes, changedRuns, nextData, nextRead } from '../../common/holes.js';
+import { runSliced, type Work } from '../common/work.js';
+import { writeAt } from '../sqlite/pages.js';
+
+/** Copies of files that preserve holes. `copyFile` fills them unless the file system has reflinks. */
+
+const READ_BYTES = 256 * 1024;
+
+export async function copyWithHoles(from: string, to: string): Promise<void> {
+  if (isDense(from)) return copyFile(from, to, constants.COPYFILE_FICLONE);
+  await copyFile(from, to, constants.COPYFILE_FICLONE_FORCE).catch(() => runSliced(copyData(from, to)));
+}
+
+export function copyWithHolesSync(from: string, to: string): void {
+  if (isDense(from)) return copyFileSync(from, to, constants.COPYFILE_FICLONE);
+  try {
+    copyFileSync(from, to, constants.COPYFILE_FICLONE_FORCE);
+  } catch {
+    Array.from(copyData(from, to));
+  }
+}
+
+function isDense(path: string): boolean {
+  const stats = statSync(path);
+  return allocatedBytes(stats) === stats.size;
+}
+
+function* copyData(from: string, to: string): Work {
+  const source = openSync(from, 'r');
+  let copy: number | undefined;
+  try {
+    const { size, mode } = fstatSync(source);
+    const buffer = Buffer.allocUnsafe(Math.min(size, READ_BYTES));
+    copy = openSync(to, 'w', mode);
+    ftruncateSync(copy, size);
+    for (let offset = 0, length; (length = readSync(source, buffer, 0, buffer.length, offset)) > 0;) {
+      const bytes = buffer.subarray(0, length);
+      for (const run of changedRuns(bytes, offset)) writeAt(copy, ...run);
+      offset = nextRead(bytes, offset, size, (at) => nextData(source, at));
+      yield;
+    }
+  } finally {
+    closeSync(source);
+    if (copy !== undefined) closeSync(copy);
+  }
+}
