@@ -74,4 +74,13 @@ export class RunningChecksum {
     this.#rest = Buffer.from(bytes.subarray(end));
     this.#size += chunk.length;
   }
+
+  /** Adds `length` zeros in constant time. */
+  skip(length: number): void {
+    const end = this.#size + length;
+    if (this.#rest.length + length < BLOCK_BYTES) return this.add(ZEROS.subarray(0, length));
+    this.#checksum = this.checksum;
+    this.#rest = ZEROS.subarray(0, end % BLOCK_BYTES);
+    this.#size = end;
+  }
 }

@@ -28,7 +28,7 @@ export interface SnapshotSink {
   readonly begun?: { readonly snapshot: string; readonly offset: number } | undefined;
   /** Request only a snapshot, at `first` or later, and no log. */
   readonly only?: boolean;
-  /** Request only these objects, from the offset in `begun`. */
+  /** Request only these objects, from the offset in `begun`. Gaps between their parts are zeros. */
   readonly objects?: readonly string[];
   /** Called for each part, in order. The sink pauses the stream until it has written the part. */
   onPart(part: SnapshotPart): void;

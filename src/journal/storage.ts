@@ -14,12 +14,13 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs';
-import { lstat, mkdir, readdir, rename, statfs, unlink } from 'node:fs/promises';
+import { lstat, mkdir, readdir, rename, stat, statfs, unlink } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import writeFileAtomic from 'write-file-atomic';
 import { JournalError } from './journal-error.js';
 import { describeError, hasCode } from '../common/errors.js';
+import { allocatedBytes, nextData } from '../common/holes.js';
 
 /**
  * The file operations of the journal. Tests replace them to inject failures and to track what is durable. All
@@ -49,6 +50,8 @@ export interface Storage {
   readNow?(path: string, buffer: Uint8Array): number;
   /** The space available on the file system of `path`. If absent, it is unlimited. */
   freeBytes?(path: string): Promise<number>;
+  /** The size of a file without its holes. If absent, files have none. */
+  allocatedBytes?(path: string): Promise<number>;
 }
 
 export type OpenMode = 'read' | 'write' | 'create';
@@ -58,6 +61,8 @@ export interface StorageFile {
   readonly size: number;
   /** Reads from `offset` until `buffer` is full or the file ends. Returns the number of bytes read. */
   read(buffer: Uint8Array, offset: number): Promise<number>;
+  /** See `nextData` in holes.ts. If absent, the file has no holes. */
+  nextData?(offset: number): number;
   /** Writes at `offset` and returns the number of bytes written. */
   write(buffer: Uint8Array, offset: number): Promise<number>;
   /**
@@ -169,6 +174,10 @@ class DiskFile implements StorageFile {
     return done;
   }
 
+  nextData(offset: number): number {
+    return nextData(this.fd, offset);
+  }
+
   async write(buffer: Uint8Array, offset: number): Promise<number> {
     const { bytesWritten } = await system.write(this.fd, buffer, 0, buffer.length, offset);
     return bytesWritten;
@@ -234,6 +243,7 @@ export const disk: Storage = {
     const { bavail, bsize } = await statfs(path);
     return bavail * bsize;
   },
+  allocatedBytes: async (path) => allocatedBytes(await stat(path)),
 };
 
 /**

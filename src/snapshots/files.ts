@@ -8,7 +8,7 @@ import { hasCode } from '../common/errors.js';
 import { removeIfExists } from '../journal/segment.js';
 import { unreadable, unwritable, writeFully, type Storage, type StorageFile } from '../journal/storage.js';
 import { ObjectDirectory } from './object-directory.js';
-import { readObjectList, startsWithObjectList } from './objects.js';
+import { bytesOf, objectName, readObjectList, startsWithObjectList } from './objects.js';
 import { linesOf, PART_BYTES, SnapshotReader, type AppFile, type Contents } from './text.js';
 
 /**
@@ -263,8 +263,9 @@ export async function copySnapshotFiles(
 ): Promise<void> {
   const objects = await readObjectList(storage, appPath(from, name));
   if (objects !== undefined) {
-    const { source } = new ObjectDirectory(storage, objectsPath(from));
-    await new ObjectDirectory(storage, objectsPath(to)).fetch(objects, [source]);
+    const files = new ObjectDirectory(storage, objectsPath(from));
+    const allocated_bytes = bytesOf(objects) - (await files.holeBytes(objects.map(objectName)));
+    await new ObjectDirectory(storage, objectsPath(to)).fetch(objects, [files.source], { allocated_bytes });
   }
   await copyFile(storage, appPath(from, name), appPath(to, name));
   await copyFile(storage, nodePath(from, name), unfinishedPath(to, name));

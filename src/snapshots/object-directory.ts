@@ -10,11 +10,15 @@ import {
   objectName,
   parseObjectName,
   parseObjectNames,
+  sizeInName,
   type SnapshotObject,
 } from './objects.js';
 
 /** The suffix of a damaged object. It may be the only copy, so it is kept until an intact one has arrived. */
 export const DAMAGED_SUFFIX = '.bad';
+
+/** Smaller objects count with their size, because a snapshot may have a million. */
+export const MIN_SPARSE_BYTES = 1024 * 1024;
 
 /** The object files that the snapshots of one data directory share (spec.md, "Snapshot objects"). */
 export class ObjectDirectory {
@@ -45,13 +49,27 @@ export class ObjectDirectory {
     return lacking(await this.list(), objects);
   }
 
+  /** The total size of the holes in the named objects. Missing and unreadable ones have none. */
+  async holeBytes(names: readonly string[]): Promise<number> {
+    let bytes = 0;
+    for (const name of names) {
+      const size = sizeInName(name);
+      if (size >= MIN_SPARSE_BYTES)
+        bytes += size - ((await this.storage.allocatedBytes?.(this.path(name)).catch(() => size)) ?? size);
+    }
+    return bytes;
+  }
+
   /** Reads the objects and returns the missing and damaged ones. Rejects on a system error. */
   async verify(objects: readonly SnapshotObject[], signal?: AbortSignal): Promise<ObjectFault[]> {
     const faults: ObjectFault[] = [];
     for (let first = 0; first < objects.length;) {
       const reader = this.reader(objects.slice(first, first + MAX_REQUEST_OBJECTS));
       try {
-        while ((await reader.read()).length > 0) signal?.throwIfAborted();
+        while ((await reader.read()).length > 0) {
+          signal?.throwIfAborted();
+          reader.skipHole();
+        }
       } catch (error) {
         if (!(error instanceof ObjectFault)) throw error;
         faults.push(error);
@@ -72,8 +90,12 @@ export class ObjectDirectory {
   readonly source: ObjectSource = async ({ names, offset, onBytes }) => {
     const reader = this.reader(parseObjectNames(names), offset);
     try {
-      for (let bytes = await reader.read(); bytes.length > 0; bytes = await reader.read())
-        await onBytes(bytes);
+      for (
+        let hole_bytes = 0, bytes;
+        (bytes = await reader.read()).length > 0;
+        hole_bytes = reader.skipHole()
+      )
+        await onBytes(bytes, hole_bytes);
     } finally {
       await reader.close();
     }

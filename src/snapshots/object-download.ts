@@ -8,8 +8,11 @@ export interface ObjectRequest {
   readonly names: readonly string[];
   /** The start in the first object. */
   readonly offset: number;
-  /** Receives the concatenated contents. The source must await each call, also before it settles. */
-  readonly onBytes: (bytes: Buffer) => Promise<void>;
+  /**
+   * Receives the concatenated contents: `hole_bytes` zeros, then `bytes`. The source must await each call, also
+   * before it settles.
+   */
+  readonly onBytes: (bytes: Buffer, hole_bytes?: number) => Promise<void>;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -18,6 +21,8 @@ export type ObjectSource = (request: ObjectRequest) => Promise<void>;
 
 export interface DownloadOptions {
   readonly signal?: AbortSignal | undefined;
+  /** The space that the missing objects are expected to need. Sparse ones need less than their size. */
+  readonly allocated_bytes?: number | undefined;
   /** Reports the progress on the objects that were missing at the start. */
   readonly onProgress?: (bytes: number, total_bytes: number) => void;
 }
@@ -34,6 +39,9 @@ const CONCURRENT_COMMITS = 16;
 /** A download leaves room for one segment, because a node stops if it cannot extend its journal. */
 const RESERVE_BYTES = 16 * 1024 * 1024;
 
+/** The expected space is an estimate, so the free space is checked again after this much data. */
+const SPACE_CHECK_INTERVAL_BYTES = 8 * 1024 * 1024;
+
 /** The typical allocation unit of a file system. */
 const FILE_OVERHEAD_BYTES = 4_096;
 
@@ -43,6 +51,8 @@ export class ObjectDownload {
   readonly #missing: Map<string, SnapshotObject>;
   readonly #total_bytes: number;
   #stored_bytes = 0;
+  /** The data received since the last check of the free space. */
+  #unchecked_bytes = 0;
   /** The object whose next byte is expected. It stays open across requests. */
   #writer: ObjectWriter | undefined;
   readonly #commits = new Set<Promise<void>>();
@@ -68,8 +78,11 @@ export class ObjectDownload {
   /** Uses each source until it fails, and rejects after two passes in which none has made progress. */
   async run(sources: readonly ObjectSource[]): Promise<void> {
     try {
-      await this.#resume();
-      await this.#requireSpace();
+      const resumed_bytes = await this.#resume();
+      const expected = Math.min(this.#total_bytes, this.options.allocated_bytes ?? Infinity);
+      await this.#requireSpace(
+        Math.max(0, expected - resumed_bytes) + this.#missing.size * FILE_OVERHEAD_BYTES,
+      );
       let furthest = 0;
       // The second pass replaces an object whose resumed part was torn.
       for (let idle = 0; this.#missing.size > 0;) {
@@ -87,24 +100,22 @@ export class ObjectDownload {
     }
   }
 
-  /** Stores the objects that need no source, and reopens the largest partly received one. */
-  async #resume(): Promise<void> {
+  /** Stores the objects that need no source, and reopens the largest partly received one. Returns its space. */
+  async #resume(): Promise<number> {
     const objects = [...this.#missing.values()];
     for (const object of objects) if (object.size === 0) await this.#commit(this.#writerFor(object));
     const [partial] = objects
       .filter((object) => object.size > 0 && this.files.has(objectName(object) + PARTIAL_SUFFIX))
       .sort((a, b) => b.size - a.size);
-    if (partial !== undefined) {
-      this.#writer = this.#writerFor(partial);
-      await this.#writer.resume();
-      if (this.#writer.offset === partial.size) await this.#commit(this.#writer);
-    }
+    const writer = (this.#writer = partial && this.#writerFor(partial));
+    const resumed_bytes = (await writer?.resume()) ?? 0;
+    if (writer !== undefined && writer.offset === writer.object.size) await this.#commit(writer);
     await this.#settle();
+    return resumed_bytes;
   }
 
-  async #requireSpace(): Promise<void> {
-    const left_bytes = this.#total_bytes - this.#stored_bytes - (this.#writer?.offset ?? 0);
-    const needed = left_bytes + this.#missing.size * FILE_OVERHEAD_BYTES + RESERVE_BYTES;
+  async #requireSpace(bytes: number): Promise<void> {
+    const needed = bytes + RESERVE_BYTES;
     const free = (await this.storage.freeBytes?.(this.directory)) ?? Infinity;
     if (free >= needed) return;
     const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20).toLocaleString('en')} MiB`;
@@ -124,7 +135,10 @@ export class ObjectDownload {
       let reason: string | undefined;
       this.#rejected = [];
       try {
-        await source({ ...request, onBytes: (bytes) => this.#take(queue, bytes) });
+        await source({
+          ...request,
+          onBytes: (bytes, hole_bytes = 0) => this.#take(queue, bytes, hole_bytes),
+        });
         if (queue.length > 0) reason = 'the response is incomplete';
       } catch (error) {
         reason = describeError(error);
@@ -146,12 +160,19 @@ export class ObjectDownload {
     return objects;
   }
 
-  /** Distributes a chunk among the objects in `queue`, and removes those that it completes. */
-  async #take(queue: SnapshotObject[], chunk: Buffer): Promise<void> {
-    for (let rest = chunk; rest.length > 0;) {
+  /** Distributes a hole and a chunk among the objects in `queue`, and removes those that it completes. */
+  async #take(queue: SnapshotObject[], chunk: Buffer, hole_bytes: number): Promise<void> {
+    if ((this.#unchecked_bytes += chunk.length) > SPACE_CHECK_INTERVAL_BYTES) {
+      this.#unchecked_bytes = 0;
+      await this.#requireSpace(0).catch((error: unknown) => this.#fail(error));
+    }
+    for (let [hole, rest] = [hole_bytes, chunk]; hole + rest.length > 0;) {
       const [object] = queue;
       if (object === undefined) throw new Error('the response is longer than the requested objects');
       const writer = (this.#writer ??= this.#writerFor(object));
+      const skipped = Math.min(hole, object.size - writer.offset);
+      writer.skip(skipped);
+      hole -= skipped;
       const bytes = rest.subarray(0, object.size - writer.offset);
       rest = rest.subarray(bytes.length);
       if (writer.offset + bytes.length < object.size)
@@ -193,7 +214,7 @@ export class ObjectDownload {
   }
 
   #fail(error: unknown): void {
-    this.#failure ??= unwritable(this.directory, error);
+    this.#failure ??= error instanceof JournalError ? error : unwritable(this.directory, error);
   }
 
   async #settle(): Promise<void> {

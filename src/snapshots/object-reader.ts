@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { checksumOfBlocks, RunningChecksum } from '../common/block-checksum.js';
 import { hasCode } from '../common/errors.js';
+import { nextRead } from '../common/holes.js';
 import { JournalError } from '../journal/journal-error.js';
 import { unreadable, type Storage, type StorageFile } from '../journal/storage.js';
 import { objectName, type SnapshotObject } from './objects.js';
@@ -34,6 +35,8 @@ export class ObjectReader {
   #slice_end_ms = 0;
   #file: StorageFile | undefined;
   #checksum = new RunningChecksum();
+  /** The length of the hole that follows the last chunk. */
+  #hole_bytes = 0;
   /** A failure that is reported after the chunk that precedes it. */
   #failure: JournalError | undefined;
   #reading: Promise<unknown> = Promise.resolve();
@@ -58,7 +61,17 @@ export class ObjectReader {
     return reading;
   }
 
+  /** Skips the hole that follows the last chunk, if any, and returns its length. Otherwise it is read as zeros. */
+  skipHole(): number {
+    const length = this.#hole_bytes;
+    this.#hole_bytes = 0;
+    this.#checksum.skip(length);
+    this.offset += length;
+    return length;
+  }
+
   async #read(): Promise<Buffer> {
+    this.#hole_bytes = 0;
     const chunks: Buffer[] = [];
     let length = 0;
     while (this.#failure === undefined && length < PART_BYTES && chunks.length < MAX_CHUNK_OBJECTS) {
@@ -101,7 +114,9 @@ export class ObjectReader {
     if (file.size !== object.size || (await file.read(bytes, this.offset)) < bytes.length)
       throw new ObjectFault(object, false, path, 'has the wrong size');
     this.#checksum.add(bytes);
+    const next = nextRead(bytes, this.offset, object.size, (at) => file.nextData?.(at) ?? at);
     this.offset += bytes.length;
+    this.#hole_bytes = next - this.offset;
     if (this.offset < object.size) return bytes;
     if (this.#checksum.size === object.size && this.#checksum.checksum !== object.checksum)
       throw new ObjectFault(object, false, path, 'has the wrong checksum');

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { RunningChecksum } from '../common/block-checksum.js';
 import { hasCode } from '../common/errors.js';
+import { changedRuns, nextRead } from '../common/holes.js';
 import { removeIfExists } from '../journal/segment.js';
 import { writeFully, type Storage, type StorageFile } from '../journal/storage.js';
 import { objectName, type SnapshotObject } from './objects.js';
@@ -12,12 +13,14 @@ export const PARTIAL_SUFFIX = '.part';
 /** A large object is flushed at this interval, so that its last flush does not delay the journal's. */
 const FLUSH_INTERVAL_BYTES = 16 * 1024 * 1024;
 
-/** Writes one object. It gets its final name only when it is verified and its contents are durable. */
+/** Writes one object, with holes for its zeros. It gets its final name only when it is verified and its contents are durable. */
 export class ObjectWriter {
   readonly #path: string;
   #file: StorageFile | undefined;
   #checksum = new RunningChecksum();
-  #flushed_bytes = 0;
+  #unflushed_bytes = 0;
+  /** The length of the file, which lacks trailing zeros. */
+  #file_bytes = 0;
 
   constructor(
     private readonly storage: Storage,
@@ -27,7 +30,7 @@ export class ObjectWriter {
     this.#path = join(directory, objectName(object));
   }
 
-  /** The number of bytes written. */
+  /** The number of bytes received. */
   get offset(): number {
     return this.#checksum.size;
   }
@@ -36,21 +39,36 @@ export class ObjectWriter {
     return this.#path + PARTIAL_SUFFIX;
   }
 
-  /** Continues after the bytes of an earlier attempt. If a crash has torn them, `commit` rejects. */
-  async resume(): Promise<void> {
+  /** Continues after the bytes of an earlier attempt, and returns their space. If a crash has torn them, `commit` rejects. */
+  async resume(): Promise<number> {
     const file = (this.#file = await this.storage.open(this.#partial, 'write'));
-    if (file.size > this.object.size) return this.close();
+    if (file.size > this.object.size) return this.close().then(() => 0);
     const buffer = Buffer.allocUnsafe(PART_BYTES);
-    for (let length = await file.read(buffer, 0); length > 0; length = await file.read(buffer, this.offset))
-      this.#checksum.add(buffer.subarray(0, length));
+    for (let length; (length = await file.read(buffer, this.offset)) > 0;) {
+      const bytes = buffer.subarray(0, length);
+      const next = nextRead(bytes, this.offset, file.size, (at) => file.nextData?.(at) ?? at);
+      this.#checksum.add(bytes);
+      this.skip(next - this.offset);
+    }
+    this.#file_bytes = file.size;
+    return (await this.storage.allocatedBytes?.(this.#partial)) ?? file.size;
+  }
+
+  /** Leaves a hole. */
+  skip(length: number): void {
+    this.#checksum.skip(length);
   }
 
   async write(bytes: Buffer): Promise<void> {
     const file = (this.#file ??= await this.#create());
-    await writeFully(file, bytes, this.offset);
+    for (const [offset, run] of changedRuns(bytes, this.offset)) {
+      await writeFully(file, run, offset);
+      this.#file_bytes = offset + run.length;
+      this.#unflushed_bytes += run.length;
+    }
     this.#checksum.add(bytes);
-    if (this.offset - this.#flushed_bytes < FLUSH_INTERVAL_BYTES) return;
-    this.#flushed_bytes = this.offset;
+    if (this.#unflushed_bytes < FLUSH_INTERVAL_BYTES) return;
+    this.#unflushed_bytes = 0;
     await file.datasync();
   }
 
@@ -73,6 +91,7 @@ export class ObjectWriter {
     try {
       const file = (this.#file ??= await this.#create());
       await this.write(bytes);
+      if (this.#file_bytes < this.offset) await writeFully(file, Buffer.alloc(1), this.offset - 1);
       is_intact = this.#checksum.checksum === this.object.checksum;
       if (is_intact) await flush(file);
     } finally {

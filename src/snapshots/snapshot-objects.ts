@@ -2,10 +2,16 @@ import { describeError } from '../common/errors.js';
 import type { Log } from '../journal/log.js';
 import type { Storage } from '../journal/storage.js';
 import { appPath, objectsPath, readSnapshot, snapshotsPath } from './files.js';
-import { DAMAGED_SUFFIX, ObjectDirectory } from './object-directory.js';
+import { DAMAGED_SUFFIX, MIN_SPARSE_BYTES, ObjectDirectory } from './object-directory.js';
 import type { DownloadOptions, ObjectSource } from './object-download.js';
 import type { ObjectFault } from './object-reader.js';
-import { MAX_REQUEST_OBJECTS, objectsNamed, sizeInName, visitObjectList } from './objects.js';
+import {
+  MAX_REQUEST_OBJECTS,
+  objectsNamed,
+  sizeInName,
+  visitObjectList,
+  type SnapshotObject,
+} from './objects.js';
 import type { ObjectTotals } from './text.js';
 
 export interface ObjectFetch extends DownloadOptions {
@@ -15,7 +21,10 @@ export interface ObjectFetch extends DownloadOptions {
 
 interface Survey {
   count: number;
+  /** The size of the objects that are present. */
   bytes: number;
+  /** Those of them that may be sparse. */
+  readonly large: string[];
   readonly missing: string[];
   readonly unverified: string[];
 }
@@ -70,33 +79,60 @@ export class SnapshotObjects {
     await this.#subtract(unverified, earlier);
     for (const file of files)
       if (file.endsWith(DAMAGED_SUFFIX)) unverified.add(file.slice(0, -DAMAGED_SUFFIX.length));
-    const found: Survey = { count: 0, bytes: 0, missing: [], unverified: [] };
+    const found: Survey = { count: 0, bytes: 0, large: [], missing: [], unverified: [] };
     await this.#visit(snapshot, (name) => {
       found.count++;
-      found.bytes += sizeInName(name);
-      if (!files.has(name)) found.missing.push(name);
-      else if (unverified.has(name)) found.unverified.push(name);
+      if (!files.has(name)) return void found.missing.push(name);
+      const size = sizeInName(name);
+      found.bytes += size;
+      if (size >= MIN_SPARSE_BYTES) found.large.push(name);
+      if (unverified.has(name)) found.unverified.push(name);
     });
     return found;
   }
 
   /** Checks a snapshot that the application has just saved: all objects must exist, and new ones be intact. */
   async checkSaved(snapshot: string, earlier: readonly string[]): Promise<ObjectTotals> {
-    const { count, bytes, missing, unverified } = await this.survey(snapshot, earlier);
+    const { count, bytes, large, missing, unverified } = await this.survey(snapshot, earlier);
     if (missing[0] !== undefined)
       throw new Error(`the snapshot object ${this.files.path(missing[0])} is missing`);
     const [fault] = await this.verify(unverified);
     if (fault !== undefined) throw new DamagedStateError(fault.message);
-    return { count, bytes, new_bytes: unverified.reduce((sum, name) => sum + sizeInName(name), 0) };
+    const new_bytes = unverified.reduce((sum, name) => sum + sizeInName(name), 0);
+    return {
+      count,
+      bytes: bytes - (await this.files.holeBytes(large)),
+      new_bytes: new_bytes - (await this.files.holeBytes(unverified)),
+    };
+  }
+
+  /** Fetches `objects`, which are all that the snapshot lacks. `totals` are those of the snapshot. */
+  async fetch(
+    snapshot: string,
+    totals: ObjectTotals | undefined,
+    objects: readonly SnapshotObject[],
+    fetch: ObjectFetch,
+  ): Promise<void> {
+    let allocated_bytes: number | undefined;
+    if (totals !== undefined && objects.some(({ size }) => size >= MIN_SPARSE_BYTES)) {
+      const { bytes, large } = await this.survey(snapshot);
+      allocated_bytes = totals.bytes - bytes + (await this.files.holeBytes(large));
+    }
+    await this.files.fetch(objects, fetch.sources(snapshot), { ...fetch, allocated_bytes });
   }
 
   /** Fetches the missing objects of a received snapshot, and replaces unverified ones that are damaged. */
-  async complete(snapshot: string, earlier: readonly string[], fetch: ObjectFetch): Promise<void> {
+  async complete(
+    snapshot: string,
+    totals: ObjectTotals,
+    earlier: readonly string[],
+    fetch: ObjectFetch,
+  ): Promise<void> {
     try {
       const { missing, unverified } = await this.survey(snapshot, earlier);
-      await this.files.fetch(objectsNamed(missing), fetch.sources(snapshot), fetch);
+      await this.fetch(snapshot, totals, objectsNamed(missing), fetch);
       const damaged = (await this.verify(unverified, fetch.signal)).map(({ object }) => object);
-      if (damaged.length > 0) await this.files.fetch(damaged, fetch.sources(snapshot), fetch);
+      if (damaged.length > 0) await this.fetch(snapshot, totals, damaged, fetch);
     } catch (error) {
       throw new IncompleteSnapshotError(describeError(error), { cause: error });
     }

@@ -280,7 +280,8 @@ export class Snapshots {
     const details = { entry: entryOfName(name), objects: missing.length };
     this.#incomplete.add(name);
     try {
-      await this.objects.files.fetch(missing, fetch.sources(name), fetch);
+      const totals = this.whole.find((whole) => whole.name === name)?.objects;
+      await this.objects.fetch(name, totals, missing, fetch);
       this.#incomplete.delete(name);
       log('info', 'snapshot-repaired', 'fetched the missing objects of a snapshot from a peer', details);
     } catch (error) {
@@ -356,7 +357,8 @@ export class Snapshots {
     const contents = await readNodePart(storage, unfinishedPath(directory, name));
     const fault = typeof contents === 'string' ? contents : await faultOfAppFile(storage, app_file, contents);
     if (fault === undefined && typeof contents !== 'string') {
-      if (contents.objects !== undefined) await this.objects.complete(name, this.#with_objects, fetch);
+      if (contents.objects !== undefined)
+        await this.objects.complete(name, contents.objects, this.#with_objects, fetch);
       return { whole: await this.#put(name, contents), snapshot: contents.snapshot };
     }
     await this.discard({ name });

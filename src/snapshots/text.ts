@@ -38,6 +38,7 @@ export interface AppFile {
  */
 export interface ObjectTotals {
   readonly count: number;
+  /** Both sizes exclude the holes that the objects had on the saving node. */
   readonly bytes: number;
   /** The size of those that no earlier snapshot of the saving node named. */
   readonly new_bytes: number;

@@ -131,7 +131,9 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
       fc.property(sizes, (lengths) => {
         const chunks = lengths.map((length, i) => Buffer.alloc(length, i % 3 === 0 ? 0 : `chunk ${i}`));
         const running = new RunningChecksum();
-        for (const chunk of chunks) running.add(chunk);
+        for (const [i, chunk] of chunks.entries())
+          if (i === 3) running.skip(chunk.length);
+          else running.add(chunk);
         expect(running.checksum).to.equal(checksumOfBlocks(Buffer.concat(chunks), 0));
       }),
     );

@@ -5,13 +5,13 @@ import { checksumOfFile } from '../../src/common/block-checksum.js';
 export const MIB = 2 ** 20;
 
 /** Small enough that a regression does not fill the disk. */
-export const SPARSE_BYTES = 512 * MIB + 5;
+export const SPARSE_BYTES = 128 * MIB + 5;
 
 /** Offsets and contents. The file starts and ends with a hole, and one write spans two blocks. */
 export const SPARSE_WRITES: readonly (readonly [number, string])[] = [
   [MIB + 1, 'first'],
-  [96 * MIB - 3, 'second'],
-  [300 * MIB, 'third'],
+  [24 * MIB - 3, 'second'],
+  [75 * MIB, 'third'],
 ];
 
 export async function writeSparseFile(

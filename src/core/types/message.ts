@@ -475,6 +475,8 @@ export const MESSAGES = {
     offset: optional(counter()),
     /** Extension: instead of the log, send these snapshot objects, whose names are separated by commas. */
     objects: optional(TEXT),
+    /** Extension: the chunks of `objects` may omit zeros, which leaves gaps between their offsets. */
+    sparse: optional(FLAG),
     token: TOKEN,
     /** Extension: the `members` of the agent's greetings. Only a node of the same cluster serves the log. */
     members: optional(TEXT),

@@ -194,7 +194,7 @@ class Fetch implements LogFetch {
         ...(snapshots && {
           snapshot: snapshots.only === true ? NEWEST_SNAPSHOT : ANY_SNAPSHOT,
           ...snapshots.begun,
-          ...(snapshots.objects && { objects: snapshots.objects.join(',') }),
+          ...(snapshots.objects && { objects: snapshots.objects.join(','), sparse: true }),
         }),
         ...tokenOf(credentials),
       };

@@ -12,7 +12,7 @@ export type ObjectPeer = Pick<FetchOptions, 'self' | 'peer' | 'credentials' | 'n
 interface Request {
   readonly names: readonly string[];
   readonly offset: number;
-  readonly onBytes: (bytes: Buffer) => Promise<void>;
+  readonly onBytes: (bytes: Buffer, hole_bytes: number) => Promise<void>;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -24,6 +24,7 @@ export function objectsFromPeer(peer: ObjectPeer, snapshot: string): (request: R
   return async ({ names, offset, onBytes, signal }) => {
     signal?.throwIfAborted();
     let writing: Promise<unknown> = Promise.resolve();
+    let next = offset;
     let abort = (): void => undefined;
     const failure = await new Promise<string | undefined>((resolve) => {
       const end = (reason?: string): void => {
@@ -39,12 +40,15 @@ export function objectsFromPeer(peer: ObjectPeer, snapshot: string): (request: R
         snapshots: {
           begun: { snapshot, offset },
           objects: names,
-          onPart: ({ file, bytes }) => {
+          onPart: ({ file, offset: at, bytes }) => {
             if (file !== 'objects') return end('its release does not support snapshot objects');
-            if (bytes.length === 0) return end();
+            if (at < next) return end(`it sent offset ${at} of the objects instead of ${next}`);
+            const hole_bytes = at - next;
+            next = at + bytes.length;
+            if (hole_bytes + bytes.length === 0) return end();
             fetch.pause();
-            writing = onBytes(bytes).then(
-              () => fetch.resume(),
+            writing = onBytes(bytes, hole_bytes).then(
+              () => (bytes.length === 0 ? end() : fetch.resume()),
               (error: unknown) => end(describeError(error)),
             );
           },

@@ -3,6 +3,7 @@ import { NO_REQUEST } from '../../core/types/decree.js';
 import { errorText } from '../../core/types/errors.js';
 import type { Entry } from '../../core/types/ids.js';
 import { MessageType, type ClientApp, type ErrorMessage } from '../../core/types/message.js';
+import { changedRuns } from '../../common/holes.js';
 import type { StreamSink } from './log-stream.js';
 import type { CatchUpThrottle } from './catch-up-throttle.js';
 
@@ -41,6 +42,8 @@ export interface OpenSnapshot {
   readonly entry: Entry;
   /** Reads the chunk at `offset`; empty at the end of the file. */
   read(file: SnapshotFile, offset: number): Promise<Buffer>;
+  /** Skips the hole that follows the last chunk, if any, and returns its length. */
+  skipHole?(): number;
   /** Idempotent. */
   close(): Promise<void>;
 }
@@ -61,6 +64,8 @@ export interface SnapshotStreamOptions {
   readonly offset: number;
   /** Whether `snapshot` consists of objects. */
   readonly is_objects?: boolean;
+  /** Whether zeros may be omitted. */
+  readonly is_sparse?: boolean;
   readonly pace?: CatchUpThrottle | undefined;
   /** Yields between chunks. The simulator replaces it. */
   readonly rest?: (ms: number) => Promise<void>;
@@ -101,17 +106,20 @@ export class SnapshotStream {
 
   /** Sends one file. An empty chunk marks its end. */
   async #send(file: SnapshotFile, first: number): Promise<void> {
-    const { snapshot, sink, pace, rest = restFor } = this.#options;
+    const { snapshot, sink, is_sparse = false, pace, rest = restFor } = this.#options;
     const { name, entry } = snapshot;
     for (let offset = first; !this.#stopped;) {
       const bytes = await snapshot.read(file, offset);
       if (!sink.writable) await new Promise<void>((resolve) => sink.onDrain(resolve));
       if (this.#hasStopped()) return;
-      const value = bytes.toString('base64');
-      const part = { snapshot: name, file, offset };
-      sink.send({ type: MessageType.LogResponse, request: NO_REQUEST, entry, value, ...part });
+      const runs = is_sparse ? changedRuns(bytes, offset) : [[offset, bytes] as const];
+      // One byte of a chunk of zeros is sent, so that the reader does not time out.
+      for (const [at, run] of runs.length > 0 ? runs : [[offset, bytes.subarray(0, 1)] as const]) {
+        const part = { snapshot: name, file, offset: at, value: run.toString('base64') };
+        sink.send({ type: MessageType.LogResponse, request: NO_REQUEST, entry, ...part });
+      }
       if (bytes.length === 0) return;
-      offset += bytes.length;
+      offset += bytes.length + (is_sparse ? (snapshot.skipHole?.() ?? 0) : 0);
       const read = { entries: bytes.length / BYTES_PER_ENTRY, bytes: bytes.length };
       const wait_ms = pace?.wait_ms(read, Infinity) ?? 0;
       // Yield to the event loop, so that the transfer does not starve other work.

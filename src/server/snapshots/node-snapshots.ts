@@ -251,7 +251,13 @@ export class NodeSnapshots {
         throw error;
       });
     };
-    return { name, entry: entry ?? entryOf(0), read, close: () => reader.close() };
+    return {
+      name,
+      entry: entry ?? entryOf(0),
+      read,
+      skipHole: () => reader.skipHole(),
+      close: () => reader.close(),
+    };
   }
 
   /** Retains a snapshot, and the log after it, for some minutes. */

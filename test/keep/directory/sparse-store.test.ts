@@ -58,8 +58,8 @@ describe('keep, directory: a sparse file on a replica', function () {
   });
 
   it('is truncated without reading its holes', async () => {
-    await expectFewReads(() => commit(pair, [], 96 * MIB));
-    const file = await expected(SPARSE_WRITES, 96 * MIB);
+    await expectFewReads(() => commit(pair, [], 24 * MIB));
+    const file = await expected(SPARSE_WRITES, 24 * MIB);
     expect(pair.replica.replica.store.contents.get(ID)).to.include(file);
   });
 
@@ -103,7 +103,7 @@ describe('keep, directory: a sparse file on a replica', function () {
     const { contents } = pair.replica.replica.store;
     const scribble = (path: string): void => {
       const fd = fs.openSync(path, 'r+');
-      fs.writeSync(fd, 'x', 200 * MIB);
+      fs.writeSync(fd, 'x', 50 * MIB);
       fs.closeSync(fd);
     };
     await pair.replica.follow();
@@ -113,7 +113,7 @@ describe('keep, directory: a sparse file on a replica', function () {
     expect(pair.replica.logged.join()).to.include('differs from the replica');
     scribble(stored);
     expect(await runSliced(contents.verify(ID)).catch(String)).to.include('its checksum is wrong');
-    fs.truncateSync(stored, 250 * MIB);
-    expect(() => contents.nextData(ID, 240 * MIB)).to.throw('it is truncated');
+    fs.truncateSync(stored, 62 * MIB);
+    expect(() => contents.nextData(ID, 60 * MIB)).to.throw('it is truncated');
   });
 });
