@@ -4,6 +4,7 @@ import { constants } from 'node:fs';
 import { mkdir, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { checksumOfBlocks } from '../../common/block-checksum.js';
+import { changedRuns, nextData, nextRead } from '../../common/holes.js';
 import { disk } from '../../journal/storage.js';
 import type { LocalSnapshot } from '../../server/backup/protocol.js';
 import { appPath, partOf, readSnapshot, snapshotsPath } from '../../snapshots/files.js';
@@ -19,6 +20,8 @@ const PACKED_BYTES = 1 << 20;
 const MIN_LIVE_SHARE = 0.25;
 /** Chunks in transfer at a time. Memory use is a small multiple of this many chunks. */
 const WINDOW = 3;
+/** A range with more runs of data is stored with its zeros, which bounds the size of the manifest. */
+const MAX_SPARSE_RUNS = 64;
 const OBJECTS = 'objects/';
 
 interface Chunk {
@@ -87,6 +90,8 @@ class ManifestWriter {
   readonly #unchanged = new Map<string, (readonly [Chunk, number, number])[]>();
   #pack: { readonly parts: Part[]; readonly bytes: Buffer }[] = [];
   #pack_bytes = 0;
+  /** The index of a chunk of zeros, to which all holes refer. */
+  #zeros: number | undefined;
 
   constructor(
     private readonly upload: SnapshotUpload,
@@ -124,14 +129,18 @@ class ManifestWriter {
     try {
       const { size } = await file.stat();
       let checksum = 0n;
-      for (let at = 0; at < size; at += CHUNK_BYTES) {
+      for (let at = 0; at < size;) {
         const bytes = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, size - at));
         if ((await file.read(bytes, 0, bytes.length, at)).bytesRead < bytes.length)
           throw new Error(`the local snapshot file ${path} changed during its upload`);
         if (object !== undefined) checksum ^= checksumOfBlocks(bytes, at);
         // The other files change with every snapshot, and would waste space in a shared chunk.
-        if (size < PACKED_BYTES && object !== undefined) await this.#addToPack(parts, bytes);
-        else parts.push([await this.#store(bytes), 0, bytes.length]);
+        if (object === undefined) parts.push([await this.#store(bytes), 0, bytes.length]);
+        else if (size < PACKED_BYTES) await this.#addToPack(parts, bytes);
+        else await this.#addRange(parts, bytes);
+        const next = object === undefined ? 0 : nextRead(bytes, at, size, (from) => nextData(file.fd, from));
+        for (at += CHUNK_BYTES; at + CHUNK_BYTES <= next; at += CHUNK_BYTES)
+          await this.#addHole(parts, CHUNK_BYTES);
       }
       if (object !== undefined && (object.size !== size || object.checksum !== checksum))
         throw new Error(`the local snapshot file ${path} is damaged`);
@@ -143,6 +152,26 @@ class ManifestWriter {
   async flush(): Promise<void> {
     await this.#storePack();
     await Promise.all(this.pending);
+  }
+
+  /** Stores a range of a large object as one chunk, without its zeros if they are at least half of it. */
+  async #addRange(parts: Part[], bytes: Buffer): Promise<void> {
+    const runs = changedRuns(bytes, 0);
+    const data_bytes = runs.reduce((sum, [, run]) => sum + run.length, 0);
+    if (runs.length > MAX_SPARSE_RUNS || 2 * data_bytes > bytes.length)
+      return void parts.push([await this.#store(bytes), 0, bytes.length]);
+    const index = runs.length > 0 ? await this.#store(Buffer.concat(runs.map(([, run]) => run))) : 0;
+    let [end, offset] = [0, 0];
+    for (const [at, { length }] of runs) {
+      await this.#addHole(parts, at - end);
+      parts.push([index, offset, length]);
+      [end, offset] = [at + length, offset + length];
+    }
+    await this.#addHole(parts, bytes.length - end);
+  }
+
+  async #addHole(parts: Part[], length: number): Promise<void> {
+    if (length > 0) parts.push([(this.#zeros ??= await this.#store(Buffer.alloc(CHUNK_BYTES))), 0, length]);
   }
 
   async #addToPack(parts: Part[], bytes: Buffer): Promise<void> {
@@ -199,7 +228,7 @@ export async function getManifest(archive: Archive, key: string): Promise<Manife
   return manifest;
 }
 
-/** Writes a snapshot's files into a data directory, without flushing them. Each chunk is requested once. */
+/** Writes a snapshot's files into a data directory, with holes for zeros, and without flushing them. Each chunk is requested once. */
 export async function downloadSnapshot(
   archive: Archive,
   { chunks, files }: Manifest,
@@ -209,21 +238,26 @@ export async function downloadSnapshot(
   const folder = snapshotsPath(directory);
   const has_objects = files.some(({ path }) => path.startsWith(OBJECTS));
   await mkdir(join(folder, has_objects ? OBJECTS : ''), { recursive: true, mode: 0o750 });
-  const write = async (path: string, bytes: Buffer, at: number): Promise<void> => {
+  const write = async (path: string, bytes: Buffer, at: number, is_last: boolean): Promise<void> => {
     const file = await open(join(folder, path), constants.O_WRONLY | constants.O_CREAT, 0o640);
     try {
-      for (let done = 0; done < bytes.length;)
-        done += (await file.write(bytes, done, bytes.length - done, at + done)).bytesWritten;
+      let end = 0;
+      for (const [start, run] of changedRuns(bytes, at))
+        for (end = start; end < start + run.length;)
+          end += (await file.write(run, end - start, start + run.length - end, end)).bytesWritten;
+      if (is_last && end < at + bytes.length) await file.truncate(at + bytes.length);
     } finally {
       await file.close();
     }
   };
-  const uses = chunks.map((): { path: string; at: number; offset: number; length: number }[] => []);
+  const uses = chunks.map(
+    (): { path: string; at: number; offset: number; length: number; is_last: boolean }[] => [],
+  );
   for (const { path, parts } of files) {
-    if (parts.length === 0) await write(path, Buffer.alloc(0), 0);
+    if (parts.length === 0) await write(path, Buffer.alloc(0), 0, true);
     let at = 0;
-    for (const [index, offset, length] of parts) {
-      uses[index]?.push({ path, at, offset, length });
+    for (const [i, [index, offset, length]] of parts.entries()) {
+      uses[index]?.push({ path, at, offset, length, is_last: i === parts.length - 1 });
       at += length;
     }
   }
@@ -231,8 +265,9 @@ export async function downloadSnapshot(
     const bytes = await archive.get(key);
     if (hash('sha256', bytes) !== sha256)
       throw new DamagedObject(key, 'does not match the hash in its manifest');
-    for (const { path, at, offset, length } of uses[index] ?? [])
-      await write(path, bytes.subarray(offset, offset + length), at);
+    const is_hole = changedRuns(bytes, 0).length === 0;
+    for (const { path, at, offset, length, is_last } of uses[index] ?? [])
+      if (is_last || !is_hole) await write(path, bytes.subarray(offset, offset + length), at, is_last);
     return bytes.length;
   };
   for await (const bytes of prefetch(chunks.entries(), WINDOW, load)) onBytes(bytes);

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { link, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { Archive } from '../../../src/backup/continuous/archive.js';
@@ -99,6 +99,8 @@ export class FakeNode implements UploadSource {
   skew_ms = 0;
   retain_ms = 7 * 86_400_000;
   readonly files = new Map<number, Buffer>();
+  /** The paths of further objects for the next snapshot, by name. */
+  readonly linked = new Map<string, string>();
   uploader!: Uploader;
   maintenance!: Maintenance;
   #newest: LocalSnapshot | undefined;
@@ -169,7 +171,8 @@ export class FakeNode implements UploadSource {
     const entry = entryOf(this.log.length);
     const draft = snapshots.begin(entry);
     await mkdir(objectsDirectory(draft.app_file), { recursive: true });
-    const names: string[] = [];
+    const names = [...this.linked.keys()];
+    for (const [name, path] of this.linked) await link(path, join(objectsDirectory(draft.app_file), name));
     for (const [id, bytes] of this.files) {
       names.push(objectName({ id, version: 1, size: bytes.length, checksum: checksumOfBlocks(bytes, 0) }));
       await writeFile(join(objectsDirectory(draft.app_file), names.at(-1)!), bytes);
