@@ -39,7 +39,7 @@ describe('net: fetching sparse snapshot objects (spec.md, "Snapshot objects")', 
           read: () => reader.read(),
           close: () => reader.close(),
         };
-         new SnapshotStream({
+        new SnapshotStream({
           snapshot: { ...snapshot, skipHole: () => reader.skipHole() },
           sink: connection,
           offset: 0,

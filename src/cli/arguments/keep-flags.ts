@@ -85,7 +85,10 @@ export function addKeepFlags(command: Command): Command {
       'files that need not be replicated, such as a cache: one pattern with the wildcards *, ** and ? (no ! or [...]), or with --keep FILE a path; repeatable',
       (file: string, before?: readonly string[]) => [...(before ?? []), file],
     )
-    .option('--keep-adopt', "replicate this node's directory if several nodes have files at the first start")
+    .option(
+      '--keep-adopt',
+      "replicate this node's directory if several nodes have files at the first start, or after an upgrade from 0.4.0",
+    )
     .option('--keep-renamed', 'accept --keep file names that differ from those this node has used before');
   return addSupervisionFlags(addProxyFlags(command));
 }

@@ -47,6 +47,12 @@ export interface DirectoryMarker {
   readonly ignore: string;
   /** The periods in which the node watched the directory, in Unix time. */
   readonly periods: readonly (readonly [since_ms: number, until_ms: number])[];
+  /** Absent in release 0.4.0, whose primary could have writes that the store lacked. */
+  readonly version?: 2;
+}
+
+export function isLegacyMarker(marker: DirectoryMarker | undefined): marker is DirectoryMarker {
+  return marker !== undefined && marker.version === undefined;
 }
 
 /** Returns undefined if the marker is missing or torn, which proves nothing. */
@@ -146,6 +152,7 @@ export class MarkerKeeper {
       top: this.#tree.root.identity,
       ignore: this.#ignore,
       periods: this.#is_suspended ? [] : [...this.#earlier, [this.#since_ms, this.#until_ms]],
+      version: 2,
     };
     writeDirectoryMarker(this.#state_path, marker, 'marker.new');
   }
@@ -174,10 +181,15 @@ export function loadKnownFiles(known: KnownFiles, state_path: string): void {
   }
 }
 
+export function dropKnownFiles(state_path: string): void {
+  rmSync(join(state_path, 'known'), { force: true });
+}
+
 /** Empties a state directory of what another cluster, or a later state of this one, has recorded. */
 export function resetState(state_path: string): void {
   mkdirSync(state_path, { recursive: true, mode: 0o700 });
-  for (const name of ['known', 'marker']) rmSync(join(state_path, name), { force: true });
+  dropKnownFiles(state_path);
+  rmSync(join(state_path, 'marker'), { force: true });
 }
 
 /**

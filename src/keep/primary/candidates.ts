@@ -85,7 +85,15 @@ export class Candidates {
     const voters = this.#reachable(source).filter(({ role }) => role === 'voter');
     const format =
       !has_files && (is_directory ?? wantsDirectory(voters)) && ({ is_directory: true } as const);
-    const suitable = has_files ? voters : this.#firstPrimaries(voters, format !== false);
+    // After an upgrade from 0.4.0, the last primary may have writes that no replica has.
+    const adopting = voters.filter(
+      ({ node, directory }) => has_tree && node === primary && directory === 'adopt',
+    );
+    const suitable = has_files
+      ? adopting.length > 0
+        ? adopting
+        : voters
+      : this.#firstPrimaries(voters, format !== false);
     // While another node runs the program, this replica is merely behind.
     this.#logWait(typeof suitable === 'string' && this.#peers.holder === undefined ? suitable : undefined);
     if (typeof suitable === 'string') return [];

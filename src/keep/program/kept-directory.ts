@@ -12,6 +12,7 @@ import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../f
 import {
   extendDirectoryMarker,
   INNER_STATE,
+  isLegacyMarker,
   limitDirectoryMarker,
   readDirectoryMarker,
   statePathOf,
@@ -68,6 +69,7 @@ export class KeptDirectory {
   /** Held while the node runs, so that two nodes never maintain one directory. */
   #owner: { readonly path: string; readonly fd: number } | undefined;
   #is_claimed = false;
+  #may_be_legacy = true;
   #problem: string | undefined;
   #logged: string | undefined;
   #progress_ms = 0;
@@ -98,9 +100,16 @@ export class KeptDirectory {
     return databases.filter((one) => one !== path).map((one) => resolveLinks(one));
   }
 
-  /** The `directory` field of this node's report, until the log has a directory. */
+  /** Whether `--keep-adopt` applies to a directory that release 0.4.0 was the last to use. */
+  get #is_legacy_source(): boolean {
+    return (this.#may_be_legacy &&=
+      this.#options.is_source && isLegacyMarker(readDirectoryMarker(statePathOf(this.path))));
+  }
+
+  /** The `directory` field of this node's report, until the log has a directory or it has been adopted again. */
   get report(): ReplicationReport['directory'] {
-    if (this.#has_failed || this.#has_tree) return undefined;
+    if (this.#has_tree) return this.#is_legacy_source ? 'adopt' : undefined;
+    if (this.#has_failed) return undefined;
     if (!this.is_certain) return existsSync(this.#options.path) ? undefined : 'missing';
     if (this.#options.is_shared) return 'empty';
     if (this.#options.is_source) return 'adopt';
@@ -212,7 +221,12 @@ export class KeptDirectory {
     const marker = readDirectoryMarker(state_path);
     const { path, databases, patterns: ignore } = this;
     const is_own = marker !== undefined && isOwn(marker);
-    const paths = { path, state_path, configured_path: this.#options.path };
+    const paths = {
+      path,
+      state_path,
+      configured_path: this.#options.path,
+      is_source: this.#options.is_source,
+    };
     return { ...paths, ignore, private_paths: this.#private_paths, databases, is_own, ...cluster() };
   }
 

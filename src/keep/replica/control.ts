@@ -23,6 +23,8 @@ export interface DirectorySettings {
   readonly databases: readonly string[];
   /** Whether the marker in the state directory refers to a part of the log that this node has. */
   readonly is_own: boolean;
+  /** Whether `--keep-adopt` was given. */
+  readonly is_source?: boolean;
   readonly journal: string;
   readonly entry: number;
 }

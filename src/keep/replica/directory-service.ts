@@ -10,19 +10,23 @@ import { Displaced } from '../files/displaced.js';
 import { NO_ABILITIES, testFileSystem, type Abilities } from '../files/file-system.js';
 import { Follower } from '../files/follower.js';
 import { IgnoreRules } from '../files/ignore.js';
-import { toBytePath } from '../files/paths.js';
+import { shown, toBytePath } from '../files/paths.js';
 import { PinnedDatabase } from '../files/pinned-database.js';
 import { ProgramProcesses } from '../files/program-processes.js';
 import {
   addKnownFiles,
+  dropKnownFiles,
+  isLegacyMarker,
   loadKnownFiles,
   MarkerKeeper,
   readDirectoryMarker,
   resetState,
   saveKnownFiles,
+  type DirectoryMarker,
   type KnownFiles,
 } from '../files/state-directory.js';
 import { Tree, type Node } from '../files/tree.js';
+import { whyNotIntact } from '../files/upgrade.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import type { Commit } from '../store/store.js';
 import type { DirectorySettings, DirectoryStatus, Methods, Notice } from './control.js';
@@ -165,10 +169,10 @@ export class DirectoryService implements Methods, ReplicaListener {
     await this.#session?.follower?.settle();
   }
 
-  /** Returns a session that follows the store, or one with an empty tree if the store has no directory yet. */
-  #open(settings: DirectorySettings): Session {
+  /** Returns a session that follows the store, or one with an empty tree whose files the store is to get. */
+  #open(settings: DirectorySettings, is_promotion = false): Session {
     const { replica, onDamaged } = this.#options;
-    const { path, state_path, is_own, journal, entry } = settings;
+    const { path, state_path, journal, entry } = settings;
     const present = this.#session;
     if (
       present?.follower !== undefined &&
@@ -180,8 +184,14 @@ export class DirectoryService implements Methods, ReplicaListener {
     this.#ended = undefined;
     replica.finish();
     mkdirSync(path, { recursive: true });
-    if (!is_own) resetState(state_path);
     const tree = new Tree(toBytePath(path), rulesOf(replica.store.ignore, settings));
+    const last = readDirectoryMarker(state_path);
+    const is_source = settings.is_source === true && isLegacyMarker(last) && replica.epochs.has_tree === true;
+    const is_replacing = is_source && settings.is_own && is_promotion && this.#mayReplace(tree, last);
+    // If the files of a source do not reach the store, those that differ are set aside.
+    const is_own = settings.is_own && !is_source;
+    if (!is_own) resetState(state_path);
+    else if (isLegacyMarker(last)) dropKnownFiles(state_path);
     const found = readDirectoryMarker(state_path);
     const earlier = found?.top === tree.root.identity ? found : undefined;
     const marker = new MarkerKeeper(state_path, tree, { journal, entry }, earlier);
@@ -189,7 +199,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     this.#known = new Map();
     if (is_own) loadKnownFiles(known, state_path);
     const follower =
-      replica.epochs.has_tree &&
+      (is_replacing ? undefined : replica.epochs.has_tree) &&
       new Follower({
         tree,
         store: replica.store,
@@ -204,11 +214,34 @@ export class DirectoryService implements Methods, ReplicaListener {
     return (this.#session = { settings, tree, marker, follower, primary: undefined, ...unsaved });
   }
 
+  /** Whether the directory is that of the last primary, which ran release 0.4.0, and may replace the store. */
+  #mayReplace(tree: Tree, marker: DirectoryMarker): boolean {
+    const { epochs, previous } = this.#options.replica;
+    // A primary sends chunks only after its checkout is complete.
+    const was_primary =
+      previous.epoch === epochs.epoch - 1 && previous.node === epochs.node && previous.no > 0;
+    const obstacle = was_primary ? whyNotIntact(tree, marker) : 'this node did not replicate the last writes';
+    const { path } = tree;
+    if (obstacle === undefined)
+      this.#log(
+        'info',
+        'keep-sends',
+        `comparing all of ${shown(path)} with the replica, to add the writes that release 0.4.0 has missed`,
+      );
+    else
+      this.#log(
+        'warn',
+        'keep-aside',
+        `--keep-adopt has no effect on ${shown(path)}, because ${obstacle}. Files that differ from the replica are set aside`,
+      );
+    return obstacle === undefined;
+  }
+
   async promote(settings: DirectorySettings & { readonly epoch: number }): Promise<boolean> {
     const { replica } = this.#options;
     const { epoch, databases, ignore } = settings;
     if (replica.epochs.epoch !== epoch) return false;
-    const session = this.#open(settings);
+    const session = this.#open(settings, true);
     const { tree, marker, follower } = session;
     if (follower !== undefined) await this.#guard(this.#prepare());
     if (replica.epochs.epoch !== epoch || session !== this.#session || session.primary !== undefined)
@@ -223,7 +256,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       databases: databases.map(toBytePath),
       configured_path: toBytePath(settings.configured_path),
       abilities: this.#testFileSystem(settings),
-      is_replacing: false,
+      is_replacing: follower === undefined && replica.store.has_tree,
       processes: () => processes.list(),
       log: this.#log,
     });

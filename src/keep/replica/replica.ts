@@ -90,6 +90,8 @@ export class Replica {
   /** The chunks of any later changeset, until its last one arrives. */
   readonly #parts: ChunkSpool;
   #epochs: Epochs = NO_EPOCH;
+  /** The final state of the last epoch whose end this process has applied. */
+  previous: Epochs = NO_EPOCH;
   readonly #unfit: Set<string>;
   /** The deferred work for the current entry: the changeset write, and all that `finish` must do. */
   #write: (() => Commit | undefined) | undefined;
@@ -281,14 +283,15 @@ export class Replica {
   }
 
   #execute(action: Action, before: Epochs): void {
-    if (action.type === 'begin') this.#begin();
+    if (action.type === 'begin') this.#begin(before);
     else if (before.is_directory) this.#write = this.#applyToDirectory(action, before);
     else if (!before.has_files) this.#arrive(action);
     else if (action.type === 'keep') this.#parts.keep(action);
     else this.#write = this.#apply(action);
   }
 
-  #begin(): void {
+  #begin(previous: Epochs): void {
+    this.previous = previous;
     const { is_directory, has_files, files } = this.#epochs;
     this.#parts.drop();
     this.store.begin(is_directory && has_files ? files : 0);

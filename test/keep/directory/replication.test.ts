@@ -411,6 +411,27 @@ describe('keep, directory: replication', function () {
     });
   }
 
+  it('replaces the store with the directory of a primary of 0.4.0, and sends only the differences', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    fs.mkdirSync(primary.at('old'));
+    for (const name of ['large', 'old/gone', 'type'])
+      fs.writeFileSync(primary.at(name), randomBytes(100_000));
+    await pair.promote();
+    await pair.replicated();
+    fs.writeFileSync(primary.at('large'), 'missed', { flag: 'r+' });
+    for (const name of ['old/gone', 'type']) fs.rmSync(primary.at(name));
+    fs.mkdirSync(primary.at('type'));
+    const expected = describeTree(primary.path);
+    await primary.service.release();
+    const legacy = { ...readDirectoryMarker(primary.state), version: undefined };
+    fs.writeFileSync(join(primary.state, 'marker'), JSON.stringify(legacy));
+    primary.is_source = true;
+    await pair.promote();
+    expect(await pair.cut()).to.be.below(1_000);
+    expect(await pair.replicated()).to.deep.equal(expected);
+  });
+
   it('ends the epoch if the directory is replaced', async () => {
     const pair = newPair();
     await pair.promote();

@@ -32,6 +32,8 @@ export class Machine {
   replica!: Replica;
   service!: DirectoryService;
   ignore: string[] = [];
+  is_source = false;
+  configured_path: string | undefined;
   /** Whether the node was asked to pause the program ahead of a cut. */
   has_backlog = false;
   /** The node's end of the control socket. */
@@ -68,11 +70,12 @@ export class Machine {
     return {
       path,
       state_path,
-      configured_path: path,
+      configured_path: this.configured_path ?? path,
       ignore,
       private_paths: ['.paxosd'],
       databases: [],
       is_own,
+      is_source: this.is_source,
       journal: 'j',
       entry: 0,
     };

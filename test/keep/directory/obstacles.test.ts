@@ -1,0 +1,126 @@
+import { expect } from 'chai';
+import { execFileSync, spawnSync } from 'node:child_process';
+import * as fs from 'node:fs';
+import { join } from 'node:path';
+import { isTrusted } from '../../../src/keep/files/file-system.js';
+import { describeTree, usePair } from './support.js';
+
+const NOBODY = 65_534;
+const MIB = 2 ** 20;
+
+const MAY_MOUNT = spawnSync('unshare', ['--mount', 'true']).status === 0;
+
+describe('keep, directory: obstacles on the primary', () => {
+  const newPair = usePair();
+
+  it('replicates its own file that has no permissions, and leaves the mode as it was', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    const is_root = process.geteuid?.() === 0;
+    if (is_root) execFileSync('chown', ['-R', `${NOBODY}`, pair.top]);
+    if (is_root) process.seteuid?.(NOBODY);
+    try {
+      await pair.promote();
+      fs.writeFileSync(primary.at('secret'), 'contents', { mode: 0 });
+      expect(await pair.step()).to.include({ outcome: 'partial', needs_pause: true });
+      await pair.cut();
+      expect(await pair.step(), 'the next cut').to.deep.include({ outcome: 'complete', chunks: [] });
+    } finally {
+      if (is_root) process.seteuid?.(0);
+    }
+    const copy = join(await pair.exported(), 'secret');
+    for (const path of [primary.at('secret'), copy]) expect(fs.statSync(path).mode & 0o777).to.equal(0);
+    fs.chmodSync(copy, 0o600);
+    expect(fs.readFileSync(copy, 'utf8')).to.equal('contents');
+  });
+
+  it('ends the epoch if the configured link is pointed at another directory', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    const link = join(pair.top, 'link');
+    fs.symlinkSync(primary.path, link);
+    primary.configured_path = link;
+    await pair.promote();
+    await pair.cut();
+    fs.rmSync(link);
+    fs.symlinkSync(pair.replica.path, link);
+    expect(await primary.service.isLatest()).to.equal(false);
+    expect(await pair.cut().catch(String)).to.include(`${link}: it was moved, deleted or replaced`);
+  });
+
+  (MAY_MOUNT ? it : it.skip)(
+    'blocks cuts while a volume is mounted inside the directory (needs root)',
+    async () => {
+      const pair = newPair();
+      const { primary } = pair;
+      primary.ignore = ['cache'];
+      for (const name of ['cache', 'uploads']) fs.mkdirSync(primary.at(name));
+      await pair.promote();
+      await pair.cut();
+      const whileMounted = async (name: string): Promise<unknown> => {
+        execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'volume', primary.at(name)]);
+        return pair
+          .cut()
+          .catch(String)
+          .finally(() => execFileSync('umount', ['--lazy', primary.at(name)]));
+      };
+      expect(await whileMounted('cache')).to.equal(0);
+      expect(await whileMounted('uploads')).to.include('uploads is a mount point');
+      expect(await pair.cut()).to.equal(0);
+    },
+  );
+
+  it('compares only the data of a sparse file, and replicates a new hole', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    await pair.promote();
+    const { contents } = primary.replica.store;
+    const read = contents.read.bind(contents);
+    let compared = 0;
+    contents.read = (id, buffer, offset) => ((compared += buffer.length), read(id, buffer, offset));
+    const fd = fs.openSync(primary.at('image'), 'w');
+    for (const offset of [0, 2 ** 39, 2 ** 40]) {
+      fs.writeSync(fd, 'data', offset);
+      await pair.cut();
+    }
+    fs.ftruncateSync(fd, 2 ** 38);
+    fs.writeSync(fd, 'more', 2 ** 40);
+    fs.closeSync(fd);
+    await pair.cut();
+    expect(compared).to.be.below(16 * MIB);
+    const id = primary.replica.store.table.child(1, 'image')!;
+    const stored = [0, 2 ** 39, 2 ** 40].map((offset) => read(id, Buffer.alloc(4), offset).toString());
+    expect(stored).to.deep.equal(['data', '\0\0\0\0', 'more']);
+  });
+
+  it('logs an error when scrubbing finds a change that no cut has noticed', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    const { table } = primary.replica.store;
+    await pair.promote();
+    fs.writeFileSync(primary.at('file'), 'written');
+    const isSettled = (): boolean => Date.now() > fs.statSync(primary.at('file')).ctimeMs + 50;
+    while (!isSettled()) await pair.cut();
+    await pair.cut();
+    await pair.cut();
+    for (const { replica } of pair.machines)
+      replica.store.contents.write(table.child(1, 'file')!, 0, Buffer.from('x'));
+    await primary.scrub();
+    expect(primary.logged.join()).to.include('file has changed unnoticed');
+    await pair.cut();
+    expect(describeTree(await pair.exported())).to.deep.equal(describeTree(primary.path));
+  });
+
+  for (const [ctime_ns, trusted_ns] of [
+    [5_123_456_789n, 5_123_456_790n],
+    [5_120_000_000n, 5_130_000_000n],
+    [5_000_000_000n, 7_000_000_000n],
+  ] as const) {
+    it(`trusts the coarse ctime ${ctime_ns} from ${trusted_ns} on`, () => {
+      const trusted = [trusted_ns - 1n, trusted_ns].map((now_ns) =>
+        isTrusted({ timestamps: 'coarse', leases: 'all' }, ctime_ns, now_ns),
+      );
+      expect(trusted).to.deep.equal([false, true]);
+    });
+  }
+});
