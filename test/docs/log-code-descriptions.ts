@@ -95,11 +95,13 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'journal-segment': 'A journal segment was started.',
   'journal-torn': 'A torn, unacknowledged write was discarded during recovery.',
   'keep-aside': 'Files that may have unreplicated writes were moved to `before-N` or `discarded`.',
-  'keep-costly': 'A file is compared in full at each write, which delays responses.',
+  'keep-costly':
+    'Responses are delayed, because a large file is compared or many files are checked before each.',
   'keep-damaged': "A file in a replica's directory differed from the replicated one, and was replaced.",
   'keep-migration': 'A member has `--keep DIR`, but only the databases are replicated so far.',
   'keep-unmovable': 'A replica cannot move an entry out of its directory, and has renamed it or left it.',
-  'keep-unprotected': 'A link leads out of the directory, or a write to a file was noticed late.',
+  'keep-unprotected':
+    'A link leads out of the directory, or scrubbing has found a change that no cut had noticed.',
   'keep-watches': 'The directory uses most or all of the available inotify watches.',
   'keep-calls': "A reminder that the program's outgoing mail and calls are not buffered.",
   'keep-ended': 'The program exited.',
@@ -137,7 +139,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-wal': 'The database was switched to WAL mode, or a limit of WAL mode applies.',
   'keep-sends': 'Progress of replicating a large changeset.',
   'keep-unsent': 'A replication request failed.',
-  'keep-waits': 'The program cannot start yet, or its responses are withheld, for the reason given.',
+  'keep-waits':
+    'The program cannot start yet, or its responses are withheld or delayed, for the reason given.',
   'key-file': 'The key file was reloaded, or is invalid and was ignored.',
   'leader-gone': "The leader's machine refuses connections, so the leader timeout is cut short.",
   leading: 'This node became the leader.',
