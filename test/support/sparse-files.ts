@@ -35,9 +35,13 @@ export async function expectSparse(
   expect(await checksumOfFile(path)).to.deep.equal({ size: expected.size, checksum: expected.checksum });
 }
 
-/** Expects that this process reads less than `max_bytes` during `work`, from files and sockets. */
-export async function expectFewReads<T>(work: () => T | Promise<T>, max_bytes = 16 * MIB): Promise<T> {
-  const bytesRead = (): number => Number(/rchar: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))?.[1]);
+/** Expects that a process reads less than `max_bytes` during `work`, from files and sockets. */
+export async function expectFewReads<T>(
+  work: () => T | Promise<T>,
+  max_bytes = 16 * MIB,
+  pid = process.pid,
+): Promise<T> {
+  const bytesRead = (): number => Number(/rchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]);
   const before = bytesRead();
   const result = await work();
   expect(bytesRead() - before, 'the bytes read').to.be.below(max_bytes);

@@ -33,6 +33,7 @@ export function limitSnapshotTransfers(open: SnapshotOpener, max = MAX_TRANSFERS
     return {
       name: snapshot.name,
       entry: snapshot.entry,
+      skipHole: () => snapshot.skipHole?.() ?? 0,
       read: async (file, offset) => {
         // The descriptor may have been reused for another file.
         if (transfer.is_closed)
