@@ -81,7 +81,7 @@ const REQUEST_MS = 50;
 
 /** The program is paused after this many invalid rounds (D2). */
 const ROUNDS_BEFORE_PAUSE = 2;
-/** The cut is blocked if the program is paused, and this many rounds in this time have all been invalid. */
+/** The cut is blocked after this many invalid rounds, once they have continued this long with a stopped program. */
 const UNSTABLE = { rounds: 5, ms: 2_000 };
 
 /** A program that has not stopped is resumed after this many requests, and blocks the cut after that many. */
@@ -95,7 +95,7 @@ const MAX_OUTSIDE_LINKS = 10;
 
 /** The state of a cut that has needed more than one check. */
 interface Progress {
-  /** The invalid rounds, and when the first one with a paused program ended. */
+  /** The invalid rounds, and when the first one with a stopped program ended. */
   rounds: number;
   unstable_ms: number | undefined;
   has_staged: boolean;
@@ -315,7 +315,8 @@ export class Capture {
       if (is_held) return this.#block('');
       if (changed === undefined) return this.#commit();
       cut.rounds++;
-      if (paused !== undefined) cut.unstable_ms ??= performance.now();
+      cut.needs_stop ||= cut.rounds >= UNSTABLE.rounds;
+      if (round.is_stopped) cut.unstable_ms ??= performance.now();
       if (cut.rounds >= UNSTABLE.rounds && performance.now() - (cut.unstable_ms ?? Infinity) > UNSTABLE.ms)
         return { ...(await this.#block(unstable(this.#tree.pathOf(changed) ?? ''))), needs_pause: true };
       if ((cut.rounds >= ROUNDS_BEFORE_PAUSE && paused === undefined) || performance.now() > end_ms)
