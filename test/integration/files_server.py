@@ -13,7 +13,9 @@ PORT, TOP = int(sys.argv[1]), Path(sys.argv[2])
 
 
 def connect():
-    return contextlib.closing(sqlite3.connect(TOP / "data.db", timeout=30, isolation_level=None))
+    db = sqlite3.connect(TOP / "data.db", timeout=30, isolation_level=None)
+    db.execute("pragma wal_autocheckpoint = 16")
+    return contextlib.closing(db)
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -57,4 +59,11 @@ if not (TOP / "secret").exists():
 SECRET = (TOP / "secret").read_text()
 with connect() as first:
     first.execute("create table if not exists uploads (name primary key)")
+if "WAL_BYTES" in os.environ:
+    # WAL mode. An open connection retains the WAL between requests, which is extended to at least this size.
+    HOLDER = sqlite3.connect(TOP / "data.db")
+    HOLDER.execute("pragma journal_mode = wal")
+    HOLDER.execute("select count(*) from uploads").fetchall()
+    WAL = TOP / "data.db-wal"
+    os.truncate(WAL, max(WAL.stat().st_size, int(os.environ["WAL_BYTES"])))
 ThreadingHTTPServer(("127.0.0.1", PORT), Handler).serve_forever()

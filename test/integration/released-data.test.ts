@@ -1,21 +1,25 @@
-import { execFileSync } from 'node:child_process';
-import { rename, writeFile, stat } from 'node:fs/promises';
+import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { rename, rm, writeFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { readIdentity } from '../../src/journal/identity.js';
 import { Notes } from '../faults/releases/notes.js';
 import { itIfEvery } from '../faults/support/mode.js';
+import { describeRows } from '../faults/support/rows.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
-import { PROJECT } from '../support/process.js';
+import { FilesMachine, type Listing } from '../support/files-service.js';
+import { MINIO } from '../support/minio.js';
 import { needsPython } from '../support/python.js';
 import { expectKeys, put, succeed } from '../support/restoring.js';
+import { extract } from './released-data/archives.js';
+import { rows as pair } from './released-data/pair.js';
 
 const STORED_NOTES = Array.from({ length: 659 }, (_, i) => `note ${i}`);
 
 /** Unpacks an archive, and returns a node that has its data directory. */
 async function unpack(all: Cluster, name: string): Promise<TestNode> {
-  execFileSync('tar', ['-xzf', join(PROJECT, 'test/journal/released', name), '-C', all.folder]);
+  extract(name, all.folder);
   const node = await all.another();
   await rename(join(all.folder, 'data'), node.directory);
   return node;
@@ -71,3 +75,65 @@ describe('integration: data written by release 0.3.0 (test/journal/released/READ
     });
   });
 });
+
+/** Expects the contents of `0.4.0-directory.tar.gz`, and that the program can add to them. */
+async function expectDirectory(all: Cluster, machine: FilesMachine): Promise<void> {
+  const expected = JSON.parse(readFileSync(join(all.folder, 'expected.json'), 'utf8')) as Listing;
+  const at = (name: string): string => join(machine.path, name);
+  expect(await machine.list()).to.deep.equal(expected);
+  expect(readlinkSync(at('symlink'))).to.equal('secret');
+  expect(statSync(at('hardlink')).ino).to.equal(statSync(at('secret')).ino);
+  expect(statSync(at('secret')).mode & 0o777).to.equal(0o640);
+  expect(readdirSync(at('empty'))).to.deep.equal([]);
+  await machine.upload(expected.uploads);
+  expect(await machine.list()).to.deep.equal(expected);
+}
+
+describe('integration: a directory replicated by release 0.4.0 (test/journal/released/README.md)', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  needsPython();
+  const cluster = useClusters();
+
+  it('opens with its working files, and restarts from the replica without them', async () => {
+    const all = await cluster({ nodes: 0 });
+    const node = await unpack(all, '0.4.0-directory.tar.gz');
+    expect(await readIdentity(node.directory)).to.include({ format: 4 });
+    const [machine] = await FilesMachine.on(all);
+    for (const suffix of ['', '.paxosd'])
+      await rename(join(all.folder, `files${suffix}`), machine.path + suffix);
+    await start(node, ...machine.flags());
+    await expectDirectory(all, machine);
+    expect(existsSync(`${machine.path}.paxosd/before-1`), 'files moved aside').to.equal(false);
+
+    const listing = await machine.list();
+    await node.process.end('SIGTERM');
+    for (const suffix of ['', '.paxosd']) await rm(machine.path + suffix, { recursive: true });
+    await start(node, ...machine.flags(`${machine.path}/`));
+    expect(await machine.list()).to.deep.equal(listing);
+  });
+
+  itIfEvery('is checked out from its replica', async () => {
+    const all = await cluster({ nodes: 0 });
+    const node = await unpack(all, '0.4.0-directory.tar.gz');
+    const [machine] = await FilesMachine.on(all);
+    await start(node, ...machine.flags());
+    await expectDirectory(all, machine);
+  });
+
+  it('is recovered on a new machine from its snapshot and log', async () => {
+    const all = await cluster({ nodes: 0 });
+    const { directory } = await unpack(all, '0.4.0-directory.tar.gz');
+    const node = await all.another();
+    const [machine] = await FilesMachine.on(all, [node]);
+    await succeed(node, 'recover', directory, '--listen', node.name, '--data-dir', node.directory);
+    await node.start(...machine.flags());
+    await expectDirectory(all, machine);
+  });
+});
+
+describeRows(
+  'integration: a pair of release 0.4.0',
+  import.meta.resolve('./released-data/pair.js'),
+  pair,
+  MINIO === undefined ? 'needs minio' : undefined,
+);

@@ -37,11 +37,12 @@ export class Minio {
     private readonly home: string,
   ) {}
 
-  static async start(): Promise<Minio> {
+  /** `fixed_port` is for a test that has its own network namespace. */
+  static async start(fixed_port?: number): Promise<Minio> {
     if (MINIO === undefined) throw new Error('minio is not installed; see install_minio in .ci/run');
     const home = await mkdtemp(join(tmpdir(), 'paxosd-minio-'));
     await mkdir(join(home, 'data', BUCKET), { recursive: true });
-    const [port = 0] = await freePorts(1);
+    const port = fixed_port ?? (await freePorts(1))[0]!;
     const env = {
       HOME: home,
       MINIO_ROOT_USER: S3_ENV.PAXOSD_S3_ACCESS_KEY_ID,

@@ -2,8 +2,11 @@ import { execFile, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
+import type * as library from '../../src/index.js';
+import type { TestNode } from './cluster.js';
 import { registryEnvironment } from './environment.js';
 import { PROJECT } from './project.js';
 
@@ -60,6 +63,19 @@ export async function releaseDirectory(release: Release): Promise<string> {
 /** Returns the path of a release's `paxosd` script. */
 export async function releasedScript(release: Release): Promise<string> {
   return join(await releaseDirectory(release), 'dist/src/cli/paxosd.js');
+}
+
+/** Creates the data directories of a cluster, each with the release of the node's `script`. */
+export async function initializeWithRelease(
+  nodes: readonly TestNode[],
+  segment_bytes: number,
+): Promise<void> {
+  const agents = nodes.map(({ address, port }) => ({ address, port }));
+  for (const { address, port, directory, script } of nodes) {
+    const entry = pathToFileURL(join(script, '../../index.js'));
+    const { initialise } = (await import(entry.href)) as typeof library;
+    await initialise(directory, { self: { address, port }, agents, segment_bytes });
+  }
 }
 
 async function extract(cwd: string, commit: string, paths: readonly string[] = []): Promise<void> {

@@ -1,0 +1,114 @@
+/**
+ * Adds an archive to test/journal/released: `make.js directory|pair CHECKOUT`, where CHECKOUT is a built
+ * release. Existing archives are never replaced.
+ */
+import { execFileSync } from 'node:child_process';
+import { createHash, randomBytes } from 'node:crypto';
+import { chmodSync, existsSync, linkSync, mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { openStore } from '../../../src/backup/store/open-store.js';
+import { aloneCommand } from '../../faults/support/namespaces.js';
+import { Cluster, type TestNode } from '../../support/cluster.js';
+import { FilesMachine } from '../../support/files-service.js';
+import { Minio, S3_ENV } from '../../support/minio.js';
+import { initializeWithRelease } from '../../support/releases.js';
+import { put } from '../../support/restoring.js';
+import { archivePath } from './archives.js';
+import { bucketUrl, MINIO_PORT, pairIn, untilPair } from './pair.js';
+
+const SEGMENT_BYTES = 128 * 1024;
+const ISOLATED = '--isolated';
+
+const [, , kind = '', checkout = ''] = process.argv;
+const script = resolve(checkout, 'dist/src/cli/paxosd.js');
+
+async function initialize(nodes: readonly TestNode[]): Promise<void> {
+  for (const node of nodes) node.script = script;
+  await initializeWithRelease(nodes, SEGMENT_BYTES);
+}
+
+/** Returns the files to archive. */
+async function makeDirectory(all: Cluster): Promise<string[]> {
+  const node = await all.another();
+  const [machine] = await FilesMachine.on(all);
+  await initialize([node]);
+  await node.start(...machine.flags(), '--snapshot-log-bytes', '100000');
+  const expected = await machine.list();
+  const upload = async (name: string, body: Buffer): Promise<void> => {
+    const response = await fetch(`http://127.0.0.1:${machine.front}/${name}`, { method: 'PUT', body });
+    if ((await response.text()) !== 'true') throw new Error(`the upload failed with ${response.status}`);
+    expected.uploads[name] = createHash('sha1').update(body).digest('hex');
+  };
+  const at = (name: string): string => join(machine.path, name);
+  symlinkSync('secret', at('symlink'));
+  linkSync(at('secret'), at('hardlink'));
+  chmodSync(at('secret'), 0o640);
+  mkdirSync(at('empty'));
+  await upload('empty', Buffer.alloc(0));
+  await upload('large', Buffer.alloc(200_000, 'large'));
+  // Two alternating versions of a file fill the log, and yet compress well in the archive.
+  const versions = [randomBytes(9_000), randomBytes(9_000)];
+  for (let i = 0; ((await node.status())?.snapshots?.log_from ?? 0) === 0; i++)
+    await upload('rewritten', versions[i % 2]!);
+  await upload('after-snapshot', randomBytes(100));
+  await node.kill();
+  writeFileSync(join(all.folder, 'expected.json'), JSON.stringify(expected));
+  renameSync(node.directory, join(all.folder, 'data'));
+  for (const suffix of ['', '.paxosd']) renameSync(machine.path + suffix, join(all.folder, `files${suffix}`));
+  return ['data', 'files', 'files.paxosd', 'expected.json'];
+}
+
+/** Returns the files to archive. */
+async function makePair(all: Cluster): Promise<string[]> {
+  const minio = await Minio.start(MINIO_PORT);
+  try {
+    const { survivor, demoted } = pairIn(all, minio);
+    await initialize(all.nodes);
+    await Promise.all(all.nodes.map((node) => node.start('--segment-bytes', `${SEGMENT_BYTES}`)));
+    for (const node of all.nodes) await untilPair(node, 'protected');
+    await put(all, all.nodes, 'protected');
+    await all.settled();
+    await demoted.kill();
+    await untilPair(survivor, 'alone');
+    await put(all, [survivor], 'alone');
+    await survivor.kill();
+    const store = openStore(bucketUrl(minio), S3_ENV);
+    const objects: Record<string, string> = {};
+    for (const { key } of (await store.list('')).objects) objects[key] = String(await store.get(key));
+    writeFileSync(join(all.folder, 'bucket.json'), JSON.stringify(objects));
+    return ['survivor', 'demoted', 'bucket.json'];
+  } finally {
+    await minio.stop();
+  }
+}
+
+async function makeArchive(): Promise<void> {
+  const release = execFileSync(process.execPath, [script, '--version'], { encoding: 'utf8' }).trim();
+  const archive = archivePath(`${release}-${kind}.tar.gz`);
+  if (existsSync(archive)) throw new Error(`${archive} exists`);
+  const all = await Cluster.create({ nodes: 0, segment_bytes: SEGMENT_BYTES, env: { WAL_BYTES: '0' } });
+  try {
+    const files = await (kind === 'pair' ? makePair(all) : makeDirectory(all));
+    // The POSIX format retains the nanoseconds of modification times.
+    const options = [
+      '--format=posix',
+      '--pax-option=delete=atime,delete=ctime',
+      '--owner=0',
+      '--group=0',
+      '--warning=no-file-ignored',
+    ];
+    execFileSync('tar', ['-czf', archive, ...options, ...files], { cwd: all.folder });
+  } finally {
+    await all.release();
+  }
+}
+
+if (kind !== 'directory' && kind !== 'pair') throw new Error('usage: make.js directory|pair CHECKOUT');
+// The script runs itself again in new namespaces, where the fixed ports of the pair are free.
+if (process.argv.includes(ISOLATED)) {
+  execFileSync('ip', ['link', 'set', 'lo', 'up']);
+  await makeArchive();
+} else {
+  const [unshare, ...words] = aloneCommand();
+  execFileSync(unshare, [...words, ...process.argv, ISOLATED], { stdio: 'inherit' });
+}
