@@ -1,13 +1,19 @@
-import { randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { expect } from 'chai';
-import type * as library from '../../src/index.js';
+import { caughtUp } from '../backup/continuous/support.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
+import { byRole, FilesMachine, progress, underLoad, type Listing } from '../support/files-service.js';
 import { eventually, PAXOSD } from '../support/process.js';
 import { needsPython } from '../support/python.js';
-import { describeWithReleases, releasedScript, type Release } from '../support/releases.js';
+import {
+  describeWithReleases,
+  initializeWithRelease,
+  releasedScript,
+  type Release,
+} from '../support/releases.js';
 import {
   addMember,
   addVoter,
@@ -26,10 +32,31 @@ import { FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
 const SEGMENT_BYTES = 128 * 1024;
 const NOTE_BYTES = 50_000;
 
+/**
+ * A primary of 0.4.0 can lose commits while its WAL file grows. This size is several times the 16 frames after
+ * which `files_server.py` checkpoints, so the file never grows.
+ */
+const PREALLOCATED_WAL_BYTES = 512 * 1024;
+
 async function upgrade(node: TestNode, ...flags: readonly string[]): Promise<void> {
   await node.process.end('SIGTERM');
   node.script = PAXOSD;
   await node.start(...flags);
+}
+
+async function switchOver(all: Cluster, to: TestNode): Promise<void> {
+  await eventually('a switchover', async () => {
+    if ((await primaryAmong(all.nodes, to)) === to) return true;
+    await all.command('move-program', to.name, '--ask', to.name);
+    return undefined;
+  });
+}
+
+/** The replica's program has another path in each release, which must not count as another application version. */
+async function expectOneVersion(node: TestNode): Promise<void> {
+  const { deciding, members } = await membersAt(node);
+  for (const { version, standby } of members)
+    expect({ version, standby }).to.deep.equal({ version: deciding, standby: undefined });
 }
 
 async function nodeOf(all: Cluster, release: Release): Promise<TestNode> {
@@ -45,11 +72,7 @@ async function initialized(all: Cluster, release: Release): Promise<[TestNode, T
     await nodeOf(all, release),
     await nodeOf(all, release),
   ];
-  const entry = pathToFileURL(join(nodes[0].script, '../../index.js'));
-  const { initialise } = (await import(entry.href)) as typeof library;
-  const agents = nodes.map(({ address, port }) => ({ address, port }));
-  for (const { address, port, directory } of nodes)
-    await initialise(directory, { self: { address, port }, agents, segment_bytes: SEGMENT_BYTES });
+  await initializeWithRelease(nodes, SEGMENT_BYTES);
   return nodes;
 }
 
@@ -185,11 +208,7 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
       };
       /** Kills the primary `from`; both other nodes run the other release. */
       const failOver = async (from: TestNode): Promise<void> => {
-        await eventually('a switchover', async () => {
-          if ((await primaryAmong(nodes, from)) === from) return true;
-          await all.command('move-program', from.name, '--ask', from.name);
-          return undefined;
-        });
+        await switchOver(all, from);
         await writeThroughAll();
         await from.kill();
         await writeThroughAll();
@@ -206,10 +225,98 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
       expect((await last.status())?.snapshots?.log_from, 'compaction at the old release').to.be.above(0);
       await upgrade(last, ...flagsOf(last));
       await writeThroughAll();
-      // The replica's program has another path in each release, which must not count as another application version.
-      const { deciding, members } = await membersAt(last);
-      for (const { version, standby } of members)
-        expect({ version, standby }).to.deep.equal({ version: deciding, standby: undefined });
+      await expectOneVersion(last);
     });
   });
 });
+
+/**
+ * Upgrades three nodes of 0.4.0 with `--keep DIR` under load. On the way, a primary of each release is killed
+ * while both other nodes run the other release. Returns the acknowledged uploads.
+ */
+async function upgradeDirectoryCluster(
+  all: Cluster,
+  { is_compacting = false } = {},
+): Promise<Listing['uploads']> {
+  await initialized(all, '0.4.0');
+  const machines = await FilesMachine.on(all);
+  await Promise.all(machines.map((machine) => machine.node.start(...machine.flags())));
+  const { secret } = await machines[0].list();
+  const acknowledged: Listing['uploads'] = {};
+  const expectAcknowledged = async (machine: FilesMachine): Promise<void> => {
+    await progress(acknowledged);
+    const expected = { ...acknowledged };
+    const listing = await machine.list();
+    expect(listing).to.include({ secret });
+    expect(listing.uploads).to.include(expected);
+    expect(Object.values(listing.uploads), 'rows without a file').to.not.include(null);
+  };
+  const allReady = (): Promise<unknown> =>
+    Promise.all(all.nodes.map((node) => primaryAmong(all.nodes, node)));
+  const upgradeMachine = async (machine: FilesMachine): Promise<void> => {
+    await allReady();
+    await upgrade(machine.node, ...machine.flags());
+    await expectAcknowledged(machine);
+  };
+  const failOver = async (from: FilesMachine): Promise<void> => {
+    await allReady();
+    await switchOver(all, from.node);
+    await expectAcknowledged(from);
+    await from.node.kill();
+    await expectAcknowledged((await byRole(machines))[0]);
+    await from.node.start(...from.flags());
+  };
+  await underLoad(machines, acknowledged, async () => {
+    await progress(acknowledged);
+    const [last, first, second] = await byRole(machines);
+    await upgradeMachine(first);
+    await failOver(first);
+    await upgradeMachine(second);
+    await failOver(last);
+    if (is_compacting)
+      await last.node.until(
+        'compaction at the old release',
+        ({ snapshots }) => (snapshots?.log_from ?? 0) > 0,
+      );
+    await upgradeMachine(last);
+    await switchOver(all, last.node);
+    await expectAcknowledged(last);
+  });
+  await expectOneVersion(machines[0].node);
+  for (const { path } of machines) expect(readdirSync(`${path}.paxosd`)).to.not.include('before-1');
+  return acknowledged;
+}
+
+describeWithReleases(
+  'faults: a rolling upgrade from 0.4.0 with --keep DIR (needs the Git history)',
+  function () {
+    this.timeout(FAULTS_TIMEOUT_MS);
+    needsPython();
+    const cluster = useClusters();
+
+    it('preserves all writes through failovers between the releases in both directions', async () => {
+      const env = { WAL_BYTES: `${PREALLOCATED_WAL_BYTES}` };
+      await upgradeDirectoryCluster(await cluster({ nodes: 0, flags: STABLE_PRIMARY_FLAGS, env }));
+    });
+
+    itIfEvery(
+      'continues the timeline of a continuous backup, with log compaction and a rollback journal',
+      async () => {
+        const flags = ['--backup-to', 'store', '--snapshot-log-bytes', '500000', ...STABLE_PRIMARY_FLAGS];
+        const all = await cluster({ nodes: 0, flags });
+        const acknowledged = await upgradeDirectoryCluster(all, { is_compacting: true });
+        const leader = await all.leader();
+        const { timeline } = await caughtUp(leader);
+        // A leader uploads the rest of its log when it stops.
+        await leader.process.end('SIGTERM');
+        const [store, target] = [join(all.folder, 'store'), join(all.folder, 'restored')];
+        expect(readdirSync(store).filter((name) => name !== 'write-test')).to.deep.equal([timeline]);
+        await succeed(leader, 'restore', store, '--directory', target);
+        for (const [name, digest] of Object.entries(acknowledged)) {
+          const contents = readFileSync(join(target, 'uploads', name[0]!, name));
+          expect(createHash('sha1').update(contents).digest('hex'), name).to.equal(digest);
+        }
+      },
+    );
+  },
+);
