@@ -108,7 +108,7 @@ describe('integration: a directory replicated by release 0.4.0 (test/journal/rel
     const listing = await machine.list();
     await node.process.end('SIGTERM');
     for (const suffix of ['', '.paxosd']) await rm(machine.path + suffix, { recursive: true });
-    await start(node, ...machine.flags(`${machine.path}/`));
+    await start(node, ...machine.flags());
     expect(await machine.list()).to.deep.equal(listing);
   });
 

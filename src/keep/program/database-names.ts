@@ -41,7 +41,8 @@ export class DatabaseNames {
   /** Returns why the node must not start with these names, or undefined. */
   get fault(): string | undefined {
     const recorded = this.#recorded;
-    if (recorded === undefined || this.#is_confirmed) return undefined;
+    // After only a directory, a name may be that directory, which counts as a database while it is missing.
+    if (recorded === undefined || recorded.length === 0 || this.#is_confirmed) return undefined;
     return (
       `--keep names ${this.#names.join(', ')}, but this node has replicated ${recorded.join(', ')}, in that order. ` +
       'Correct the flags, or add --keep-renamed if the program now uses the new names'
