@@ -1,0 +1,98 @@
+import { expect } from 'chai';
+import { join } from 'node:path';
+import { itIfEvery } from '../../faults/support/mode.js';
+import { expectInTable } from '../../support/altered.js';
+import { runToEnd } from '../../support/process.js';
+import { PROJECT } from '../../support/project.js';
+import { needsPython } from '../../support/python.js';
+import { describeWithReleases, releaseDirectory } from '../../support/releases.js';
+import { FILE_SYSTEMS, whyUnavailable, type FileSystem } from './file-systems.js';
+import { MISTAKES } from './mistakes.js';
+import type { ScenarioName } from './scenarios.js';
+
+const TIMEOUT_MS = 600_000;
+const SEEDS_PER_FILE_SYSTEM = 3;
+
+/** The scenarios in which the capture depends on its self-test of the file system. */
+const MAPPING_SCENARIOS: readonly ScenarioName[] = ['long_mapping', 'read_then_store', 'mprotect'];
+
+const FAULTS_OF_0_4_0: Readonly<Partial<Record<ScenarioName, string>>> = {
+  frame_completed_during_cut: 'app.db has',
+  overwrite_while_growing: 'wrong bytes from offset 0',
+  link_and_unlink: 'has 8192 bytes instead of 8292',
+  ancestor_renamed_during_cut: 'is missing',
+  short_mapping: 'wrong bytes from offset 0',
+};
+
+/** A separate process is needed, because it wraps `node:fs` and the capture takes its children for the program. */
+async function expectExit(code: number, args: readonly string[]): Promise<string> {
+  const command = [process.execPath, join(PROJECT, 'dist/test/keep/capture/main.js'), ...args];
+  const result = await runToEnd(command, { timeout_ms: TIMEOUT_MS });
+  expect(result.code, `npm run test:capture -- ${args.join(' ')}\n${result.stdout}${result.stderr}`).to.equal(
+    code,
+  );
+  return result.stdout;
+}
+
+async function expectViolation(scenario: string, args: readonly string[]): Promise<void> {
+  expect(await expectExit(1, ['--scenarios', scenario, ...args])).to.include(
+    `VIOLATION scenario ${scenario}`,
+  );
+}
+
+const obstacles = new Map(FILE_SYSTEMS.map((file_system) => [file_system, whyUnavailable(file_system)]));
+
+/** Defines a test with the arguments that select a file system, or a skipped one that names the obstacle. */
+function itOn(
+  file_system: FileSystem | undefined,
+  title: string,
+  body: (args: string[]) => Promise<unknown>,
+): void {
+  if (file_system === undefined) return void it(title, () => body([]));
+  const obstacle = obstacles.get(file_system);
+  if (obstacle === undefined) it(`${title} on ${file_system}`, () => body(['--file-system', file_system]));
+  else it.skip(`${title} on ${file_system} (${obstacle})`);
+}
+
+describe('the capture of a directory, checked at every response', function () {
+  this.timeout(TIMEOUT_MS);
+  needsPython();
+
+  it('passes all scenarios and two seeds', () => expectExit(0, ['--scenarios', 'all', '--seeds', '1-2']));
+
+  for (const [index, file_system] of FILE_SYSTEMS.entries()) {
+    const first = (index + 1) * SEEDS_PER_FILE_SYSTEM;
+    const seeds = `${first}-${first + SEEDS_PER_FILE_SYSTEM - 1}`;
+    itOn(file_system, `passes the mapping scenarios and seeds ${seeds}`, (args) =>
+      expectExit(0, ['--scenarios', MAPPING_SCENARIOS.join(','), '--seeds', seeds, ...args]),
+    );
+  }
+
+  itIfEvery('passes seeds 101-200', () => expectExit(0, ['--seeds', '101-200']));
+
+  for (const [name, { scenario, file_system }] of Object.entries(MISTAKES)) {
+    if (scenario !== undefined)
+      itOn(file_system, `detects ${name}`, (args) => expectViolation(scenario, ['--mistake', name, ...args]));
+    else
+      itIfEvery(`loses nothing with ${name}, which another check covers`, () =>
+        expectExit(0, ['--mistake', name, '--scenarios', 'frame_completed_during_cut,wal_reset_during_cut']),
+      );
+  }
+
+  it('has its mistakes listed in the manual', () => expectInTable(Object.keys(MISTAKES)));
+
+  describeWithReleases('with release 0.4.0', () => {
+    before(() => releaseDirectory('0.4.0'));
+
+    it('detects the known losses', async () => {
+      const output = await expectExit(1, [
+        '--release',
+        '0.4.0',
+        '--scenarios',
+        Object.keys(FAULTS_OF_0_4_0).join(','),
+      ]);
+      for (const [scenario, symptom] of Object.entries(FAULTS_OF_0_4_0))
+        expect(output).to.match(new RegExp(`^VIOLATION scenario ${scenario}:.*\n.*${symptom}`, 'm'));
+    });
+  });
+});

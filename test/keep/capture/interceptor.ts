@@ -1,0 +1,95 @@
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+
+type Call = (...args: unknown[]) => unknown;
+
+const STAT_CALLS = new Set(['statSync', 'lstatSync', 'fstatSync']);
+const TIMES = ['atime', 'mtime', 'ctime', 'birthtime'];
+const [F_SETLEASE, F_UNLCK] = [1024, 2];
+
+const cell = new Int32Array(new SharedArrayBuffer(4));
+
+/** Blocks the thread, as a preemption would. */
+export function sleep(ms: number): void {
+  Atomics.wait(cell, 0, 0, ms);
+}
+
+/** Wraps the system calls of this process: those of `node:fs`, and those of `libc` in src/common/linux.ts. */
+export class Interceptor {
+  /** Timestamps are rounded down to this, as kernels before 6.13 round them to a tick; 0 for no rounding. */
+  tick_ms = 0;
+  /** Runs before each system call of the capture. Its own calls are not intercepted. `is_nested`: inside a call such as `readFileSync`. */
+  onCall: ((is_nested: boolean) => void) | undefined;
+  trace: (line: string) => void = () => undefined;
+  /** Whether the capture holds a lease, so that a writer's `open` blocks. */
+  has_lease = false;
+  #is_active = false;
+  #depth = 0;
+
+  constructor(libc: object = {}) {
+    const names = Object.keys(fs).filter((name) => name.endsWith('Sync') || name === 'watch');
+    for (const name of names) this.#wrap(fs, name);
+    for (const name of Object.keys(libc)) this.#wrap(libc, name);
+    syncBuiltinESMExports();
+  }
+
+  /** Attributes the system calls to the capture until `request` has finished. */
+  async during<T>(request: () => Promise<T>): Promise<T> {
+    this.#is_active = true;
+    try {
+      return await request();
+    } finally {
+      this.#is_active = false;
+    }
+  }
+
+  #wrap(module: object, name: string): void {
+    const calls = module as Record<string, Call | undefined>;
+    const call = calls[name];
+    if (typeof call === 'function')
+      calls[name] = new Proxy(call, { apply: (_, __, args) => this.#call(name, call, args) });
+  }
+
+  #call(name: string, call: Call, args: unknown[]): unknown {
+    const is_active = this.#is_active;
+    let result: unknown = 'error';
+    this.#depth++;
+    try {
+      if (is_active) {
+        this.#is_active = false;
+        this.onCall?.(this.#depth > 1);
+        this.#is_active = true;
+      }
+      result = call(...args);
+      if (name === 'fcntl' && args[1] === F_SETLEASE) this.has_lease = args[2] !== F_UNLCK;
+      if (STAT_CALLS.has(name) && result !== undefined && this.tick_ms > 0) roundTimes(result, this.tick_ms);
+      return result;
+    } finally {
+      this.#depth--;
+      this.#is_active = is_active;
+      if (is_active) this.trace(`  ${name}(${args.map(brief).filter(Boolean).join(', ')}) ${brief(result)}`);
+    }
+  }
+}
+
+function roundTimes(result: unknown, tick_ms: number): void {
+  const stats = result as Record<string, number | bigint>;
+  for (const time of TIMES) {
+    const exact = stats[`${time}Ms`]!;
+    const rounded = Math.floor(Number(exact) / tick_ms) * tick_ms;
+    if (typeof exact === 'number') stats[`${time}Ms`] = rounded;
+    else
+      Object.assign(stats, { [`${time}Ms`]: BigInt(rounded), [`${time}Ns`]: BigInt(rounded) * 1_000_000n });
+  }
+}
+
+/** Abbreviates paths and statuses for the trace, and omits data. */
+function brief(value: unknown): string {
+  if (typeof value === 'number') return String(value);
+  if (typeof value === 'string' || value instanceof Buffer) {
+    const text = value.length < 200 ? value.toString() : '';
+    return /^(\/[\w./-]*|error)$/.test(text) ? text.replace(/.*\/(?=files\b)/, '') : '';
+  }
+  const { ino, size, ctimeNs } = (value ?? {}) as Partial<fs.BigIntStats>;
+  return ino === undefined ? '' : `ino ${ino} size ${size} ctime ${ctimeNs}`;
+}

@@ -1,0 +1,85 @@
+/** `npm run test:capture`: starts worker.ts, in a mount namespace if a file system is named, and removes its files. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { Command, InvalidArgumentError, Option } from 'commander';
+import { PROJECT } from '../../support/project.js';
+import { FILE_SYSTEMS, mounted, type FileSystem } from './file-systems.js';
+import { MISTAKES } from './mistakes.js';
+import { KINDS } from './plan.js';
+import { SCENARIOS, type ScenarioName } from './scenarios.js';
+
+export interface Options {
+  readonly seeds?: readonly [number, number];
+  readonly scenarios?: readonly ScenarioName[];
+  readonly kinds?: readonly string[];
+  readonly fileSystem?: FileSystem;
+  readonly release?: '0.4.0';
+  readonly mistake?: string;
+  readonly bail?: boolean;
+  readonly trace?: string;
+}
+
+function parseRange(text: string): [number, number] {
+  const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? [];
+  if (!(Number(first) <= Number(last))) throw new InvalidArgumentError('Expected N or A-B with A <= B.');
+  return [Number(first), Number(last)];
+}
+
+function listOf(names: readonly string[]): (text: string) => readonly string[] {
+  return (text) => {
+    const list = text === 'all' ? names : text.split(',');
+    if (list.every((name) => names.includes(name))) return list;
+    throw new InvalidArgumentError(`Expected "all" or some of ${names.join(', ')}.`);
+  };
+}
+
+const options = new Command('npm run test:capture --')
+  .description('Check the store of --keep DIR at every response while a program changes its files.')
+  .option(
+    '--seeds <A-B>',
+    'seed or inclusive range of seeds (default: 1-1000 without --scenarios)',
+    parseRange,
+  )
+  .option(
+    '--scenarios <names>',
+    'comma-separated deterministic scenarios, or "all"',
+    listOf(Object.keys(SCENARIOS)),
+  )
+  .option('--kinds <names>', 'comma-separated kinds of change that the seeds choose from', listOf(KINDS))
+  .addOption(
+    new Option('--file-system <type>', 'file system to mount (default: that of TMPDIR)').choices(
+      FILE_SYSTEMS,
+    ),
+  )
+  .addOption(new Option('--release <version>', 'release to test instead of this build').choices(['0.4.0']))
+  .addOption(
+    new Option('--mistake <name>', 'source patch to apply')
+      .choices(Object.keys(MISTAKES))
+      .conflicts('release'),
+  )
+  .option('--bail', 'stop at the first failure')
+  .option('--trace <file>', 'write the journal and the system calls of the last failure to a file', (path) =>
+    resolve(path),
+  )
+  .parse()
+  .opts<Options>();
+
+const directory = realpathSync(mkdtempSync(join(tmpdir(), 'paxosd-capture-')));
+const args = [join(PROJECT, 'dist/test/keep/capture/worker.js'), directory, JSON.stringify(options)];
+if (options.fileSystem === undefined) mkdirSync(join(directory, 'volume'));
+const command: [string, string[]] =
+  options.fileSystem === undefined
+    ? [process.execPath, args]
+    : mounted(options.fileSystem, directory, [process.execPath, ...args]);
+const worker = spawn(...command, { stdio: 'inherit' });
+// The program's processes exit with their parents.
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => worker.kill('SIGKILL'));
+try {
+  await once(worker, 'close');
+  process.exitCode = worker.exitCode ?? 1;
+} finally {
+  rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
+}

@@ -1,0 +1,92 @@
+/** The mistakes in docs/reference/mutants.md, "Directory capture", as source patches. */
+import type { Change } from '../../support/altered.js';
+import type { FileSystem } from './file-systems.js';
+import type { ScenarioName } from './scenarios.js';
+
+interface Mistake {
+  readonly patch: readonly Change[];
+  /** The scenario that fails with it; undefined if another check covers the mistake. */
+  readonly scenario: ScenarioName | undefined;
+  readonly file_system?: FileSystem;
+}
+
+const FIND_SILENT = 'this.#findSilent(changed, others);';
+const READ_WALS = 'for (const database of wals) yield* this.#readWal(';
+const NO_MAPS: Change = [FIND_SILENT, ''];
+
+const SAMPLE_INDEX = 'const [before, sample] = [this.#verified, this.#sample()];';
+const EARLY_SIZE: readonly Change[] = [
+  [SAMPLE_INDEX, `const early = fstatSync(fd, { bigint: true }); ${SAMPLE_INDEX}`],
+  [
+    'const stats = fstatSync(fd, { bigint: true });\n    const size =',
+    'const stats = early;\n    const size =',
+  ],
+];
+const NO_CHAIN: Change = [' || !chain.endsIn(sample.sums)', ''];
+
+export const MISTAKES: Readonly<Record<string, Mistake>> = {
+  events_only: {
+    patch: [['if (is_racy || stampOf(stats) !== node.stamp) this.#markChanged(node);', ''], NO_MAPS],
+    scenario: 'short_mapping',
+  },
+  maps_unread: { patch: [NO_MAPS], scenario: 'long_mapping' },
+  maps_read_last: {
+    patch: [NO_MAPS, [READ_WALS, `${FIND_SILENT} ${READ_WALS}`]],
+    scenario: 'mapping_ends_during_cut',
+  },
+  recent_ctime_trusted: {
+    patch: [
+      ["if (timestamps !== 'coarse') return timestamps === 'exact';", "return timestamps !== 'unreliable';"],
+    ],
+    scenario: 'stores_within_one_tick',
+  },
+  file_not_watched: {
+    patch: [
+      ['this.#tree.watches.add(node, fd, this.#databases.of(node) !== undefined);', ''],
+      ["node.watch !== 0 && leases !== 'none'", "leases !== 'none'"],
+    ],
+    scenario: 'outside_link',
+  },
+  lease_probed_last: {
+    patch: [
+      [
+        'const result = yield* read(fd, path);',
+        'const result = yield* read(fd, path); this.#probe(node, file, fd);',
+      ],
+    ],
+    scenario: 'file_closed_during_cut',
+  },
+  wal_size_read_first: { patch: EARLY_SIZE, scenario: undefined },
+  wal_chain_unverified: { patch: [NO_CHAIN], scenario: undefined },
+  wal_size_first_and_unverified: { patch: [...EARLY_SIZE, NO_CHAIN], scenario: 'frame_completed_during_cut' },
+  staging_completes_cut: {
+    patch: [
+      ["      outcome: 'partial',\n      chunks,", "outcome: is_backlog ? 'complete' : 'partial', chunks,"],
+    ],
+    scenario: 'upload',
+  },
+  growth_taken_for_appending: {
+    patch: [
+      [
+        'const tail = Math.min(from, ',
+        'const tail = Math.min(stats.size > this.#store.contents.sizeOf(source.id) ? Infinity : from, ',
+      ],
+    ],
+    scenario: 'overwrite_while_growing',
+  },
+  timestamp_test_skipped: {
+    patch: [['timestamps: sees_stores ?', 'timestamps: true ?']],
+    scenario: 'read_then_store',
+    file_system: 'tmpfs',
+  },
+  lease_test_skipped: {
+    patch: [["(sees_mappings ? 'all' : 'descriptors')", "'all'"]],
+    scenario: 'long_mapping',
+    file_system: 'overlay',
+  },
+  read_only_mapping_unflushed: {
+    patch: [['accessing(source.path, () => fdatasyncSync(source.fd));', ';']],
+    scenario: 'mprotect',
+    file_system: 'ext4',
+  },
+};

@@ -1,0 +1,209 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { DirectoryService } from '../../../src/keep/replica/directory-service.js';
+import type { Replica } from '../../../src/keep/replica/replica.js';
+import type { DatabaseChecker } from './database-checker.js';
+import type { Interceptor } from './interceptor.js';
+import { listDirectory, listStore, REPLICATED, type Listing } from './listing.js';
+import { Oracle, Violation } from './oracle.js';
+import type { ActorPlan } from './plan.js';
+import { Program, TIMEOUT_MS } from './program.js';
+import type { Subject } from './subject.js';
+
+/** What all seeds and scenarios of one process share. */
+export interface Environment {
+  readonly subject: Subject;
+  readonly interceptor: Interceptor;
+  readonly checker: DatabaseChecker;
+  /** A directory on the file system under test, and one for everything else. */
+  readonly volume: string;
+  readonly scratch: string;
+  /** Receives the trace of a failure. */
+  readonly trace_path: string | undefined;
+}
+
+export interface Outcome {
+  readonly error: Error | undefined;
+  readonly responses: number;
+  readonly kinds: ReadonlySet<string>;
+}
+
+const EPOCH = 1;
+const MAX_TRACE_LINES = 20_000;
+
+/** The node's part in the capture: it requests cuts, pauses the program, and releases responses to the oracle. */
+export class Primary {
+  readonly #environment: Environment;
+  readonly #top: string;
+  readonly #scratch: string;
+  readonly #replica: Replica;
+  readonly #service: DirectoryService;
+  readonly #oracle: Oracle;
+  readonly #trace: string[] = [];
+  readonly program: Program;
+  #entries = 0;
+  #chunks = 0;
+  #listing: Listing | undefined;
+  /** Whether the capture has asked for a pause ahead of the next cut. */
+  has_backlog = false;
+  responses = 0;
+
+  private constructor(environment: Environment, plans: readonly ActorPlan[]) {
+    const { subject, checker, interceptor } = (this.#environment = environment);
+    const top = (this.#top = mkdtempSync(join(environment.volume, 'run-')));
+    const scratch = (this.#scratch = mkdtempSync(join(environment.scratch, 'run-')));
+    for (const name of [REPLICATED, 'state']) mkdirSync(join(top, name));
+    const trace = (interceptor.trace = (line) => this.#log(line));
+    this.#oracle = new Oracle(plans, checker);
+    this.#replica = new subject.Replica(join(scratch, 'replica'));
+    const options = { replica: this.#replica, node_pid: process.pid };
+    this.#service = new subject.DirectoryService({
+      ...options,
+      notify: (notice) => {
+        if (notice.type === 'log') trace(`${notice.code}: ${notice.text}`);
+        else if (notice.type === 'busy') this.has_backlog ||= notice.has_backlog;
+      },
+      onDamaged: ({ message }) => trace(message),
+    });
+    this.program = new Program({ plans, top, scratch, oracle: this.#oracle, trace });
+  }
+
+  /** Runs `body` between a promotion and a last cut after the program's exit. */
+  static async run(
+    environment: Environment,
+    { actors, tick_ms }: { readonly actors: readonly ActorPlan[]; readonly tick_ms: number },
+    body: (primary: Primary) => Promise<void>,
+  ): Promise<Outcome> {
+    environment.interceptor.tick_ms = tick_ms;
+    const primary = new Primary(environment, actors);
+    let error: Error | undefined;
+    try {
+      await primary.#promote();
+      await body(primary).finally(() => (environment.interceptor.onCall = undefined));
+      await primary.program.kill();
+      await primary.cut(true);
+      primary.#compareDatabases();
+    } catch (thrown) {
+      error = thrown as Error;
+    }
+    if (error !== undefined && environment.trace_path !== undefined)
+      writeFileSync(environment.trace_path, `${primary.#trace.join('\n')}\n`);
+    error = (await primary.#close()) ?? error;
+    return { error, responses: primary.responses, kinds: primary.program.kinds };
+  }
+
+  #log(line: string): void {
+    if (this.#trace.push(line) > 2 * MAX_TRACE_LINES) this.#trace.splice(0, MAX_TRACE_LINES);
+  }
+
+  #append(value: string): string {
+    this.#listing = undefined;
+    return this.#replica.handle(value, 1, this.#entries++);
+  }
+
+  async #promote(): Promise<void> {
+    this.#append(
+      this.#environment.subject.formatHold({ epoch: EPOCH, node: 1, session: 1, is_directory: true }),
+    );
+    const path = join(this.#top, REPLICATED);
+    const paths = { path, configured_path: path, state_path: join(this.#top, 'state'), private_paths: [] };
+    const settings = {
+      ...paths,
+      ignore: [],
+      databases: [],
+      is_own: false,
+      journal: 'j',
+      entry: 0,
+      epoch: EPOCH,
+    };
+    if (!(await this.#service.promote(settings))) throw new Error('the promotion failed');
+    await this.cut(false);
+  }
+
+  /**
+   * Completes a cut and checks the store. With output, the cut releases a response that the program might have sent
+   * just before the last request. Without, the store must still be one instant, because a failover would restore it.
+   */
+  async cut(has_output: boolean): Promise<void> {
+    const { program } = this;
+    const end_ms = performance.now() + TIMEOUT_MS;
+    if (this.has_backlog) program.setPaused(true);
+    for (;;) {
+      const instant = program.now();
+      const request = { has_output, paused: program.paused, is_held: false };
+      this.#log(`cut ${JSON.stringify(request)}`);
+      const { outcome, chunks, needs_pause, reason } = await this.#request((service) => service.cut(request));
+      this.#log(`${outcome} with ${chunks.length} chunks ${reason ?? ''}`);
+      for (const [i, content] of chunks.entries())
+        this.#submit(content, outcome === 'complete' && i === chunks.length - 1);
+      program.setPaused(needs_pause && outcome !== 'complete');
+      if (outcome === 'complete') {
+        this.has_backlog = false;
+        return this.#check(has_output ? instant : undefined);
+      }
+      if (performance.now() > end_ms)
+        throw new Error(`a cut is still ${outcome} after ${TIMEOUT_MS} ms: ${reason ?? ''}`);
+    }
+  }
+
+  /** Releases a response without another cut, if the capture claims that the last one covers it. */
+  async releaseIfLatest(): Promise<boolean> {
+    const instant = this.program.now();
+    this.#log('isLatest');
+    const is_latest = await this.#request((service) => service.isLatest());
+    if (is_latest) await this.#check(instant);
+    return is_latest;
+  }
+
+  /** Runs the checks that the node requests every second. */
+  async poll(): Promise<void> {
+    const { pids } = this.program;
+    this.#log('status');
+    await this.#request((service) => service.status({ pids, entry: 0 }));
+  }
+
+  #request<T>(request: (service: DirectoryService) => Promise<T>): Promise<T> {
+    return this.#environment.interceptor.during(() => request(this.#service));
+  }
+
+  #submit(content: string, is_last: boolean): void {
+    const chunk = this.#environment.subject.formatChunk({
+      epoch: EPOCH,
+      no: ++this.#chunks,
+      is_last,
+      content,
+    });
+    if (!this.#append(chunk).includes('counts')) throw new Error('the replica rejected a chunk');
+  }
+
+  async #check(response_instant: number | undefined): Promise<void> {
+    this.program.now();
+    if (this.program.error !== undefined) throw this.program.error;
+    if (response_instant !== undefined) this.responses++;
+    await this.#oracle.check((this.#listing ??= listStore(this.#replica.store)), response_instant ?? 0);
+  }
+
+  /** SQLite's check passes over free pages, and over pages that the WAL supersedes. */
+  #compareDatabases(): void {
+    for (const [path, { bytes }] of listDirectory(this.#top))
+      if (/\.db(-journal)?$/.test(path) && this.#listing?.get(path)?.bytes.equals(bytes) !== true)
+        throw new Violation(`${path} differs from the store after the program's exit`);
+  }
+
+  /** Returns an error if the oracle rejects the directory itself, which is a bug in this test. */
+  async #close(): Promise<Error | undefined> {
+    try {
+      await this.program.kill();
+      await this.#service.release();
+      await this.#oracle.check(listDirectory(this.#top), this.program.now());
+      return this.program.error;
+    } catch (error) {
+      const text = `the oracle disagrees with the directory: ${(error as Error).message}`;
+      return this.program.error ?? (error instanceof Violation ? new Error(text) : (error as Error));
+    } finally {
+      this.program.close();
+      this.#replica.store.contents.forget();
+      for (const path of [this.#top, this.#scratch]) rmSync(path, { recursive: true, force: true });
+    }
+  }
+}

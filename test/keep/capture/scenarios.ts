@@ -1,0 +1,118 @@
+/** Interleavings that random timing produces too rarely for a test that must fail reliably. */
+import { LARGE_BYTES } from './plan.js';
+import type { Scenario } from './stage.js';
+
+/** Settles a file that `setup` creates as `f`, and then sends a response after each command. */
+function sequence(setup: string, ...commands: readonly string[]): Scenario {
+  return {
+    actor: 'files',
+    async play(stage) {
+      stage.run(setup);
+      await stage.settle();
+      for (const command of commands) {
+        stage.run(command);
+        await stage.settle();
+      }
+    },
+  };
+}
+
+const OPEN_FILE = 'f = create(8192)';
+const CLOSED_FILE = `${OPEN_FILE}; close(f)`;
+const SHORT_MAPPING = 'store(f, 0); unmap(f)';
+
+export const SCENARIOS = {
+  short_mapping: sequence(CLOSED_FILE, SHORT_MAPPING),
+  long_mapping: sequence(CLOSED_FILE, 'store(f, 0)', 'store(f, 0)', 'store(f, 0)'),
+  read_then_store: sequence(OPEN_FILE, `map(f); load(f); ${SHORT_MAPPING}`),
+  mprotect: sequence(
+    CLOSED_FILE,
+    'store(f, 0); protect(f, linux.READ)',
+    'protect(f, linux.READ_WRITE); store(f, 0)',
+  ),
+  link_and_unlink: sequence(
+    CLOSED_FILE,
+    'fd_of(f); link(f.path, f"{home}/new"); unlink(f.path); f.name = "new"',
+    'extend(f, 100)',
+  ),
+  outside_link: sequence(CLOSED_FILE, 'link(f.path, f"{outside}/f"); write(f, 0, 9, open(f"{outside}/f"))'),
+  overwrite_while_growing: sequence(
+    `f = create(); extend(f, ${LARGE_BYTES + 200_000})`,
+    'extend(f, 8192)',
+    'write(f, 0, 16); extend(f, 8192)',
+  ),
+  upload: sequence(OPEN_FILE, `extend(f, ${5 * LARGE_BYTES})`),
+
+  /** The tick is long, so that several stores share one on a loaded machine too. */
+  stores_within_one_tick: {
+    actor: 'files',
+    tick_ms: 1000,
+    async play(stage) {
+      stage.run(OPEN_FILE);
+      for (let count = 0; count < 10; count++) {
+        await stage.respond();
+        stage.run(SHORT_MAPPING);
+      }
+    },
+  },
+
+  mapping_ends_during_cut: {
+    actor: 'files',
+    async play(stage) {
+      stage.run(OPEN_FILE);
+      await stage.sweep(
+        () => stage.run('store(f, 0)'),
+        () => stage.run(SHORT_MAPPING),
+      );
+    },
+  },
+
+  file_closed_during_cut: {
+    actor: 'files',
+    async play(stage) {
+      stage.run(OPEN_FILE);
+      await stage.sweep(
+        () => stage.run('write(f, 0, 16)'),
+        () => stage.run(`${SHORT_MAPPING}; close(f)`),
+      );
+    },
+  },
+
+  ancestor_renamed_during_cut: {
+    actor: 'files',
+    async play(stage) {
+      stage.run('a = mkdir(); b = mkdir(a); f = create(0, b)');
+      await stage.settle();
+      await stage.sweep(
+        () => stage.run('move(f, b, new_name())'),
+        () => stage.run('move(a, root, "away")'),
+        () => stage.run('move(a, root, "n1")'),
+      );
+    },
+  },
+
+  /** The cut begins when a frame has its header but not its page. */
+  frame_completed_during_cut: {
+    actor: 'sqlite',
+    async play(stage) {
+      await stage.settle();
+      await stage.sweep(
+        () => stage.start('transact(1)', 2),
+        () => stage.finish(),
+      );
+    },
+  },
+
+  wal_reset_during_cut: {
+    actor: 'sqlite',
+    async play(stage) {
+      await stage.settle();
+      await stage.sweep(
+        () => stage.run('transact(2); checkpoint("passive")'),
+        () => stage.run('transact(1); checkpoint("restart"); transact(1)'),
+      );
+    },
+  },
+} satisfies Record<string, Scenario>;
+
+export type ScenarioName = keyof typeof SCENARIOS;

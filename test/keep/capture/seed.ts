@@ -1,0 +1,66 @@
+import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
+import { SeededRandom } from '../../support/random.js';
+import { sleep } from './interceptor.js';
+import type { Plan } from './plan.js';
+import { Primary, type Environment, type Outcome } from './primary.js';
+import type { Program } from './program.js';
+
+/** A seed lasts longer than the minimum only if a loaded machine has left it with too few responses. */
+const DURATION_MS = { min: 400, max: 2_000 };
+const MIN_RESPONSES = 20;
+
+/** A stepped actor can be blocked by the capture's lease or by another process, so the capture continues after this. */
+const STEP_MS = 20;
+
+/** Runs random requests against the plan's program. The seed fixes the choices, but not their timing. */
+export function runSeed(environment: Environment, seed: number, plan: Plan): Promise<Outcome> {
+  const { interceptor } = environment;
+  const random = new SeededRandom(~seed);
+  const stepped = [...plan.actors.keys()].filter((actor) => plan.actors[actor]!.pace === 'stepped');
+  const is_concurrent = stepped.length < plan.actors.length;
+
+  const delay = (program: Program, max_gates: number): void => {
+    if (program.paused !== undefined) return;
+    if (stepped.length > 0) {
+      const actor = random.pick(stepped);
+      if (program.join(actor, 0) !== undefined) program.send(actor, String(1 + random.below(max_gates)));
+      program.join(actor, interceptor.has_lease ? 1 : STEP_MS);
+    }
+    if (is_concurrent) sleep(random.pick([0.05, 0.05, 0.3, 2]));
+  };
+
+  /** The program gets ahead of the capture, or the timestamps age. */
+  const idle = async (program: Program): Promise<void> => {
+    for (let count = random.pick([0, 1, 1, 2]); count > 0; count--) delay(program, random.pick([2, 6, 40]));
+    if (random.chance(0.04)) await pause(random.pick([2, 5 + plan.tick_ms, 25]));
+    else if (random.chance(0.5)) await turn();
+  };
+
+  return Primary.run(environment, plan, async (primary) => {
+    const { program } = primary;
+    for (const actor of stepped) program.join(actor);
+    // The delays become rarer within a cut, so that a long one still ends soon.
+    let delays = 0;
+    interceptor.onCall = () => {
+      if (!random.chance(plan.delay_rate / (1 + delays))) return;
+      delays++;
+      delay(program, random.pick([1, 3, 12]));
+      if (random.chance(0.01)) sleep(5 + plan.tick_ms);
+    };
+    while (program.now() === 0) await pause(1);
+    const start_ms = performance.now() + 3 * plan.tick_ms;
+    while (performance.now() - start_ms < DURATION_MS[primary.responses < MIN_RESPONSES ? 'max' : 'min']) {
+      delays = 0;
+      await idle(program);
+      if (random.chance(0.05)) await primary.poll();
+      program.now();
+      const responders = [...program.waits].flatMap(([actor, reason]) =>
+        reason === 'response' ? [actor] : [],
+      );
+      const has_output = random.chance(responders.length > 0 ? 0.9 : 0.6);
+      const is_covered = has_output && random.chance(0.3) && (await primary.releaseIfLatest());
+      if (!is_covered) await primary.cut(has_output);
+      if (has_output) for (const actor of responders) program.send(actor, 'released');
+    }
+  });
+}

@@ -1,0 +1,111 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import type { ActorPlan } from './plan.js';
+import { Primary, type Environment, type Outcome } from './primary.js';
+
+export interface Scenario {
+  readonly actor: ActorPlan['type'];
+  /** See `Plan.tick_ms`. */
+  readonly tick_ms?: number;
+  readonly play: (stage: Stage) => Promise<void>;
+}
+
+const COMMON = { seed: 1, pace: 'scripted', is_process: false, kinds: [], response_rate: 0 } as const;
+const ACTORS = {
+  files: { ...COMMON, type: 'files', sizes: [], close_rate: 0 },
+  sqlite: {
+    ...COMMON,
+    type: 'sqlite',
+    journal_mode: 'wal',
+    pragmas: ['synchronous=off', 'wal_autocheckpoint=0'],
+    page_size: 4096,
+    auto_vacuum: 'none',
+    rows: 1,
+  },
+} satisfies Record<string, ActorPlan>;
+
+/** Longer than a tick of any kernel. */
+const SETTLE_MS = 12;
+/** A command that the capture's lease blocks continues concurrently. */
+const LEASE_WAIT_MS = 2;
+const ALL_GATES = '1000000';
+
+export function runScenario(
+  environment: Environment,
+  { actor, tick_ms = 0, play }: Scenario,
+): Promise<Outcome> {
+  return Primary.run(environment, { actors: [ACTORS[actor]], tick_ms }, (primary) => {
+    const stage = new Stage(environment, primary);
+    stage.run(actor === 'files' ? 'make_home()' : 'set_up()');
+    return play(stage);
+  });
+}
+
+/** Drives one scripted actor and the capture in a fixed order. Commands are Python statements; see program/actor.py. */
+export class Stage {
+  readonly #environment: Environment;
+  readonly #primary: Primary;
+
+  constructor(environment: Environment, primary: Primary) {
+    this.#environment = environment;
+    this.#primary = primary;
+  }
+
+  run(command: string): void {
+    this.#send(command);
+  }
+
+  /** Runs a command up to a gate, which precedes each system call that it makes. */
+  start(command: string, gates: number): void {
+    this.#send(`actor.is_stepped, actor.credit = True, ${gates}; ${command}; actor.is_stepped = False`);
+  }
+
+  /** Runs the rest of the command that `start` began. */
+  finish(): void {
+    this.#send(ALL_GATES);
+  }
+
+  #send(message: string): void {
+    const { program } = this.#primary;
+    const { has_lease } = this.#environment.interceptor;
+    program.join(0);
+    program.send(0, message);
+    program.join(0, has_lease ? LEASE_WAIT_MS : undefined);
+  }
+
+  /** Releases a response in both ways. */
+  async respond(): Promise<void> {
+    this.#primary.program.join(0);
+    await this.#primary.releaseIfLatest();
+    await this.#primary.cut(true);
+  }
+
+  /** Lets the capture trust the timestamps and notice the closed files. */
+  async settle(): Promise<void> {
+    await this.respond();
+    await pause(SETTLE_MS);
+    await this.#primary.poll();
+    await this.respond();
+  }
+
+  /**
+   * For each system call of a cut, runs `prepare`, and then a cut with `steps` before that call and the following
+   * ones. This needs no knowledge of the calls, so it works for every version of the capture.
+   */
+  async sweep(prepare: () => Promise<void> | void, ...steps: readonly (() => void)[]): Promise<void> {
+    const { interceptor } = this.#environment;
+    for (let skipped = 0, is_reached = true; is_reached; skipped++) {
+      await prepare();
+      const remaining = [...steps];
+      let calls = 0;
+      interceptor.onCall = (is_nested) => {
+        if (!is_nested && this.#primary.program.paused === undefined && calls++ >= skipped)
+          remaining.shift()?.();
+      };
+      await this.#primary.cut(true);
+      interceptor.onCall = undefined;
+      is_reached = calls > skipped;
+      for (const step of remaining) step();
+      await this.respond();
+    }
+  }
+}

@@ -1,0 +1,58 @@
+/** Runs seeds and scenarios in one process, which the capture takes for the node. main.ts starts it. */
+import { join } from 'node:path';
+import { DatabaseChecker } from './database-checker.js';
+import { Interceptor } from './interceptor.js';
+import type { Options } from './main.js';
+import { MISTAKES } from './mistakes.js';
+import { Violation } from './oracle.js';
+import { describePlan, KINDS, planOf } from './plan.js';
+import type { Environment, Outcome } from './primary.js';
+import { SCENARIOS } from './scenarios.js';
+import { runSeed } from './seed.js';
+import { runScenario } from './stage.js';
+import { loadSubject } from './subject.js';
+
+const [scratch, json] = process.argv.slice(2) as [string, string];
+const { scenarios = [], seeds, kinds, release, mistake, bail, trace } = JSON.parse(json) as Options;
+const [first, last] = seeds ?? (scenarios.length > 0 ? [1, 0] : [1, 1000]);
+
+const subject = await loadSubject(release, mistake === undefined ? undefined : MISTAKES[mistake]!.patch);
+const environment: Environment = {
+  subject,
+  interceptor: new Interceptor(subject.libc),
+  checker: new DatabaseChecker(scratch),
+  volume: join(scratch, 'volume'),
+  scratch,
+  trace_path: trace,
+};
+
+function* runs(): Generator<[title: string, run: () => Promise<Outcome>]> {
+  for (const name of scenarios) yield [`scenario ${name}`, () => runScenario(environment, SCENARIOS[name])];
+  for (let seed = first; seed <= last; seed++) {
+    const plan = planOf(seed, kinds);
+    yield [`seed ${seed} (${describePlan(plan)})`, () => runSeed(environment, seed, plan)];
+  }
+}
+
+const totals = { passed: 0, failed: 0, responses: 0 };
+const unused = new Set(kinds ?? KINDS);
+for (const [title, run] of runs()) {
+  const start_ms = performance.now();
+  const { error, responses, kinds: used } = await run();
+  for (const kind of used) unused.delete(kind);
+  totals.responses += responses;
+  totals[error === undefined ? 'passed' : 'failed']++;
+  const verdict = error === undefined ? 'ok' : error instanceof Violation ? 'VIOLATION' : 'ERROR';
+  console.log(
+    `${verdict} ${title}: ${responses} responses in ${Math.round(performance.now() - start_ms)} ms`,
+  );
+  if (error === undefined) continue;
+  // The stack of a patched build would contain its whole source, as a data URL.
+  console.log(`  ${error instanceof Violation || mistake !== undefined ? error.message : error.stack}`);
+  if (bail === true) break;
+}
+environment.checker.close();
+if (first <= last && unused.size > 0)
+  console.log(`kinds not chosen or not supported: ${[...unused].join(', ')}`);
+console.log(`${totals.passed} passed, ${totals.failed} failed, ${totals.responses} responses checked`);
+process.exitCode = totals.failed === 0 ? 0 : 1;
