@@ -9,11 +9,15 @@ export interface Listing {
   readonly databases: readonly string[];
 }
 
+/** The shared memory of SQLite and LMDB, which paxosd never replicates. */
+const ALWAYS_IGNORED = /-shm$|(^|\/)lock\.mdb$/;
+
 /** Describes a directory independently of paxosd. Throws if a file disappears meanwhile. */
-export function listDirectory(directory: string): Listing {
+export function listDirectory(directory: string, ignored: readonly string[] = []): Listing {
   const files = new Map<string, string>();
   const databases: string[] = [];
   const visit = (path: string): void => {
+    if (ignored.includes(path)) return;
     const full = join(directory, path);
     const stats = lstatSync(full);
     const mode = (stats.mode & 0o777).toString(8);
@@ -21,7 +25,7 @@ export function listDirectory(directory: string): Listing {
     else if (stats.isDirectory()) {
       files.set(path, `directory ${mode}`);
       for (const name of readdirSync(full)) visit(join(path, name));
-    } else if (stats.isFile() && !path.endsWith('-shm')) {
+    } else if (stats.isFile() && !ALWAYS_IGNORED.test(path)) {
       const bytes = readFileSync(full);
       if (bytes.toString('latin1', 0, 15) === 'SQLite format 3') databases.push(path);
       const hash = createHash('sha256').update(bytes).digest('hex').slice(0, 16);

@@ -1,5 +1,5 @@
 import { mkdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { freePorts } from '../../support/cluster-ports.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually } from '../../support/process.js';
@@ -22,11 +22,12 @@ export async function machinesOf(cluster: Cluster, program: TriedProgram): Promi
   return Promise.all(
     cluster.nodes.map(async (node, i) => {
       const folder = join(cluster.folder, `machine-${i}`);
-      mkdirSync(join(folder, directory ?? ''), { recursive: true });
+      mkdirSync(join(folder, directory ?? dirname(kept)), { recursive: true });
       const [port = 0, front = 0] = ports.slice(2 * i);
       await program.install?.(folder, port, i === 0);
       const run = program.run(port, folder);
       const flags = ['--run', run, '--keep', kept, '--front', `127.0.0.1:${front}=${port}`];
+      for (const path of program.ignored ?? []) flags.push('--keep-ignore', path);
       return {
         node,
         folder,

@@ -1,136 +1,205 @@
-import { Command } from 'commander';
+import { writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { Command, InvalidArgumentError } from 'commander';
 import { Cluster } from '../../support/cluster.js';
 import { eventually } from '../../support/process.js';
-import { describeFailure, Load } from './load.js';
-import { machinesOf, primaryOf, type Machine } from './machines.js';
-import { loadProgram, type TriedProgram } from './program.js';
-import { verify } from './verify.js';
+import { Load, retry } from './load.js';
+import { machinesOf, primaryOf } from './machines.js';
+import { loadProgram, withKeepFile, type TriedProgram } from './program.js';
+import { verify, verifyRows, type Run } from './verify.js';
 
-/** The time for a program to start, and to respond again after a kill. */
+/** The time for a program to start, and the longest time without an acknowledged write. */
 const START_MS = 120_000;
 
-/** Acknowledged writes between two kills. */
+/** Acknowledged writes between two kills, without `--writes`. */
 const WRITES_BETWEEN = 10;
 
-/** The clients write slowly while a node restarts, which would otherwise take most of the run. */
+/** Without `--writes`, the clients write slowly while a node restarts, which would otherwise take most of the run. */
 const RESTART_PAUSE_MS = 500;
 
-/** Small, so that the run includes snapshots and their transfer. */
+/** Small, so that a short run includes snapshots and their transfer. */
 const SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
 /** The number of the level `warn` in a log line. */
 const WARN_LEVEL = 40;
 
+/** Occupies a core, and exits when its parent has exited. */
+const BURNER = ['sh', '-c', 'while kill -0 "$PPID"; do :; done'];
+
 interface Options {
   readonly kills: number;
   readonly seconds: number;
   readonly clients: number;
+  readonly writes?: number;
+  readonly batch: number;
+  readonly burners: number;
+  readonly keepFile?: boolean;
+  readonly paxosd?: string;
+  readonly log?: string;
   readonly leaderTimeoutMs: number;
+  readonly snapshotLogBytes: number;
   readonly frontMode: string;
+}
+
+interface Kills {
+  /** The time from each kill to the next acknowledged write. */
+  readonly outages_ms: number[];
+  /** The writes and the duration of the periods in which all nodes ran. */
+  readonly measured: { writes: number; duration_ms: number };
+  /** The writes that the last failover lost. */
+  lost: string[];
 }
 
 function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** Kills and restarts the primary repeatedly. Returns the duration of each outage in milliseconds. */
-async function killAll(machines: readonly Machine[], load: Load, options: Options): Promise<number[]> {
-  const outages: number[] = [];
-  const writes = (count: number): Promise<true> => {
-    const wanted = load.acknowledged.size + count;
-    const look = (): true | undefined => (load.acknowledged.size >= wanted ? true : undefined);
-    return eventually('acknowledged writes', look, { timeout_ms: START_MS, seen: () => load.last_failure });
+/** Resolves once a request that was sent after this call has been acknowledged. */
+async function nextWrite(load: Load): Promise<void> {
+  const now_ms = performance.now();
+  const look = (): true | undefined => load.last_acknowledged_sent_ms > now_ms || undefined;
+  await eventually('an acknowledged write', look, { timeout_ms: START_MS, seen: () => load.last_failure });
+}
+
+/** Kills and restarts the primary repeatedly. After a loss, the killed node stays down, which preserves its files. */
+async function killAll(run: Run, options: Options): Promise<Kills> {
+  const { machines, load } = run;
+  const kills: Kills = { outages_ms: [], measured: { writes: 0, duration_ms: 0 }, lost: [] };
+  const measureWrites = async (): Promise<void> => {
+    const [before, start_ms] = [load.acknowledged.size, performance.now()];
+    while (load.acknowledged.size < before + (options.writes ?? WRITES_BETWEEN)) await nextWrite(load);
+    kills.measured.writes += load.acknowledged.size - before;
+    kills.measured.duration_ms += performance.now() - start_ms;
   };
   const until_ms = performance.now() + options.seconds * 1000;
-  await writes(WRITES_BETWEEN);
-  while (outages.length < options.kills && performance.now() < until_ms) {
+  await nextWrite(load);
+  await measureWrites();
+  while (kills.outages_ms.length < options.kills && performance.now() < until_ms) {
     const primary = await primaryOf(machines, START_MS);
-    await primary.node.kill();
     const killed_ms = performance.now();
-    // Each client may still receive one response of the killed primary.
-    await writes(options.clients + 1);
-    outages.push(performance.now() - killed_ms);
-    load.pause_ms = RESTART_PAUSE_MS;
+    await primary.node.kill();
+    await nextWrite(load);
+    kills.outages_ms.push(performance.now() - killed_ms);
+    kills.lost = await verifyRows(run, (await primaryOf(machines, START_MS)).url);
+    if (kills.lost.length > 0) break;
+    if (options.writes === undefined) load.pause_ms = RESTART_PAUSE_MS;
     await primary.start();
     load.pause_ms = 0;
-    await writes(WRITES_BETWEEN);
+    await measureWrites();
   }
-  return outages;
+  return kills;
 }
 
-async function begin(program: TriedProgram, url: string): Promise<unknown> {
-  let failure: unknown;
-  const attempt = async (): Promise<{ value: unknown } | undefined> => {
-    try {
-      return { value: await program.begin?.(url) };
-    } catch (error) {
-      failure = describeFailure(error);
-      return undefined;
-    }
-  };
-  const options = { timeout_ms: START_MS, seen: () => failure };
-  return (await eventually('the program to respond', attempt, options)).value;
-}
-
-/** Counts the warnings and errors of all nodes by log code. */
-function warningsOf(cluster: Cluster): Map<string, number> {
+/** Counts the lines of all nodes from this level, by log code. */
+function countLogCodes(cluster: Cluster, min_level = 0): Map<string, number> {
   const counts = new Map<string, number>();
   for (const { level, code } of cluster.nodes.flatMap(({ lives }) => lives.flatMap((life) => life.log())))
-    if (Number(level) >= WARN_LEVEL) counts.set(code, (counts.get(code) ?? 0) + 1);
+    if (Number(level) >= min_level) counts.set(code, (counts.get(code) ?? 0) + 1);
   return counts;
+}
+
+function faultsInLogs(cluster: Cluster, kills: number): string[] {
+  const counts = countLogCodes(cluster);
+  const faults = counts.has('app-damaged') ? ['a replica was damaged, although no disk was'] : [];
+  // With --keep FILE, paxosd restarts a new program once (keep-restarts).
+  const unplanned = (counts.get('keep-starts') ?? 0) - 1 - kills - (counts.get('keep-restarts') ?? 0);
+  if (unplanned > 0) faults.push(`restarts or failovers of the program without a kill: ${unplanned}`);
+  return faults;
+}
+
+/** Formats the median and the maximum. */
+function describeTimes(times_ms: readonly number[], unit: 's' | 'ms'): string {
+  const sorted = times_ms.toSorted((a, b) => a - b);
+  const format = (ms = 0): string => `${unit === 's' ? (ms / 1000).toFixed(1) : ms.toFixed(0)} ${unit}`;
+  return `median ${format(sorted[sorted.length >> 1])}, longest ${format(sorted.at(-1))}`;
 }
 
 async function tryProgram(program: TriedProgram, cluster: Cluster, options: Options): Promise<boolean> {
   const machines = await machinesOf(cluster, program);
+  for (let i = 0; i < options.burners; i++) cluster.run('CPU burner', BURNER);
   await Promise.all(machines.map((machine) => machine.start()));
   const urls = machines.map(({ url }) => url);
-  const begun = await begin(program, urls[0] ?? '');
-  const load = new Load(program, urls, begun, options.clients);
-  const outages = await killAll(machines, load, options).finally(() => load.stop());
-  const { faults, files } = await verify({ program, cluster, machines, begun, load });
-  const warnings = warningsOf(cluster);
-  if (warnings.has('app-damaged')) faults.push('a replica was damaged, although no disk was');
-  const sorted = outages.toSorted((a, b) => a - b).map((ms) => (ms / 1000).toFixed(1));
+  const begun = await retry('the program to respond', async () => program.begin?.(urls[0] ?? ''), START_MS);
+  const load = new Load(program, urls, begun, options);
+  const run = { program, cluster, machines, begun, load };
+  const { outages_ms, measured, lost } = await killAll(run, options).finally(() => load.stop());
+  const verified = lost.length > 0 ? undefined : await verify(run);
+  const faults = [...faultsInLogs(cluster, outages_ms.length), ...(verified?.faults ?? lost)];
+  const rate = (1000 * measured.writes) / measured.duration_ms;
+  const warnings = [...countLogCodes(cluster, WARN_LEVEL)].map(([code, count]) => `${code} (${count})`);
   print(
-    `${program.name}: ${outages.length} kills, ${load.acknowledged.size} acknowledged writes, ` +
-      `${load.failed} unacknowledged, ${files} paths, ${faults.length} faults. ` +
-      `Outage after a kill: median ${sorted[sorted.length >> 1] ?? 0} s, longest ${sorted.at(-1) ?? 0} s`,
+    `${program.name}: ${outages_ms.length} kills, ${load.acknowledged.size} acknowledged writes, ` +
+      `${load.failed} failed requests, ${verified ? `${verified.files} paths, ` : ''}${faults.length} faults`,
   );
-  print(`Warnings: ${[...warnings].map(([code, count]) => `${code} (${count})`).join(', ') || 'none'}`);
+  print(`Writes per second while all nodes ran: ${rate.toFixed(rate < 10 ? 1 : 0)}`);
+  print(`Latency of a request: ${describeTimes(load.latencies_ms, 'ms')}`);
+  print(`Outage after a kill: ${describeTimes(outages_ms, 's')}`);
+  const errors = load.background_failures;
+  if (errors.length > 0) print(`Errors of the background load: ${errors.length}, last: ${errors.at(-1)}`);
+  print(`Warnings: ${warnings.join(', ') || 'none'}`);
   for (const fault of faults.slice(0, 10)) print(fault);
   return faults.length === 0;
 }
 
 async function main(path: string, options: Options): Promise<void> {
-  const program = await loadProgram(path);
+  const loaded = await loadProgram(path);
+  const program = options.keepFile === true ? withKeepFile(loaded) : loaded;
+  if (options.batch > 1 && program.connect === undefined)
+    throw new Error(`--batch needs "connect" in the module of ${program.name}`);
   const flags = [
     ...['--leader-timeout-ms', String(options.leaderTimeoutMs)],
-    ...['--snapshot-log-bytes', String(SNAPSHOT_LOG_BYTES)],
+    ...['--snapshot-log-bytes', String(options.snapshotLogBytes)],
     ...['--front-mode', options.frontMode],
   ];
   const cluster = await Cluster.create({ nodes: 3, flags });
-  const release = (): void => {
-    for (const node of cluster.running) node.process.signal('SIGKILL');
-  };
-  process.once('exit', release);
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
+  if (options.paxosd !== undefined) for (const node of cluster.nodes) node.script = resolve(options.paxosd);
   let has_passed = false;
+  process.once('exit', () => {
+    for (const node of cluster.running) node.process.signal('SIGKILL');
+    if (options.log !== undefined) writeFileSync(options.log, cluster.output);
+    if (has_passed) return;
+    writeFileSync(join(cluster.folder, 'nodes.log'), cluster.output);
+    print(`The files of the machines and nodes.log are in ${cluster.folder}`);
+  });
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
   try {
     has_passed = await tryProgram(program, cluster, options);
   } finally {
-    if (!has_passed) print(`${cluster.output}\nThe files of the machines are in ${cluster.folder}`);
     await cluster.release({ keeping_files: !has_passed });
   }
   process.exitCode = has_passed ? 0 : 1;
 }
 
+function integerFrom(min: number): (text: string) => number {
+  return (text) => {
+    if (/^\d+$/.test(text) && Number(text) >= min) return Number(text);
+    throw new InvalidArgumentError(`Expected an integer of at least ${min}.`);
+  };
+}
+
 await new Command('try:keep')
   .description('Replicate a program, kill its primary repeatedly under load, and verify all rows and files.')
   .argument('[module]', 'module that describes the program, or a name in test/keep/programs/known', 'notes')
-  .option('--kills <count>', 'number of kills', Number, 20)
-  .option('--seconds <count>', 'time after which no more kills happen', Number, 120)
-  .option('--clients <count>', 'number of concurrent writers', Number, 4)
-  .option('--leader-timeout-ms <ms>', 'leader timeout of the nodes', Number, 500)
+  .option('--kills <count>', 'number of kills', integerFrom(0), 20)
+  .option('--seconds <count>', 'time after which no more kills happen', integerFrom(0), 120)
+  .option('--clients <count>', 'number of concurrent writers', integerFrom(1), 4)
+  .option(
+    '--writes <count>',
+    'acknowledged writes before each kill, with clients that never pause',
+    integerFrom(1),
+  )
+  .option('--batch <count>', 'writes per request, for a module with "connect"', integerFrom(1), 1)
+  .option('--burners <count>', 'number of processes that each occupy a core', integerFrom(0), 0)
+  .option('--keep-file', 'replicate only the SQLite database (--keep FILE) instead of the directory')
+  .option('--paxosd <script>', 'dist/src/cli/paxosd.js of another build to run')
+  .option('--log <file>', 'file for the output of the nodes, even if the run passes')
+  .option('--leader-timeout-ms <ms>', 'leader timeout of the nodes', integerFrom(1), 500)
+  .option(
+    '--snapshot-log-bytes <n>',
+    'log growth that triggers a snapshot',
+    integerFrom(1),
+    SNAPSHOT_LOG_BYTES,
+  )
   .option('--front-mode <mode>', 'mode of the proxy', 'tcp')
   .action(main)
   .parseAsync();

@@ -4,7 +4,23 @@ import { join, resolve } from 'node:path';
 /** The replicated directory of the known programs, relative to the directory of each machine. */
 export const DATA = 'data';
 
-/** Describes how to run and test a program. It is the default export of a module. */
+/** A text that is unique in the run, and its value. */
+export type Row = readonly [text: string, value: string];
+
+/** A persistent connection of one client. It has at most one request in progress, and is closed after an error. */
+export interface Connection {
+  /** Resolves once the program has acknowledged all rows. */
+  write(rows: readonly Row[]): Promise<void>;
+  /** Reads all rows. */
+  read(): Promise<readonly Row[]>;
+  /** One step of additional load, such as a bulk insert. A separate client repeats it. `close` must abort a long step. */
+  background?(): Promise<void>;
+  /** Runs the program's own consistency check, and rejects if it fails. */
+  check?(): Promise<void>;
+  close(): void;
+}
+
+/** Describes how to run and test a program. It is the default export of a module, and has `write` or `connect`. */
 export interface TriedProgram {
   readonly name: string;
   /** The replicated directory, relative to the directory of each machine. If absent, `file` is replicated. */
@@ -13,6 +29,10 @@ export interface TriedProgram {
   readonly file?: string;
   /** An SQL query on `file` that returns all texts that `write` has written. */
   readonly query?: string;
+  /** Paths for `--keep-ignore`, without wildcards: relative to `directory`, or else to the directory of each machine. */
+  readonly ignored?: readonly string[];
+  /** The members that `--keep-file` replaces, so that the writes need no file other than `file`. */
+  readonly with_keep_file?: Partial<TriedProgram>;
   /** The command, which runs in `folder`, the directory of its machine, and listens on this loopback port. */
   run(port: number, folder: string): string;
   /** Prepares a machine before anything runs there. Only the first one may get initial data. */
@@ -20,7 +40,9 @@ export interface TriedProgram {
   /** Logs in, or creates the objects that `write` needs. It is retried until it resolves. */
   begin?(url: string): Promise<unknown>;
   /** Writes the text, and resolves to the argument for `verify` once the program has acknowledged it. */
-  write(url: string, text: string, begun: unknown): Promise<unknown>;
+  write?(url: string, text: string, begun: unknown): Promise<unknown>;
+  /** Replaces `write` and `verify` for high write rates. All rows are then verified after every failover. */
+  connect?(url: string): Promise<Connection>;
   /** Reads the files of an acknowledged write through the program, and rejects if they differ. */
   verify?(url: string, text: string, begun: unknown, written: unknown): Promise<void>;
   /** Runs the program's own consistency check on a copy of a replica's directory, and throws if it fails. */
@@ -33,5 +55,14 @@ export async function loadProgram(path: string): Promise<TriedProgram> {
   const { default: program } = (await import(pathToFileURL(module).href)) as {
     default: TriedProgram;
   };
+  if ((program.write === undefined) === (program.connect === undefined))
+    throw new Error(`the module of ${program.name} must have either "write" or "connect"`);
   return program;
+}
+
+/** The same program with only its database replicated (`--keep FILE`). */
+export function withKeepFile(program: TriedProgram): TriedProgram {
+  if (program.file === undefined)
+    throw new Error(`--keep-file needs "file" in the module of ${program.name}`);
+  return { ...program, ...program.with_keep_file, directory: undefined };
 }

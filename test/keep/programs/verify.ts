@@ -3,13 +3,16 @@ import { mkdirSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import type { Cluster } from '../../support/cluster.js';
 import { eventually } from '../../support/process.js';
-import { differences, listDirectory, withoutDatabases } from './directories.js';
-import { describeFailure, type Load } from './load.js';
+import { differences, listDirectory, withoutDatabases, type Listing } from './directories.js';
+import { describeFailure, retry, valueOf, type Load } from './load.js';
 import { primaryOf, type Machine } from './machines.js';
-import type { TriedProgram } from './program.js';
+import type { Row, TriedProgram } from './program.js';
 
 const TIMEOUT_MS = 60_000;
 const POLL_MS = 500;
+
+/** Concurrent calls of a program's `verify`. */
+const READERS = 8;
 
 export interface Run {
   readonly program: TriedProgram;
@@ -27,17 +30,18 @@ function query(path: string, sql: string): string {
 }
 
 /** Waits until all directories are equal, and copies that of a replica to `copy`. */
-async function copyEqualDirectory(machines: readonly Machine[], kept: string, copy: string): Promise<void> {
+async function copyEqualDirectory({ program, machines }: Run, kept: string, copy: string): Promise<void> {
+  const list = (directory: string): Listing => listDirectory(directory, program.ignored);
   let seen: unknown;
   const look = async (): Promise<true | undefined> => {
     const primary = await primaryOf(machines, TIMEOUT_MS);
     const replicas = machines.filter((one) => one !== primary).map(({ folder }) => join(folder, kept));
     try {
       execFileSync('sh', ['-c', 'rm -rf "$2" && cp -a "$1" "$2"', 'sh', replicas[0] ?? '', copy]);
-      const copied = listDirectory(copy);
+      const copied = list(copy);
       const found = [
-        ...replicas.flatMap((replica) => differences(copied, listDirectory(replica))),
-        ...differences(withoutDatabases(copied), withoutDatabases(listDirectory(join(primary.folder, kept)))),
+        ...replicas.flatMap((replica) => differences(copied, list(replica))),
+        ...differences(withoutDatabases(copied), withoutDatabases(list(join(primary.folder, kept)))),
       ];
       seen = found.slice(0, 10);
       return found.length === 0 || undefined;
@@ -49,15 +53,44 @@ async function copyEqualDirectory(machines: readonly Machine[], kept: string, co
   await eventually('equal directories', look, { timeout_ms: TIMEOUT_MS, poll_ms: POLL_MS, seen: () => seen });
 }
 
+/** Reads all rows through `connect`, and returns the acknowledged writes that are missing or differ. Clients may still write. */
+export async function verifyRows({ program, load }: Run, url: string): Promise<string[]> {
+  if (program.connect === undefined) return [];
+  const texts = [...load.acknowledged.keys()];
+  const read = async (): Promise<readonly Row[] | undefined> => {
+    const connection = await program.connect?.(url);
+    return connection?.read().finally(() => connection.close());
+  };
+  const rows = new Map(await retry('all rows', read, TIMEOUT_MS));
+  return texts
+    .filter((text) => rows.get(text) !== valueOf(text))
+    .map((text) => `${text}: ${rows.has(text) ? 'the value differs' : 'the row is missing'}`);
+}
+
+/** Reads each acknowledged write through the program's `verify`. */
+async function verifyEach({ program, begun, load }: Run, url: string): Promise<string[]> {
+  const faults: string[] = [];
+  const remaining = load.acknowledged.entries();
+  const reader = async (): Promise<void> => {
+    for (const [text, written] of remaining) {
+      await program.verify?.(url, text, begun, written).catch((error: unknown) => {
+        faults.push(`${text}: ${describeFailure(error)}`);
+      });
+    }
+  };
+  await Promise.all(Array.from({ length: READERS }, reader));
+  return faults;
+}
+
 /** Checks every acknowledged write on a replica and through the program. Returns the faults. */
 export async function verify(run: Run): Promise<{ faults: string[]; files: number }> {
-  const { program, cluster, machines, begun, load } = run;
+  const { program, cluster, machines, load } = run;
   const { directory, file } = program;
   const texts = [...load.acknowledged.keys()];
   const faults: string[] = [];
   const copy = join(cluster.folder, 'copy');
   if (directory === undefined) await exportDatabase(run, join(copy, basename(file ?? '')));
-  else await copyEqualDirectory(machines, directory, copy);
+  else await copyEqualDirectory(run, directory, copy);
   const { files, databases } = listDirectory(copy);
   for (const database of databases) {
     const result = query(join(copy, database), 'pragma integrity_check').trim();
@@ -66,20 +99,18 @@ export async function verify(run: Run): Promise<{ faults: string[]; files: numbe
   if (file !== undefined && program.query !== undefined) {
     const path = join(copy, directory === undefined ? basename(file) : relative(directory, file));
     const rows = new Set(query(path, program.query).match(/text-\d+-\d+-end/g));
-    faults.push(...texts.filter((text) => !rows.has(text)).map((text) => `${text}: the row is missing`));
+    for (const text of texts) if (!rows.has(text)) faults.push(`${text}: the row is missing in ${path}`);
   }
   const { url } = await primaryOf(machines, TIMEOUT_MS);
-  for (const [text, written] of load.acknowledged) {
-    await program.verify?.(url, text, begun, written).catch((error: unknown) => {
-      faults.push(`${text}: ${describeFailure(error)}`);
-    });
-  }
+  const unread = [...(await verifyRows(run, url)), ...(await verifyEach(run, url))];
   try {
     program.check?.(copy, texts);
+    const connection = await program.connect?.(url);
+    await Promise.resolve(connection?.check?.()).finally(() => connection?.close());
   } catch (error) {
     faults.push(describeFailure(error));
   }
-  return { faults, files: files.size };
+  return { faults: [...faults, ...unread], files: files.size };
 }
 
 /** Copies the primary's database, for a program without a replicated directory. */

@@ -50,6 +50,11 @@ async function push(url: string, text: string): Promise<void> {
   await git('', 'push', '--quiet', `${url.replace('//', `//ann:${client.token}@`)}/ann/tried.git`, text);
 }
 
+function writeSettings(folder: string): void {
+  mkdirSync(join(folder, DATA, 'custom', 'conf'), { recursive: true });
+  writeFileSync(join(folder, DATA, 'custom', 'conf', 'app.ini'), SETTINGS);
+}
+
 const gitea: TriedProgram = {
   name: 'Gitea',
   directory: DATA,
@@ -57,8 +62,7 @@ const gitea: TriedProgram = {
   query: 'select name from issue',
   install(folder, _, is_first) {
     if (!is_first) return;
-    mkdirSync(join(folder, DATA, 'custom', 'conf'), { recursive: true });
-    writeFileSync(join(folder, DATA, 'custom', 'conf', 'app.ini'), SETTINGS);
+    writeSettings(folder);
     symlinkSync(folder, currentOf(folder));
     const run = (line: string): string => {
       const words = ['-w', join(currentOf(folder), DATA), ...line.split(' ')];
@@ -93,6 +97,18 @@ const gitea: TriedProgram = {
     execFileSync('git', [...repository, 'fsck', '--full', '--no-dangling'], { stdio: 'pipe' });
     for (const text of texts)
       expectContent(text, execFileSync('git', [...repository, 'show', `${text}:file`], { encoding: 'utf8' }));
+  },
+  // Issues are rows only. The Git repository exists on just one machine.
+  with_keep_file: {
+    install(folder, port, is_first) {
+      if (is_first) return gitea.install?.(folder, port, is_first);
+      writeSettings(folder);
+    },
+    async write(url, title) {
+      await ask(`${url}/api/v1/repos/ann/tried/issues`, { json: { title }, headers: headers() });
+    },
+    verify: undefined,
+    check: undefined,
   },
 };
 

@@ -29,6 +29,12 @@ const pocketbase: TriedProgram = {
     const record = await askJson<Record<string, string>>(`${url}/api/collections/notes/records`, { body });
     return `/api/files/notes/${record['id']}/${record['file']}`;
   },
+  with_keep_file: {
+    // PocketBase's request log.
+    ignored: [`${DATA}/auxiliary.db`],
+    write: (url, text) => ask(`${url}/api/collections/notes/records`, { json: { text } }),
+    verify: undefined,
+  },
   verify: async (url, text, _, path) => expectContent(text, await ask(url + String(path))),
 };
 

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 
 /** The directory into which `get.sh` has installed the programs. */
@@ -10,6 +11,11 @@ export const TIMEOUT_MS = 30_000;
 /** The path of a file that `get.sh` has installed. */
 export function fetched(...path: readonly string[]): string {
   return join(FOLDER, ...path);
+}
+
+/** Loads a database driver that `get.sh` has installed. */
+export function requireDriver(name: string): unknown {
+  return createRequire(fetched('drivers', 'package.json'))(name);
 }
 
 export interface Request {
