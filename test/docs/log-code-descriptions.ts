@@ -100,6 +100,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-damaged': "A file in a replica's directory differed from the replicated one, and was replaced.",
   'keep-migration': 'A member has `--keep DIR`, but only the databases are replicated so far.',
   'keep-unmovable': 'A replica cannot move an entry out of its directory, and has renamed it or left it.',
+  'keep-ignore':
+    'A `--keep-ignore` pattern matches SQLite journals, which are replicated with their databases.',
   'keep-unprotected':
     'A link leads out of the directory, or scrubbing has found a change that no cut had noticed.',
   'keep-watches': 'The directory uses most or all of the available inotify watches.',

@@ -20,7 +20,7 @@ import type { Log } from '../../common/logging.js';
 import type { Work } from '../common/work.js';
 import { WAL_VERSION } from '../sqlite/wal-index.js';
 import type { Inode } from '../store/inode-table.js';
-import { PERMISSION_BITS } from '../store/records.js';
+import { MAX_NAME_BYTES, PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
 import { differs } from './compare.js';
 import type { Displaced } from './displaced.js';
@@ -51,6 +51,9 @@ const OWNER_ACCESS = 0o700;
 
 /** System calls refuse a path of this length. */
 const PATH_MAX = 4_096;
+
+/** A file with a longer name cannot have a journal. */
+const MAX_DATABASE_NAME_BYTES = MAX_NAME_BYTES - '-journal'.length;
 
 /**
  * Keeps a replica's directory equal to its store. Commits and inotify events both only mark names and files;
@@ -500,10 +503,25 @@ export class Checkout {
       // A file whose directory is about to move is updated afterwards.
       const has_moved = node.links.some(({ directory }) => this.#tree.dirty_names.has(directory));
       if (has_moved && this.#tree.locate(node) === undefined) return;
+      const { content } = node;
       if (!(yield* this.#writer.update(node))) this.#replace(node);
+      else if (content !== undefined && content !== node.content) this.#removeIgnoredJournals(node);
       is_done = true;
     } finally {
       if (!is_done) dirty_files.add(node);
+    }
+  }
+
+  /** A primary of 0.4.0 may ignore the journals of a database. Local ones would corrupt its new contents. */
+  #removeIgnoredJournals(node: Node): void {
+    const tree = this.#tree;
+    const database = tree.ignore.splits_databases ? tree.pathOf(node) : undefined;
+    if (database === undefined || database.length - database.lastIndexOf('/') > MAX_DATABASE_NAME_BYTES)
+      return;
+    for (const path of [`${database}-wal`, `${database}-journal`]) {
+      const stats = tree.isIgnored(path, 'file') ? lstat(path) : undefined;
+      if (stats?.isFile() === true)
+        this.#remove(path, stats, { relative: path.slice(tree.path.length), is_foreign: true });
     }
   }
 

@@ -5,6 +5,19 @@ import { headOf, lstat, toBytePath } from './paths.js';
 export const UNMOVABLE_PREFIX = '.paxosd-unmovable-';
 const UNMOVABLE = new RegExp(`(?:^|/)\\${UNMOVABLE_PREFIX}\\d+$`);
 
+/** The suffixes of the files without which a SQLite database loses commits: WAL, journal and super-journal. */
+const JOURNAL = /(?<=[^/])-(?:wal|journal|mj[\dA-F]{6}9[\dA-F]{2})$/;
+const SAMPLE_JOURNALS = ['-wal', '-journal', '-mj000000900'];
+
+/**
+ * Precedes a logged pattern that spares the journals of replicated files. Release 0.4.0 would ignore those
+ * journals on a replica, but with this prefix the pattern matches nothing there, so it checks them out.
+ */
+const SPARES_JOURNALS = '//journals/';
+
+/** Replaces a wildcard in a sample name. No pattern contains it. */
+const ANY = '\x01';
+
 /**
  * Decides which paths of a directory are not replicated. Patterns follow `.gitignore`, without negation and
  * character classes: `*` and `?` match within a name, `**` matches across names, a pattern with an inner or
@@ -17,6 +30,9 @@ export class IgnoreRules {
   readonly key: string;
   readonly #expression: RegExp | undefined;
   readonly #directory_expression: RegExp | undefined;
+  readonly #sparing_expression: RegExp | undefined;
+  /** Whether a pattern that 0.4.0 has logged can ignore the journal of a replicated database. */
+  readonly splits_databases: boolean;
   readonly #private: ReadonlySet<string>;
   /** Whether moving a directory can change which of its descendants are ignored. */
   readonly is_anchored: boolean;
@@ -26,8 +42,15 @@ export class IgnoreRules {
     this.patterns = patterns;
     this.key = patterns.join('\0');
     this.#private = new Set(['lost+found', ...private_paths]);
-    this.is_anchored = patterns.some((pattern) => trimmed(pattern).includes('/'));
-    this.#expression = expressionOf(patterns.filter((pattern) => !pattern.endsWith('/')));
+    this.is_anchored = patterns.some((pattern) => trimmed(plainPattern(pattern)).includes('/'));
+    const plain = patterns.filter(
+      (pattern) => !pattern.endsWith('/') && !pattern.startsWith(SPARES_JOURNALS),
+    );
+    this.#expression = expressionOf(plain);
+    this.splits_databases = plain.some((pattern) => splitDatabases(pattern).length > 0);
+    this.#sparing_expression = expressionOf(
+      patterns.filter((pattern) => pattern.startsWith(SPARES_JOURNALS)).map(plainPattern),
+    );
     this.#directory_expression = expressionOf(patterns.filter((pattern) => pattern.endsWith('/')));
   }
 
@@ -37,6 +60,8 @@ export class IgnoreRules {
    */
   matches(path: string, isDirectory: () => boolean): boolean {
     if (this.#private.has(path) || this.#expression?.test(path) === true) return true;
+    if (this.#sparing_expression?.test(path) === true)
+      return !JOURNAL.test(path) || this.matches(path.replace(JOURNAL, ''), () => false) || isDirectory();
     return (this.#directory_expression?.test(path) === true || UNMOVABLE.test(path)) && isDirectory();
   }
 
@@ -44,6 +69,45 @@ export class IgnoreRules {
   protects(path: string): boolean {
     return this.#private.has(path) || [...this.#private].some((one) => one.startsWith(`${path}/`));
   }
+}
+
+/** Returns a pattern as the primary logs it. */
+export function loggedPattern(pattern: string): string {
+  return splitDatabases(pattern).length > 0 ? SPARES_JOURNALS + pattern : pattern;
+}
+
+/** The inverse of `loggedPattern`. */
+export function plainPattern(pattern: string): string {
+  return pattern.startsWith(SPARES_JOURNALS) ? pattern.slice(SPARES_JOURNALS.length) : pattern;
+}
+
+/** Returns the patterns that are evidently meant for the journals of databases that are not ignored. */
+export function journalPatterns(patterns: readonly string[]): string[] {
+  const rules = new IgnoreRules(patterns);
+  // `cache-*` also matches the WAL of a database named `cache`, but by accident.
+  const isMeant = (pattern: string, database: string): boolean =>
+    /-(wal|journal)$/.test(pattern) || database.includes(ANY) || /\.[^/]+$/.test(database);
+  return patterns.filter((pattern) =>
+    splitDatabases(pattern).some((one) => isMeant(pattern, one) && !rules.matches(one, () => false)),
+  );
+}
+
+/**
+ * Returns sample paths of files that `pattern` does not match, although it matches one of their journals. Such
+ * a path matches the beginning of the pattern, and the suffix matches the rest.
+ */
+function splitDatabases(pattern: string): string[] {
+  if (pattern.endsWith('/')) return [];
+  const expression = new RegExp(sourceOf(trimmed(pattern)), 's');
+  const sample = trimmed(pattern)
+    .replace(/^\.?\//, '')
+    .replace(/[*?]/g, ANY);
+  return Array.from({ length: sample.length }, (_, i) => sample.slice(0, i + 1)).filter(
+    (path) =>
+      !path.endsWith('/') &&
+      !expression.test(path) &&
+      SAMPLE_JOURNALS.some((end) => expression.test(path + end)),
+  );
 }
 
 function trimmed(pattern: string): string {

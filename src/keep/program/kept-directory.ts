@@ -7,7 +7,7 @@ import type { DirectoryReport } from '../../server/members/program-status.js';
 import type { ReplicationReport } from '../../server/members/replication-peers.js';
 import type { Epochs } from '../common/log-entries.js';
 import { setAsideDirectories } from '../files/displaced.js';
-import { IgnoreRules } from '../files/ignore.js';
+import { IgnoreRules, journalPatterns, loggedPattern, plainPattern } from '../files/ignore.js';
 import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../files/paths.js';
 import {
   extendDirectoryMarker,
@@ -154,7 +154,7 @@ export class KeptDirectory {
   }
 
   get #rules(): IgnoreRules {
-    return new IgnoreRules(this.patterns, this.#private_paths.map(toBytePath));
+    return new IgnoreRules(this.patterns.map(loggedPattern), this.#private_paths.map(toBytePath));
   }
 
   /** Returns why the node must not start with this directory, or undefined. */
@@ -189,9 +189,14 @@ export class KeptDirectory {
       if (this.#owner !== undefined) closeSync(this.#owner.fd);
       this.#owner = { path: lock, fd };
     }
+    if (this.#is_claimed) return undefined;
     // A change since this process started is the user's. The primary of a shared directory renews the marker.
-    if (!this.#is_claimed) limitDirectoryMarker(state_path, Math.floor(performance.timeOrigin));
+    limitDirectoryMarker(state_path, Math.floor(performance.timeOrigin));
     this.#is_claimed = true;
+    for (const pattern of journalPatterns(this.patterns)) {
+      const text = `--keep-ignore "${pattern}" matches the -wal or -journal files of databases that are replicated. These files hold commits, so they are replicated too. Remove the pattern, or ignore the databases as well`;
+      this.#options.log('warn', 'keep-ignore', text);
+    }
     return undefined;
   }
 
@@ -219,7 +224,8 @@ export class KeptDirectory {
     const fault = this.check();
     if (fault !== undefined) throw new Error(fault);
     const marker = readDirectoryMarker(state_path);
-    const { path, databases, patterns: ignore } = this;
+    const { path, databases } = this;
+    const ignore = this.patterns.map(loggedPattern);
     const is_own = marker !== undefined && isOwn(marker);
     const paths = {
       path,
@@ -322,8 +328,9 @@ export class KeptDirectory {
 
   /** Why a failover to this node would be slow, or would change which files are replicated. */
   get doubt(): string | undefined {
-    if (this.#has_tree && this.#status !== undefined && this.#status.ignore.join() !== this.patterns.join())
-      return `its --keep-ignore patterns differ from the cluster's (${this.#status.ignore.join(' ') || 'none'}), and replace them when it becomes the primary`;
+    const ignore = this.#status?.ignore.map(plainPattern);
+    if (this.#has_tree && ignore !== undefined && ignore.join() !== this.patterns.join())
+      return `its --keep-ignore patterns differ from the cluster's (${ignore.join(' ') || 'none'}), and replace them when it becomes the primary`;
     const is_behind = this.#has_tree && !this.#options.is_shared && this.#status?.is_ready !== true;
     return is_behind ? `it is still writing the replicated files to ${this.#options.path}` : undefined;
   }
