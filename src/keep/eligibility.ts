@@ -1,18 +1,15 @@
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 import { KeepError } from './common/errors.js';
-import { DiskSpace } from './program/disk-space.js';
 import { listenerOn } from './program/health.js';
 import { isUsedByOther } from './program/port-owner.js';
 import { whyNoCheckout } from './program/standby-check.js';
 import type { Program } from './program/supervisor.js';
 import type { WorkingFiles } from './program/working-files.js';
-import { replicaPath } from './replica/replica.js';
 
 export interface EligibilityOptions {
-  /** The directory of the replica, and the `--keep` paths. */
+  /** The directory of the replica. */
   readonly folder: string;
-  readonly paths: readonly string[];
   readonly ports: readonly number[];
   readonly files: WorkingFiles;
   readonly program: Pick<Program, 'fault'>;
@@ -22,21 +19,13 @@ export interface EligibilityOptions {
 /** Checks ahead of a failover whether this machine could run the program. */
 export class Eligibility {
   readonly #options: EligibilityOptions;
-  readonly #volumes: readonly DiskSpace[];
   #fault: string | undefined;
   #file_conflict: KeepError | undefined;
   #port_conflict: string | undefined;
   #logged: string | undefined;
 
   constructor(options: EligibilityOptions) {
-    const { folder, paths, log } = options;
     this.#options = options;
-    this.#volumes = [...paths, replicaPath(folder, 0)].map((path) => new DiskSpace(path, log));
-  }
-
-  /** A full volume, which is a reason to fail over from the primary too. */
-  get disk_problem(): string | undefined {
-    return this.#volumes.find(({ is_full }) => is_full)?.problem;
   }
 
   /** Why this replica cannot become the primary. */
@@ -47,11 +36,6 @@ export class Eligibility {
   /** Another process has the program's port or database. It may be gone by the time of a failover. */
   get conflict(): string | undefined {
     return this.#port_conflict ?? this.#file_conflict?.message;
-  }
-
-  async pollDisks(): Promise<void> {
-    const { paths } = this.#options.files;
-    for (const [i, volume] of this.#volumes.entries()) await volume.poll(paths[i]);
   }
 
   /**

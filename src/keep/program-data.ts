@@ -1,3 +1,4 @@
+import { dirname } from 'node:path';
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 import type { ProgramReport } from '../server/members/program-status.js';
@@ -10,8 +11,10 @@ import { InitialDatabases } from './program/initial-database.js';
 import { KeptDirectory, unlessUnavailable, type KeptDirectoryOptions } from './program/kept-directory.js';
 import type { Marker } from './program/marker.js';
 import type { Program } from './program/supervisor.js';
+import { VolumeMonitor, type Volume } from './program/volume-monitor.js';
 import { WorkingFiles } from './program/working-files.js';
 import { ControlClient } from './replica/control.js';
+import { tryResolveLinks } from './sqlite/paths.js';
 
 /** The flags that name the program's data. */
 export interface DataSettings {
@@ -49,6 +52,7 @@ export class ProgramData {
   readonly control: ControlClient;
   readonly #directory: KeptDirectory | undefined;
   readonly #eligibility: Eligibility;
+  readonly #volumes: VolumeMonitor;
   readonly #initial = new InitialDatabases();
   #directory_poll: Promise<void> | undefined;
 
@@ -72,8 +76,20 @@ export class ProgramData {
       log,
       isOwn,
       isActive: () => this.#directory?.is_exclusive !== true,
+      isStalled: () => this.#volumes.is_stalled,
     });
-    this.#eligibility = new Eligibility({ folder, paths, ports, files: this.files, program, log });
+    this.#eligibility = new Eligibility({ folder, ports, files: this.files, program, log });
+    this.#volumes = new VolumeMonitor({ volumes: () => this.#listVolumes(), log });
+  }
+
+  /** The databases of `--keep DIR` are on the volume of the directory. */
+  #listVolumes(): Volume[] {
+    const { folder, files } = this.#options;
+    const program =
+      this.#directory?.is_certain === true
+        ? [this.#directory.volume]
+        : files.map((name) => ({ name, directory: dirname(tryResolveLinks(name)) }));
+    return [...program, { name: folder, directory: folder }];
   }
 
   get #epochs(): Epochs {
@@ -128,7 +144,7 @@ export class ProgramData {
 
   /** As `release`, on a primary whose node keeps running. */
   async endEpoch(): Promise<void> {
-    await this.#directory?.endEpoch();
+    await this.#directory?.endEpoch(this.#volumes.is_stalled);
   }
 
   close(): void {
@@ -161,8 +177,18 @@ export class ProgramData {
 
   /** Called every second, but never during a checkout. */
   async pollDatabases(): Promise<void> {
-    if (this.#is_idle) await this.#eligibility.pollStandby(this.#is_replica);
-    await this.#eligibility.pollDisks();
+    if (this.#is_idle && !this.#volumes.is_stalled) await this.#eligibility.pollStandby(this.#is_replica);
+  }
+
+  /** Called every second, also while other work waits for a volume. */
+  pollVolumes(): void {
+    this.#volumes
+      .poll()
+      .catch((error: unknown) => this.#options.log('debug', 'keep-failed', describeError(error)));
+  }
+
+  get has_hung_volume(): boolean {
+    return this.#volumes.is_hung;
   }
 
   /** Called every second. `isStopping` is whether the node is shutting down. */
@@ -201,8 +227,7 @@ export class ProgramData {
   /** Why the program must not run here. */
   get fault(): string | undefined {
     const { primary, epochs } = this.#options.state();
-    const fault = this.#eligibility.disk_problem ?? this.#directory?.shortage;
-    if (fault !== undefined) return fault;
+    if (this.#volumes.problem !== undefined) return this.#volumes.problem;
     if (primary !== undefined && primary.stage !== 'preparing') return undefined;
     const initial = epochs.has_files ? undefined : this.#initial.problem;
     const machine = primary === undefined ? (this.#directory?.fault ?? this.#eligibility.fault) : undefined;
@@ -228,12 +253,15 @@ export class ProgramData {
   }
 
   /** The fields of the node's status. `bytes` is absent for databases. */
-  get status(): Pick<ProgramReport, 'file' | 'set_aside' | 'directory'> & { readonly bytes?: number } {
+  get status(): Pick<ProgramReport, 'file' | 'set_aside' | 'directory' | 'volume_problem'> & {
+    readonly bytes?: number;
+  } {
     const kept = this.#directory;
     const file = kept?.is_exclusive === true ? kept.path : this.#options.names.join(', ');
     const status = kept?.status;
-    if (status === undefined) return { file, set_aside: this.files.set_aside };
+    const volume_problem = this.#volumes.problem;
+    if (status === undefined) return { file, volume_problem, set_aside: this.files.set_aside };
     const { bytes, ...directory } = status;
-    return { file, bytes, directory };
+    return { file, volume_problem, bytes, directory };
   }
 }

@@ -590,6 +590,7 @@ export class ProgramManager {
     if (text !== this.#members_text) this.#dispatch({ type: 'members', leads, eligible });
     this.#members_text = text;
     candidates.followPrimary(epochs);
+    if (this.#data.has_hung_volume) this.#leaveHungVolume(peers, eligible[0]);
     const { holder } = peers;
     this.#proxy.poll(holder !== undefined);
     peers.look();
@@ -599,6 +600,15 @@ export class ProgramManager {
       this.#is_stopping ||
       this.#proxy.problem !== undefined
     );
+  }
+
+  /** The replica process may be blocked too, so it can neither respond as the leader nor report the next epoch. */
+  #leaveHungVolume(peers: ReplicationPeers, best: Member | undefined): void {
+    const [{ primary, epochs }, { holder, leads }] = [this.#state, peers];
+    if (leads && best !== undefined) void peers.handLeadTo(best.node);
+    if (primary === undefined || holder === undefined || holder.runs <= primary.epoch) return;
+    const { runs: epoch, node, session } = holder;
+    this.#dispatch({ type: 'epoch', epochs: { ...epochs, epoch, node, session } });
   }
 
   #pollProgram(): void {
@@ -655,6 +665,7 @@ export class ProgramManager {
   #pollMachine(): Promise<void> {
     // A rotated key must be in the credentials before a failover needs them.
     void this.#peers?.credentials().catch(() => undefined);
+    this.#data.pollVolumes();
     if (!this.#is_checking)
       this.#enqueue(() => this.#data.pollDatabases().finally(() => (this.#is_checking = false)));
     this.#is_checking = true;

@@ -102,6 +102,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-unmovable': 'A replica cannot move an entry out of its directory, and has renamed it or left it.',
   'keep-ignore':
     'A `--keep-ignore` pattern matches SQLite journals, which are replicated with their databases.',
+  'keep-volume':
+    'A test write to a volume failed or took 10 s, or succeeds again. The program fails over if another node is eligible.',
   'keep-unprotected':
     'A link leads out of the directory, or scrubbing has found a change that no cut had noticed.',
   'keep-watches': 'The directory uses most or all of the available inotify watches.',

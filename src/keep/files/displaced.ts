@@ -83,8 +83,8 @@ export class Displaced {
 
   #newDiscarded(): string {
     const path = join(this.#state_path, 'discarded');
-    const previous = `${path}.${Date.now()}`;
-    if (existsSync(path)) renameSync(path, previous);
+    const previous = lstat(toBytePath(path));
+    if (previous !== undefined) renameSync(path, `${path}.${previous.ino}`);
     for (const name of readdirSync(this.#state_path).filter((one) => /^discarded\.\d+$/.test(one)))
       void rm(join(this.#state_path, name), { recursive: true, force: true }).catch(() => undefined);
     const text = `moving outdated files, which may have unacknowledged writes, to ${path}. The next such files replace them`;

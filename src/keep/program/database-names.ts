@@ -59,7 +59,7 @@ export class DatabaseNames {
       mkdirSync(this.#folder, { recursive: true });
       writeFileSync(join(this.#folder, RECORD), JSON.stringify(this.#names), { mode: 0o600 });
     } catch {
-      // The disk is full, which `DiskSpace` reports. The next start records the names.
+      // The disk is full, which `VolumeMonitor` reports. The next start records the names.
     }
   }
 

@@ -1,8 +1,7 @@
-import { accessSync, closeSync, constants, existsSync, mkdirSync, openSync, statSync } from 'node:fs';
+import { accessSync, closeSync, constants, existsSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import { tryLock } from '../../journal/native-lock.js';
 import type { DirectoryReport } from '../../server/members/program-status.js';
 import type { ReplicationReport } from '../../server/members/replication-peers.js';
 import type { Epochs } from '../common/log-entries.js';
@@ -25,11 +24,11 @@ import {
   type DirectoryStatus,
 } from '../replica/control.js';
 import { resolveLinks } from '../sqlite/paths.js';
-import { DiskSpace } from './disk-space.js';
 import { unescapePattern, whyInvalidPatterns } from './ignore-flag.js';
 import { isDirectory, whyUnsupported } from './keep-paths.js';
-import { MARKER_MODE, markerPath } from './marker.js';
+import { ensureDirectory, markerPath, openLocked } from './marker.js';
 import { discardedPath, JOURNALS, MAX_SET_ASIDE } from './set-aside.js';
+import type { Volume } from './volume-monitor.js';
 
 export interface KeptDirectoryOptions {
   /** The absolute path of the `--keep` argument that is or may become the directory, and those of the databases. */
@@ -59,7 +58,6 @@ const MAX_MIGRATIONS = 3;
 /** The node's view of the directory of `--keep DIR`. The replica process reads and writes its files. */
 export class KeptDirectory {
   readonly #options: KeptDirectoryOptions;
-  readonly #space: DiskSpace;
   #has_tree = false;
   #is_directory = false;
   #has_files = false;
@@ -80,7 +78,6 @@ export class KeptDirectory {
 
   constructor(options: KeptDirectoryOptions) {
     this.#options = options;
-    this.#space = new DiskSpace(options.path, options.log);
   }
 
   /** Resolved at each use, because a deployment may change a link. */
@@ -202,9 +199,9 @@ export class KeptDirectory {
 
   #stateDirectory(): string {
     const { path } = this;
-    mkdirSync(path, { recursive: true });
+    ensureDirectory(path);
     const state_path = statePathOf(path);
-    mkdirSync(state_path, { recursive: true, mode: 0o700 });
+    ensureDirectory(state_path, 0o700);
     return state_path;
   }
 
@@ -249,9 +246,9 @@ export class KeptDirectory {
   }
 
   /** As `release`, on the primary. The program may have outlived the replica process, which renews the marker. */
-  async endEpoch(): Promise<void> {
-    if (this.#has_tree) extendDirectoryMarker(statePathOf(this.path));
-    else if (this.#migrations.size >= MAX_MIGRATIONS)
+  async endEpoch(is_stalled = false): Promise<void> {
+    if (this.#has_tree && !is_stalled) extendDirectoryMarker(statePathOf(this.path));
+    if (!this.#has_tree && this.#migrations.size >= MAX_MIGRATIONS)
       this.abandonMigration(
         `The copy was interrupted ${MAX_MIGRATIONS} times. If the machines are overloaded, raise --leader-timeout-ms`,
       );
@@ -293,7 +290,6 @@ export class KeptDirectory {
     if (fault !== undefined && fault !== this.#logged)
       log('warn', 'keep-ineligible', `this node cannot become the primary: ${fault}`);
     this.#logged = fault;
-    await this.#space.poll(resolve(this.path, 'file'));
   }
 
   #logStatus({ staged_bytes, adopted_bytes, watches, max_watches }: DirectoryStatus): void {
@@ -316,9 +312,9 @@ export class KeptDirectory {
     log('warn', 'keep-watches', text);
   }
 
-  /** A full volume, which is a reason to fail over from the primary too. */
-  get shortage(): string | undefined {
-    return this.#space.problem;
+  /** The state directory is on the same file system, and is not replicated. */
+  get volume(): Volume {
+    return { name: this.#options.path, directory: statePathOf(this.path) };
   }
 
   /** Why this node's directory cannot be brought up to date. */
@@ -331,8 +327,13 @@ export class KeptDirectory {
     const ignore = this.#status?.ignore.map(plainPattern);
     if (this.#has_tree && ignore !== undefined && ignore.join() !== this.patterns.join())
       return `its --keep-ignore patterns differ from the cluster's (${ignore.join(' ') || 'none'}), and replace them when it becomes the primary`;
-    const is_behind = this.#has_tree && !this.#options.is_shared && this.#status?.is_ready !== true;
-    return is_behind ? `it is still writing the replicated files to ${this.#options.path}` : undefined;
+    return this.#has_tree ? this.checkout_wait : undefined;
+  }
+
+  /** Set until a replica's directory has been equal to its store. A promotion would first have to complete it. */
+  get checkout_wait(): string | undefined {
+    if (this.#options.is_shared || (this.#has_tree && this.#status?.is_ready === true)) return undefined;
+    return `it is still writing the replicated files to ${this.#options.path}`;
   }
 
   /** Undefined until the log has a directory. */
@@ -342,13 +343,6 @@ export class KeptDirectory {
     const set_aside = setAsideDirectories(statePathOf(this.path));
     return { path: this.#options.path, files, bytes, watches, max_watches, costly, set_aside };
   }
-}
-
-function openLocked(path: string): number | undefined {
-  const fd = openSync(path, constants.O_RDWR | constants.O_CREAT, MARKER_MODE);
-  if (tryLock(fd)) return fd;
-  closeSync(fd);
-  return undefined;
 }
 
 export async function unlessUnavailable<T>(request: Promise<T>, fallback: T): Promise<T> {

@@ -1,6 +1,16 @@
-import { closeSync, constants, ftruncateSync, openSync, readFileSync, statSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  constants,
+  existsSync,
+  ftruncateSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  statSync,
+  writeSync,
+} from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import { tryLockRange } from '../../journal/native-lock.js';
+import { tryLock, tryLockRange } from '../../journal/native-lock.js';
 import { openToUse } from '../sqlite/database-file.js';
 import { resolveLinks } from '../sqlite/paths.js';
 import type { FilePosition } from '../sqlite/wal-reader.js';
@@ -39,6 +49,24 @@ export function markerPath(database: string): string {
   return `${database}.held`;
 }
 
+/** On a frozen volume `mkdir` blocks even if the directory exists. */
+export function ensureDirectory(path: string, mode = 0o777): void {
+  if (!existsSync(`${path}/`)) mkdirSync(path, { recursive: true, mode });
+}
+
+/** On a frozen volume `O_CREAT` blocks even if the file exists. */
+function openOrCreate(path: string): number {
+  return openSync(path, constants.O_RDWR | (existsSync(path) ? 0 : constants.O_CREAT), MARKER_MODE);
+}
+
+/** Returns a descriptor with the lock on a file, or undefined while another process holds it. */
+export function openLocked(path: string): number | undefined {
+  const fd = openOrCreate(path);
+  if (tryLock(fd)) return fd;
+  closeSync(fd);
+  return undefined;
+}
+
 /** Returns undefined if the marker is missing, torn, or in the format of 0.3.0, which proves nothing. */
 export function readMarker(database: string): Marker | undefined {
   try {
@@ -59,7 +87,7 @@ export class MarkerWriter {
   #line = '';
 
   constructor(database: string) {
-    this.#fd = openSync(markerPath(database), constants.O_RDWR | constants.O_CREAT, MARKER_MODE);
+    this.#fd = openOrCreate(markerPath(database));
   }
 
   write(marker: Marker): void {
@@ -70,7 +98,7 @@ export class MarkerWriter {
       if (this.#line === '') ftruncateSync(this.#fd, bytes);
       this.#line = line;
     } catch {
-      // The disk is full, which `DiskSpace` reports.
+      // The disk is full, which `VolumeMonitor` reports.
     }
   }
 

@@ -1,4 +1,5 @@
-import { accessSync, constants, mkdirSync, statSync } from 'node:fs';
+import { accessSync, constants, existsSync, statSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import { replicaPath } from '../replica/replica.js';
@@ -24,8 +25,8 @@ export async function whyNoCheckout(
   const deviceOf = (path: string): number => statSync(dirname(path)).dev;
   for (const [i, path] of paths.entries()) {
     try {
-      mkdirSync(dirname(path), { recursive: true });
-      accessSync(dirname(path), constants.W_OK | constants.X_OK);
+      // `VolumeMonitor` tests the directory once it exists.
+      if (!existsSync(`${dirname(path)}/`)) await mkdir(dirname(path), { recursive: true });
       for (const file of [path, markerPath(path)]) if (sizeOf(file) > 0) accessSync(file, constants.W_OK);
     } catch (error) {
       return `cannot write to ${dirname(path)} (${describeError(error)}). Give the node write access; under systemd, add the directory to ReadWritePaths=`;

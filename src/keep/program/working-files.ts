@@ -1,14 +1,13 @@
-import { closeSync, constants, mkdirSync, openSync } from 'node:fs';
+import { closeSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import { tryLock } from '../../journal/native-lock.js';
 import { checkOutReplica, readReplicaState, replicaPath } from '../replica/replica.js';
 import { isMountPoint } from '../sqlite/paths.js';
 import type { FilePosition } from '../sqlite/wal-reader.js';
-import { MARKER_MODE, markerPath, MarkerWriter, type Marker } from './marker.js';
+import { ensureDirectory, markerPath, MarkerWriter, openLocked, type Marker } from './marker.js';
 import { bytesWithJournals, discardedPath, removeDatabase, setAsidePaths } from './set-aside.js';
 import { WorkingFile } from './working-file.js';
 import type { SetAside } from '../../server/members/program-status.js';
@@ -27,6 +26,8 @@ export interface WorkingFilesOptions {
   readonly folder: string;
   /** False once a replicated directory has taken the place of the databases. Default: true. */
   readonly isActive?: () => boolean;
+  /** Whether a write to the volume would block. */
+  readonly isStalled?: () => boolean;
   readonly isOwn: (marker: Marker) => boolean;
   readonly log: Log;
 }
@@ -97,11 +98,8 @@ export class WorkingFiles {
   /** Returns a descriptor with the start lock, or undefined while another process holds it. */
   lock(): number | undefined {
     // A program that creates its own directory has not done so before its first start on this machine.
-    for (const path of this.paths) mkdirSync(dirname(path), { recursive: true });
-    const held = openSync(this.lock_path, constants.O_RDWR | constants.O_CREAT, MARKER_MODE);
-    if (tryLock(held)) return held;
-    closeSync(held);
-    return undefined;
+    for (const path of this.paths) ensureDirectory(dirname(path));
+    return openLocked(this.lock_path);
   }
 
   unlock(lock: number): void {
@@ -159,6 +157,7 @@ export class WorkingFiles {
 
   /** Records in the markers how much of each database is in the log. */
   record(marker: Omit<Marker, 'file' | 'lock'>, positions: readonly (FilePosition | undefined)[]): void {
+    if (this.#options.isStalled?.() === true) return;
     this.#markers ??= { lock: this.lock_path, writers: this.paths.map((path) => new MarkerWriter(path)) };
     const { lock, writers } = this.#markers;
     for (const [i, writer] of writers.entries()) writer.write({ ...marker, lock, file: positions[i] });

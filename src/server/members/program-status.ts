@@ -47,6 +47,8 @@ export interface ProgramReport {
   readonly problem: string | undefined;
   /** Why this node is not ready, apart from a missing primary; undefined if nothing is known. */
   readonly obstacle?: string | undefined;
+  /** A full or broken volume of this node. Absent otherwise. */
+  readonly volume_problem?: string | undefined;
   /** There is no primary, and the proxy holds HTTP requests for the next one. Absent otherwise. */
   readonly holds_requests?: true | undefined;
   /** Absent if there are none. */
@@ -222,6 +224,7 @@ export function keptStatus(
     starts,
     ...(set_aside && { set_aside }),
     ...(report.directory && { directory: report.directory }),
+    ...(report.volume_problem !== undefined && { volume_problem: report.volume_problem }),
     ...(report.holds_requests && { holds_requests: true }),
     unkept: holder?.node === self ? report.unkept : [],
     runs_on: holder === undefined ? null : formatAddress(holder.address),

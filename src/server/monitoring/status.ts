@@ -144,7 +144,9 @@ export function statusOf(state: AgentState, sources: StatusSources): AgentStatus
   const role = proposer.reign ? 'leader' : proposer.candidate ? 'candidate' : 'follower';
   const { app, kept, rollout } = sources;
   const unready = whyNotReady(state, sources);
+  // A broken volume also stops the replica process and the program, but it is the cause.
   const reason =
+    kept?.volume_problem ??
     (kept && unready ? aboutReplica(unready) : unready) ??
     (kept?.holds_requests ? undefined : whyNotServed(kept));
   return {

@@ -1,0 +1,129 @@
+import { expect } from 'chai';
+import { dirname, join } from 'node:path';
+import { itIfEvery } from '../faults/support/mode.js';
+import { whyNoMounts } from '../faults/support/small-disk.js';
+import { useClusters } from '../support/cluster-hooks.js';
+import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
+import { byRole, FilesMachine } from '../support/files-service.js';
+import { eventually, isOnPath, runToEnd } from '../support/process.js';
+import { needsPython } from '../support/python.js';
+
+/** Runs a shell script in the mount namespace of a volume, with the mount point as `$1`. */
+type Shell = (script: string) => Promise<void>;
+
+/** A volume whose test has died thaws itself after this time. */
+const MAX_LIFE_S = 300;
+
+const TMPFS = 'mount -t tmpfs -o size=300m,nr_inodes=200 none "$1"';
+const EXT4 = 'truncate -s 300M "$1.img" && mkfs.ext4 -q "$1.img" && mount -o loop "$1.img" "$1"';
+
+async function mountVolume(all: Cluster, path: string, mount: string): Promise<[string[], Shell]> {
+  // The holder thaws the volume however the test ends, because a process that waits for it cannot be killed.
+  const script = `${mount} && echo mounted && { setsid sh -c 'while kill -0 $2; do sleep 0.2; done; fsfreeze -u "$1"' sh "$1" $$ >/dev/null 2>&1 & exec sleep ${MAX_LIFE_S}; }`;
+  const holder = all.run('volume', ['unshare', '--mount', 'sh', '-c', script, 'sh', path]);
+  await holder.until('the volume', () => holder.stdout.includes('mounted') || undefined);
+  const prefix = ['nsenter', '--mount', '--target', String(holder.pid)];
+  const shell: Shell = async (text) => {
+    const { code, stderr } = await runToEnd([...prefix, 'sh', '-c', text, 'sh', path]);
+    expect(code, stderr).to.equal(0);
+  };
+  return [prefix, shell];
+}
+
+function untilReady({ node }: FilesMachine): Promise<true> {
+  return eventually('readiness', async () => (await node.status())?.ready === true || undefined);
+}
+
+function untilUnready({ node }: FilesMachine, ...texts: string[]): Promise<true> {
+  let reason: string | null | undefined;
+  const hasTexts = async (): Promise<true | undefined> => {
+    reason = (await node.status())?.reason;
+    return texts.every((text) => reason?.includes(text)) || undefined;
+  };
+  return eventually(`"${texts.join()}" in /readyz`, hasTexts, { seen: () => reason, timeout_ms: 40_000 });
+}
+
+function upload(machine: FilesMachine, acknowledged: Record<string, string>): Promise<true> {
+  return eventually('an upload', () =>
+    machine.upload(acknowledged).then(
+      () => true as const,
+      () => undefined,
+    ),
+  );
+}
+
+describe('integration: the volume and the readiness of a replicated program', function () {
+  needsPython();
+  this.timeout(240_000);
+  const cluster = useClusters();
+  const can_mount = whyNoMounts() === undefined && ['fsfreeze', 'mkfs.ext4'].every(isOnPath);
+
+  const NO_INODES = {
+    mount: TMPFS,
+    damage: 'i=0; while touch "$1/other-$i"; do i=$((i+1)); done',
+    repair: 'rm "$1"/other-*',
+    cause: 'no free inodes',
+  };
+  const FROZEN = { mount: EXT4, damage: 'fsfreeze -f "$1"', repair: 'fsfreeze -u "$1"', cause: 'frozen' };
+  const FAILED = {
+    mount: EXT4,
+    damage: 'mount -o remount,abort "$1"',
+    repair: undefined,
+    cause: 'kernel log',
+  };
+
+  for (const [declare, title, keep, role, { mount, damage, repair, cause }] of [
+    [it, 'has no inodes', 'DIR', 'primary', NO_INODES],
+    [itIfEvery, 'has no inodes', 'FILE', 'primary', NO_INODES],
+    [itIfEvery, 'is frozen', 'DIR', 'primary', FROZEN],
+    [itIfEvery, 'is frozen', 'FILE', 'primary', FROZEN],
+    [itIfEvery, 'is frozen', 'DIR', 'replica', FROZEN],
+    [itIfEvery, 'is frozen', 'FILE', 'replica', FROZEN],
+    [itIfEvery, 'has failed', 'DIR', 'primary', FAILED],
+    [itIfEvery, 'has failed', 'FILE', 'primary', FAILED],
+  ] as const)
+    (can_mount ? declare : it.skip)(
+      `serves elsewhere if the volume of a ${role} ${title} (--keep ${keep}; needs root)`,
+      async () => {
+        const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
+        const machines = await FilesMachine.on(all);
+        const [broken, other] = machines;
+        const flagsOf = (one: FilesMachine): string[] =>
+          one.flags(join(one.path, keep === 'DIR' ? '/' : 'data.db'));
+        const [prefix, shell] = await mountVolume(all, dirname(broken.path), mount);
+        await Promise.all([
+          broken.node.launchUnder(prefix, ...flagsOf(broken)).logged('started'),
+          ...machines.slice(1).map((one) => one.node.start(...flagsOf(one))),
+        ]);
+        const acknowledged = {};
+        await upload(other, acknowledged);
+        const primary = role === 'primary' ? broken : other;
+        await eventually('the switchover', async () => {
+          const { code } = await all.command('move-program', primary.node.name, '--ask', other.node.name);
+          return code === 0 || undefined;
+        });
+        await all.command('transfer-leader', primary.node.name, '--ask', other.node.name);
+        await upload(other, acknowledged);
+        await untilReady(broken);
+
+        await shell(damage);
+        try {
+          // On a frozen primary, this request leaves the program in uninterruptible sleep.
+          await upload(other, acknowledged);
+          await byRole(machines.slice(1));
+          expect((await other.list()).uploads).to.include.keys(Object.keys(acknowledged));
+          // The checkpoints of --keep FILE are synchronous, so they can block the node.
+          if (keep === 'DIR' || role === 'replica' || cause !== FROZEN.cause) {
+            await untilUnready(broken, broken.path, cause);
+            expect(broken.logged('keep-volume')).to.include(broken.path).and.include(cause);
+            await upload(broken, acknowledged);
+            const refused = await all.command('move-program', broken.node.name, '--ask', other.node.name);
+            expect(refused.stderr).to.include(cause);
+          }
+        } finally {
+          if (repair !== undefined) await shell(repair);
+        }
+        if (repair !== undefined) await untilReady(broken);
+      },
+    );
+});
