@@ -234,6 +234,16 @@ export class ProgramData {
     return this.settings_fault ?? initial ?? machine ?? this.#options.peers()?.replica_problem;
   }
 
+  /** Why this replica is not ready, although it would be promoted if it were the only candidate. */
+  get checkout_wait(): string | undefined {
+    const { primary, epochs } = this.#options.state();
+    if (primary !== undefined || this.#options.peers()?.holder === undefined) return undefined;
+    if (epochs.has_tree) return this.#directory?.checkout_wait;
+    // The primary serves, so the log has data that this replica has not applied yet.
+    const is_behind = this.#directory !== undefined && (!epochs.has_files || epochs.is_directory === true);
+    return is_behind ? 'its replica is catching up' : undefined;
+  }
+
   /** Why the program might not work here, given `other` reasons that do not concern its data. */
   doubt(other: string | undefined): string | undefined {
     return this.#eligibility.conflict ?? other ?? this.#directory?.doubt;

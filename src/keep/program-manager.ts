@@ -741,7 +741,7 @@ export class ProgramManager {
     const data = this.#data.status;
     const { epochs } = this.#state;
     const wal_sizes = this.#epoch?.capture.readers.map(({ path }) => sizeOf(`${path}-wal`)) ?? [];
-    const { fault } = this.#data;
+    const fault = this.#data.fault ?? this.#data.checkout_wait;
     const migration = this.#candidates?.migration_wait;
     const about = {
       program: run,

@@ -247,6 +247,7 @@ export class KeptDirectory {
 
   /** As `release`, on the primary. The program may have outlived the replica process, which renews the marker. */
   async endEpoch(is_stalled = false): Promise<void> {
+    this.#status &&= { ...this.#status, is_ready: false };
     if (this.#has_tree && !is_stalled) extendDirectoryMarker(statePathOf(this.path));
     if (!this.#has_tree && this.#migrations.size >= MAX_MIGRATIONS)
       this.abandonMigration(
