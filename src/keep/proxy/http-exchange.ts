@@ -52,8 +52,10 @@ export interface ExchangeContext {
   readonly connect: () => Promise<HttpUpstream | undefined>;
   /** Whether the client should use another node for its next request. */
   readonly isClosing: () => boolean;
-  /** Resets the client connection. */
+  /** Resets the client connection, and discards its output. */
   readonly abort: () => void;
+  /** Closes or resets the client connection after its output. */
+  readonly cutOff: (is_reset: boolean) => void;
   /** Sends `head` to the client, and relays bytes from then on. */
   readonly upgrade: (upstream: ChannelStream, head: Buffer) => void;
 }
@@ -232,11 +234,15 @@ export class HttpExchange implements UpstreamListener {
     this.#end(chunks.length > 1 ? Buffer.concat(chunks) : chunks[0]);
   }
 
-  onFailure(failure: 'lost' | 'invalid'): void {
+  onFailure(failure: 'lost' | 'invalid', is_normal_end = false): void {
     this.#endAttempt()?.close();
     if (this.#response.headersSent) {
       this.#report('the response of the program is incomplete');
-      this.#context.abort();
+      this.#deactivate();
+      this.#request.resume();
+      // Without a length or chunks, a normal end would mark the response as complete.
+      const is_delimited = this.#response.chunkedEncoding || this.#left_bytes < Infinity;
+      this.#context.cutOff(!is_normal_end || !is_delimited);
     } else if (failure === 'invalid' || this.#retained === undefined) this.#fail(failure);
     else setTimeout(() => this.#connect(), RETRY_PAUSE_MS);
   }

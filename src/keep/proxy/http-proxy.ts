@@ -11,7 +11,7 @@ import { HttpUpstream } from './http-upstream.js';
 import type { ProxyCounts } from './limits.js';
 import type { Endpoints } from './proxy-protocol.js';
 import type { Router } from './router.js';
-import { MAX_LINGER_MS, resetNow, wasReset } from './sockets.js';
+import { MAX_LINGER_MS, resetAfterOutput, resetNow, wasReset } from './sockets.js';
 import type { TrustedHosts } from './trusted-hosts.js';
 
 /** The time for the head of a request. The body has no limit, because uploads may be slow. */
@@ -130,6 +130,7 @@ class HttpClient {
         return (this.#upstream = connection && new HttpUpstream(connection));
       },
       abort: () => this.#abort(),
+      cutOff: (is_reset) => this.#cutOff(is_reset),
       upgrade: (upstream, head) => this.#relay(upstream, head),
     };
     // Node.js calls this after the last response. Its own version resets a client that is still sending.
@@ -201,7 +202,15 @@ class HttpClient {
       if (client instanceof Socket ? wasReset(client) : client.was_reset) client.destroy();
       else upstream.end();
     });
-    upstream.on('end', () => (upstream.was_reset ? this.#abort() : this.#end())).pipe(client, { end: false });
+    upstream.on('end', () => this.#cutOff(upstream.was_reset)).pipe(client, { end: false });
+  }
+
+  /** A client that receives no byte of a response on a reused connection repeats the request, even a POST. */
+  #cutOff(is_reset: boolean): void {
+    const stream = this.#stream;
+    if (!is_reset) this.#end();
+    else if (stream instanceof Socket) resetAfterOutput(stream, performance.now());
+    else stream.write('', () => stream.destroy());
   }
 
   #end(): void {

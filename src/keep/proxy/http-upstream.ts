@@ -11,8 +11,8 @@ import type { UpstreamConnection } from './router.js';
 const REUSE_MS = 1_000;
 
 export interface UpstreamListener extends ResponseListener {
-  /** The response will not be completed. */
-  onFailure(failure: 'lost' | 'invalid'): void;
+  /** The response will not be completed. `is_normal_end`: the running program has closed the connection. */
+  onFailure(failure: 'lost' | 'invalid', is_normal_end?: boolean): void;
   /** Writing may continue after `Channel.write` has returned false. */
   onDrain(): void;
 }
@@ -92,23 +92,20 @@ export class HttpUpstream {
 
   #onData(chunk: Buffer): void {
     // Input without a request must not pass for the next response.
-    if (this.#listener === undefined) return this.close();
+    const listener = this.#listener;
+    if (listener === undefined) return this.close();
     try {
       this.#parser?.push(chunk);
     } catch {
-      this.#fail('invalid');
+      if (this.#listener === listener) listener.onFailure('invalid');
     }
   }
 
   /** Without a length, only a normal end of the connection shows that the body is complete. */
   #onEnd(is_normal: boolean): void {
     if (is_normal) this.#parser?.end();
-    this.#fail('lost');
+    this.#listener?.onFailure('lost', is_normal);
     this.close();
-  }
-
-  #fail(failure: 'lost' | 'invalid'): void {
-    this.#listener?.onFailure(failure);
   }
 
   #end(): void {

@@ -441,6 +441,41 @@ describe('the proxy in HTTP mode', () => {
       return { primary, client, ending, program: sockets[0]! };
     }
 
+    // A client repeats a request if a reused connection ends before the first byte of the response.
+    for (const route of [...ROUTES, 'through a node in TCP mode'] as const)
+      it(`reaches the client before the connection ends, ${route}`, async () => {
+        const CHUNKED = 'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nsaved\r\n';
+        const SIZED = 'HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nsaved';
+        const SWITCHED = 'HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nsaved';
+        const POST = 'POST / HTTP/1.1\r\nHost: a\r\n\r\n';
+        let respond: (socket: Socket) => void;
+        const port = await rig.tcpProgram((socket) => socket.once('data', () => respond(socket)));
+        const primary = await rig.node(HTTP);
+        const entry =
+          route === 'on the primary' ? primary : await rig.node(route === 'through a tunnel' ? HTTP : {});
+        promote(primary, port, 1, [entry]);
+        primary.is_withholding = true;
+        for (const [request, response, close, ending] of [
+          [POST, CHUNKED, 'end', 'end'],
+          [POST, SIZED, 'end', 'end'],
+          [POST, `${CHUNKED}invalid\r\n`, 'end', 'ECONNRESET'],
+          [POST, CHUNKED, 'resetAndDestroy', 'ECONNRESET'],
+          ['POST / HTTP/1.0\r\n\r\n', CHUNKED, 'end', 'ECONNRESET'],
+          [UPGRADE, SWITCHED, 'resetAndDestroy', 'ECONNRESET'],
+        ] as const) {
+          respond = (socket) => socket.write(response, () => socket[close]());
+          const client = rig.client(entry);
+          const all = readAll(client);
+          primary.withheld.length = 0;
+          client.write(request);
+          // The gate releases the response and the end of the connection together.
+          await eventually('the end to reach the gate', () => primary.withheld[1]);
+          primary.gate.release(Infinity);
+          const result = await all;
+          expect([result.text.includes('saved'), result.ending], response).to.deep.equal([true, ending]);
+        }
+      });
+
     it('ends with a reset if the program has exited, even if it runs again', async () => {
       const first_run = spawn('sleep', ['60']);
       rig.defer(() => first_run.kill());
