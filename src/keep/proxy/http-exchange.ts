@@ -106,7 +106,11 @@ export class HttpExchange implements UpstreamListener {
   start(head: Buffer | undefined): void {
     if (head === undefined) return this.#fail('malformed');
     this.#request_head = head;
-    const reused = this.#context.reuse();
+    // The program may close an idle connection at any time, so only a request that can be retried uses one.
+    const { 'content-length': length = 0, 'transfer-encoding': coding } = this.#request.headers;
+    const can_retry =
+      this.#retained !== undefined && coding === undefined && Number(length) <= MAX_RETAINED_BYTES;
+    const reused = can_retry ? this.#context.reuse() : undefined;
     if (reused === undefined) this.#connect();
     else this.#send(reused);
   }
@@ -199,6 +203,8 @@ export class HttpExchange implements UpstreamListener {
   }
 
   onHead(head: ResponseHead): void {
+    // Some programs send 408 when they close an idle connection (RFC 9110, section 15.5.9).
+    if (head.status === 408 && this.#attempts === 0) return this.onFailure('lost');
     this.#head = head;
     this.#chunks = [];
     this.#left_bytes = Number(head.content_length ?? Infinity);

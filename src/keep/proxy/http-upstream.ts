@@ -4,11 +4,8 @@ import type { Drain } from './drain.js';
 import { ResponseParser, type ResponseListener } from './http-response-parser.js';
 import type { UpstreamConnection } from './router.js';
 
-/**
- * A connection is reused only this long after its last request began. A program that closes an idle
- * connection while a request is on its way would leave the outcome unknown; common servers wait 2 s or more.
- */
-const REUSE_MS = 1_000;
+/** An idle connection may occupy a worker of the program, so it is closed after this time. */
+const IDLE_MS = 1_000;
 
 export interface UpstreamListener extends ResponseListener {
   /** The response will not be completed. `is_normal_end`: the running program has closed the connection. */
@@ -28,7 +25,6 @@ export class HttpUpstream {
   /** Set after an upgrade. */
   #stream: ChannelStream | undefined;
   #is_open = true;
-  #started_ms = 0;
   #timer: NodeJS.Timeout | undefined;
 
   constructor({ channel, epoch, drain }: UpstreamConnection) {
@@ -39,7 +35,7 @@ export class HttpUpstream {
 
   get is_reusable(): boolean {
     const is_idle = this.#is_open && this.#listener === undefined && !this.channel.is_broken;
-    return is_idle && !this.drain.is_active && performance.now() - this.#started_ms < REUSE_MS;
+    return is_idle && !this.drain.is_active;
   }
 
   /** Begins a request. The caller writes its body to `channel`, and ends it with `release` or `close`. */
@@ -47,7 +43,6 @@ export class HttpUpstream {
     const is_first = this.#parser === undefined;
     this.#listener = listener;
     this.#parser = new ResponseParser(method, listener);
-    this.#started_ms = performance.now();
     this.channel.write(head);
     // Input may be queued already, and the caller is not prepared for it before this returns.
     if (is_first) queueMicrotask(() => this.#start());
@@ -57,7 +52,9 @@ export class HttpUpstream {
   release(allows_reuse: boolean): void {
     this.#listener = undefined;
     if (!allows_reuse || this.#parser?.allows_reuse !== true) this.#end();
-    if (!this.channel.is_closed) this.#timer ??= setTimeout(() => this.#onTimer(), REUSE_MS).unref();
+    if (!this.channel.is_closed)
+      this.#timer =
+        this.#timer?.refresh() ?? setTimeout(() => this.#listener ?? this.close(), IDLE_MS).unref();
     this.channel.resume();
   }
 
@@ -111,12 +108,5 @@ export class HttpUpstream {
   #end(): void {
     this.#is_open = false;
     this.channel.end();
-  }
-
-  /** One timer serves many requests. */
-  #onTimer(): void {
-    if (this.#listener !== undefined) this.#timer = undefined;
-    else if (this.is_reusable) this.#timer?.refresh();
-    else this.close();
   }
 }

@@ -125,7 +125,7 @@ describe('the proxy in HTTP mode', () => {
     const start = async (port: number): Promise<TestProxy> =>
       (await rig.cluster('through a tunnel', port, HTTP)).entry;
 
-    it('forwards bodies of any size over one pair of connections', async () => {
+    it('forwards bodies of any size, and reuses the connection for requests that it can retry', async () => {
       let connections = 0;
       const entry = await start(
         await rig.httpProgram(mirror, (server) => server.on('connection', () => connections++)),
@@ -134,8 +134,8 @@ describe('the proxy in HTTP mode', () => {
       rig.defer(() => agent.destroy());
       const sizes = [...Array.from({ length: 30 }, (_, i) => i), 5_000_000];
       for (const size of sizes) {
-        const headers = size % 2 === 0 ? {} : { 'Transfer-Encoding': 'chunked' };
-        const result = await fetchFrom(entry, { agent, method: 'POST', headers }, 'x'.repeat(size));
+        const headers = size % 5 === 1 ? { 'Transfer-Encoding': 'chunked' } : {};
+        const result = await fetchFrom(entry, { agent, method: 'PUT', headers }, 'x'.repeat(size));
         expect(seenIn(result).body).to.have.length(size);
       }
       expect(connections).to.be.below(sizes.length / 2);
@@ -355,6 +355,39 @@ describe('the proxy in HTTP mode', () => {
   describe('connections to the program', () => {
     const ok = (body: string): string => `HTTP/1.1 200 OK\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
     const LAST = 'GET /last HTTP/1.0\r\n\r\n';
+
+    // The program ends an idle connection at the worst moment, after it has served others without doing so.
+    for (const [name, last_output] of [
+      ['closes', ''],
+      ['sends 408 on', 'HTTP/1.1 408 Request Timeout\r\nContent-Length: 0\r\n\r\n'],
+    ] as const)
+      it(`fails no request if the program ${name} an idle connection while a request is on its way`, async () => {
+        const executed: string[] = [];
+        const used = new WeakSet<Socket>();
+        const port = await rig.httpProgram((incoming, response) => {
+          const { socket, url = '' } = incoming;
+          if (used.has(socket) && url !== '/open') return void socket.end(last_output);
+          used.add(socket);
+          if (url !== '/open') executed.push(url);
+          incoming.resume().on('end', () => response.end());
+        });
+        const { entry } = await rig.cluster('through a tunnel', port, HTTP);
+        const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+        rig.defer(() => agent.destroy());
+        const large = 'x'.repeat(MAX_RETAINED_BYTES + 1);
+        const requests = [
+          [{ method: 'POST', path: '/post' }, 'x'],
+          [{ method: 'PUT', path: '/small' }, 'x'],
+          [{ method: 'PUT', path: '/large' }, large],
+          [{ method: 'PUT', path: '/chunked', headers: { 'Transfer-Encoding': 'chunked' } }, large],
+          [{ path: '/get' }, undefined],
+        ] as const;
+        for (const [options, body] of requests) {
+          for (let i = 0; i < 2; i++) await fetchFrom(entry, { agent, path: '/open' });
+          expect((await fetchFrom(entry, { agent, ...options }, body)).status, options.path).to.equal(200);
+        }
+        expect(executed).to.deep.equal(requests.map(([{ path }]) => path));
+      });
 
     // A load balancer sends the requests of different users over one connection.
     for (const [name, request, head] of [
