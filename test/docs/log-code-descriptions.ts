@@ -134,6 +134,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-proxy-failed': 'An HTTP request received an error from the proxy, or an incomplete response.',
   'keep-proxy-header': 'A trusted load balancer sent no valid PROXY header.',
   'keep-proxy-plaintext': 'The primary runs an earlier release, so client traffic to it is not encrypted.',
+  'keep-proxy-untrusted':
+    'The proxy discarded forwarding headers from a local peer that is not in `--front-trust`.',
   'keep-refused': 'The proxy refused a connection at its connection limit.',
   'keep-restarts':
     'The program is restarted to check that it can start on a replicated database, or to replicate its directory.',

@@ -26,6 +26,10 @@ const TOKEN = /^[\w!#$%&'*+.^`|~-]+$/;
 const TARGET = /^[!-\xff]+$/;
 const VALUE = /^[\t -~\x80-\xff]*$/;
 
+export function hasForwardingHeader({ headers }: IncomingMessage): boolean {
+  return Object.keys(headers).some((name) => FORWARDING.test(name));
+}
+
 export function hasBody({ headers }: IncomingMessage): boolean {
   return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
 }

@@ -40,7 +40,7 @@ export interface HttpProxyOptions {
   readonly counts: ProxyCounts;
   readonly log: Log;
   readonly isClosing: () => boolean;
-  readonly onRequest: () => void;
+  readonly onRequest: (request: IncomingMessage, peer: Endpoints) => void;
 }
 
 /** Node.js hands over the socket for every request with `upgrade` set, and does not parse its body. */
@@ -190,7 +190,7 @@ class HttpClient {
   #forward(request: IncomingMessage, response: ServerResponse): void {
     if (!this.#stream.writable) return;
     this.#response = response.on('finish', this.#onFinish);
-    this.#options.onRequest();
+    this.#options.onRequest(request, this.#peer);
     new HttpExchange(request, response, this.#context).start(requestHead(request, this.#peer, this.#trusted));
   }
 

@@ -1,3 +1,4 @@
+import type { IncomingMessage } from 'node:http';
 import { createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { limitedLog, type Log } from '../../common/logging.js';
@@ -7,6 +8,7 @@ import { listenError } from '../../net/common/listen-error.js';
 import { ChannelStream } from './channel-stream.js';
 import { relay, type Channel } from './channel.js';
 import { SOCKET_OPTIONS } from './dial.js';
+import { hasForwardingHeader } from './http-headers.js';
 import { HttpProxy } from './http-proxy.js';
 import { ProxyLimits, type ProxyCounts } from './limits.js';
 import { endpointsOf, readProxyHeader, type Endpoints } from './proxy-protocol.js';
@@ -75,6 +77,7 @@ export class ProgramProxy {
   #drains = 0;
   #awaited_drains = 0;
   #is_closing = false;
+  #has_warned_untrusted = false;
   /** When a connection or request last arrived, and when a primary was last known. */
   #arrival_ms = -Infinity;
   #primary_ms = -Infinity;
@@ -99,8 +102,18 @@ export class ProgramProxy {
       counts: limits.counts,
       log,
       isClosing: () => this.#is_closing,
-      onRequest: () => (this.#arrival_ms = performance.now()),
+      onRequest: (request, peer) => this.#onRequest(request, peer),
     });
+  }
+
+  /** Any remote client can send forwarding headers, but a local peer that does is probably a reverse proxy. */
+  #onRequest(request: IncomingMessage, { address }: Endpoints): void {
+    this.#arrival_ms = performance.now();
+    if (this.#has_warned_untrusted || !isLoopback({ address, port: '' })) return;
+    if (!hasForwardingHeader(request) || this.#trusted.has(address)) return;
+    this.#has_warned_untrusted = true;
+    const text = `the proxy discards the X-Forwarded-* headers from ${address}, so the program sees neither the client's address nor HTTPS. If that is your reverse proxy, add --front-trust ${address}`;
+    this.#log('warn', 'keep-proxy-untrusted', text);
   }
 
   /** Rejects with a `ListenError` if an address is unavailable. */

@@ -103,6 +103,20 @@ describe('the proxy in HTTP mode', () => {
         });
       });
 
+    it('warns once if it discards the forwarding headers of a local reverse proxy', async () => {
+      const { entry } = await rig.cluster('on the primary', await rig.httpProgram(mirror), {
+        ...HTTP,
+        trusted,
+      });
+      await fetchFrom(entry);
+      await fetchFrom(entry, { headers: FORGED, localAddress: '127.0.0.9' });
+      expect(entry.codes).to.deep.equal([]);
+      for (const headers of [{ 'X-Real-IP': '203.0.113.9' }, FORGED]) {
+        await fetchFrom(entry, { headers });
+        expect(entry.codes).to.deep.equal(['keep-proxy-untrusted']);
+      }
+    });
+
     it('replaces forged headers on the primary if the forwarding node is still in TCP mode', async () => {
       const [primary, entry] = [await rig.node(HTTP), await rig.node()];
       promote(primary, await rig.httpProgram(mirror), 1, [entry]);
