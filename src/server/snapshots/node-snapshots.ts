@@ -267,9 +267,7 @@ export class NodeSnapshots {
 
   /** Returns the newest snapshot if it is later than `after`. With `may_save`, saves one if there is none. */
   async forBackup(after: Entry, may_save: boolean): Promise<{ name: string; entry: Entry } | undefined> {
-    const { app, state } = this.#deps ?? {};
-    const is_enabled = state?.learner.configuration !== undefined && !state.learner.is_membership_ahead;
-    if (may_save && this.newest <= after && is_enabled && app?.can_save === true && !this.#scheduler?.busy) {
+    if (may_save && this.newest <= after && this.can_save && !this.#scheduler?.busy) {
       await this.saveNow();
       await this.#scheduler?.compact();
     }
@@ -277,6 +275,11 @@ export class NodeSnapshots {
     if (newest === undefined || newest.entry <= after) return undefined;
     this.hold(newest.entry);
     return { name: newest.name, entry: newest.entry };
+  }
+
+  /** Whether `saveNow` may be called. */
+  get can_save(): boolean {
+    return this.#scheduler?.can_save === true;
   }
 
   /** Saves a snapshot now, including the responses from `answers_from`. Resolves to its entry. */

@@ -98,6 +98,12 @@ export class SnapshotScheduler {
     return this.#busy !== undefined;
   }
 
+  /** Whether `saveNow` may be called. A joining node has a newer membership than its entries, so it cannot save. */
+  get can_save(): boolean {
+    const { state, app } = this.#options;
+    return app.can_save && state.learner.configuration !== undefined && !state.learner.is_membership_ahead;
+  }
+
   /** Call when the commit index advances. */
   poll(): void {
     const { learner, catchup } = this.#options.state;
@@ -193,8 +199,8 @@ export class SnapshotScheduler {
   }
 
   async #work(configuration: Configuration): Promise<void> {
-    const { state, app, snapshots, copy, log } = this.#options;
-    const saves = app.can_save && this.#mayDisturb;
+    const { state, snapshots, copy, log } = this.#options;
+    const saves = this.can_save && this.#mayDisturb;
     try {
       if (saves) await this.#save(configuration);
       else await copy(((snapshots.newest?.entry ?? state.learner.first) + 1) as Entry);

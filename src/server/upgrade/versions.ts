@@ -65,7 +65,6 @@ export interface VersionsOptions {
     | 'version'
     | 'is_version_sure'
     | 'waits'
-    | 'can_save'
     | 'standby'
     | 'summary'
     | 'is_fresh'
@@ -81,7 +80,7 @@ export interface VersionsOptions {
   >;
   readonly snapshots: Pick<
     NodeSnapshots,
-    'kept' | 'newest' | 'state_bytes' | 'copy' | 'saveNow' | 'saveBefore'
+    'kept' | 'newest' | 'state_bytes' | 'copy' | 'can_save' | 'saveNow' | 'saveBefore'
   >;
   readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'whyNotAll'>;
   readonly handover: Pick<Handover, 'is_under_way' | 'give'> & Partial<Pick<Handover, 'drainCalls'>>;
@@ -128,7 +127,7 @@ export class Versions {
       voters: () => this.#voters,
       isSure: () => application.is_version_sure,
       isNewest: () => !this.#reloader.is_due,
-      saves: () => application.can_save,
+      saves: () => snapshots.can_save,
       save: (answers_from) => snapshots.saveNow(answers_from),
       greetAll: () => peers.greetAll(),
       handOver: (to) => {
@@ -165,13 +164,13 @@ export class Versions {
    * `has_tiebreaker`: the other of two voters can continue alone.
    */
   async beforeStop(has_tiebreaker = false): Promise<void> {
-    const { state, application, snapshots, log } = this.#options;
+    const { state, snapshots, log } = this.#options;
     const is_pair = this.#voters.filter(({ is_witness }) => is_witness !== true).length === 2;
     this.#is_yielding = is_pair && (has_tiebreaker || countWitnesses(this.#voters) > 0);
     await this.#wait(SHUTDOWN_STEP_MS, this.#cutover.beforeStop());
     this.#cutover.stop();
     await this.#waiter.waitFor(() => this.#crash_snapshot.entry === undefined, SHUTDOWN_STEP_MS);
-    if (!application.can_save || state.learner.configuration === undefined) return;
+    if (!snapshots.can_save) return;
     // Other nodes may be stopping at the same time. Saving a small snapshot is faster than finding out.
     const isSmall = snapshots.state_bytes <= SMALL_STATE_BYTES;
     if (!isSmall) await this.#wait(SHUTDOWN_PEERS_MS);

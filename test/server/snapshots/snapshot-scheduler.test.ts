@@ -137,11 +137,11 @@ describe('server, the keeper of snapshots (spec.md, "Snapshots")', () => {
     const world = (await World.of()).configure();
     world.state.learner.is_membership_ahead = true;
     await world.grow(100);
-    expect([world.saves, world.copies]).to.deep.equal([[], []]);
+    expect([world.saves, world.copies, world.keeper.can_save]).to.deep.equal([[], [], false]);
     const members = { ...decree('{"cluster":"c","format":2}', 0, 1) };
     learnChosen(world.state.learner, world.state.learner.committed, members);
     await world.grow(0);
-    expect(world.saves).to.deep.equal([101]);
+    expect([world.saves, world.keeper.can_save]).to.deep.equal([[101], true]);
   });
 
   it('has the cluster agree on it once all members can, and the application can save', async () => {

@@ -24,6 +24,7 @@ class Harness {
   readonly kept: Entry[] = [];
   readonly standby = new Standby({ get: (at) => this.told.get(at) ?? 0 });
   reloads = 0;
+  saves = 0;
   readonly state: AgentState;
   readonly versions: Versions;
   readonly #poll: () => void;
@@ -41,7 +42,7 @@ class Harness {
     this.versions = new Versions({
       state,
       application: {
-        ...{ version: 'new', is_version_sure: true, waits: true, can_save: false, standby, is_fresh: false },
+        ...{ version: 'new', is_version_sure: true, waits: true, standby, is_fresh: false },
         ...{
           summary: { ...CONNECTED, obstacle: null },
           lacks_state: false,
@@ -54,9 +55,9 @@ class Harness {
         reload: () => this.reloads++,
       },
       snapshots: {
-        ...{ kept: this.kept, newest: entry(0), state_bytes: 0 },
+        ...{ kept: this.kept, newest: entry(0), state_bytes: 0, can_save: false },
         copy: () => Promise.resolve(),
-        saveNow: () => Promise.resolve(entry(0)),
+        saveNow: () => Promise.resolve(entry(this.saves++)),
         saveBefore: () => Promise.resolve(),
       },
       peers: {
@@ -94,6 +95,18 @@ class Harness {
     return this.versions.obstacle;
   }
 }
+
+describe('a stopping node', () => {
+  it('saves no final snapshot unless the scheduler allows one', async () => {
+    const harness = new Harness();
+    const { learner } = harness.state;
+    learner.configuration = { cluster: 'c', format: 2 };
+    learner.committed = entry(5);
+    harness.state.proposer.reign = undefined;
+    await harness.versions.beforeStop();
+    expect(harness.saves).to.equal(0);
+  });
+});
 
 describe('a leader whose version is not active', () => {
   const COMPARING =
