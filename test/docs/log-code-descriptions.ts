@@ -70,7 +70,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'datagram-forged': "A datagram's claimed sender does not match its source address.",
   'datagram-malformed': 'A datagram could not be decoded.',
   'datagram-not-allowed': 'A datagram contained a message that peers may not send.',
-  'datagram-stranger': 'A datagram came from a non-member.',
+  'datagram-stranger': 'A datagram came from a non-member, or from a member that was replaced.',
   demoting: 'The leader is demoting the other of two voters, and continues alone until that member rejoins.',
   done: 'A client sent Done, so the node stops.',
   durable: 'The journal is flushed up to `position`.',

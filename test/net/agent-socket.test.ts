@@ -2,7 +2,7 @@ import { createSocket } from 'node:dgram';
 
 import { expect } from 'chai';
 
-import { nameOf, type Address } from '../../src/core/types/address.js';
+import { formatAddress, nameOf, type Address } from '../../src/core/types/address.js';
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { agentIndex, entry, round, type AgentIndex } from '../../src/core/types/ids.js';
 import { MAX_DATAGRAM_BYTES } from '../../src/core/types/limits.js';
@@ -156,18 +156,22 @@ describe('net: UDP between agents', () => {
       expect(node.messages.all).to.be.empty;
     });
 
-    it("drops without a warning the datagrams of a replacement that already uses a peer's address", async () => {
+    it("drops without a warning the datagrams of a replacement or a replaced member at a peer's address", async () => {
       const { log, lines } = recordingLog();
       const node = await open(SELF, undefined, log);
       const peer = await raw(peer_address);
       const [fourth, fifth] = [agentIndex(3), agentIndex(4)];
       await peer.send(self, said(accepted(1), nameOf(agents, fourth)));
       expect(await node.drops.next()).to.equal('datagram-stranger');
-      expect(lines.all).to.eql([]);
-      // A member that was itself replaced is not expected at that address.
       node.socket.follow([{ index: fifth, address: peer_address }]);
-      await peer.send(self, said(accepted(1), nameOf(agents, fourth)));
+      for (const former of [nameOf(agents, fourth), peer_address]) {
+        await peer.send(self, said(accepted(1), former));
+        expect(await node.drops.next()).to.equal('datagram-stranger');
+      }
+      expect(lines.all).to.eql([]);
+      await peer.send(self, said(accepted(1), self));
       expect(await node.drops.next()).to.equal('datagram-forged');
+      expect(lines.all[0]!.text).to.include(`from ${formatAddress(peer_address)} `);
       expect(node.messages.all).to.be.empty;
     });
 

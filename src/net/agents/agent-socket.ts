@@ -1,6 +1,6 @@
 import type { RemoteInfo, Socket } from 'node:dgram';
 
-import { formatAddress, indexOfName, isNameOfId, nameOf, type Address } from '../../core/types/address.js';
+import { formatAddress, indexOfName, nameOf, type Address } from '../../core/types/address.js';
 import { agentIndex, type AgentIndex } from '../../core/types/ids.js';
 import { MAX_DATAGRAM_BYTES } from '../../core/types/limits.js';
 import {
@@ -212,9 +212,14 @@ class UdpAgentSocket implements AgentSocket {
         this.#receiveFrom(from, bytes);
       },
       onUnread: (code, text, sender) => {
-        // A replacement at the same address sends under its new id before this node has applied the change.
-        const claimed = sender && isNameOfId(sender) ? indexOfName(this.#options.agents, sender) : undefined;
-        if (claimed !== undefined && claimed > index) this.#options.onDropped('datagram-stranger');
+        // During a replacement at the same address, either member may send while this node expects the other.
+        const claimed = sender && indexOfName(this.#options.agents, sender);
+        if (
+          claimed !== undefined &&
+          claimed !== this.#options.self &&
+          this.#peers.find(claimed) === undefined
+        )
+          this.#options.onDropped('datagram-stranger');
         else this.#dropped(code, text);
       },
       now_ms: this.#now_ms,

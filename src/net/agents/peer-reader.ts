@@ -15,13 +15,16 @@ export type OnUnread = (code: UnreadCode, text: string, sender?: Address) => voi
 /** Parses one peer's input from UDP or TCP. Every message must name that peer as its sender. */
 export class PeerReader {
   readonly #peer: Address;
+  readonly #source: string;
   readonly #proposals: RawReader<typeof MessageType.AcceptRequest>;
   readonly #votes: RawReader<typeof MessageType.Accepted>;
   readonly #probes: LeadershipCheckReader;
   readonly #dropped: OnUnread;
 
-  constructor(peer: Address, dropped: OnUnread) {
+  /** `peer` is the name in its messages (`nameOf`), which may differ from its address, `source`. */
+  constructor(peer: Address, source: Address, dropped: OnUnread) {
     this.#peer = peer;
+    this.#source = formatAddress(source);
     this.#proposals = new RawReader(templateOf(MessageType.AcceptRequest, peer));
     this.#votes = new RawReader(templateOf(MessageType.Accepted, peer));
     this.#probes = new LeadershipCheckReader(peer);
@@ -39,8 +42,7 @@ export class PeerReader {
   #readAny(bytes: Buffer): Message[] | undefined {
     const datagram = splitDatagram(bytes);
     if (datagram.ok) return this.#decode(datagram);
-    const from = formatAddress(this.#peer);
-    this.#dropped('datagram-malformed', `dropped a datagram from ${from}: ${datagram.reason}`);
+    this.#dropped('datagram-malformed', `dropped a datagram from ${this.#source}: ${datagram.reason}`);
     return undefined;
   }
 
@@ -50,17 +52,15 @@ export class PeerReader {
     for (let i = 0; i < bounds.length; i += 2) {
       const decoded = decodeMessage(text, bounds[i], bounds[i + 1]);
       if (!decoded.ok) {
-        const from = formatAddress(this.#peer);
         this.#dropped(
           'datagram-malformed',
-          `dropped a message from ${from}: ${decoded.code}: ${decoded.text}`,
+          `dropped a message from ${this.#source}: ${decoded.code}: ${decoded.text}`,
         );
       } else if (decoded.from === undefined || !sameAddress(decoded.from, this.#peer)) {
         const claim = decoded.from === undefined ? 'no address' : formatAddress(decoded.from);
-        const from = formatAddress(this.#peer);
         this.#dropped(
           'datagram-forged',
-          `dropped a datagram from ${from} that names ${claim} as its sender`,
+          `dropped a datagram from ${this.#source} that names ${claim} as its sender`,
           decoded.from,
         );
         return undefined;

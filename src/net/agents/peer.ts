@@ -82,7 +82,7 @@ export function newPeer(options: PeerOptions): Peer {
     }),
     largeSender: new LargeValueSender(),
     packer: new DatagramPacker(undefined, options.joiner),
-    reader: new PeerReader(options.name, options.onUnread),
+    reader: new PeerReader(options.name, address, options.onUnread),
     evidence: new CoalescingEvidence(),
     size: new DatagramSize(now_ms()),
     nacks: new TokenBucket({ ...NACK_RATE, now_ms }),
