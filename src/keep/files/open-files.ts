@@ -141,16 +141,16 @@ export class OpenFiles {
   }
 
   /**
-   * Watches an open file and tests it for writers. Returns its status from before that test, so that a later
-   * writer changes the stamp; undefined if `fd` is another file.
+   * Watches an open file and tests it for writers. Returns undefined if `fd` is another file. The status is
+   * taken between the last events and the test, so any writer that it misses is still open or causes an event.
    */
   #probe(node: Node, file: OpenFile, fd: number): BigIntStats | undefined {
-    const stats = fstatSync(fd, { bigint: true });
-    if (identityOf(stats) !== node.identity) return undefined;
+    if (identityOf(fstatSync(fd, { bigint: true })) !== node.identity) return undefined;
     const { leases } = this.#abilities;
     this.#tree.watches.add(node, fd, this.#databases.of(node) !== undefined);
-    // This consumes the event of the capture's own open.
+    // This consumes the event of the capture's own open, and those of any writer that has closed by now.
     this.drain();
+    const stats = fstatSync(fd, { bigint: true });
     const is_leased = node.watch !== 0 && leases !== 'none' && hasNoWriter(fd);
     file.state = is_leased ? (leases === 'all' ? 'closed' : 'leased') : 'open';
     return stats;
@@ -186,7 +186,11 @@ export class OpenFiles {
   /** The file had no mapping after `check`. */
   noteUnmapped(node: Node): void {
     const file = this.#files.get(node);
-    if (file?.state === 'leased') this.#close(node, file);
+    if (file?.state !== 'leased') return;
+    // A mapping that has ended since the stamp was taken has caused no event.
+    const stats = this.#tree.locate(node)?.stats;
+    if (!file.is_trusted || stats === undefined || stampOf(stats) !== node.stamp) this.#markChanged(node);
+    this.#close(node, file);
   }
 
   /** Runs `read` on a file that `check` has returned. Returns undefined if it is no longer at its path. */
