@@ -6,7 +6,7 @@ import { runToEnd } from '../../support/process.js';
 import { PROJECT } from '../../support/project.js';
 import { needsPython } from '../../support/python.js';
 import { describeWithReleases, releaseDirectory } from '../../support/releases.js';
-import { FILE_SYSTEMS, whyUnavailable, type FileSystem } from './file-systems.js';
+import { FILE_SYSTEMS, fileSystemForMistakes, whyUnavailable, type FileSystem } from './file-systems.js';
 import { MISTAKES } from './mistakes.js';
 import type { ScenarioName } from './scenarios.js';
 
@@ -14,7 +14,12 @@ const TIMEOUT_MS = 600_000;
 const SEEDS_PER_FILE_SYSTEM = 3;
 
 /** The scenarios in which the capture depends on its self-test of the file system. */
-const MAPPING_SCENARIOS: readonly ScenarioName[] = ['long_mapping', 'read_then_store', 'mprotect'];
+const MAPPING_SCENARIOS: readonly ScenarioName[] = [
+  'long_mapping',
+  'read_then_store',
+  'mprotect',
+  'mapping_ends_during_probe',
+];
 
 const FAULTS_OF_0_4_0: Readonly<Partial<Record<ScenarioName, string>>> = {
   frame_completed_during_cut: 'app.db has',
@@ -58,7 +63,8 @@ describe('the capture of a directory, checked at every response', function () {
   this.timeout(TIMEOUT_MS);
   needsPython();
 
-  it('passes all scenarios and two seeds', () => expectExit(0, ['--scenarios', 'all', '--seeds', '1-2']));
+  it('passes the named scenarios and two seeds', () =>
+    expectExit(0, ['--scenarios', 'named', '--seeds', '1-2']));
 
   for (const [index, file_system] of FILE_SYSTEMS.entries()) {
     const first = (index + 1) * SEEDS_PER_FILE_SYSTEM;
@@ -68,9 +74,10 @@ describe('the capture of a directory, checked at every response', function () {
     );
   }
 
+  itIfEvery('passes every pair of a state and a step', () => expectExit(0, ['--scenarios', 'pairs']));
   itIfEvery('passes seeds 101-200', () => expectExit(0, ['--seeds', '101-200']));
 
-  for (const [name, { scenario, file_system }] of Object.entries(MISTAKES)) {
+  for (const [name, { scenario, file_system = fileSystemForMistakes() }] of Object.entries(MISTAKES)) {
     if (scenario !== undefined)
       itOn(file_system, `detects ${name}`, (args) => expectViolation(scenario, ['--mistake', name, ...args]));
     else

@@ -32,6 +32,13 @@ export function mounted(
   return ['unshare', ['--mount', 'sh', '-c', script, directory, ...command]];
 }
 
+const [EXT4_MAGIC, XFS_MAGIC] = [0xef53, 0x58465342];
+
+/** Returns ext4 unless TMPDIR is as good. On tmpfs and overlayfs, the capture's additional checks hide mistakes. */
+export function fileSystemForMistakes(): FileSystem | undefined {
+  return [EXT4_MAGIC, XFS_MAGIC].includes(statfsSync(tmpdir()).type) ? undefined : 'ext4';
+}
+
 /** Returns undefined if the file system can be mounted. */
 export function whyUnavailable(file_system: FileSystem): string | undefined {
   const { bavail, bsize } = statfsSync(tmpdir());

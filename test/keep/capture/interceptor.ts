@@ -7,6 +7,17 @@ const STAT_CALLS = new Set(['statSync', 'lstatSync', 'fstatSync']);
 const TIMES = ['atime', 'mtime', 'ctime', 'birthtime'];
 const [F_SETLEASE, F_UNLCK] = [1024, 2];
 
+const WATCH_LIMIT = '/proc/sys/fs/inotify/max_user_watches';
+
+/** The deficiencies of another kernel, which the interceptor emulates. */
+export interface Kernel {
+  /** Timestamps are rounded down to this, as kernels before 6.13 round them to a tick; 0 for no rounding. */
+  readonly tick_ms: number;
+  readonly lacks_leases?: boolean;
+  /** The inotify limit that the capture reads. It is not enforced, so only files lack watches. */
+  readonly max_watches?: number | undefined;
+}
+
 const cell = new Int32Array(new SharedArrayBuffer(4));
 
 /** Blocks the thread, as a preemption would. */
@@ -16,9 +27,11 @@ export function sleep(ms: number): void {
 
 /** Wraps the system calls of this process: those of `node:fs`, and those of `libc` in src/common/linux.ts. */
 export class Interceptor {
-  /** Timestamps are rounded down to this, as kernels before 6.13 round them to a tick; 0 for no rounding. */
-  tick_ms = 0;
-  /** Runs before each system call of the capture. Its own calls are not intercepted. `is_nested`: inside a call such as `readFileSync`. */
+  kernel: Kernel = { tick_ms: 0 };
+  /**
+   * Runs before each system call of the capture. Its own calls are not intercepted. `is_nested`: the call is part
+   * of another, such as `readFileSync`.
+   */
   onCall: ((is_nested: boolean) => void) | undefined;
   trace: (line: string) => void = () => undefined;
   /** Whether the capture holds a lease, so that a writer's `open` blocks. */
@@ -60,15 +73,25 @@ export class Interceptor {
         this.onCall?.(this.#depth > 1);
         this.#is_active = true;
       }
-      result = call(...args);
-      if (name === 'fcntl' && args[1] === F_SETLEASE) this.has_lease = args[2] !== F_UNLCK;
-      if (STAT_CALLS.has(name) && result !== undefined && this.tick_ms > 0) roundTimes(result, this.tick_ms);
-      return result;
+      return (result = this.#emulate(name, call, args));
     } finally {
       this.#depth--;
       this.#is_active = is_active;
       if (is_active) this.trace(`  ${name}(${args.map(brief).filter(Boolean).join(', ')}) ${brief(result)}`);
     }
+  }
+
+  #emulate(name: string, call: Call, args: unknown[]): unknown {
+    const { tick_ms, lacks_leases, max_watches } = this.kernel;
+    const is_lease = name === 'fcntl' && args[1] === F_SETLEASE;
+    if (is_lease && lacks_leases === true)
+      throw Object.assign(new Error('EINVAL: fcntl failed'), { code: 'EINVAL' });
+    if (name === 'readFileSync' && args[0] === WATCH_LIMIT && max_watches !== undefined)
+      return String(max_watches);
+    const result = call(...args);
+    if (is_lease) this.has_lease = args[2] !== F_UNLCK;
+    if (STAT_CALLS.has(name) && result !== undefined && tick_ms > 0) roundTimes(result, tick_ms);
+    return result;
   }
 }
 

@@ -8,12 +8,13 @@ import { Command, InvalidArgumentError, Option } from 'commander';
 import { PROJECT } from '../../support/project.js';
 import { FILE_SYSTEMS, mounted, type FileSystem } from './file-systems.js';
 import { MISTAKES } from './mistakes.js';
-import { KINDS } from './plan.js';
-import { SCENARIOS, type ScenarioName } from './scenarios.js';
+import { PAIRS } from './pairs.js';
+import { FILE_KINDS, SQLITE_KINDS } from './plan.js';
+import { SCENARIOS } from './scenarios.js';
 
 export interface Options {
   readonly seeds?: readonly [number, number];
-  readonly scenarios?: readonly ScenarioName[];
+  readonly scenarios?: readonly string[];
   readonly kinds?: readonly string[];
   readonly fileSystem?: FileSystem;
   readonly release?: '0.4.0';
@@ -28,11 +29,13 @@ function parseRange(text: string): [number, number] {
   return [Number(first), Number(last)];
 }
 
-function listOf(names: readonly string[]): (text: string) => readonly string[] {
+/** Returns a parser for a list of names. `groups` has the names, under the words that select several. */
+function listOf(groups: Record<string, readonly string[]>): (text: string) => readonly string[] {
+  const names = Object.values(groups).flat();
   return (text) => {
-    const list = text === 'all' ? names : text.split(',');
+    const list = text.split(',').flatMap((word) => groups[word] ?? word);
     if (list.every((name) => names.includes(name))) return list;
-    throw new InvalidArgumentError(`Expected "all" or some of ${names.join(', ')}.`);
+    throw new InvalidArgumentError(`Expected some of ${[...Object.keys(groups), ...names].join(', ')}.`);
   };
 }
 
@@ -45,10 +48,14 @@ const options = new Command('npm run test:capture --')
   )
   .option(
     '--scenarios <names>',
-    'comma-separated deterministic scenarios, or "all"',
-    listOf(Object.keys(SCENARIOS)),
+    'comma-separated deterministic scenarios, "named" or "pairs"',
+    listOf({ named: Object.keys(SCENARIOS), pairs: Object.keys(PAIRS) }),
   )
-  .option('--kinds <names>', 'comma-separated kinds of change that the seeds choose from', listOf(KINDS))
+  .option(
+    '--kinds <names>',
+    'comma-separated kinds of change for the seeds, "files" or "sqlite"',
+    listOf({ files: FILE_KINDS, sqlite: SQLITE_KINDS }),
+  )
   .addOption(
     new Option('--file-system <type>', 'file system to mount (default: that of TMPDIR)').choices(
       FILE_SYSTEMS,

@@ -56,6 +56,20 @@ export const MISTAKES: Readonly<Record<string, Mistake>> = {
     ],
     scenario: 'file_closed_during_cut',
   },
+  stamp_taken_before_drain: {
+    patch: [
+      [
+        'this.drain();\n    const stats = fstatSync(fd, { bigint: true });',
+        'const stats = fstatSync(fd, { bigint: true }); this.drain();',
+      ],
+    ],
+    scenario: 'mapping_during_probe',
+  },
+  stamp_taken_before_unmapping: {
+    patch: [['if (!file.is_trusted || stats === undefined || stampOf(stats) !== node.stamp)', 'if (false)']],
+    scenario: 'mapping_ends_during_probe',
+    file_system: 'overlay',
+  },
   wal_size_read_first: { patch: EARLY_SIZE, scenario: undefined },
   wal_chain_unverified: { patch: [NO_CHAIN], scenario: undefined },
   wal_size_first_and_unverified: { patch: [...EARLY_SIZE, NO_CHAIN], scenario: 'frame_completed_during_cut' },
@@ -87,6 +101,5 @@ export const MISTAKES: Readonly<Record<string, Mistake>> = {
   read_only_mapping_unflushed: {
     patch: [['accessing(source.path, () => fdatasyncSync(source.fd));', ';']],
     scenario: 'mprotect',
-    file_system: 'ext4',
   },
 };

@@ -1,4 +1,5 @@
 import { SeededRandom } from '../../support/random.js';
+import type { Kernel } from './interceptor.js';
 
 /** The `do_` methods of program/file_actor.py. */
 export const FILE_KINDS = [
@@ -95,7 +96,12 @@ interface CommonPlan {
 
 export type ActorPlan = CommonPlan &
   (
-    | { readonly type: 'files'; readonly sizes: readonly number[]; readonly close_rate: number }
+    | {
+        readonly type: 'files';
+        readonly sizes: readonly number[];
+        readonly close_rate: number;
+        readonly read_rate: number;
+      }
     | {
         readonly type: 'sqlite';
         readonly journal_mode: (typeof JOURNAL_MODES)[number];
@@ -108,8 +114,9 @@ export type ActorPlan = CommonPlan &
 
 export interface Plan {
   readonly actors: readonly ActorPlan[];
-  /** The emulated granularity of timestamps; 0 for the kernel's own. */
-  readonly tick_ms: number;
+  readonly kernel: Kernel;
+  /** Whether the program's first files are restored from the store before it continues. */
+  readonly has_failover: boolean;
   /** The probability of a delay before each system call of the capture. */
   readonly delay_rate: number;
 }
@@ -132,7 +139,12 @@ export function planOf(seed: number, kinds?: readonly string[]): Plan {
       ? { ...common, ...sqlitePlan(random), kinds: ['commit', ...subset(random, for_sqlite, 4)] }
       : { ...common, ...filesPlan(random), kinds: subset(random, for_files, 3) };
   });
-  return { actors, tick_ms: random.pick([0, 0, 10, 10, 100]), delay_rate: random.pick([0.01, 0.05, 0.2]) };
+  const kernel = {
+    tick_ms: random.pick([0, 0, 10, 10, 100]),
+    lacks_leases: random.chance(0.1),
+    max_watches: random.chance(0.15) ? 1 + random.below(12) : undefined,
+  };
+  return { actors, kernel, has_failover: random.chance(0.3), delay_rate: random.pick([0.02, 0.1, 0.4]) };
 }
 
 function subset(random: SeededRandom, all: readonly string[], max: number): string[] {
@@ -150,6 +162,7 @@ function filesPlan(random: SeededRandom) {
       ...(random.chance(0.5) ? [0] : []),
     ],
     close_rate: random.pick([0, 0.1, 0.9]),
+    read_rate: random.pick([0, 0, 0.7]),
   } as const;
 }
 
@@ -171,10 +184,14 @@ function sqlitePlan(random: SeededRandom) {
   } as const;
 }
 
-export function describePlan({ actors, tick_ms }: Plan): string {
+export function describePlan({ actors, kernel, has_failover }: Plan): string {
   const parts = actors.map(
     (actor) =>
       `${actor.pace} ${actor.type === 'sqlite' ? `${actor.journal_mode} ` : ''}${actor.kinds.join(',')}`,
   );
-  return [...parts, ...(tick_ms > 0 ? [`${tick_ms} ms timestamps`] : [])].join('; ');
+  if (kernel.tick_ms > 0) parts.push(`${kernel.tick_ms} ms timestamps`);
+  if (kernel.lacks_leases === true) parts.push('no leases');
+  if (kernel.max_watches !== undefined) parts.push(`${kernel.max_watches} watches`);
+  if (has_failover) parts.push('failover');
+  return parts.join('; ');
 }

@@ -6,7 +6,7 @@ import type { DatabaseChecker } from './database-checker.js';
 import type { Interceptor } from './interceptor.js';
 import { listDirectory, listStore, REPLICATED, type Listing } from './listing.js';
 import { Oracle, Violation } from './oracle.js';
-import type { ActorPlan } from './plan.js';
+import type { ActorPlan, Plan } from './plan.js';
 import { Program, TIMEOUT_MS } from './program.js';
 import type { Subject } from './subject.js';
 
@@ -28,7 +28,7 @@ export interface Outcome {
   readonly kinds: ReadonlySet<string>;
 }
 
-const EPOCH = 1;
+const STATE = 'state';
 const MAX_TRACE_LINES = 20_000;
 
 /** The node's part in the capture: it requests cuts, pauses the program, and releases responses to the oracle. */
@@ -37,11 +37,12 @@ export class Primary {
   readonly #top: string;
   readonly #scratch: string;
   readonly #replica: Replica;
-  readonly #service: DirectoryService;
+  #service: DirectoryService;
   readonly #oracle: Oracle;
   readonly #trace: string[] = [];
   readonly program: Program;
   #entries = 0;
+  #epoch = 0;
   #chunks = 0;
   #listing: Listing | undefined;
   /** Whether the capture has asked for a pause ahead of the next cut. */
@@ -52,29 +53,20 @@ export class Primary {
     const { subject, checker, interceptor } = (this.#environment = environment);
     const top = (this.#top = mkdtempSync(join(environment.volume, 'run-')));
     const scratch = (this.#scratch = mkdtempSync(join(environment.scratch, 'run-')));
-    for (const name of [REPLICATED, 'state']) mkdirSync(join(top, name));
     const trace = (interceptor.trace = (line) => this.#log(line));
     this.#oracle = new Oracle(plans, checker);
     this.#replica = new subject.Replica(join(scratch, 'replica'));
-    const options = { replica: this.#replica, node_pid: process.pid };
-    this.#service = new subject.DirectoryService({
-      ...options,
-      notify: (notice) => {
-        if (notice.type === 'log') trace(`${notice.code}: ${notice.text}`);
-        else if (notice.type === 'busy') this.has_backlog ||= notice.has_backlog;
-      },
-      onDamaged: ({ message }) => trace(message),
-    });
+    this.#service = this.#createService();
     this.program = new Program({ plans, top, scratch, oracle: this.#oracle, trace });
   }
 
   /** Runs `body` between a promotion and a last cut after the program's exit. */
   static async run(
     environment: Environment,
-    { actors, tick_ms }: { readonly actors: readonly ActorPlan[]; readonly tick_ms: number },
+    { actors, kernel }: Pick<Plan, 'actors' | 'kernel'>,
     body: (primary: Primary) => Promise<void>,
   ): Promise<Outcome> {
-    environment.interceptor.tick_ms = tick_ms;
+    environment.interceptor.kernel = kernel;
     const primary = new Primary(environment, actors);
     let error: Error | undefined;
     try {
@@ -92,6 +84,31 @@ export class Primary {
     return { error, responses: primary.responses, kinds: primary.program.kinds };
   }
 
+  /** Creates the service with an empty directory, as on a new machine. */
+  #createService(): DirectoryService {
+    for (const name of [REPLICATED, STATE]) {
+      rmSync(join(this.#top, name), { recursive: true, force: true });
+      mkdirSync(join(this.#top, name));
+    }
+    return new this.#environment.subject.DirectoryService({
+      replica: this.#replica,
+      node_pid: process.pid,
+      notify: (notice) => {
+        if (notice.type === 'log') this.#log(`${notice.code}: ${notice.text}`);
+        else if (notice.type === 'busy') this.has_backlog ||= notice.has_backlog;
+      },
+      onDamaged: ({ message }) => this.#log(message),
+    });
+  }
+
+  /** Continues with a checkout of the store. The program must be idle and have no open files. */
+  async failOver(): Promise<void> {
+    await this.cut(true);
+    await this.#service.release();
+    this.#service = this.#createService();
+    await this.#promote();
+  }
+
   #log(line: string): void {
     if (this.#trace.push(line) > 2 * MAX_TRACE_LINES) this.#trace.splice(0, MAX_TRACE_LINES);
   }
@@ -102,11 +119,11 @@ export class Primary {
   }
 
   async #promote(): Promise<void> {
-    this.#append(
-      this.#environment.subject.formatHold({ epoch: EPOCH, node: 1, session: 1, is_directory: true }),
-    );
+    const epoch = ++this.#epoch;
+    this.#chunks = 0;
+    this.#append(this.#environment.subject.formatHold({ epoch, node: 1, session: 1, is_directory: true }));
     const path = join(this.#top, REPLICATED);
-    const paths = { path, configured_path: path, state_path: join(this.#top, 'state'), private_paths: [] };
+    const paths = { path, configured_path: path, state_path: join(this.#top, STATE), private_paths: [] };
     const settings = {
       ...paths,
       ignore: [],
@@ -114,7 +131,7 @@ export class Primary {
       is_own: false,
       journal: 'j',
       entry: 0,
-      epoch: EPOCH,
+      epoch,
     };
     if (!(await this.#service.promote(settings))) throw new Error('the promotion failed');
     await this.cut(false);
@@ -168,7 +185,7 @@ export class Primary {
 
   #submit(content: string, is_last: boolean): void {
     const chunk = this.#environment.subject.formatChunk({
-      epoch: EPOCH,
+      epoch: this.#epoch,
       no: ++this.#chunks,
       is_last,
       content,

@@ -61,7 +61,7 @@ export const SCENARIOS = {
     async play(stage) {
       stage.run(OPEN_FILE);
       await stage.sweep(
-        () => stage.run('store(f, 0)'),
+        () => stage.runAndAge('store(f, 0)'),
         () => stage.run(SHORT_MAPPING),
       );
     },
@@ -72,8 +72,40 @@ export const SCENARIOS = {
     async play(stage) {
       stage.run(OPEN_FILE);
       await stage.sweep(
-        () => stage.run('write(f, 0, 16)'),
+        () => stage.runAndAge('write(f, 0, 16)'),
         () => stage.run(`${SHORT_MAPPING}; close(f)`),
+      );
+    },
+  },
+
+  /** An open without a write makes the capture probe a file that has not changed. */
+  mapping_during_probe: {
+    actor: 'files',
+    async play(stage) {
+      stage.run(CLOSED_FILE);
+      await stage.sweep(
+        async () => {
+          await stage.runAndAge('write(f, 0, 16); close(f)');
+          await stage.respond();
+          stage.run('fd_of(f); close(f)');
+        },
+        () => stage.run(SHORT_MAPPING),
+      );
+    },
+  },
+
+  /** On overlayfs, a lease succeeds although the file has a mapping. */
+  mapping_ends_during_probe: {
+    actor: 'files',
+    async play(stage) {
+      stage.run(CLOSED_FILE);
+      await stage.sweep(
+        async () => {
+          await stage.runAndAge('write(f, 0, 16); close(f)');
+          await stage.respond();
+          stage.run('map(f)');
+        },
+        () => stage.run(SHORT_MAPPING),
       );
     },
   },

@@ -12,9 +12,19 @@ const MIN_RESPONSES = 20;
 /** A stepped actor can be blocked by the capture's lease or by another process, so the capture continues after this. */
 const STEP_MS = 20;
 
+/** Lets the actors create their first files at full speed, so that the seed's time goes to its kinds of change. */
+async function setUp(primary: Primary, { actors, has_failover }: Plan): Promise<void> {
+  const { program } = primary;
+  for (const actor of actors.keys())
+    if (program.join(actor) === undefined) throw program.error ?? new Error(`actor ${actor} has not started`);
+  if (has_failover) await primary.failOver();
+  for (const actor of actors.keys()) program.send(actor, 'start');
+}
+
 /** Runs random requests against the plan's program. The seed fixes the choices, but not their timing. */
 export function runSeed(environment: Environment, seed: number, plan: Plan): Promise<Outcome> {
   const { interceptor } = environment;
+  const { tick_ms } = plan.kernel;
   const random = new SeededRandom(~seed);
   const stepped = [...plan.actors.keys()].filter((actor) => plan.actors[actor]!.pace === 'stepped');
   const is_concurrent = stepped.length < plan.actors.length;
@@ -31,24 +41,24 @@ export function runSeed(environment: Environment, seed: number, plan: Plan): Pro
 
   /** The program gets ahead of the capture, or the timestamps age. */
   const idle = async (program: Program): Promise<void> => {
-    for (let count = random.pick([0, 1, 1, 2]); count > 0; count--) delay(program, random.pick([2, 6, 40]));
-    if (random.chance(0.04)) await pause(random.pick([2, 5 + plan.tick_ms, 25]));
+    for (let count = random.pick([0, 1, 1, 2]); count > 0; count--)
+      delay(program, random.pick([2, 6, 40, 200]));
+    if (random.chance(0.04)) await pause(random.pick([2, 5 + tick_ms, 25]));
     else if (random.chance(0.5)) await turn();
   };
 
   return Primary.run(environment, plan, async (primary) => {
     const { program } = primary;
-    for (const actor of stepped) program.join(actor);
+    await setUp(primary, plan);
     // The delays become rarer within a cut, so that a long one still ends soon.
     let delays = 0;
     interceptor.onCall = () => {
       if (!random.chance(plan.delay_rate / (1 + delays))) return;
       delays++;
       delay(program, random.pick([1, 3, 12]));
-      if (random.chance(0.01)) sleep(5 + plan.tick_ms);
+      if (random.chance(0.01)) sleep(5 + tick_ms);
     };
-    while (program.now() === 0) await pause(1);
-    const start_ms = performance.now() + 3 * plan.tick_ms;
+    const start_ms = performance.now() + 3 * tick_ms;
     while (performance.now() - start_ms < DURATION_MS[primary.responses < MIN_RESPONSES ? 'max' : 'min']) {
       delays = 0;
       await idle(program);

@@ -4,14 +4,14 @@ import { Primary, type Environment, type Outcome } from './primary.js';
 
 export interface Scenario {
   readonly actor: ActorPlan['type'];
-  /** See `Plan.tick_ms`. */
+  /** See `Kernel.tick_ms`. */
   readonly tick_ms?: number;
   readonly play: (stage: Stage) => Promise<void>;
 }
 
 const COMMON = { seed: 1, pace: 'scripted', is_process: false, kinds: [], response_rate: 0 } as const;
 const ACTORS = {
-  files: { ...COMMON, type: 'files', sizes: [], close_rate: 0 },
+  files: { ...COMMON, type: 'files', sizes: [], close_rate: 0, read_rate: 0 },
   sqlite: {
     ...COMMON,
     type: 'sqlite',
@@ -33,7 +33,7 @@ export function runScenario(
   environment: Environment,
   { actor, tick_ms = 0, play }: Scenario,
 ): Promise<Outcome> {
-  return Primary.run(environment, { actors: [ACTORS[actor]], tick_ms }, (primary) => {
+  return Primary.run(environment, { actors: [ACTORS[actor]], kernel: { tick_ms } }, (primary) => {
     const stage = new Stage(environment, primary);
     stage.run(actor === 'files' ? 'make_home()' : 'set_up()');
     return play(stage);
@@ -77,6 +77,12 @@ export class Stage {
     this.#primary.program.join(0);
     await this.#primary.releaseIfLatest();
     await this.#primary.cut(true);
+  }
+
+  /** Before Linux 6.13, a file with a recent timestamp is compared again, which would hide some mistakes. */
+  async runAndAge(command: string): Promise<void> {
+    this.run(command);
+    await pause(SETTLE_MS);
   }
 
   /** Lets the capture trust the timestamps and notice the closed files. */

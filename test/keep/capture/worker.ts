@@ -5,12 +5,15 @@ import { Interceptor } from './interceptor.js';
 import type { Options } from './main.js';
 import { MISTAKES } from './mistakes.js';
 import { Violation } from './oracle.js';
+import { PAIRS } from './pairs.js';
 import { describePlan, KINDS, planOf } from './plan.js';
 import type { Environment, Outcome } from './primary.js';
 import { SCENARIOS } from './scenarios.js';
 import { runSeed } from './seed.js';
-import { runScenario } from './stage.js';
+import { runScenario, type Scenario } from './stage.js';
 import { loadSubject } from './subject.js';
+
+const ALL_SCENARIOS: Readonly<Record<string, Scenario>> = { ...SCENARIOS, ...PAIRS };
 
 const [scratch, json] = process.argv.slice(2) as [string, string];
 const { scenarios = [], seeds, kinds, release, mistake, bail, trace } = JSON.parse(json) as Options;
@@ -27,7 +30,8 @@ const environment: Environment = {
 };
 
 function* runs(): Generator<[title: string, run: () => Promise<Outcome>]> {
-  for (const name of scenarios) yield [`scenario ${name}`, () => runScenario(environment, SCENARIOS[name])];
+  for (const name of scenarios)
+    yield [`scenario ${name}`, () => runScenario(environment, ALL_SCENARIOS[name]!)];
   for (let seed = first; seed <= last; seed++) {
     const plan = planOf(seed, kinds);
     yield [`seed ${seed} (${describePlan(plan)})`, () => runSeed(environment, seed, plan)];

@@ -33,7 +33,7 @@ class Actor:
         self.number, self.plan = number, plan
         self.random = random.Random(plan['seed'])
         self.home, self.outside = f'files/{number}', f'outside/{number}'
-        self.is_stepped = plan['pace'] == 'stepped'
+        self.is_stepped = False
         self.credit = 0
         self.journal = os.open(f'{scratch}/journal', os.O_WRONLY | os.O_APPEND)
         os.mkfifo(f'{scratch}/control-{number}')
@@ -91,6 +91,9 @@ class Actor:
         if self.plan['pace'] == 'scripted':
             self.run_commands()
         self.set_up()
+        self.close_all()
+        self.wait('command')
+        self.is_stepped = self.plan['pace'] == 'stepped'
         while True:
             kind = self.random.choice(self.plan['kinds'])
             try:
@@ -112,6 +115,10 @@ class Actor:
             exec(self.wait('command'), names)
 
     def set_up(self):
+        raise NotImplementedError
+
+    def close_all(self):
+        """Allows a failover to replace the files."""
         raise NotImplementedError
 
     def finish_operation(self):

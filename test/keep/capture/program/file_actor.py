@@ -51,10 +51,16 @@ class FileActor(Actor):
         for size in self.plan['sizes']:
             self.files.append(self.create(size, self.random.choice(self.directories)))
 
+    def close_all(self):
+        for file in self.files:
+            self.close(file)
+
     def finish_operation(self):
         for file in self.files:
             if file.size > MAX_FILE_BYTES:
                 self.truncate(file, MAX_FILE_BYTES // 4, file.path)
+        if self.chance(self.plan['read_rate']):
+            self.close_fd(self.open(self.pick().path, os.O_RDONLY))
         if self.chance(self.plan['close_rate']):
             self.close(self.pick())
         self.gate()
@@ -289,9 +295,17 @@ class FileActor(Actor):
             fcntl.fcntl(fd, fcntl.F_SETFL, 0)
             self.write(file, offset, length, fd)
             fcntl.fcntl(fd, fcntl.F_SETFL, os.O_APPEND)
-        elif means == 'noappend':
-            self.write_with(file, offset, length, optional()(lambda data: os.pwritev(fd, [data], offset, linux.RWF_NOAPPEND)))
+        elif means == 'noappend' and self.has_noappend():
+            self.write_with(file, offset, length, lambda data: os.pwritev(fd, [data], offset, linux.RWF_NOAPPEND))
         self.append(file, self.length())
+
+    def has_noappend(self):
+        """Overlayfs accepts RWF_NOAPPEND, but appends."""
+        with open(f'{self.outside}/probe', 'ab', buffering=0) as probe, optional():
+            probe.write(b'.')
+            size = probe.tell()
+            os.pwritev(probe.fileno(), [b'.'], 0, linux.RWF_NOAPPEND)
+            return os.fstat(probe.fileno()).st_size == size
 
     def do_truncate_and_regrow(self):
         file = self.pick()

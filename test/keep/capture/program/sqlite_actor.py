@@ -85,7 +85,7 @@ class SqliteActor(Actor):
             self.connections.append(self.connect())
         return self.random.choice(self.connections)
 
-    def disconnect(self):
+    def close_all(self):
         self.end_read()
         while self.connections:
             self.gate()
@@ -128,6 +128,11 @@ class SqliteActor(Actor):
                 self.execute(connection, statements)
             connection.execute('commit')
 
+    def shrink(self):
+        self.rows = dict(sorted(self.rows.items())[-5:])
+        with self.step('commit', digest=digest_of(self.rows), is_atomic=self.is_atomic):
+            self.connection().execute('delete from t where id < ?', (min(self.rows, default=0),))
+
     @contextmanager
     def small_cache(self):
         """Makes a transaction write pages before its commit."""
@@ -168,6 +173,8 @@ class SqliteActor(Actor):
             connection.execute('rollback')
 
     def do_vacuum(self):
+        if self.chance(0.2):
+            self.shrink()
         connection = self.connection()
         with self.maintenance():
             connection.execute('vacuum' if self.chance(0.3) else 'pragma incremental_vacuum').fetchall()
@@ -192,7 +199,7 @@ class SqliteActor(Actor):
             self.connections.pop(0).close()
 
     def do_reconnect(self):
-        self.disconnect()
+        self.close_all()
 
     def do_checkpointer(self):
         """Starts a process that checkpoints concurrently with the commits."""
@@ -205,13 +212,13 @@ class SqliteActor(Actor):
                     self.checkpoint('passive')
                 time.sleep(self.random.choice((0.001, 0.01)))
         if not self.has_checkpointer:
-            self.disconnect()
+            self.close_all()
             self.fork(child)
             self.has_checkpointer = True
 
     def do_switch_mode(self):
         self.require(self.is_atomic and not self.has_checkpointer)
-        self.disconnect()
+        self.close_all()
         self.mode = self.random.choice(('wal', 'wal', 'delete', 'truncate', 'persist'))
 
     def crash(self, is_exclusive_afterwards):
@@ -222,7 +229,7 @@ class SqliteActor(Actor):
             if self.is_atomic and self.chance(0.5):
                 self.connection().execute('pragma cache_size=5')
                 self.execute(self.connection(), self.choose_changes(20, 6000)[0])
-        self.disconnect()
+        self.close_all()
         os.waitpid(self.fork(child), 0)
         self.is_exclusive = is_exclusive_afterwards
         self.rows = read_rows(self.connection())
