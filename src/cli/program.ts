@@ -58,7 +58,7 @@ export function createProgram(): Command {
     .exitOverride()
     .addHelpText('after', EXAMPLES);
   addInit(program);
-  addStart(program);
+  const start = addStart(program);
   addCluster(program);
   addStatus(program);
   addMembers(program);
@@ -80,7 +80,7 @@ export function createProgram(): Command {
   addBench(program);
   addConform(program);
   addLab(program);
-  addConfig(program);
+  addConfig(program, start);
   addCompletion(program);
   addConfigFlags(program);
   for (const command of program.commands) [command, ...command.commands].forEach(deferRequiredOptions);

@@ -35,7 +35,8 @@ export type CheckedCommand =
       /** A warning that the application may receive an argument differently than intended. */
       readonly note?: string;
     }
-  | { readonly ok: false; readonly text: string };
+  /** `is_missing`: the command is well-formed, but this machine cannot execute its program. */
+  | { readonly ok: false; readonly text: string; readonly is_missing?: true };
 
 /**
  * Splits a command as a shell would and locates its program, without running it (spec.md, "Applications"). It
@@ -62,7 +63,7 @@ export async function checkCommand(options: CommandOptions): Promise<CheckedComm
     const text = `the command is not run by a shell, so ${printable(sign)} has no effect; use:`;
     return refusal(`${text} ${typed}${printable(withShell(line.trim()), Infinity)}`);
   }
-  if (typeof found === 'string') return refusal(found);
+  if (typeof found === 'string') return { ok: false, text: `${about}: ${found}`, is_missing: true };
   const [file = '', ...ownArgs] = found;
   const changed = changedByShell(command);
   const note = `${about}: the command is not run by a shell: the ${flag === '--app' ? 'application' : 'program'} receives ${printable(changed ?? '')} literally`;

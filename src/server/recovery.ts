@@ -21,6 +21,7 @@ import { UnansweredIndex } from './upgrade/unanswered-index.js';
 import { Flushes } from './common/flushes.js';
 import { advertisedAddress, resolveListenAddress } from './common/listening.js';
 import { publicClusterName } from './common/member-lists.js';
+import { checkOptions } from './check-options.js';
 import { appPlace, OptionError, timesFrom, type AgentOptions } from './common/options.js';
 import { drawHex } from './common/platform.js';
 import type { CleanupStack } from './common/cleanup-stack.js';
@@ -88,6 +89,7 @@ const MAX_FIRST_QUESTION = 2 ** 48 - 1;
 export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const { options, log, cleanup, onIdentified } = deps;
   const { data_dir } = options;
+  checkOptions(options);
   const clock = new Clock();
   const started_ms = performance.now();
   const lock = await lockDirectory(data_dir);
@@ -166,10 +168,6 @@ function firstState(identity: Identity, options: AgentOptions): AgentState {
   }
   const has_app = options.app !== undefined;
   const is_witness = options.witness === true;
-  if (is_witness && (has_app || options.tiebreaker !== undefined))
-    throw new OptionError(
-      '--witness: a witness runs no application and needs no tiebreaker; omit those options',
-    );
   return newAgent({
     ...DEFAULT_TIMES,
     ...timesFrom(options),

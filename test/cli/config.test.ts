@@ -129,6 +129,51 @@ front: [8090=8000, 8091=8001]
     expect(await errorOf(read(Buffer.from('\uFEFFapp: x', 'utf16le')))).to.include('UTF-16');
   });
 
+  const PROGRAM = 'keep: data/\nfront: 8090=8000\nrun: ';
+  const REJECTED: readonly (readonly [settings: string, message: string])[] = [
+    [`witness: true\n${PROGRAM}x`, 'c.yaml:2: witness cannot be combined with run'],
+    ['tiebreaker: true\nbackup-to: /mnt/backup', 'c.yaml:2: tiebreaker: a directory cannot be used'],
+    ['backup-every: 1s', 'c.yaml:2: backup-every: requires --backup-to'],
+    ['backup-sync: true', 'c.yaml:2: backup-sync: there is no backup'],
+    ['restore-if-empty: true\nbackup-to: /mnt/backup\njoin: 127.0.0.1:1', 'cannot be combined with --join'],
+    ['heartbeat-ms: 500', 'must be more than --heartbeat-ms'],
+    ['http-requests: true', 'c.yaml:2: http-requests: requires --http'],
+    ['http-name: a:1\nhttp: 127.0.0.1:1', 'is not a valid host name'],
+    ['tls-name: a', 'TLS requires a cluster key'],
+    ['tls-cert: a\nkey: b', 'a certificate needs its private key'],
+    ['app-user: a', 'requires --key'],
+    ['app: kvapp > log', 'the command is not run by a shell'],
+    ['call: [a=x, a=y]', 'a is defined twice'],
+    ['call: a=x | y', 'the command is not run by a shell'],
+    ['call-once: a=http://127.0.0.1:1/ --nonsense', '--call-once a: '],
+    [`${PROGRAM}x "y`, 'c.yaml:4: run: unterminated quote'],
+    [`${PROGRAM}x\npre-start: a && b`, 'c.yaml:5: pre-start: the command is not run by a shell'],
+    [`${PROGRAM}x\nhealth-command: a | b`, 'c.yaml:5: health-command: the command is not run by a shell'],
+  ];
+
+  async function check(text: string): Promise<object> {
+    await writeFile(path('c.yaml'), text);
+    const program = createProgram();
+    return program.parseAsync(['config', 'check', path('c.yaml')], { from: 'user' }).then(
+      () => ({}),
+      (error: unknown) => {
+        throw withConfigLine(program, error);
+      },
+    );
+  }
+
+  for (const [settings, message] of REJECTED)
+    it(`has a check that rejects ${JSON.stringify(settings)}`, async () => {
+      expect(await errorOf(check(`data-dir: a\n${settings}`))).to.include(message);
+    });
+
+  it('has a check that requires a data directory, and reports the same error as start', async () => {
+    expect(await errorOf(check('app: kvapp'))).to.include('data-dir is not set');
+    const error = await errorOf(check(`data-dir: ${path('a')}\nbackup-sync: true`));
+    const { code, stderr } = await run('start', '--config', path('c.yaml'));
+    expect([code, stderr.replace(path('c.yaml'), 'c.yaml')]).to.eql([2, `paxosd: ${error}\n`]);
+  });
+
   it('has a template with every flag of start, and a check that accepts it and the example', async () => {
     const { stdout } = await run('config', 'template');
     const names = [...stdout.matchAll(/^# ([a-z-]+): /gm)].map(([, name]) => name);
@@ -136,7 +181,7 @@ front: [8090=8000, 8091=8001]
     expect(names).to.include.members(['data-dir', 'join', 'run', 'peers', 'insecure']);
     expect(await read(stdout.replace('# data-dir: <dir>', 'data-dir: a'))).to.include({ dataDir: 'a' });
     expect(await run('config', 'check', 'docs/deploy/notes.yaml')).to.include({ code: 0 });
-    await writeFile(path('c.yaml'), 'run: x');
+    await writeFile(path('c.yaml'), 'data-dir: a\nrun: x');
     expect(await run('config', 'check', path('c.yaml'))).to.include({ code: 2 });
   });
 });

@@ -67,7 +67,7 @@ describe('cli: --keep-ignore', () => {
 
   it('is refused alike by start, cluster and config check', async () => {
     const [keep, file] = [join(top, 'data/'), join(top, 'node.yaml')];
-    writeFileSync(file, `run: sleep 1\nkeep: ${keep}\nfront: 1=2\nkeep-ignore: ['!a']\n`);
+    writeFileSync(file, `data-dir: a\nrun: sleep 1\nkeep: ${keep}\nfront: 1=2\nkeep-ignore: ['!a']\n`);
     const flags = ['--data-dir', join(top, 'node'), '--run', 'sleep 1', '--keep', keep, '--front', '1=2'];
     for (const words of [
       ['start', ...flags, '--keep-ignore', '!a'],
@@ -75,7 +75,7 @@ describe('cli: --keep-ignore', () => {
       ['config', 'check', file],
     ]) {
       const { code, stderr } = await runToEnd([process.execPath, PAXOSD, ...words]);
-      expect(stderr).to.include('--keep-ignore: "!a" starts with "!"');
+      expect(stderr).to.include('keep-ignore: "!a" starts with "!"');
       expect(code).to.equal(2);
     }
   }).timeout(60_000);

@@ -34,7 +34,7 @@ interface NodeFlag<Value> {
   readonly name?: string;
 }
 
-const KEY_VARIABLE = 'PAXOSD_KEY_FILE';
+export const KEY_VARIABLE = 'PAXOSD_KEY_FILE';
 
 /** One day. Node.js timers overflow after 24 days. */
 const MAX_TIME_MS = 24 * 3600 * 1000;
@@ -172,7 +172,7 @@ function optionOf(sets: string, flag: NodeFlag<unknown>): Option {
   return name === 'key' ? option.env(KEY_VARIABLE) : option;
 }
 
-/** Adds the shared flags. Each value is validated here; `createAgent` validates their combination. */
+/** Adds the shared flags. Each value is validated here; `checkOptions` validates their combination. */
 export function addNodeFlags(command: Command): Command {
   for (const { option } of OPTIONS) command.addOption(option);
   return command;

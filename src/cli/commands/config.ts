@@ -1,10 +1,9 @@
 import type { Command, Option } from 'commander';
 import { OptionError } from '../../index.js';
-import { checkKeepFlags } from '../arguments/keep-flags.js';
-import { readSettings } from '../config/config-file.js';
-import { nodeOptions } from '../config/config-flag.js';
-import { flagsOf, parseValues } from '../config/settings.js';
+import { KEY_VARIABLE } from '../arguments/node-flags.js';
+import { applyFile, nodeOptions } from '../config/config-flag.js';
 import { print } from '../terminal/print.js';
+import { startOptions, type StartFlags } from './start.js';
 
 const EXAMPLES = `
 Examples:
@@ -19,7 +18,7 @@ const HEADER = `# Settings of a paxosd node, for "paxosd start --config FILE". R
 `;
 
 /** `paxosd config`: generates and validates configuration files. */
-export function addConfig(program: Command): void {
+export function addConfig(program: Command, start: Command): void {
   const config = program
     .command('config')
     .summary('generate or check a configuration file')
@@ -37,16 +36,15 @@ export function addConfig(program: Command): void {
   config
     .command('check')
     .description(
-      'Validate the names and values in a configuration file. Files and ports are checked at startup.',
+      'Validate a configuration file as "paxosd start --config" does. Files, programs and ports are checked at startup.',
     )
     .argument('<file>', 'configuration file')
     .action(async (file: string) => {
-      const settings = parseValues(await readSettings(file), nodeOptions(program));
-      try {
-        checkKeepFlags(flagsOf(settings));
-      } catch (error) {
-        throw error instanceof OptionError ? new OptionError(`${file}: ${error.message}`) : error;
-      }
+      await applyFile(program, start, file);
+      if (start.getOptionValue('dataDir') === undefined)
+        throw new OptionError(`${file}: data-dir is not set; "paxosd start" requires it`);
+      const key = process.env[KEY_VARIABLE];
+      await startOptions({ ...(key !== undefined && { key }), ...start.opts<StartFlags>() });
       print(`${file} is valid\n`);
     });
 }

@@ -25,7 +25,6 @@ interface Flags {
   readonly dataDir: string;
   readonly listen?: Address;
   readonly address?: Address;
-  readonly join?: unknown;
   readonly restoreIfEmpty?: true;
 }
 
@@ -46,10 +45,6 @@ export async function prepareBackup(
   if (backup === undefined) return;
   const { dataDir: data_dir, restoreIfEmpty } = flags;
   const { url, key_file, retain_ms } = backup;
-  if (restoreIfEmpty && flags.join !== undefined)
-    throw new OptionError(
-      '--restore-if-empty: cannot be combined with --join, because it creates a single-node cluster',
-    );
   const key = await readBackupKey(key_file).catch((error: unknown) => {
     throw new OptionError(`--backup-key: ${describeError(error)}`);
   });

@@ -1,7 +1,21 @@
 import { isatty } from 'node:tty';
 import { Option, type Command } from 'commander';
-import { createAgent, createLogger, logThrough, type Address, type Agent, type Log } from '../../index.js';
+import {
+  createAgent,
+  createLogger,
+  logThrough,
+  OptionError,
+  type Address,
+  type Agent,
+  type AgentOptions,
+  type Log,
+} from '../../index.js';
 import type { ProgramManager } from '../../keep/program-manager.js';
+import { commandOptions } from '../../keep/program/supervisor.js';
+import { checkCommand } from '../../process/app-command.js';
+import { commandOf } from '../../server/app/runner/app-program.js';
+import { parseCalls } from '../../server/calls/programs.js';
+import { checkOptions } from '../../server/check-options.js';
 import { levelFrom } from '../../server/common/log.js';
 import { standardError } from '../../server/common/output.js';
 import { aboutReplica } from '../../server/members/program-status.js';
@@ -57,7 +71,7 @@ SIGINT or SIGTERM stops the node gracefully; a second signal stops it immediatel
 Exit codes: 0 stopped, 1 failed (a restart may help), 2 usage error, 3 cannot start until the reported problem is fixed.`;
 
 /** `paxosd start`: runs a node until it is stopped. */
-export function addStart(program: Command): void {
+export function addStart(program: Command): Command {
   const command = program
     .command('start')
     .summary('run a node')
@@ -88,7 +102,7 @@ export function addStart(program: Command): void {
       addressOf('--http'),
     )
     .option('--http-requests', 'accept client requests over HTTP; without a key they are not authenticated');
-  addBackupFlags(addKeepFlags(addPairFlags(addNodeFlags(command))))
+  return addBackupFlags(addKeepFlags(addPairFlags(addNodeFlags(command))))
     .addOption(
       new Option('--log-format <format>', 'log format (default: pretty on a terminal, else json)').choices([
         'pretty',
@@ -103,11 +117,51 @@ export function addStart(program: Command): void {
     });
 }
 
+/**
+ * Validates the flags and converts them to library options. `config check` calls this too, so it must accept
+ * flags whose files, programs or ports are unavailable on this machine.
+ */
+export async function startOptions(flags: StartFlags): Promise<AgentOptions> {
+  const { dataDir: data_dir, listen, http, httpRequests: http_requests } = flags;
+  checkKeepFlags(flags);
+  const options = {
+    ...agentOptionsFrom(flags),
+    ...pairOptionsFrom(flags),
+    ...backupOptions(flags, data_dir),
+    data_dir,
+    ...(listen !== undefined && { listen }),
+    ...(http !== undefined && { http }),
+    ...(http_requests !== undefined && { http_requests }),
+  };
+  if (flags.restoreIfEmpty && flags.join !== undefined)
+    throw new OptionError(
+      '--restore-if-empty: cannot be combined with --join, because it creates a single-node cluster',
+    );
+  checkOptions(options);
+  const managed = {
+    '--run': flags.run,
+    '--pre-start': flags.preStart,
+    '--health-command': flags.healthCommand,
+  };
+  for (const command of [
+    ...(flags.app === undefined ? [] : [commandOf(flags.app)]),
+    ...Object.entries(managed).flatMap(([flag, text]) =>
+      text === undefined ? [] : commandOptions(text, flag),
+    ),
+    ...parseCalls(options).flatMap((call) => ('command' in call ? call.command : [])),
+  ]) {
+    const checked = await checkCommand(command);
+    if (!checked.ok && !checked.is_missing) throw new OptionError(checked.text);
+  }
+  return options;
+}
+
 /** Runs the node and resolves with its exit code. */
 async function start(flags: StartFlags, start_flags: readonly string[] | undefined): Promise<Exit> {
-  checkKeepFlags(flags);
+  const options = await startOptions(flags);
+  const { data_dir, backup } = options;
   configureHeap(flags.witness ? 'witness' : flags.keep === undefined ? 'app' : 'program');
-  const { dataDir: data_dir, listen, http, httpRequests: http_requests, logFormat: format } = flags;
+  const { logFormat: format } = flags;
   const logger = createLogger(levelFrom(process.env), format === undefined ? isatty(2) : format === 'pretty');
   const running: { agent?: Agent } = {};
   exitOnUncaught(logger, (why) => running.agent?.record(why));
@@ -116,18 +170,11 @@ async function start(flags: StartFlags, start_flags: readonly string[] | undefin
   const log = logThrough(logger);
   const manager = flags.supervised ? undefined : serviceManager(log);
   const progress = new ProgressWatch(displayFor(flags, log));
-  const { backup } = backupOptions(flags, data_dir);
   protectCredentials([backup?.url, flags.tiebreaker], log);
   const agent = createAgent({
-    ...agentOptionsFrom(flags),
-    ...pairOptionsFrom(flags),
+    ...options,
     ...replicaOptions(flags, data_dir),
-    data_dir,
     start_flags,
-    backup,
-    ...(listen !== undefined && { listen }),
-    ...(http !== undefined && { http }),
-    ...(http_requests !== undefined && { http_requests }),
     log:
       flags.run === undefined
         ? log

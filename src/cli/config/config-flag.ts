@@ -26,16 +26,7 @@ export function addConfigFlags(program: Command): void {
       onConfig(
         command,
         'YAML file with values for any of these flags; the command line overrides it',
-        async (path) => {
-          const own = configurable(command);
-          const shared = name === 'cluster' ? [] : nodeOptions(program);
-          const settings = parseValues(await readSettings(path), [...own, ...shared]);
-          apply(
-            command,
-            settings.filter(({ option }) => own.includes(option)),
-          );
-          if (command.getOptionValueSource('key') === 'config') suggestConfig(path);
-        },
+        (path) => applyFile(program, command, path),
       );
     } else if (name === 'restore') {
       onConfig(command, "the node's configuration file, for its data directory and keys", async (path) => {
@@ -76,6 +67,18 @@ export function addConfigFlags(program: Command): void {
       });
     }
   }
+}
+
+/** Sets the options of `start`, `init` or `cluster` from a file. */
+export async function applyFile(program: Command, command: Command, path: string): Promise<void> {
+  const own = configurable(command);
+  const shared = command.name() === 'cluster' ? [] : nodeOptions(program);
+  const settings = parseValues(await readSettings(path), [...own, ...shared]);
+  apply(
+    command,
+    settings.filter(({ option }) => own.includes(option)),
+  );
+  if (command.getOptionValueSource('key') === 'config') suggestConfig(path);
 }
 
 function onConfig(command: Command, help: string, use: (path: string) => Promise<void>): void {

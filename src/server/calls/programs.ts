@@ -1,4 +1,9 @@
-import { checkCommand, inheritedEnvironment, splitCommand } from '../../process/app-command.js';
+import {
+  checkCommand,
+  inheritedEnvironment,
+  splitCommand,
+  type CommandOptions,
+} from '../../process/app-command.js';
 import { readHeaders } from './headers.js';
 import { isUrl, readService, type Service } from './service.js';
 import { isTargetName, type CallTarget } from './target.js';
@@ -31,50 +36,60 @@ export function readCall(text: string, flag: string): Named {
 export const CALL = '--call';
 export const CALL_ONCE = '--call-once';
 
-/**
- * Validates and resolves the targets of `--call` and `--call-once`. Rejects with an OptionError before the
- * node joins the cluster.
- */
-export async function callPrograms(
-  { calls = [], once_calls = [] }: Pick<AgentOptions, 'calls' | 'once_calls'>,
-  log: Log,
-): Promise<ReadonlyMap<string, CallTarget>> {
+type CallOptions = Pick<AgentOptions, 'calls' | 'once_calls'>;
+
+/** A target whose program or headers file has not been read yet. `label` begins its error messages. */
+type ParsedCall = { readonly name: string; readonly label: string; readonly is_once: boolean } & (
+  | { readonly service: Service }
+  | { readonly command: CommandOptions }
+);
+
+/** Parses the targets of `--call` and `--call-once`. Throws an OptionError. */
+export function parseCalls({ calls = [], once_calls = [] }: CallOptions): ParsedCall[] {
+  const names = new Set<string>();
+  return [...calls, ...once_calls].map((text, i) => {
+    const is_once = i >= calls.length;
+    const flag = is_once ? CALL_ONCE : CALL;
+    const { name, command } = readCall(text, flag);
+    if (names.has(name))
+      throw new OptionError(`${flag}: ${name} is defined twice; each name can have only one command`);
+    names.add(name);
+    const call = { name, label: `${flag} ${name}`, is_once };
+    const words = splitCommand(command);
+    if (typeof words === 'string' || !isUrl(words[0] ?? ''))
+      return { ...call, command: { command, flag: `${call.label}=`, ownCommands: {}, env: process.env } };
+    try {
+      return { ...call, service: readService(words) };
+    } catch (error) {
+      throw callError(call.label, error);
+    }
+  });
+}
+
+/** Resolves the targets before the node joins the cluster. Rejects with an OptionError if every call would fail. */
+export async function callPrograms(options: CallOptions, log: Log): Promise<ReadonlyMap<string, CallTarget>> {
   const programs = new Map<string, CallTarget>();
-  const all = [
-    ...calls.map((text) => [text, CALL] as const),
-    ...once_calls.map((text) => [text, CALL_ONCE] as const),
-  ];
-  for (const [text, flag] of all) {
-    const named = readCall(text, flag);
-    if (programs.has(named.name))
-      throw new OptionError(`${flag}: ${named.name} is defined twice; each name can have only one command`);
-    programs.set(named.name, await programOf(named, flag, log));
-  }
+  for (const call of parseCalls(options)) programs.set(call.name, await targetOf(call, log));
   return programs;
 }
 
-async function programOf({ name, command }: Named, flag: string, log: Log): Promise<CallTarget> {
-  const is_once = flag === CALL_ONCE;
-  const options = { command, flag: `${flag} ${name}=`, ownCommands: {}, env: process.env };
-  const env = inheritedEnvironment(options);
-  const words = splitCommand(command);
-  if (typeof words !== 'string' && isUrl(words[0] ?? ''))
-    return { name, service: await checkService(words, `${flag} ${name}`, log), is_once };
-  const checked = await checkCommand(options);
+async function targetOf(call: ParsedCall, log: Log): Promise<CallTarget> {
+  const { name, label, is_once } = call;
+  if ('service' in call) {
+    const { service } = call;
+    const warn = (text: string): void => log('warn', 'call-command', `${label}: ${text}`);
+    if (service.headers !== undefined)
+      await readHeaders(service.headers, warn).catch((error: unknown) => {
+        throw callError(label, error);
+      });
+    return { name, service, is_once };
+  }
+  const checked = await checkCommand(call.command);
   if (!checked.ok) throw new OptionError(checked.text);
   if (checked.note !== undefined) log('info', 'call-command', checked.note);
-  return { name, file: checked.file, args: checked.args, env, is_once };
+  return { name, file: checked.file, args: checked.args, env: inheritedEnvironment(call.command), is_once };
 }
 
-/** Rejects at startup a configuration that would fail on every call. */
-async function checkService(words: readonly string[], flag: string, log: Log): Promise<Service> {
-  try {
-    const service = readService(words);
-    const { headers } = service;
-    if (headers !== undefined)
-      await readHeaders(headers, (text) => log('warn', 'call-command', `${flag}: ${text}`));
-    return service;
-  } catch (error) {
-    throw new OptionError(`${flag}: ${error instanceof Error ? error.message : String(error)}`);
-  }
+function callError(label: string, error: unknown): OptionError {
+  return new OptionError(`${label}: ${error instanceof Error ? error.message : String(error)}`);
 }

@@ -1,10 +1,9 @@
 import { statSync } from 'node:fs';
-import { isIP, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { sameAddress, type Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
-import { isHostName } from '../../keys/credentials-file.js';
 import { everyTenSeconds } from '../../keys/file-watch.js';
 import {
   watchCertificate,
@@ -95,10 +94,12 @@ export class Security {
 
   /** Reads the key file. Throws an OptionError if the node has had a key before and none is given. */
   static async open(options: AgentOptions, surroundings: SecurityDeps): Promise<Security> {
-    const { key, data_dir, plain = 'local' } = options;
+    const { key, data_dir, plain = 'local', app_user, tls_cert, tls_key } = options;
     const { state, here, place, now_ms, log } = surroundings;
-    const files = certificateFiles(options);
-    await requireAppUser(options);
+    const files =
+      tls_cert === undefined || tls_key === undefined ? undefined : { cert: tls_cert, key: tls_key };
+    if (app_user !== undefined && (await userNumber(app_user)) === undefined)
+      throw new OptionError(`--app-user: user "${app_user}" does not exist on this machine`);
     if (key === undefined) {
       if (needsKey(data_dir))
         throw new OptionError(
@@ -160,31 +161,6 @@ export class Security {
     for (const watch of this.#watches) watch.end();
     this.trust?.stop();
   }
-}
-
-async function requireAppUser({ key, app_user }: AgentOptions): Promise<void> {
-  if (app_user === undefined) return;
-  if (key === undefined)
-    throw new OptionError(
-      '--app-user: requires --key; without a key, any local user can connect as the application',
-    );
-  if ((await userNumber(app_user)) === undefined)
-    throw new OptionError(`--app-user: user "${app_user}" does not exist on this machine`);
-}
-
-/** Validates the TLS options and returns the custom certificate's files, if any. Throws an OptionError. */
-function certificateFiles({ key, tls_cert, tls_key, tls_names }: AgentOptions): CertificateFiles | undefined {
-  const given = Object.entries({ '--tls-cert': tls_cert, '--tls-key': tls_key, '--tls-name': tls_names });
-  const [flag] = given.find(([, value]) => value !== undefined) ?? [];
-  if (flag !== undefined && key === undefined)
-    throw new OptionError(`${flag}: TLS requires a cluster key; add --key FILE`);
-  const strange = tls_names?.find((name) => !isHostName(name) && isIP(name) === 0);
-  if (strange !== undefined)
-    throw new OptionError(`--tls-name: "${strange}" is not a valid host name, such as db-1.example`);
-  if (tls_cert === undefined && tls_key === undefined) return undefined;
-  if (tls_cert === undefined || tls_key === undefined)
-    throw new OptionError('--tls-cert and --tls-key: a certificate needs its private key; pass both files');
-  return { cert: tls_cert, key: tls_key };
 }
 
 function watchCustomCertificate(files: CertificateFiles, log: Log): Promise<CertificateWatch> {

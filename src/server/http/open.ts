@@ -3,12 +3,11 @@ import type { Address } from '../../core/types/address.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import { WATCH_SHARE } from '../../driver/watches.js';
 import type { AgentState } from '../../core/state/state.js';
-import { isHostName } from '../../keys/credentials-file.js';
 import { numericAddress } from '../../net/agents/peer-resolver.js';
 import { errorCode } from '../../common/errors.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import { clientServers } from '../common/listening.js';
-import { HttpAddressError, OptionError, type AgentOptions } from '../common/options.js';
+import { HttpAddressError, type AgentOptions } from '../common/options.js';
 import { afterTimeout } from '../common/platform.js';
 import type { Security } from '../common/security.js';
 import type { AgentStatus } from '../monitoring/status.js';
@@ -36,18 +35,10 @@ export interface HttpParts {
   readonly log: Log;
 }
 
-/**
- * Starts the node's HTTP server if `--http` is set. Rejects with an OptionError for invalid options, and with
- * an HttpAddressError if the address is unavailable.
- */
+/** Starts the node's HTTP server if `--http` is set. Rejects with an HttpAddressError if the address is unavailable. */
 export async function openHttp(parts: HttpParts): Promise<HttpServer | undefined> {
   const { options, security, monitor, status, max_connections, log } = parts;
-  if (options.http === undefined) {
-    const { http_requests = false, http_names } = options;
-    if (!http_requests && http_names === undefined) return undefined;
-    const flag = http_requests ? '--http-requests' : '--http-name';
-    throw new OptionError(`${flag}: requires --http, such as --http 127.0.0.1:8001`);
-  }
+  if (options.http === undefined) return undefined;
   const routes = {
     ...PAGE_ROUTES,
     ...stateRoutes(status, security.guard !== undefined),
@@ -55,11 +46,6 @@ export async function openHttp(parts: HttpParts): Promise<HttpServer | undefined
     ...parts.routes,
   };
   const { http_names: names = [], http_idle_ms: idle_ms } = options;
-  const strange = names.find((name) => !isHostName(name));
-  if (strange !== undefined)
-    throw new OptionError(
-      `--http-name: "${strange}" is not a valid host name; use a name without a port, such as kv.example.com`,
-    );
   const { guard } = security;
   const limited = limitedLog(log, () => performance.now());
   const place = await numericAddress(options.http, options.lookup).catch((error: unknown) => {

@@ -5,7 +5,7 @@ import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import { MessageType } from '../../core/types/message.js';
 import type { After, ClientPort, ReplyGate } from '../../driver/ports.js';
 import type { Peers } from '../members/peers.js';
-import { OptionError, type AgentOptions } from '../common/options.js';
+import type { AgentOptions } from '../common/options.js';
 import { afterTimeout } from '../common/platform.js';
 
 /** Beyond this total length of the held responses, the oldest fail early. */
@@ -148,15 +148,13 @@ export class BackupSync implements ReplyGate {
   }
 }
 
-/** Returns undefined without `--backup-sync`. Throws an OptionError if there is no backup to wait for. */
+/** Returns undefined without `--backup-sync`. */
 export function openBackupSync(
   { options, state }: { readonly options: AgentOptions; readonly state: AgentState },
   backup: BackupSyncOptions['backup'] & { onUploaded(listener: () => void): unknown },
   peers: BackupSyncOptions['peers'],
 ): BackupSync | undefined {
   if (options.backup_sync !== true) return undefined;
-  if (options.backup === undefined)
-    throw new OptionError('--backup-sync: there is no backup; add --backup-to');
   const sync = new BackupSync({ state, backup, peers, after: afterTimeout, now_ms: () => performance.now() });
   backup.onUploaded(() => sync.poll());
   return sync;

@@ -1,11 +1,16 @@
 import { expect } from 'chai';
+import { checkOptions } from '../../../src/server/check-options.js';
 import { openHttp, type HttpParts } from '../../../src/server/http/open.js';
 import type { AgentOptions } from '../../../src/server/common/options.js';
 
 /** What a node says that is given these options; what else it is made of isn't looked at before. */
 async function refusal(options: Partial<AgentOptions>): Promise<string> {
   const parts = { options, security: {}, routes: {}, monitor: {} } as unknown as HttpParts;
-  return openHttp(parts).then(() => 'taken', String);
+  const open = async (): Promise<unknown> => {
+    checkOptions({ data_dir: '', ...options });
+    return await openHttp(parts);
+  };
+  return open().then(() => 'taken', String);
 }
 
 describe('server, options of HTTP', () => {

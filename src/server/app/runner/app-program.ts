@@ -56,7 +56,7 @@ export class AppProgram {
   }
 }
 
-function commandOf(command: string, flag?: string): CommandOptions {
+export function commandOf(command: string, flag?: string): CommandOptions {
   const script = (name: string): string[] => [
     process.execPath,
     join(packageFolder(), 'dist', 'clients', 'typescript', `${name}.js`),
