@@ -225,6 +225,7 @@ export class ProgramManager {
       report: () => this.#report,
       onChange: () => this.#poller.wake(),
       moveTo: (target) => this.#proxy.drain(() => this.#moveTo(target)),
+      stop: () => this.#stop(),
       acceptTunnel: (socket) => this.#proxy.acceptTunnel(socket),
     });
     const { freeze_ms } = timeoutsFor(peers.leader_timeout_ms);
@@ -241,7 +242,7 @@ export class ProgramManager {
   }
 
   /** Stops the program, if it runs here, and switches over to another node, if there is one. */
-  async stop(): Promise<void> {
+  async #stop(): Promise<void> {
     this.#is_stopping = true;
     this.#proxy.beginClosing();
     const { node, session, epochs } = this.#state;

@@ -41,6 +41,7 @@ export class Agent extends EventEmitter<AgentEvents> {
   #opening: Promise<Node> | undefined;
   #stopping: Promise<void> | undefined;
   #leaving: Promise<void> | undefined;
+  #is_removed = false;
   #phase: 'new' | 'starting' | 'running' | 'over' = 'new';
 
   constructor(options: AgentOptions) {
@@ -126,8 +127,13 @@ export class Agent extends EventEmitter<AgentEvents> {
    * flushes the journal and closes the ports.
    */
   stop(): Promise<void> {
-    this.#leaving ??= this.#phase === 'running' ? this.#leave() : this.#end();
+    this.#leaving ??= this.#afterProgram(() => (this.#phase === 'running' ? this.#leave() : this.#end()));
     return this.#leaving;
+  }
+
+  /** `stop` and a removal stop a managed program first, because its last commits and responses need the node. */
+  #afterProgram(exit: () => Promise<void>): Promise<void> {
+    return this.keepers?.stopProgram()?.then(exit, exit) ?? exit();
   }
 
   /**
@@ -176,10 +182,12 @@ export class Agent extends EventEmitter<AgentEvents> {
 
   /** Stops a node that was removed from the cluster. */
   #onRemoved(error: RemovedError): void {
+    if (this.#is_removed) return;
+    this.#is_removed = true;
     this.#log('warn', 'removed', error.message);
-    this.#stopping ??= this.#stop().then(() => {
-      this.emit('failed', error);
-    });
+    void this.#afterProgram(
+      () => (this.#stopping ??= this.#stop().then(() => void this.emit('failed', error))),
+    );
   }
 
   /**

@@ -172,6 +172,31 @@ describe('integration: the proxy in HTTP mode', function () {
     expect(await ending).to.equal('ECONNRESET');
   });
 
+  itIfEvery('fails no request when the primary is removed, or the node of a client', async () => {
+    const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
+    const machines = await startMachines(all);
+    const [first, entry] = await roles(machines);
+    const remove = async ({ node }: Machine): Promise<void> => {
+      const { code, stderr } = await all.command('remove', node.name, '--ask', entry.node.name);
+      expect(code, stderr).to.equal(0);
+    };
+    const write = async (): Promise<void> => {
+      for (let turn = 0; first.node.running; turn++)
+        expect((await requestAt(entry.port, { method: 'POST', path: `/${turn}` })).status).to.equal(200);
+    };
+    await Promise.all([write(), remove(first)]);
+    expect(await first.node.process.ended).to.include({ code: 3 });
+
+    const [, replica] = await roles(machines);
+    const slow = await blocked(all, replica, 'POST', 'slow');
+    await remove(replica);
+    await eventually('the removal', () => replica.node.process.stderr.includes('"removed"') || undefined);
+    slow.unblock();
+    expect((await slow.result).status).to.equal(200);
+    expect(await replica.node.process.ended).to.include({ code: 3 });
+    expect(all.output).not.to.match(/keep-proxy-|keep-lost/);
+  });
+
   itIfEvery('stays ready while it holds requests during move-program', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await startMachines(all);

@@ -9,6 +9,7 @@ import { Exit } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { requestMembers } from './members-request.js';
+import { SWITCHOVER_TIMEOUT_MS } from './move-program.js';
 import { startArguments } from './start-line.js';
 
 const ANY_NODE = 'client address of any node, which redirects to the leader (default: 7001)';
@@ -66,7 +67,7 @@ export function addMemberChanges(program: Command): void {
     .description('Add a member to a running cluster and print the command that starts it.')
     .argument('<host:port>', 'address of the new node', addressOf('add'))
     .option('--learner', 'add a non-voting member');
-  withFlags(add, ADD_EXAMPLES).action(async (address: Address, flags: ChangeFlags) => {
+  withFlags(add, ADD_EXAMPLES, DEFAULT_TIMEOUT_MS).action(async (address: Address, flags: ChangeFlags) => {
     const request = `add ${formatAddress(address)}${flags.learner ? ' learner' : ''}`;
     await change(request, flags, (member, changed) =>
       changed.is_here
@@ -112,10 +113,15 @@ export function addMemberChanges(program: Command): void {
   );
 }
 
-function withFlags(command: Command, examples: string): Command {
+/** Every change but `add` begins with a switchover if the member is the primary. */
+function withFlags(
+  command: Command,
+  examples: string,
+  timeout_ms = SWITCHOVER_TIMEOUT_MS + DEFAULT_TIMEOUT_MS,
+): Command {
   return addAs(command)
     .option('--ask <host:port>', ANY_NODE, targetOf('--ask'))
-    .addOption(timeoutFlag('request timeout', DEFAULT_TIMEOUT_MS))
+    .addOption(timeoutFlag('request timeout', timeout_ms))
     .option('--json', 'print the id of the member as JSON')
     .addHelpText('after', examples);
 }

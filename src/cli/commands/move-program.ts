@@ -21,7 +21,7 @@ Nodes accept this command only from the members' machines, unless they were star
 Exit codes: 0 the program accepts connections on the target, 1 refused or failed.`;
 
 /** Allows for the time that the program takes to stop and to start. */
-const DEFAULT_TIMEOUT_MS = 150_000;
+export const SWITCHOVER_TIMEOUT_MS = 150_000;
 
 interface MoveFlags extends AsFlag {
   readonly ask?: readonly Address[];
@@ -44,7 +44,7 @@ export function addMoveProgram(program: Command): void {
       'client address of any node (default: the member, or 7001)',
       targetOf('--ask'),
     )
-    .addOption(timeoutFlag('time to wait for the switchover', DEFAULT_TIMEOUT_MS));
+    .addOption(timeoutFlag('time to wait for the switchover', SWITCHOVER_TIMEOUT_MS));
   addAs(move.addHelpText('after', EXAMPLES)).action(
     async (member: number | Address | undefined, { ask, timeoutMs, as }: MoveFlags) => {
       const name = typeof member === 'object' ? formatAddress(member) : member;

@@ -10,7 +10,6 @@ import {
   type AgentOptions,
   type Log,
 } from '../../index.js';
-import type { ProgramManager } from '../../keep/program-manager.js';
 import { commandOptions } from '../../keep/program/supervisor.js';
 import { checkCommand } from '../../process/app-command.js';
 import { commandOf } from '../../server/app/runner/app-program.js';
@@ -192,7 +191,7 @@ async function start(flags: StartFlags, start_flags: readonly string[] | undefin
       'running as PID 1: orphaned processes of the application are not reaped; use "docker run --init"',
     );
   }
-  const stop = stopper(agent, keeper, log, progress);
+  const stop = stopper(agent, log, progress);
   ignoreOtherSignals((text) => log('info', 'signal', text));
   onStopSignals(
     (signal) => {
@@ -239,7 +238,6 @@ function endOf(agent: Agent): Promise<Exit> {
  */
 function stopper(
   agent: Agent,
-  keeper: ProgramManager | undefined,
   log: Log,
   progress: ProgressWatch,
 ): { because(reason: string): void; started(): void } {
@@ -249,7 +247,7 @@ function stopper(
       progress.stop();
       log('info', 'stop', reason);
       if (!running) process.exit(Exit.Ok);
-      void Promise.resolve(keeper?.stop()).finally(() => agent.stop());
+      void agent.stop();
     },
     started: () => (running = true),
   };

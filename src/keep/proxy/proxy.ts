@@ -234,13 +234,14 @@ export class ProgramProxy {
   }
 
   /**
-   * Stops listening, and waits for this node's HTTP requests. `mayBeServed`: whether another node runs the
-   * program or could start it. If none does, waiting requests fail at once.
+   * Stops listening, and waits for this node's HTTP requests. `hasCandidate`: whether another node runs the
+   * program or could start it. If none does and no tunnel is open, waiting requests fail at once.
    */
-  async finish(mayBeServed: () => boolean): Promise<void> {
+  async finish(hasCandidate: () => boolean): Promise<void> {
     if (this.#http === undefined) return;
     const { drain_ms, wait_ms } = this.#options;
     const { counts } = this.limits;
+    const mayBeServed = (): boolean => hasCandidate() || this.#router.has_tunnel;
     const isQuiet = (quiet_ms: number): boolean => performance.now() - this.#arrival_ms >= quiet_ms;
     await waitUntil(() => isQuiet(QUIET_MS) || !mayBeServed(), MAX_NOTICE_MS);
     for (const server of this.#servers.splice(0)) server.close();

@@ -100,6 +100,11 @@ export class Router {
     return this.#local.size > 0;
   }
 
+  /** Whether a tunnel to the primary is open. It outlasts this node's membership. */
+  get has_tunnel(): boolean {
+    return this.#tunnel?.is_open === true && this.#options.upstream(0)?.type === 'tunnel';
+  }
+
   /** The primary, if this node cannot connect to it. */
   get unreached(): Upstream | undefined {
     return this.#options.fronts

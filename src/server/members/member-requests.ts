@@ -44,7 +44,7 @@ export interface MemberRequestsOptions {
   readonly members: Members;
   readonly decisions: EntryDecisions;
   readonly peers: Pick<Peers, 'hosts' | 'command'>;
-  readonly replication: Pick<ReplicationPeers, 'status' | 'holder' | 'move' | 'self'>;
+  readonly replication: Pick<ReplicationPeers, 'status' | 'holder' | 'move' | 'self' | 'voters'>;
   /** Returns this node's status report. */
   readonly report: () => object;
   readonly options: AgentOptions;
@@ -116,13 +116,30 @@ export class MemberRequests {
       return refuse(requester, message, 'not-allowed', text);
     }
     if (verb === 'move-program') return this.#moveProgram(requester, message, command);
+    if (this.#needsSwitchover(verb, words[0] ?? ''))
+      return this.#moveProgram(requester, message, () => this.#switchOver(verb));
     const leader = knownLeader(state);
     if (leader === undefined) return refuse(requester, message, 'no-leader', whyNoLeader(members.list()));
     if (leader !== state.config.self) return redirect(requester, addressAt(state.learner.membership, leader));
     this.#execute(requester, message, command);
   }
 
-  /** `move-program` is handled by the primary, not by the leader. */
+  /** Whether the command would take the primary out of service, although another voter has a replica. */
+  #needsSwitchover(verb: string, name: string): boolean {
+    if (verb !== 'remove' && verb !== 'replace' && verb !== 'move') return false;
+    const { replication } = this.#options;
+    const { holder } = replication;
+    return holder !== undefined && holder.node === this.#memberNamed(name)?.id && replication.voters > 1;
+  }
+
+  /** After a successful switchover, the client is redirected to the leader, which makes the change. */
+  async #switchOver(verb: string): Promise<Outcome> {
+    const outcome = await this.#options.replication.move(undefined);
+    if (outcome.ok) return { ok: false, is_elsewhere: true };
+    return { ok: false, text: `cannot ${verb} the primary without a switchover: ${outcome.text}` };
+  }
+
+  /** A switchover is handled by the primary, not by the leader. */
   #moveProgram(requester: Requester, message: MembersRequest, command: () => Promise<Outcome>): void {
     const { status, holder, self } = this.#options.replication;
     if (holder?.node === self) return this.#execute(requester, message, command);

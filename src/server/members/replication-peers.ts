@@ -78,6 +78,8 @@ export interface LocalProgram {
   readonly onChange: () => void;
   /** Switches over to `target`. Resolves when the program has stopped here, or on a timeout. */
   readonly moveTo: (target: SwitchoverTarget) => Promise<void>;
+  /** Switches over if necessary, and finishes the requests of this node's clients. */
+  readonly stop: () => Promise<void>;
   /** Serves the clients that another member forwards over `socket`. */
   readonly acceptTunnel: AcceptTunnel;
 }
@@ -97,6 +99,7 @@ export class ReplicationPeers {
   readonly #watch: ProgramWatch;
   #keeper: LocalProgram | undefined;
   #is_moving = false;
+  #stopping: Promise<void> | undefined;
 
   constructor(options: ReplicationPeersOptions) {
     const { now_ms, onRuns } = options;
@@ -107,6 +110,11 @@ export class ReplicationPeers {
   /** Registers the component that runs the program on this node. */
   attach(keeper: LocalProgram): void {
     this.#keeper = keeper;
+  }
+
+  /** Stops the component that runs the program, once. Returns undefined if this node has none. */
+  stopProgram(): Promise<void> | undefined {
+    return (this.#stopping ??= this.#keeper?.stop());
   }
 
   /** Call when the leader changes. */

@@ -658,6 +658,17 @@ describe('the proxy in HTTP mode', () => {
       await finished;
     });
 
+    it('finishes a request through an open tunnel, even if it has lost contact with the members', async () => {
+      const program = await manual();
+      const { entry } = await rig.cluster('through a tunnel', program.port, HTTP);
+      const result = fetchFrom(entry, { method: 'POST' });
+      const response = await program.next();
+      const finished = entry.proxy.finish(() => false).then(() => entry.proxy.close());
+      response.end('done');
+      expect((await result).body).to.equal('done');
+      await finished;
+    });
+
     it('fails them at once if no node can serve them', async () => {
       const entry = await rig.node(HTTP);
       const held = fetchFrom(entry);

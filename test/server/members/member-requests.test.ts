@@ -83,6 +83,40 @@ describe('an administrative command that fails', () => {
   });
 });
 
+describe('a membership change that concerns the primary', () => {
+  const COMMANDS = ['remove 2', 'move 2 127.0.0.1:7009', 'replace 2 127.0.0.1:7009'];
+
+  /** Returns the calls that the command causes on member `self`, and the response. */
+  async function run(command: string, self: number, holder: number, voters = 3, ok = true) {
+    const calls: string[] = [];
+    const record = (name: string, result: object) => () => Promise.resolve(calls.push(name) && result);
+    const change = record('change', { ok: true, member: 2 });
+    const around = {
+      state: new OneAgent().lead().state,
+      members: { changes: { remove: change, move: change, replace: change } },
+      replication: {
+        ...{ self, voters, holder: { node: holder, address: { address: '10.0.0.2', port: '7001' } } },
+        move: record('switchover', { ok, member: 3, text: 'member 3 is unreachable' }),
+      },
+    } as unknown as MemberRequestsOptions;
+    return { response: await saidBy({ around }, command), calls };
+  }
+
+  for (const command of COMMANDS)
+    it(`switches over before "${command}"`, async () => {
+      const redirected = await run(command, 1, 2);
+      expect(redirected.response).to.include({ leaderaddress: '10.0.0.2' });
+      const switched = await run(command, 2, 2);
+      expect([switched.calls, switched.response.type]).to.eql([['switchover'], MessageType.ClientRedirect]);
+      const { calls, response } = await run(command, 2, 2, 3, false);
+      expect([calls, 'error' in response && response.error]).to.match(
+        /^switchover,change-refused.*unreachable/,
+      );
+      expect((await run(command, 1, 3)).calls, 'a replica').to.eql(['change']);
+      expect((await run(command, 2, 2, 1)).calls, 'the only voter').to.eql(['change']);
+    });
+});
+
 describe('a wish to move the kept program', () => {
   it('is granted by the node that runs it, and the others name that', async () => {
     const moved = await saidBy({ holder: SELF, outcome: { ok: true, member: 3 } }, 'move-program');
