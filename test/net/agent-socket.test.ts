@@ -175,6 +175,14 @@ describe('net: UDP between agents', () => {
       expect(node.messages.all).to.be.empty;
     });
 
+    it('drops without a warning its own datagrams to a replacement at its address', async () => {
+      const { log, lines } = recordingLog();
+      const node = await open(SELF, undefined, log);
+      node.socket.follow([{ index: agentIndex(3), address: self }]);
+      node.socket.send(agentIndex(3), accepted(1), false);
+      expect([await node.drops.next(), lines.all]).to.eql(['datagram-stranger', []]);
+    });
+
     it('drops and counts what is malformed, and answers nothing', async () => {
       const node = await open(SELF);
       const peer = await raw(peer_address);

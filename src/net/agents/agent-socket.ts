@@ -16,7 +16,7 @@ import { encodeMessage } from '../../wire/codec/codec.js';
 import { DatagramJoiner, FRAME_BYTES, WIDE_BYTES } from '../../wire/bytes/datagram.js';
 import { joined, MessageWriter, sizeOf, type Encoded } from '../../wire/bytes/message-writer.js';
 import type { StreamEnd } from './large-value-sender.js';
-import { isNumeric, plainHost, type LocalEndpoint } from '../common/hosts.js';
+import { isNumeric, plainHost, receivesAt, type LocalEndpoint } from '../common/hosts.js';
 import { listenError } from '../common/listen-error.js';
 import { errorCode } from '../../common/errors.js';
 import { limitedLog, type Log } from '../../common/logging.js';
@@ -213,13 +213,13 @@ class UdpAgentSocket implements AgentSocket {
       },
       onUnread: (code, text, sender) => {
         // During a replacement at the same address, either member may send while this node expects the other.
+        // The replaced node itself receives the datagrams that it sends to its replacement.
         const claimed = sender && indexOfName(this.#options.agents, sender);
-        if (
-          claimed !== undefined &&
-          claimed !== this.#options.self &&
-          this.#peers.find(claimed) === undefined
-        )
-          this.#options.onDropped('datagram-stranger');
+        const mayShareAddress = (member: AgentIndex): boolean =>
+          member === this.#options.self
+            ? receivesAt(this.#self, address)
+            : this.#peers.find(member) === undefined;
+        if (claimed !== undefined && mayShareAddress(claimed)) this.#options.onDropped('datagram-stranger');
         else this.#dropped(code, text);
       },
       now_ms: this.#now_ms,

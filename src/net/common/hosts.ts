@@ -1,4 +1,5 @@
 import { connect, isIP, isIPv6, type Socket, type TcpSocketConnectOpts } from 'node:net';
+import { networkInterfaces } from 'node:os';
 import { TLSSocket } from 'node:tls';
 import { formatAddress, isDotted, type Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
@@ -90,4 +91,12 @@ export function remoteOf({ remoteAddress = '?', remotePort = 0 }: Socket): strin
  */
 export function isLocal({ remoteAddress = '', localAddress }: Socket): boolean {
   return plainHost(remoteAddress).startsWith('127.') || remoteAddress === localAddress;
+}
+
+/** Whether a socket that is bound to `bound` receives the datagrams sent to `target`. */
+export function receivesAt(bound: Address, target: Address): boolean {
+  if (bound.port !== target.port) return false;
+  if (!isWildcard(bound)) return bound.address === target.address;
+  const own = Object.values(networkInterfaces()).flatMap((addresses = []) => addresses);
+  return isLoopback(target) || own.some(({ address }) => address === target.address);
 }
