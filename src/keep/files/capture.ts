@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
-import { describeError } from '../../common/errors.js';
+import { describeError, hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import { runSlice, type Work } from '../common/work.js';
@@ -11,14 +11,15 @@ import type { Store } from '../store/store.js';
 import { contentOf, differs } from './compare.js';
 import { Costs } from './costs.js';
 import { Databases } from './databases.js';
+import { DirectoryAccess } from './directory-access.js';
 import { FileReader } from './file-reader.js';
 import type { Abilities } from './file-system.js';
 import { MIXED } from './file-writer.js';
 import { Location } from './location.js';
 import { OpenFiles, PauseNeeded } from './open-files.js';
 import { Patches } from './patches.js';
-import { lstat, raw, shown, shownBriefly, stampOf } from './paths.js';
-import { areStopped, readMappings } from './program-files.js';
+import { AccessError, lstat, raw, shown, shownBriefly, stampOf } from './paths.js';
+import { readMappings, stopStamp } from './program-files.js';
 import { findChanged, Round, type Reading, type RoundContext } from './round.js';
 import { attributesOf, Scanner } from './scanner.js';
 import { TICK_MS } from './state-directory.js';
@@ -81,8 +82,8 @@ const REQUEST_MS = 50;
 
 /** The program is paused after this many invalid rounds (D2). */
 const ROUNDS_BEFORE_PAUSE = 2;
-/** The cut is blocked after this many invalid rounds, once they have continued this long with a stopped program. */
-const UNSTABLE = { rounds: 5, ms: 2_000 };
+/** The cut is blocked after this many invalid rounds, once they have continued this long without this growth. */
+const UNSTABLE = { rounds: 5, ms: 2_000, growth_bytes: MIB / 4 };
 
 /** A program that has not stopped is resumed after this many requests, and blocks the cut after that many. */
 const REQUESTS_PER_PAUSE = 5;
@@ -95,9 +96,10 @@ const MAX_OUTSIDE_LINKS = 10;
 
 /** The state of a cut that has needed more than one check. */
 interface Progress {
-  /** The invalid rounds, and when the first one with a stopped program ended. */
+  /** The invalid rounds. */
   rounds: number;
-  unstable_ms: number | undefined;
+  /** Since when they have continued with a stopped program, and the size of the changed file at that time. */
+  unstable: { readonly since_ms: number; readonly size: number } | undefined;
   has_staged: boolean;
   /** Whether the rounds need a stopped program, and the number of requests that have waited for that in vain. */
   needs_stop: boolean;
@@ -115,11 +117,14 @@ export class Capture {
   readonly #scanner: Scanner;
   readonly #open: OpenFiles;
   readonly #location: Location;
+  readonly #access: DirectoryAccess;
   readonly #context: RoundContext;
   readonly costs: Costs;
   #next_id: number;
   #is_replacing: boolean;
-  #running: { readonly round: Round; readonly work: Work<boolean> } | undefined;
+  #running:
+    | { readonly round: Round; readonly stop: string | undefined; readonly work: Work<boolean> }
+    | undefined;
   #cut: Progress | undefined;
   /** What this cut has compared in each file that is still open for writing. */
   readonly #recompared = new Map<Node, number>();
@@ -151,6 +156,7 @@ export class Capture {
     this.#is_replacing = options.is_replacing;
     this.#open = new OpenFiles(tree, abilities, databases);
     this.#location = new Location(tree, options.configured_path);
+    this.#access = new DirectoryAccess(tree);
     this.costs = new Costs(log);
     this.costs.noteAbilities(tree.path, abilities);
     this.#scanner = new Scanner({
@@ -250,14 +256,16 @@ export class Capture {
 
   async #attempt(request: CutRequest): Promise<Cut> {
     this.#settle();
+    if (request.paused === undefined) this.#access.revoke(this.#scanner.attributes);
     try {
       this.#location.verify();
       return await this.#continue(request);
     } catch (error) {
+      const was_stopped = this.#running?.round.is_stopped === true;
       this.#abandon();
       if (error instanceof DamagedReplicaError || (error instanceof KeepError && error.endsEpoch))
         throw error;
-      if (error instanceof PauseNeeded) {
+      if (error instanceof PauseNeeded || this.#gainAccess(error, was_stopped)) {
         this.#progress.needs_stop = true;
         return this.#partial();
       }
@@ -268,10 +276,22 @@ export class Capture {
     }
   }
 
+  /** Returns whether the mode of one of the node's own directories has caused the error. */
+  #gainAccess(error: unknown, is_stopped: boolean): boolean {
+    if (!(error instanceof AccessError) || !hasCode(error.cause, 'EACCES')) return false;
+    try {
+      const obstacle = this.#access.obstacleTo(error.path);
+      if (obstacle !== undefined && is_stopped) this.#access.grant(obstacle);
+      return obstacle !== undefined;
+    } catch {
+      return false;
+    }
+  }
+
   get #progress(): Progress {
     return (this.#cut ??= {
       rounds: 0,
-      unstable_ms: undefined,
+      unstable: undefined,
       has_staged: false,
       needs_stop: false,
       waits: 0,
@@ -286,42 +306,53 @@ export class Capture {
   async #continue(request: CutRequest): Promise<Cut> {
     const { has_output, paused, is_held, is_final } = request;
     const end_ms = performance.now() + REQUEST_MS;
-    const isStopped = (): boolean => paused !== undefined && areStopped(paused);
+    const stampStop = (): string | undefined => paused && stopStamp(paused);
     if (paused === undefined && this.#running?.round.is_stopped === true) this.#abandon();
     for (;;) {
       // Only a round that began after the request can have missed no write that preceded it.
       const is_fresh = this.#running === undefined;
       if (this.#running === undefined) {
-        let is_stopped = isStopped();
-        for (; !is_stopped && this.#cut?.needs_stop === true; is_stopped = isStopped()) {
+        let stop = stampStop();
+        for (; stop === undefined && this.#cut?.needs_stop === true; stop = stampStop()) {
           if (paused === undefined) return this.#partial();
           if (performance.now() > end_ms) return this.#retryPause();
           await pause(1);
         }
         this.#open.drain();
-        const round = new Round(this.#context, is_stopped);
-        this.#running = { round, work: round.run(has_output || this.#cut !== undefined) };
+        const round = new Round(this.#context, stop !== undefined);
+        this.#running = { round, stop, work: round.run(has_output || this.#cut !== undefined) };
       }
-      const { round, work } = this.#running;
+      const { round, stop, work } = this.#running;
       const has_changes = await this.#advance(round, work, request, end_ms);
       if (has_changes === undefined) return this.#partial();
-      this.#running = undefined;
       if (!has_changes && this.#cut === undefined) {
+        this.#running = undefined;
         if (is_final === true) this.#proveAll();
         return { outcome: 'complete', chunks: [], needs_pause: false };
       }
-      const cut = this.#progress;
-      const changed = round.validate(is_fresh, round.is_stopped && isStopped());
+      const changed = round.validate(is_fresh, round.is_stopped && stop === stampStop());
+      this.#running = undefined;
       if (is_held) return this.#block('');
       if (changed === undefined) return this.#commit();
-      cut.rounds++;
-      cut.needs_stop ||= cut.rounds >= UNSTABLE.rounds;
-      if (round.is_stopped) cut.unstable_ms ??= performance.now();
-      if (cut.rounds >= UNSTABLE.rounds && performance.now() - (cut.unstable_ms ?? Infinity) > UNSTABLE.ms)
+      if (this.#isUnstable(changed, round))
         return { ...(await this.#block(unstable(this.#tree.pathOf(changed) ?? ''))), needs_pause: true };
-      if ((cut.rounds >= ROUNDS_BEFORE_PAUSE && paused === undefined) || performance.now() > end_ms)
+      if (
+        (this.#progress.rounds >= ROUNDS_BEFORE_PAUSE && paused === undefined) ||
+        performance.now() > end_ms
+      )
         return this.#partial();
     }
+  }
+
+  /** Counts an invalid round. A file that another process is copying in makes progress, and blocks nothing. */
+  #isUnstable({ stamp }: Node, { is_stopped }: Round): boolean {
+    const cut = this.#progress;
+    const [now_ms, size] = [performance.now(), Number.parseInt(stamp, 10)];
+    cut.needs_stop ||= ++cut.rounds >= UNSTABLE.rounds;
+    if (!is_stopped) return false;
+    if (cut.unstable === undefined || size > cut.unstable.size + UNSTABLE.growth_bytes)
+      cut.unstable = { since_ms: now_ms, size };
+    return cut.rounds >= UNSTABLE.rounds && now_ms - cut.unstable.since_ms > UNSTABLE.ms;
   }
 
   /** A parent that waits for its stopped child in `vfork` can keep its other threads from stopping. */
@@ -373,6 +404,7 @@ export class Capture {
 
   async #block(reason: string): Promise<Cut> {
     const { chunks } = this.#partial();
+    this.#access.revoke(this.#scanner.attributes);
     await pause(REQUEST_MS);
     return { outcome: 'blocked', chunks, needs_pause: false, reason };
   }
@@ -384,7 +416,11 @@ export class Capture {
     if (is_backlog) this.staged_bytes += this.#patches.bytes;
     const chunks = is_backlog ? [...encodeRecords(this.#takeData())] : [];
     cut.has_staged ||= is_backlog;
-    const needs_pause = cut.has_staged || cut.rounds >= ROUNDS_BEFORE_PAUSE || cut.needs_stop;
+    const needs_pause =
+      cut.has_staged ||
+      cut.rounds >= ROUNDS_BEFORE_PAUSE ||
+      cut.needs_stop ||
+      this.#running?.round.is_stopped === true;
     const path = this.#tree.pathOf(this.#running?.round.current ?? this.#tree.root) ?? '';
     return {
       outcome: 'partial',
@@ -400,6 +436,7 @@ export class Capture {
 
   #commit(): Cut {
     const [tree, scanner] = [this.#tree, this.#scanner];
+    this.#access.revokeUnnoticed(scanner.attributes);
     for (const node of scanner.unlinked)
       if (tree.relativePath(node) === undefined) tree.forget(node, (gone) => this.#forget(gone));
     const has_staged = this.#cut?.has_staged === true;
@@ -483,8 +520,12 @@ export class Capture {
   poll(): void {
     const tree = this.#tree;
     this.#open.drain();
-    // Otherwise only output would cause their replication.
-    if (this.#cut === undefined) for (const node of this.#context.silent.keys()) tree.dirty_files.add(node);
+    for (const node of this.#cut === undefined ? this.#context.silent.keys() : []) {
+      // Otherwise only output would cause their replication.
+      tree.dirty_files.add(node);
+      // The file may have been empty when it was found, and be recognized as shared memory by now.
+      tree.markLinks(node);
+    }
     this.costs.noteOpenSet(this.#open.lasting_files, tree.watches.has_room);
     this.#open.probeAgain();
     this.costs.prune((path) => existsSync(raw(path)));
@@ -522,6 +563,7 @@ export class Capture {
 
   close(): void {
     this.#abandon();
+    this.#access.revoke(this.#scanner.attributes);
     this.#location.close();
   }
 }

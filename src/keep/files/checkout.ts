@@ -540,10 +540,15 @@ export class Checkout {
   /** Gives the directories their exact modes, and the capture the unmovable entries, before the program starts. */
   restrict(): void {
     this.#unmovable.markAll();
+    const restricted: [Node, number][] = [];
     for (const [id, { type, mode }] of this.#store.table.all()) {
       const node = type === 'directory' && (mode & OWNER_ACCESS) !== OWNER_ACCESS && this.#tree.byId(id);
-      if (node) this.#setMode(node, mode);
+      if (node) restricted.push([node, mode]);
     }
+    // A parent's mode can make its children unreachable.
+    const lengthOf = ([node]: [Node, number]): number => this.#tree.pathOf(node)?.length ?? 0;
+    for (const [node, mode] of restricted.sort((a, b) => lengthOf(b) - lengthOf(a)))
+      this.#setMode(node, mode);
   }
 }
 

@@ -33,12 +33,15 @@ export class Displaced {
   readonly #renamed = new Set<string>();
   #discarded: string | undefined;
   #set_aside: string | undefined;
+  /** Whether the marker was suspended, because this node was a primary that could not replicate its files. */
+  #was_blocked: boolean;
 
   /** `marker` is undefined unless it belongs to this cluster. */
   constructor(state_path: string, tree: Tree, marker: DirectoryMarker | undefined, log: Log) {
     this.#state_path = state_path;
     this.#tree = tree;
     this.#marker = marker;
+    this.#was_blocked = marker?.periods.length === 0;
     this.#log = log;
   }
 
@@ -93,7 +96,13 @@ export class Displaced {
   }
 
   #newSetAside(origin: string): string {
-    if (setAsideDirectories(this.#state_path).length >= MAX_SET_ASIDE_DIRECTORIES) {
+    const present = setAsideDirectories(this.#state_path);
+    if (present.length >= MAX_SET_ASIDE_DIRECTORIES) {
+      // A client can repeat the request that has blocked this node's capture, until no node is eligible.
+      if (this.#was_blocked) {
+        this.#was_blocked = false;
+        return join(present.at(-1) ?? '', `before-${Date.now()}`);
+      }
       throw new KeepError(
         'exists',
         `cannot move ${shown(origin)} aside: there are already ${MAX_SET_ASIDE_DIRECTORIES} directories named ${this.#state_path}/before-N. Review them, move them elsewhere, and stop whatever writes on this replica`,

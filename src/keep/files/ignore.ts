@@ -1,4 +1,6 @@
+import { hasCode } from '../../common/errors.js';
 import { MAGIC } from '../sqlite/database-file.js';
+import { WAL_VERSION } from '../sqlite/wal-index.js';
 import { headOf, lstat, toBytePath } from './paths.js';
 
 /** Starts the name of a directory that the checkout could only rename (`Unmovable`). A number follows. */
@@ -135,9 +137,23 @@ export function isSharedMemory(path: string): boolean {
   if (!path.endsWith('-shm')) return false;
   const database = path.slice(0, -'-shm'.length);
   if (lstat(database)?.isFile() !== true) return false;
-  return lstat(`${database}-wal`) !== undefined || isDatabase(database);
+  // An encrypted database has no recognizable header.
+  return (
+    isDatabase(database) ||
+    (lstat(`${database}-wal`) !== undefined && readHead(path).readUInt32LE() === WAL_VERSION)
+  );
 }
 
 export function isDatabase(path: string): boolean {
-  return headOf(path, MAGIC.length).toString('latin1') === MAGIC;
+  return readHead(path).toString('latin1') === MAGIC;
+}
+
+/** Returns zeros for an unreadable file. */
+function readHead(path: string): Buffer {
+  try {
+    return headOf(path, MAGIC.length);
+  } catch (error) {
+    if (hasCode(error, 'EACCES')) return Buffer.alloc(MAGIC.length);
+    throw error;
+  }
 }

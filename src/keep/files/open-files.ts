@@ -193,6 +193,13 @@ export class OpenFiles {
     this.#close(node, file);
   }
 
+  /** The file is about to be compared in part, so it is compared in full once it has no writer. */
+  beginPartialRead(node: Node): void {
+    this.#enter(node).is_provisional = true;
+    node.content = undefined;
+    this.#tree.dirty_files.delete(node);
+  }
+
   /** Runs `read` on a file that `check` has returned. Returns undefined if it is no longer at its path. */
   *read<T>(
     node: Node,

@@ -44,19 +44,25 @@ export function shownBriefly(path: string): string {
   return shown(path.length > MAX_SHOWN_BYTES ? `${path.slice(0, MAX_SHOWN_BYTES)}...` : path);
 }
 
-/** Adds the file and the remedy to the error of a system call on the primary. */
-function accessError(path: string, error: unknown): unknown {
-  if (error instanceof KeepError || !(error instanceof Error) || !('code' in error)) return error;
-  const remedy = hasCode(error, 'ENAMETOOLONG') ? 'Shorten the path' : 'Make it readable for the node';
-  const text = `cannot read ${shownBriefly(path)} (${errorCode(error)}). ${remedy}, or add it to --keep-ignore`;
-  return new KeepError('unreadable', text, { cause: error });
+/** A system call on the primary has failed for the file at the byte path `path`. */
+export class AccessError extends KeepError {
+  constructor(
+    readonly path: string,
+    cause: Error,
+  ) {
+    const remedy = hasCode(cause, 'ENAMETOOLONG') ? 'Shorten the path' : 'Make it readable for the node';
+    const text = `cannot read ${shownBriefly(path)} (${errorCode(cause)}). ${remedy}, or add it to --keep-ignore`;
+    super('unreadable', text, { cause });
+  }
 }
 
+/** Converts the error of a system call in `act` to an AccessError. */
 export function accessing<T>(path: string, act: () => T): T {
   try {
     return act();
   } catch (error) {
-    throw accessError(path, error);
+    const is_system = error instanceof Error && 'code' in error && !(error instanceof KeepError);
+    throw is_system ? new AccessError(path, error) : error;
   }
 }
 

@@ -83,15 +83,21 @@ function mayWriteDirectly(folder: string): boolean {
 }
 
 /**
- * Whether no thread of the processes, which were sent SIGSTOP, can execute. A thread in an uninterruptible
- * system call stops when that returns, provided that its process has begun to stop or has no other thread.
+ * Returns undefined if a thread of the processes, which were sent SIGSTOP, can still execute. Otherwise the
+ * result stays the same for as long as none runs, because each stop is a context switch. A thread in an
+ * uninterruptible system call stops when that returns, if its process has begun to stop or has no other thread.
  */
-export function areStopped(pids: readonly number[]): boolean {
-  return pids.every((pid) => {
-    const states = namesIn(`/proc/${pid}/task`).map((task) => {
-      const stat = read(`/proc/${pid}/task/${task}/stat`);
-      return stat.charAt(stat.lastIndexOf(')') + 2);
-    });
-    return /^(D|[ZX]*|[DZX]*[Tt][TtDZX]*)$/.test(states.join(''));
-  });
+export function stopStamp(pids: readonly number[]): string | undefined {
+  let stamp = '';
+  for (const pid of pids) {
+    let states = '';
+    for (const task of namesIn(`/proc/${pid}/task`)) {
+      const status = read(`/proc/${pid}/task/${task}/status`);
+      const state = /^State:\s*(\S)/m.exec(status)?.[1] ?? 'X';
+      states += state;
+      if (/[Tt]/.test(state)) stamp += `${task}:${/^voluntary_ctxt_switches:\s*(\d+)/m.exec(status)?.[1]} `;
+    }
+    if (!/^(D|[ZX]*|[DZX]*[Tt][TtDZX]*)$/.test(states)) return undefined;
+  }
+  return stamp;
 }

@@ -9,7 +9,7 @@ import { accessing, identityOf, openFile } from './paths.js';
 import type { Mappings } from './program-files.js';
 import type { Scanner } from './scanner.js';
 import type { Node, Tree } from './tree.js';
-import type { Compare } from './wal-tracker.js';
+import type { Compare, Extent } from './wal-tracker.js';
 
 /** One comparison of a file with the store. */
 export interface Reading {
@@ -70,12 +70,14 @@ export class Round {
     if (silent.size > 0 && !this.is_stopped) throw new PauseNeeded();
     for (const node of silent.keys()) tree.dirty_files.add(node);
     const changed = checked.filter((node) => tree.dirty_files.has(node));
-    const wals = changed.flatMap((node) => {
-      const database = databases.of(node);
-      return database?.wal === node ? database : [];
-    });
     const narrowed = new Set<Node>();
-    for (const node of changed) if (yield* this.#readCheckpoint(node, wals)) narrowed.add(node);
+    for (const node of changed) if (yield* this.#readCheckpoint(node)) narrowed.add(node);
+    const wals = new Set(
+      changed.flatMap((node) => {
+        const database = databases.of(node);
+        return database !== undefined && (database.wal === node || narrowed.has(node)) ? database : [];
+      }),
+    );
     const others = changed.filter((node) => !narrowed.has(node) && !this.#isTrackedWal(node));
     this.#findSilent(changed, others);
     for (const node of others)
@@ -141,15 +143,39 @@ export class Round {
     return yield* reader.compareFile(source);
   }
 
-  /** D7: compares the pages that checkpoints have written. Returns false unless that suffices for `node`. */
-  *#readCheckpoint(node: Node, wals: readonly Database[]): Work<boolean> {
-    const { open, databases, reader } = this.#context;
+  /**
+   * D7: compares the pages that checkpoints have written. Returns false unless that suffices for `node`. Its
+   * mark is cleared before the WAL is read and its stamp stays, so a later checkpoint invalidates the round.
+   */
+  *#readCheckpoint(node: Node): Work<boolean> {
+    const { tree, open, databases, reader, onRead } = this.#context;
     const database = databases.of(node);
     if (database?.main !== node || !open.isTracked(node)) return false;
-    if (wals.includes(database)) yield* this.#readWal(database, false);
-    const extent = database.tracker.checkpointed();
-    if (extent !== undefined) yield* this.#read(node, (source) => reader.compareFile(source, extent));
-    return extent !== undefined;
+    let stats: BigIntStats | undefined;
+    open.beginPartialRead(node);
+    try {
+      yield* this.#readWal(database, false);
+      const [extent, before] = [database.tracker.checkpointed(), reader.bytes];
+      stats = extent && (yield* this.#compareAgain(node, extent));
+      if (stats !== undefined) onRead(node, { stats, is_full: false, bytes: reader.bytes - before });
+      return stats !== undefined;
+    } finally {
+      this.#last_wal = undefined;
+      if (stats === undefined) tree.dirty_files.add(node);
+    }
+  }
+
+  /** Compares a file without consuming its events or renewing its stamp. Returns undefined if it is gone. */
+  *#compareAgain(node: Node, extent?: Extent): Work<BigIntStats | undefined> {
+    const path = this.#context.tree.pathOf(node) ?? '';
+    const fd = accessing(path, () => openFile(path));
+    if (fd === undefined) return undefined;
+    try {
+      if (identityOf(fstatSync(fd, { bigint: true })) !== node.identity) return undefined;
+      return yield* this.#context.reader.compareFile({ id: node.id, fd, path }, extent);
+    } finally {
+      closeSync(fd);
+    }
   }
 
   /**
@@ -172,18 +198,10 @@ export class Round {
 
   /** D2: a stamp that is too recent validates nothing, so the file must compare equal a second time. */
   *#confirm(node: Node): Work {
-    const { tree, reader, patches } = this.#context;
-    const path = tree.pathOf(node) ?? '';
-    const fd = tree.dirty_files.has(node) ? undefined : accessing(path, () => openFile(path));
-    if (fd === undefined) return;
-    try {
-      const { revision } = patches;
-      if (identityOf(fstatSync(fd, { bigint: true })) !== node.identity) return;
-      yield* reader.compareFile({ id: node.id, fd, path });
-      if (patches.revision === revision) this.#confirmed.add(node);
-    } finally {
-      closeSync(fd);
-    }
+    const { tree, patches } = this.#context;
+    const { revision } = patches;
+    const stats = tree.dirty_files.has(node) ? undefined : yield* this.#compareAgain(node);
+    if (stats !== undefined && patches.revision === revision) this.#confirmed.add(node);
   }
 
   /**

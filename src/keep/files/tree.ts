@@ -243,7 +243,8 @@ export class Tree {
     // The directory has a new mode, or was deleted, after which another may have its identity.
     if (name === '') this.unlisted.add(directory);
     else if (mask === IN.attrib && child?.type === 'file') this.dirty_files.add(child);
-    else this.markName(directory, name, true);
+    // A directory's own watch reports its attributes.
+    else if ((mask & IN.attrib) === 0 || (child?.watch ?? 0) === 0) this.markName(directory, name, true);
     return true;
   }
 

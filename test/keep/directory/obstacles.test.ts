@@ -2,13 +2,23 @@ import { expect } from 'chai';
 import { execFileSync, spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { MAX_SET_ASIDE_DIRECTORIES } from '../../../src/keep/files/displaced.js';
+import { MAX_FILE_BYTES } from '../../../src/keep/store/records.js';
 import { isTrusted } from '../../../src/keep/files/file-system.js';
-import { describeTree, usePair } from './support.js';
+import { describeTree, usePair, type Pair } from './support.js';
 
 const NOBODY = 65_534;
 const MIB = 2 ** 20;
 
 const MAY_MOUNT = spawnSync('unshare', ['--mount', 'true']).status === 0;
+
+/** Runs `act` as a user whom permission bits restrict. */
+async function withoutRoot(pair: Pair, act: () => Promise<void>): Promise<void> {
+  if (process.geteuid?.() !== 0) return act();
+  execFileSync('chown', ['-R', `${NOBODY}`, pair.top]);
+  process.seteuid?.(NOBODY);
+  await act().finally(() => process.seteuid?.(0));
+}
 
 describe('keep, directory: obstacles on the primary', () => {
   const newPair = usePair();
@@ -16,22 +26,67 @@ describe('keep, directory: obstacles on the primary', () => {
   it('replicates its own file that has no permissions, and leaves the mode as it was', async () => {
     const pair = newPair();
     const { primary } = pair;
-    const is_root = process.geteuid?.() === 0;
-    if (is_root) execFileSync('chown', ['-R', `${NOBODY}`, pair.top]);
-    if (is_root) process.seteuid?.(NOBODY);
-    try {
+    await withoutRoot(pair, async () => {
       await pair.promote();
       fs.writeFileSync(primary.at('secret'), 'contents', { mode: 0 });
       expect(await pair.step()).to.include({ outcome: 'partial', needs_pause: true });
       await pair.cut();
       expect(await pair.step(), 'the next cut').to.deep.include({ outcome: 'complete', chunks: [] });
-    } finally {
-      if (is_root) process.seteuid?.(0);
-    }
+    });
     const copy = join(await pair.exported(), 'secret');
     for (const path of [primary.at('secret'), copy]) expect(fs.statSync(path).mode & 0o777).to.equal(0);
     fs.chmodSync(copy, 0o600);
     expect(fs.readFileSync(copy, 'utf8')).to.equal('contents');
+  });
+
+  for (const mode of [0, 0o300, 0o644]) {
+    it(`replicates its own nested directories of mode ${mode.toString(8)}, also after a failover`, async () => {
+      const pair = newPair();
+      const { primary, replica } = pair;
+      const expectQuiet = async (): Promise<void> => {
+        await pair.cut();
+        expect(await pair.primary.service.isLatest(), 'nothing is left to read').to.equal(true);
+      };
+      await withoutRoot(pair, async () => {
+        await pair.promote();
+        fs.mkdirSync(primary.at('a/b'), { recursive: true });
+        fs.writeFileSync(primary.at('a/b/file'), 'contents');
+        for (const name of ['a/b', 'a']) fs.chmodSync(primary.at(name), mode);
+        await expectQuiet();
+        expect(fs.statSync(primary.at('a')).mode & 0o777).to.equal(mode);
+        await pair.promote(replica);
+        await expectQuiet();
+      });
+      for (const name of ['a', 'a/b']) {
+        expect(fs.statSync(replica.at(name)).mode & 0o777, name).to.equal(mode);
+        for (const machine of pair.machines) fs.chmodSync(machine.at(name), 0o700);
+      }
+      expect(fs.readFileSync(replica.at('a/b/file'), 'utf8')).to.equal('contents');
+    });
+  }
+
+  it('stays eligible however often a blocked cut makes it set files aside', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    await pair.promote();
+    await pair.cut();
+    for (let i = 1; i <= MAX_SET_ASIDE_DIRECTORIES; i++) fs.mkdirSync(join(primary.state, `before-${i}`));
+    fs.writeFileSync(primary.at('huge'), 'x');
+    fs.truncateSync(primary.at('huge'), MAX_FILE_BYTES + 1);
+    expect(await pair.step()).to.include({ outcome: 'blocked' });
+    await pair.promote(pair.replica);
+    await primary.follow();
+    expect(fs.readdirSync(primary.path)).to.deep.equal([]);
+    expect(fs.readdirSync(primary.state, { recursive: true }).join()).to.match(
+      /before-\d+\/before-\d+\/huge/,
+    );
+  });
+
+  it('replicates ordinary files that are named like those of a SQLite database', async () => {
+    const pair = newPair();
+    await pair.promote();
+    for (const name of ['q', 'q-wal', 'q-shm']) fs.writeFileSync(pair.primary.at(name), 'upload');
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
   });
 
   it('ends the epoch if the configured link is pointed at another directory', async () => {

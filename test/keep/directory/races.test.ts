@@ -1,0 +1,151 @@
+import { expect } from 'chai';
+import { execFileSync, spawn } from 'node:child_process';
+import * as fs from 'node:fs';
+import { join } from 'node:path';
+import { FileReader } from '../../../src/keep/files/file-reader.js';
+import { stopStamp } from '../../../src/keep/files/program-files.js';
+import { WalTracker } from '../../../src/keep/files/wal-tracker.js';
+import { eventually } from '../../support/process.js';
+import { needsPython } from '../../support/python.js';
+import { usePair, type Pair } from './support.js';
+
+/** Starts a Python process, and returns a function that executes a statement in it synchronously. */
+function startProgram(pair: Pair, cleanUps: (() => void)[]): (code: string) => void {
+  const [input, output] = [join(pair.top, 'input'), join(pair.top, 'output')];
+  execFileSync('mkfifo', [input, output]);
+  const loop = `import mmap, os, sqlite3, sys
+lines, done = open(sys.argv[1]), open(sys.argv[2], 'wb', 0)
+for line in lines: exec(line); done.write(b'.')`;
+  const child = spawn('python3', ['-c', loop, input, output], { cwd: pair.primary.path, stdio: 'inherit' });
+  const [requests, responses] = [fs.openSync(input, 'w'), fs.openSync(output, 'r')];
+  pair.pids = [child.pid!];
+  cleanUps.push(
+    () => [requests, responses].forEach((fd) => fs.closeSync(fd)),
+    () => ((pair.pids = []), child.kill('SIGKILL')),
+  );
+  return (code) => {
+    fs.writeSync(requests, `${code}\n`);
+    expect(fs.readSync(responses, Buffer.alloc(1)), code).to.equal(1);
+  };
+}
+
+/** Occupies the thread, so that the capture's slice or request ends. */
+function spend(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}
+
+describe('keep, directory: writes at chosen steps of a cut', () => {
+  needsPython();
+  const cleanUps: (() => void)[] = [];
+  afterEach(() => cleanUps.splice(0).forEach((cleanUp) => cleanUp()));
+  const newPair = usePair();
+
+  /** Runs `act` once, after the next call of a method that `isMeant` accepts has returned. */
+  function after<T extends object>(
+    target: T,
+    name: keyof T,
+    act: () => void,
+    isMeant = (_: never): boolean => true,
+  ): void {
+    const method = target[name] as (...args: unknown[]) => unknown;
+    const restore = (): void => void Object.assign(target, { [name]: method });
+    function* finish(work: Generator): Generator {
+      const result: unknown = yield* work;
+      act();
+      return result;
+    }
+    cleanUps.push(restore);
+    Object.assign(target, {
+      [name](...args: unknown[]) {
+        const result = method.apply(this, args);
+        if (!isMeant(args[0] as never)) return result;
+        restore();
+        if (Symbol.iterator in Object(result)) return finish(result as Generator);
+        act();
+        return result;
+      },
+    });
+  }
+
+  it('replicates a commit whose connection closes while only checkpointed pages are being compared', async () => {
+    const pair = newPair();
+    await pair.promote();
+    const run = startProgram(pair, cleanUps);
+    run(`db = sqlite3.connect('db', isolation_level=None)`);
+    run(`db.executescript('pragma journal_mode=wal; create table a(n); create table b(n)')`);
+    for (const script of [
+      'pragma wal_checkpoint(truncate); insert into b values(0)',
+      'insert into b values(1)',
+    ]) {
+      run(`db.executescript('${script}')`);
+      await pair.cut();
+    }
+    run(`db.executescript('insert into b values(2); pragma wal_checkpoint')`);
+    // The poll makes the capture probe the database for writers again.
+    after(WalTracker.prototype, 'scan', () => {
+      setImmediate(() => void pair.poll());
+      spend(10);
+    });
+    after(WalTracker.prototype, 'checkpointed', () =>
+      run(`db.execute('insert into a values(7)'); db.close()`),
+    );
+    await pair.cut();
+    await pair.cut();
+    run(`assert sqlite3.connect('db').execute('select n from a').fetchall() == [(7,)]`);
+    run(`rows = sqlite3.connect('${await pair.exported()}/db').execute('select n from a').fetchall()`);
+    run(`open('../rows', 'w').write(str(rows))`);
+    expect(fs.readFileSync(pair.primary.at('../rows'), 'utf8')).to.equal('[(7,)]');
+  });
+
+  it('compares a mapped file again if the program was resumed and stopped between two requests', async () => {
+    const pair = newPair();
+    await pair.promote();
+    const run = startProgram(pair, cleanUps);
+    const pause = async (): Promise<void> => {
+      process.kill(pair.pids[0]!, 'SIGSTOP');
+      await eventually('the stop', () => stopStamp(pair.pids));
+    };
+    run(
+      `fd = os.open('map', os.O_RDWR | os.O_CREAT); os.write(fd, b'0'); view = mmap.mmap(fd, 1); view[0] = 49`,
+    );
+    await pair.cut();
+    await pause();
+    after(
+      FileReader.prototype,
+      'compareFile',
+      () => spend(60),
+      ({ path }: { path: string }) => path.endsWith('/map'),
+    );
+    const request = { has_output: true, paused: pair.pids, is_held: false };
+    expect(await pair.primary.service.cut(request)).to.include({ outcome: 'partial', needs_pause: true });
+    process.kill(pair.pids[0]!, 'SIGCONT');
+    run('view[0] = 50');
+    await pause();
+    let cut;
+    do cut = await pair.primary.service.cut(request);
+    while (cut.outcome !== 'complete');
+    for (const chunk of cut.chunks) pair.submit(chunk, true);
+    expect(fs.readFileSync(join(await pair.exported(), 'map'), 'utf8')).to.equal('2');
+  });
+
+  for (const [bytes, outcome] of [
+    [100_000, 'partial'],
+    [1, 'blocked'],
+  ] as const) {
+    it(`is ${outcome} after seconds in which another process adds ${bytes} bytes during each round`, async () => {
+      const pair = newPair();
+      const { primary } = pair;
+      await pair.promote();
+      fs.writeFileSync(primary.at('copy'), '');
+      const append = (): void => {
+        fs.appendFileSync(primary.at('copy'), Buffer.alloc(bytes, 1));
+        spend(60);
+        after(FileReader.prototype, 'compareFile', append);
+      };
+      after(FileReader.prototype, 'compareFile', append);
+      let cut;
+      for (let rounds = 0; rounds < 60 && cut?.outcome !== 'blocked'; rounds++) cut = await pair.step();
+      expect(cut?.outcome).to.equal(outcome);
+    });
+  }
+});
