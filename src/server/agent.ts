@@ -132,8 +132,13 @@ export class Agent extends EventEmitter<AgentEvents> {
   }
 
   /** `stop` and a removal stop a managed program first, because its last commits and responses need the node. */
-  #afterProgram(exit: () => Promise<void>): Promise<void> {
-    return this.keepers?.stopProgram()?.then(exit, exit) ?? exit();
+  async #afterProgram(exit: () => Promise<void>): Promise<void> {
+    const stopping = this.keepers?.stopProgram();
+    try {
+      if (stopping !== undefined) await stopping;
+    } finally {
+      await exit();
+    }
   }
 
   /**
