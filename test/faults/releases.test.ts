@@ -283,7 +283,8 @@ async function upgradeDirectoryCluster(
     await expectAcknowledged(last);
   });
   await expectOneVersion(machines[0].node);
-  for (const { path } of machines) expect(readdirSync(`${path}.paxosd`)).to.not.include('before-1');
+  // Each node sets its outdated files aside once, at its upgrade.
+  for (const { path } of machines) expect(readdirSync(`${path}.paxosd`)).to.not.include('before-2');
   return acknowledged;
 }
 

@@ -59,7 +59,10 @@ describeWithReleases('integration: the upgrade of --keep DIR from 0.4.0', functi
     await start(primary, '--keep-adopt');
     await Promise.all(replicas.map((machine) => start(machine)));
     expect(await request(replicas[0])).to.equal('new');
-    expect(primary.logged('keep-sends')).to.include('comparing all of');
+    await eventually(
+      'the confirmation',
+      () => primary.logged('keep-sends').includes('now have every write') || undefined,
+    );
     await primary.node.kill();
     expect(await request(replicas[0])).to.equal('new');
   });

@@ -121,7 +121,8 @@ export class Capture {
   readonly #context: RoundContext;
   readonly costs: Costs;
   #next_id: number;
-  #is_replacing: boolean;
+  /** See `CaptureOptions`. Cleared by the first commit. */
+  is_replacing: boolean;
   #running:
     | { readonly round: Round; readonly stop: string | undefined; readonly work: Work<boolean> }
     | undefined;
@@ -153,7 +154,7 @@ export class Capture {
     this.#options = options;
     this.#tree = tree;
     this.#next_id = store.table.next_id;
-    this.#is_replacing = options.is_replacing;
+    this.is_replacing = options.is_replacing;
     this.#open = new OpenFiles(tree, abilities, databases);
     this.#location = new Location(tree, options.configured_path);
     this.#access = new DirectoryAccess(tree);
@@ -183,7 +184,7 @@ export class Capture {
   /** A file that replaces the store's takes its inode, so that only the differences are sent. */
   #replacedAt({ directory, name }: Link, type: FileType): number | undefined {
     const { table } = this.#options.store;
-    const id = (this.#is_replacing && table.child(directory.id, name)) || 0;
+    const id = (this.is_replacing && table.child(directory.id, name)) || 0;
     return table.get(id)?.type === type && this.#tree.byId(id) === undefined ? id : undefined;
   }
 
@@ -441,7 +442,7 @@ export class Capture {
       if (tree.relativePath(node) === undefined) tree.forget(node, (gone) => this.#forget(gone));
     const has_staged = this.#cut?.has_staged === true;
     const needs_pause = has_staged || this.#patches.bytes >= BACKLOG_BYTES;
-    if (this.#is_replacing) this.#dropOtherNames();
+    if (this.is_replacing) this.#dropOtherNames();
     const records = [...this.#records()].concat(this.#takeData());
     // Staged bytes must be resolved by a commit, even if the directory is unchanged after all.
     if (this.#has_new_settings || (has_staged && records.length === 0))
@@ -466,7 +467,7 @@ export class Capture {
       const stored = this.#options.store.table.get(node.id)?.entries;
       if (stored !== undefined) names.set(node, new Set([...stored.keys(), ...(names.get(node) ?? [])]));
     }
-    this.#is_replacing = false;
+    this.is_replacing = false;
   }
 
   #forget(node: Node): void {

@@ -181,15 +181,10 @@ export function loadKnownFiles(known: KnownFiles, state_path: string): void {
   }
 }
 
-export function dropKnownFiles(state_path: string): void {
-  rmSync(join(state_path, 'known'), { force: true });
-}
-
 /** Empties a state directory of what another cluster, or a later state of this one, has recorded. */
 export function resetState(state_path: string): void {
   mkdirSync(state_path, { recursive: true, mode: 0o700 });
-  dropKnownFiles(state_path);
-  rmSync(join(state_path, 'marker'), { force: true });
+  for (const name of ['known', 'marker']) rmSync(join(state_path, name), { force: true });
 }
 
 /**

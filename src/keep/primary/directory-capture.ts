@@ -9,6 +9,8 @@ import type { ControlClient } from '../replica/control.js';
 /** D15: a blocked cut is reported after the first time, and causes a failover after the second. */
 const BLOCKED_REPORT_MS = 2_000;
 const BLOCKED_FAILOVER_MS = 4_000;
+/** Fewer results may be unrelated failures during one long cut. */
+const MIN_BLOCKED_RESULTS = 5;
 /** A cut that makes progress is only reported. */
 const SLOW_REPORT_MS = 5_000;
 /** A request counts as blocked after this time. A replica process that copies a large file needs seconds. */
@@ -45,7 +47,14 @@ export class DirectoryCapture {
   #requested_ms: number | undefined;
   /** What occupies the cut in progress, and since when it has been blocked. */
   #activity = '';
-  #blocked: { readonly since_ms: number; readonly reason: string; readonly is_held: boolean } | undefined;
+  #blocked:
+    | {
+        readonly since_ms: number;
+        readonly count: number;
+        readonly reason: string;
+        readonly is_held: boolean;
+      }
+    | undefined;
   /** The stages of this cut that were logged. */
   readonly #logged = new Set<'slow' | 'blocked' | 'fault'>();
   #recompared_bytes = 0;
@@ -127,12 +136,11 @@ export class DirectoryCapture {
     this.#logged.clear();
   }
 
-  /** The stages follow from a repeated result, so that one failure in a long cut causes no failover. */
   #block(reason: string, is_held: boolean, since_ms: number): void {
     const { isReplicated } = this.#options;
-    const earlier = this.#blocked?.is_held === is_held ? this.#blocked.since_ms : since_ms;
-    this.#blocked = { since_ms: earlier, reason, is_held };
-    const blocked_ms = performance.now() - earlier;
+    const earlier = this.#blocked?.is_held === is_held ? this.#blocked : { since_ms, count: 0 };
+    this.#blocked = { since_ms: earlier.since_ms, count: earlier.count + 1, reason, is_held };
+    const blocked_ms = this.#blocked.count < MIN_BLOCKED_RESULTS ? 0 : performance.now() - earlier.since_ms;
     if (blocked_ms >= BLOCKED_REPORT_MS) this.#logOnce('blocked', `withholding responses: ${reason}`);
     if (blocked_ms >= BLOCKED_FAILOVER_MS && !is_held && isReplicated())
       this.#logOnce('fault', `failing over if another node is eligible: ${reason}`);

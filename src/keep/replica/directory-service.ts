@@ -15,7 +15,6 @@ import { PinnedDatabase } from '../files/pinned-database.js';
 import { ProgramProcesses } from '../files/program-processes.js';
 import {
   addKnownFiles,
-  dropKnownFiles,
   isLegacyMarker,
   loadKnownFiles,
   MarkerKeeper,
@@ -63,6 +62,8 @@ interface Primary {
   readonly processes: ProgramProcesses;
   /** The number of chunks handed to the node. */
   chunks: number;
+  /** Whether the log has yet to accept the files that replace those of release 0.4.0. */
+  is_adopting: boolean;
   /** The events since the last cut. */
   events: number;
   /** Whether the node may skip its polls until it is notified of an event. */
@@ -186,12 +187,12 @@ export class DirectoryService implements Methods, ReplicaListener {
     mkdirSync(path, { recursive: true });
     const tree = new Tree(toBytePath(path), rulesOf(replica.store.ignore, settings));
     const last = readDirectoryMarker(state_path);
-    const is_source = settings.is_source === true && isLegacyMarker(last) && replica.epochs.has_tree === true;
-    const is_replacing = is_source && settings.is_own && is_promotion && this.#mayReplace(tree, last);
-    // If the files of a source do not reach the store, those that differ are set aside.
-    const is_own = settings.is_own && !is_source;
+    const is_adopted = settings.is_source === true && is_promotion && replica.epochs.has_tree === true;
+    const is_replacing =
+      is_adopted && settings.is_own && isLegacyMarker(last) && this.#mayReplace(tree, last);
+    // Under 0.4.0 a file could have writes that the store lacked, so none that differs is proven redundant.
+    const is_own = settings.is_own && !isLegacyMarker(last);
     if (!is_own) resetState(state_path);
-    else if (isLegacyMarker(last)) dropKnownFiles(state_path);
     const found = readDirectoryMarker(state_path);
     const earlier = found?.top === tree.root.identity ? found : undefined;
     const marker = new MarkerKeeper(state_path, tree, { journal, entry }, earlier);
@@ -267,6 +268,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       pins,
       processes,
       chunks: 0,
+      is_adopting: capture.is_replacing,
       events: 0,
       is_idle: false,
       backlog_timer: undefined,
@@ -347,6 +349,10 @@ export class DirectoryService implements Methods, ReplicaListener {
     const primary = this.#primary;
     if (replica.epochs.no < primary.chunks)
       return { outcome: 'partial', chunks: [], needs_pause: request.paused !== undefined, reason: APPLYING };
+    if (primary.is_adopting && !primary.capture.is_replacing) {
+      primary.is_adopting = false;
+      this.#log('info', 'keep-sends', 'the replicas now have every write that release 0.4.0 had missed');
+    }
     primary.events = 0;
     primary.is_idle = !request.has_output;
     const cut = await this.#guard(primary.capture.cut(request));

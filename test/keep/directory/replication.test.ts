@@ -432,6 +432,22 @@ describe('keep, directory: replication', function () {
     expect(await pair.replicated()).to.deep.equal(expected);
   });
 
+  it('sets aside a file of 0.4.0 that differs from the store, although its stamp was recorded as equal', async () => {
+    const pair = newPair();
+    const { primary } = pair;
+    fs.writeFileSync(primary.at('file'), 'acknowledged');
+    await pair.promote();
+    await pair.cut();
+    await primary.service.cut({ has_output: false, is_held: false, is_final: true });
+    await primary.service.release();
+    const legacy = { ...readDirectoryMarker(primary.state), version: undefined };
+    fs.writeFileSync(join(primary.state, 'marker'), JSON.stringify(legacy));
+    for (const { replica } of pair.machines)
+      replica.store.contents.write(replica.store.table.child(1, 'file')!, 0, Buffer.from('missed'));
+    await primary.follow();
+    expect(primary.displaced('before-1')).to.deep.equal({ file: 'acknowledged' });
+  });
+
   it('ends the epoch if the directory is replaced', async () => {
     const pair = newPair();
     await pair.promote();
