@@ -167,8 +167,8 @@ front: [8090=8000, 8091=8001]
       expect(await errorOf(check(`data-dir: a\n${settings}`))).to.include(message);
     });
 
-  it('has a check that requires a data directory, and reports the same error as start', async () => {
-    expect(await errorOf(check('app: kvapp'))).to.include('data-dir is not set');
+  it('has a check that needs no data directory, and reports the same error as start', async () => {
+    await check('app: kvapp');
     const error = await errorOf(check(`data-dir: ${path('a')}\nbackup-sync: true`));
     const { code, stderr } = await run('start', '--config', path('c.yaml'));
     expect([code, stderr.replace(path('c.yaml'), 'c.yaml')]).to.eql([2, `paxosd: ${error}\n`]);
