@@ -83,7 +83,7 @@ const command: [string, string[]] =
     : mounted(options.fileSystem, directory, [process.execPath, ...args]);
 const worker = spawn(...command, { stdio: 'inherit' });
 // The program's processes exit with their parents.
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => worker.kill('SIGKILL'));
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => worker.kill('SIGKILL'));
 try {
   await once(worker, 'close');
   process.exitCode = worker.exitCode ?? 1;

@@ -29,6 +29,8 @@ export interface Outcome {
 }
 
 const STATE = 'state';
+/** The node polls at this interval, also during a cut. */
+const POLL_INTERVAL_MS = 1_000;
 const MAX_TRACE_LINES = 20_000;
 
 /** The node's part in the capture: it requests cuts, pauses the program, and releases responses to the oracle. */
@@ -145,7 +147,11 @@ export class Primary {
     const { program } = this;
     const end_ms = performance.now() + TIMEOUT_MS;
     if (this.has_backlog) program.setPaused(true);
-    for (;;) {
+    for (let polled_ms = performance.now(); ;) {
+      if (performance.now() - polled_ms > POLL_INTERVAL_MS) {
+        await this.poll();
+        polled_ms = performance.now();
+      }
       const instant = program.now();
       const request = { has_output, paused: program.paused, is_held: false };
       this.#log(`cut ${JSON.stringify(request)}`);
