@@ -190,7 +190,10 @@ export class Round {
       const compare: Compare = (range, size, onBytes) => reader.compare(source, size, range, onBytes);
       tracker.is_current = false;
       const stats = open.mayHaveWriter(main) ? yield* tracker.scan(source.fd, compare) : undefined;
-      return stats ?? (is_cleared ? yield* compareAll(source) : undefined);
+      // Without a watch on both files, a scan proves nothing about later writes.
+      if (stats !== undefined && open.isTracked(wal)) return stats;
+      tracker.is_current = false;
+      return is_cleared ? yield* compareAll(source) : undefined;
     });
     if (open.isTracked(wal) && is_read) this.#last_wal = wal;
     if (tracker.resets > resets) tree.dirty_files.add(main);
