@@ -31,7 +31,10 @@ describe('keep, directory: obstacles on the primary', () => {
       fs.writeFileSync(primary.at('secret'), 'contents', { mode: 0 });
       expect(await pair.step()).to.include({ outcome: 'partial', needs_pause: true });
       await pair.cut();
-      expect(await pair.step(), 'the next cut').to.deep.include({ outcome: 'complete', chunks: [] });
+      const ctime = (): bigint => fs.statSync(primary.at('secret'), { bigint: true }).ctimeNs;
+      const before = ctime();
+      expect(await pair.cut(), 'the next cut').to.equal(0);
+      expect(ctime(), 'the mode is not changed again').to.equal(before);
     });
     const copy = join(await pair.exported(), 'secret');
     for (const path of [primary.at('secret'), copy]) expect(fs.statSync(path).mode & 0o777).to.equal(0);
