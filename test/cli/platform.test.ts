@@ -85,6 +85,7 @@ describe('a build from the sources without a compiler', () => {
       'package.json',
       'package-lock.json',
       'scripts/compile-schemas.js',
+      'scripts/copy-native.js',
       'scripts/make-pages.js',
     ])
       await copyFile(`${PROJECT}${file}`, path(file));
@@ -97,7 +98,7 @@ describe('a build from the sources without a compiler', () => {
     for (const folder of ['schema', 'src', 'clients', 'bench', 'test', 'tsconfig.json', 'node_modules/ajv'])
       await symlink(`${PROJECT}${folder}`, path(folder));
     const bins = Object.values(binsOf(await readFile(path('package.json'), 'utf8')));
-    for (const file of [...bins, 'dist/main.js', 'dist/pages/lab.html']) {
+    for (const file of [...bins, 'dist/main.js', 'dist/native/LICENSE.txt', 'dist/pages/lab.html']) {
       await mkdir(path(file, '..'), { recursive: true });
       await writeFile(path(file), '');
     }
@@ -106,7 +107,10 @@ describe('a build from the sources without a compiler', () => {
   it('fetches the one of the lock file for this once', async () => {
     const { code, stderr, asked } = await build();
     expect({ code, stderr }).to.eql({ code: 0, stderr: '' });
-    const [files, ...scripts] = asked;
+    const [files, native, ...scripts] = asked;
+    expect(native).to.match(
+      /^exec --yes --package=esbuild@\S+ --package=koffi@\S+ -- sh -c NODE_PATH=.* npm run --silent native$/,
+    );
     expect(files).to.match(/^exec --yes --package=esbuild@\d+\.\d+\.\d+ -- esbuild .*src\/cli\/paxosd\.ts /);
     expect(scripts).to.have.length(2);
     expect(scripts[0]).to.match(/^exec --yes --package=esbuild@\S+ -- npm run --silent bundle$/);
