@@ -38,6 +38,8 @@ describeWithReleases('integration: the upgrade of --keep DIR from 0.4.0', functi
     // Release 0.4.0 misses the overwrite once it has listed the program's processes.
     let count = 100;
     const value = await eventually('a missed write', async () => {
+      // It compares a file in full after it has seen one overwrite, so each attempt needs a new file.
+      await request(primary, 'rotate');
       const written = await request(primary, `${count++}`);
       const { size } = statSync(join(primary.path, 'log'));
       const copy = await eventually('the checkout', () => {

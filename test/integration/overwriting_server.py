@@ -1,6 +1,7 @@
 """Stores one value at the start of a large log. Release 0.4.0 replicates only the end of that file."""
 
 import os
+import shutil
 import sys
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
@@ -13,6 +14,12 @@ if os.fstat(LOG).st_size == 0:
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         value = self.path[1:].encode()
+        if value == b"rotate":
+            value = b""
+            os.replace(shutil.copy(PATH, PATH + ".new"), PATH)
+            rotated = os.open(PATH, os.O_WRONLY | os.O_APPEND)
+            os.dup2(rotated, LOG)
+            os.close(rotated)
         with open(PATH, "r+b", buffering=0) as file:
             file.write(value)
             file.seek(0)
