@@ -1,5 +1,7 @@
 import type { AgentState } from '../core/state/state.js';
+import { formatAddress } from '../core/types/address.js';
 import type { Event } from '../core/types/event.js';
+import { addressAt } from '../core/types/membership.js';
 import type { Digest } from './digest.js';
 
 /**
@@ -57,4 +59,11 @@ export interface RecordedState extends Moment {
 
 export function isEvent(step: RecordedStep): step is RecordedEvent {
   return 'event' in step;
+}
+
+/** The address that a node had when the cluster was founded or when it joined. */
+export function addressOf({ config, learner }: AgentState): string {
+  const { self, agents, joined = learner.membership } = config;
+  const address = agents[self] ?? addressAt(joined, self);
+  return address === undefined ? `member ${self + 1}` : formatAddress(address);
 }

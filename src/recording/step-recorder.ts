@@ -1,10 +1,9 @@
 import { step as stepOf } from '../core/agent.js';
 import type { AgentState } from '../core/state/state.js';
-import { formatAddress } from '../core/types/address.js';
 import type { Effect } from '../core/types/effect.js';
 import type { Event } from '../core/types/event.js';
-import { addressAt } from '../core/types/membership.js';
 import { digestOf } from './digest.js';
+import { addressOf } from './recording.js';
 import type { RecordingWriter } from './text.js';
 
 /**
@@ -47,11 +46,4 @@ export class StepRecorder {
     known.state = state;
     return known.node;
   }
-}
-
-/** The address that a node had when the cluster was founded or when it joined. */
-export function addressOf({ config, learner }: AgentState): string {
-  const { self, agents, joined = learner.membership } = config;
-  const address = agents[self] ?? addressAt(joined, self);
-  return address === undefined ? `member ${self + 1}` : formatAddress(address);
 }

@@ -1,18 +1,39 @@
 import { ownRound } from '../core/liveness/election.js';
+import type { AgentState } from '../core/state/state.js';
 import type { Event } from '../core/types/event.js';
-import { entry as entryOf } from '../core/types/ids.js';
+import { entry as entryOf, type Entry } from '../core/types/ids.js';
 import { entryOfKey } from '../core/types/pending-action.js';
+import type { Clock } from '../driver/clock.js';
+import type { Identity } from '../journal/identity.js';
+import type { ResponseDigests } from '../journal/response-digests.js';
+import type { Application } from './app/application.js';
+import type { CallTarget } from './calls/target.js';
+import type { AgentOptions } from './common/options.js';
 import { AlarmScheduler } from './time/alarm-scheduler.js';
 import { callKey } from './calls/call-key.js';
 import { Calls } from './calls/calls.js';
 import { afterTimeout, drawHex } from './common/platform.js';
 import { ClusterName } from './members/cluster-name.js';
 import type { Peers } from './members/peers.js';
-import type { Recovered } from './recovery.js';
 import type { AlarmsStatus } from './time/format.js';
 import { MAX_PENDING_BYTES } from './time/pending-limit.js';
 import { limitedLog, type Log } from '../common/logging.js';
 import { Timekeeper } from './time/timekeeper.js';
+
+export interface SchedulerOptions {
+  readonly options: AgentOptions;
+  readonly state: AgentState;
+  readonly identity: Identity;
+  readonly application: Application;
+  /** The programs that the application may call, by name. */
+  readonly programs: ReadonlyMap<string, CallTarget>;
+  /** Digests of the responses that clients received. */
+  readonly record: ResponseDigests;
+  /** Entries below this index existed before the first start of a release that records this index. */
+  readonly earlier: Entry;
+  readonly clock: Clock;
+  readonly log: Log;
+}
 
 /**
  * Provides the cluster time, alarms and outbound calls to an application that requests them (spec.md, "Time"
@@ -27,7 +48,7 @@ export class Scheduler {
   #is_full = false;
 
   constructor(
-    { options, state, identity, application, programs, record, earlier, clock, log }: Recovered,
+    { options, state, identity, application, programs, record, earlier, clock, log }: SchedulerOptions,
     peers: () => Pick<Peers, 'whyNotAll'>,
     dispatch: (event: Event) => void,
   ) {

@@ -2,7 +2,7 @@ import { step as stepOf } from '../../core/agent.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Effect } from '../../core/types/effect.js';
 import type { Event } from '../../core/types/event.js';
-import { addressOf } from '../../recording/step-recorder.js';
+import { addressOf } from '../../recording/recording.js';
 import { RecordingWriter } from '../../recording/text.js';
 import { VERSION } from '../common/version.js';
 import { copyState } from './copy-state.js';
