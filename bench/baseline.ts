@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { closeSync, fdatasyncSync, fsyncSync, openSync, rmSync, writeSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { Histogram, type LatencySummary } from '../src/cli/load/histogram.js';
+import { Histogram, type LatencySummary } from '../tools/load/histogram.js';
 import type { EchoPorts } from './echo.js';
 import { LOOPBACK } from './paths.js';
 import { spread } from './stats.js';

@@ -1,4 +1,4 @@
-import type { LoadPlan, LoadResult } from '../src/cli/load/plan.js';
+import type { LoadPlan, LoadResult } from '../tools/load/plan.js';
 import {
   clusterCpu,
   type BenchCluster,

@@ -1,6 +1,6 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import type { LoadPlan, LoadResult, LoadSample } from '../src/cli/load/plan.js';
+import type { LoadPlan, LoadResult, LoadSample } from '../tools/load/plan.js';
 import type { GeneratorCommand, Reply } from './load.js';
 import { benchProgram } from './paths.js';
 import { BenchError } from './wait.js';

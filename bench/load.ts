@@ -1,6 +1,6 @@
 /** An IPC command for the load generator process, which runs one load at a time. */
-import { Load } from '../src/cli/load/load.js';
-import type { LoadPlan } from '../src/cli/load/plan.js';
+import { Load } from '../tools/load/load.js';
+import type { LoadPlan } from '../tools/load/plan.js';
 
 export type GeneratorCommand =
   | { readonly order: 'run'; readonly call: number; readonly plan: LoadPlan }

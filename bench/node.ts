@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline';
 import type { Address, AgentStatus } from '../src/index.js';
 import type { Credentials } from '../src/keys/credentials.js';
 import { fetchStatus } from '../src/cli/commands/http-status.js';
-import { sharedNow_ms } from '../src/cli/load/load.js';
+import { sharedNow_ms } from '../tools/load/load.js';
 import { endWithBench } from './children.js';
 import { PAXOSD } from './paths.js';
 import { BenchError } from './wait.js';

@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { sharedNow_ms } from '../src/cli/load/load.js';
+import { sharedNow_ms } from '../tools/load/load.js';
 import { BenchCluster } from './cluster.js';
 import type { Context, LongHistory, Measure } from './context.js';
 import { EchoProcess } from './echo-process.js';

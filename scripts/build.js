@@ -24,7 +24,7 @@ const { scripts, bin } = read('package.json');
 /** The fingerprints of each step's inputs. Deleting `dist` resets them. */
 const FINGERPRINTS = 'dist/.built.json';
 
-const PROGRAM = ['src', 'clients/typescript'];
+const PROGRAM = ['src', 'tools', 'clients/typescript'];
 
 /** The scripts of package.json that form the build, with their inputs and one output. */
 const STEPS = {
@@ -33,7 +33,7 @@ const STEPS = {
   scan: { reads: ['src/wire/bytes/scan.wat', 'scripts/compile-scan.js'], makes: 'dist/scan.cjs' },
   native: { reads: ['scripts/copy-native.js'], makes: 'dist/native/LICENSE.txt' },
   bundle: { reads: PROGRAM, makes: 'dist/main.js' },
-  pages: { reads: ['src', 'scripts/make-pages.js'], makes: 'dist/pages/lab.html' },
+  pages: { reads: ['src', 'tools', 'scripts/make-pages.js'], makes: 'dist/pages/lab.html' },
   manual: { reads: [...PROGRAM, 'package.json', 'scripts/make-manual.js'], makes: 'dist/paxosd.1' },
 };
 

@@ -1,15 +1,17 @@
 /**
- * Inlines the bundled script and style of each page in `src/pages` into one self-contained file in
+ * Inlines the bundled script and style of each page into one self-contained file in
  * `dist/pages`. Its Content Security Policy allows only that script, and connections only to its own origin.
  */
 import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 
 const BUNDLES = 'dist/pages/bundles';
 
+const SOURCES = { live: 'src/pages/live', lab: 'tools/lab/page' };
+
 const hashOf = (text) => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
 
-for (const name of readdirSync(BUNDLES)) {
+for (const [name, source] of Object.entries(SOURCES)) {
   const script = readFileSync(`${BUNDLES}/${name}/main.js`, 'utf8').trimEnd();
   const style = readFileSync(`${BUNDLES}/${name}/main.css`, 'utf8').trimEnd();
   const policy = [
@@ -31,10 +33,10 @@ for (const name of readdirSync(BUNDLES)) {
   ];
   const page = parts.reduce(
     (text, [tag, make]) => {
-      if (!text.includes(tag)) throw new Error(`src/pages/${name}/page.html has no ${tag}`);
+      if (!text.includes(tag)) throw new Error(`${source}/page.html has no ${tag}`);
       return text.replace(tag, make);
     },
-    readFileSync(`src/pages/${name}/page.html`, 'utf8'),
+    readFileSync(`${source}/page.html`, 'utf8'),
   );
   writeFileSync(`dist/pages/${name}.html`, page);
 }

@@ -1,5 +1,5 @@
-import type { LatencySummary } from '../../src/cli/load/histogram.js';
-import type { LoadResult } from '../../src/cli/load/plan.js';
+import type { LatencySummary } from '../../tools/load/histogram.js';
+import type { LoadResult } from '../../tools/load/plan.js';
 import type { BenchCluster } from '../cluster.js';
 import { closedLoop, measureLoad, PIPELINED, errorSummary, VALUE_BYTES, warmCluster } from '../context.js';
 import type { Context, Measure } from '../context.js';

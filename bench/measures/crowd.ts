@@ -1,6 +1,6 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { addressName } from '../../src/cli/load/plan.js';
+import { addressName } from '../../tools/load/plan.js';
 import { endWithBench } from '../children.js';
 import type { Context, Measure } from '../context.js';
 import type { CrowdArgs, Waits } from '../crowd.js';

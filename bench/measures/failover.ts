@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
-import { sharedNow_ms, TIMELINE_BUCKET_MS } from '../../src/cli/load/load.js';
-import type { LoadResult } from '../../src/cli/load/plan.js';
+import { sharedNow_ms, TIMELINE_BUCKET_MS } from '../../tools/load/load.js';
+import type { LoadResult } from '../../tools/load/plan.js';
 import type { BenchCluster } from '../cluster.js';
 import { closedLoop, errorSummary, type Context, type Measure } from '../context.js';
 import { lineChart } from '../plot.js';

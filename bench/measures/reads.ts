@@ -1,4 +1,4 @@
-import type { LoadPlan } from '../../src/cli/load/plan.js';
+import type { LoadPlan } from '../../tools/load/plan.js';
 import type { BenchCluster } from '../cluster.js';
 import {
   closedLoop,

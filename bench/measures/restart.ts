@@ -1,4 +1,4 @@
-import { sharedNow_ms } from '../../src/cli/load/load.js';
+import { sharedNow_ms } from '../../tools/load/load.js';
 import type { Measure } from '../context.js';
 import { figure, over } from '../stats.js';
 import { until } from '../wait.js';

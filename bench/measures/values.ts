@@ -1,4 +1,4 @@
-import { maxValueBytes } from '../../src/cli/load/lines.js';
+import { maxValueBytes } from '../../tools/load/lines.js';
 import { MAX_VALUE_COST } from '../../src/core/types/limits.js';
 import {
   closedLoop,

@@ -4,7 +4,7 @@ import { createWriteStream } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { LatencySummary } from '../../src/cli/load/histogram.js';
+import type { LatencySummary } from '../../tools/load/histogram.js';
 import { endWithBench } from '../children.js';
 import { LOOPBACK } from '../paths.js';
 import { freePorts } from '../ports.js';

@@ -1,4 +1,4 @@
-import type { LatencySummary } from '../../src/cli/load/histogram.js';
+import type { LatencySummary } from '../../tools/load/histogram.js';
 import type { Context } from '../context.js';
 
 /** A closed-loop load on another system. */

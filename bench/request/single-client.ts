@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { getTemplate, helloLine, putTemplate } from '../../src/cli/load/lines.js';
+import { getTemplate, helloLine, putTemplate } from '../../tools/load/lines.js';
 import type { Address } from '../../src/index.js';
 import { BenchError } from '../wait.js';
 import { now_us } from './trace-events.js';

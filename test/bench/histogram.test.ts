@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { Histogram } from '../../src/cli/load/histogram.js';
+import { Histogram } from '../../tools/load/histogram.js';
 
 const durations = fc.array(fc.integer({ min: 0, max: 2 ** 31 - 1 }), { minLength: 1, maxLength: 200 });
 

@@ -9,7 +9,7 @@ import {
   parseMessage,
   putTemplate,
   ResponseReader,
-} from '../../src/cli/load/lines.js';
+} from '../../tools/load/lines.js';
 
 type Seen = number | string;
 

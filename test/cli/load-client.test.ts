@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { LoadClient } from '../../src/cli/load/client.js';
-import { putTemplate } from '../../src/cli/load/lines.js';
+import { LoadClient } from '../../tools/load/client.js';
+import { putTemplate } from '../../tools/load/lines.js';
 import { FakeNode } from '../clients/fake-node.js';
 
 describe('a client of a load', () => {

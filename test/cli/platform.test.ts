@@ -95,7 +95,16 @@ describe('a build from the sources without a compiler', () => {
       `import fs from 'node:fs'; fs.writeFileSync('dist/paxosd.1', '');`,
     );
     await mkdir(path('node_modules'));
-    for (const folder of ['schema', 'src', 'clients', 'bench', 'test', 'tsconfig.json', 'node_modules/ajv'])
+    for (const folder of [
+      'schema',
+      'src',
+      'tools',
+      'clients',
+      'bench',
+      'test',
+      'tsconfig.json',
+      'node_modules/ajv',
+    ])
       await symlink(`${PROJECT}${folder}`, path(folder));
     const bins = Object.values(binsOf(await readFile(path('package.json'), 'utf8')));
     for (const file of [...bins, 'dist/main.js', 'dist/native/LICENSE.txt', 'dist/pages/lab.html']) {

@@ -30,7 +30,7 @@ describe('code base, citations', () => {
 
   it('of spec.md name existing headings', () => {
     const known = headings(read('spec.md'));
-    const files = ['src', 'test', 'clients', 'examples'].flatMap((folder) =>
+    const files = ['src', 'tools', 'test', 'clients', 'examples'].flatMap((folder) =>
       filesBelow(folder, '.ts', '.py', '.go', '.rs', '.txt', '.md'),
     );
     const wrong = files

@@ -79,7 +79,7 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
     'recorder',
   ],
   'src/pages': ['common', 'lab', 'live'],
-  'src/conform': ['common', 'harness', 'clients', 'apps', 'agents'],
+  'tools/conform': ['common', 'harness', 'clients', 'apps', 'agents'],
   'src/cli': ['arguments', 'terminal', 'config', 'manual', 'cluster', 'load', 'commands'],
 };
 
@@ -201,7 +201,7 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
   });
 
   it('of the conformance suite use only the types of the core', () => {
-    const files = sources.filter((file) => file.startsWith('src/conform/'));
+    const files = sources.filter((file) => file.startsWith('tools/conform/'));
     expect(files).to.not.be.empty;
     const seen = files.flatMap((file) => importsOf(file).map(({ target }) => target));
     expect(seen.filter((target) => /^src\/core\/(?!types\/)/.test(target))).to.deep.equal([]);

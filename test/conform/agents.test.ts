@@ -1,6 +1,6 @@
 import { build } from 'esbuild';
-import { AgentSuite } from '../../src/conform/agents/role.js';
-import { AGENT_CHECKS, agentSuite } from '../../src/conform/agents/suite.js';
+import { AgentSuite } from '../../tools/conform/agents/role.js';
+import { AGENT_CHECKS, agentSuite } from '../../tools/conform/agents/suite.js';
 import type { Mutant } from '../../src/core/types/mutants.js';
 import { EVERY, some } from '../faults/support/mode.js';
 import { isOnPath } from '../support/process.js';

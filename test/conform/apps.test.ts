@@ -1,4 +1,4 @@
-import { appSuite } from '../../src/conform/apps/suite.js';
+import { appSuite } from '../../tools/conform/apps/suite.js';
 import { describeLanguage } from '../clients/languages.js';
 import { EVERY, some } from '../faults/support/mode.js';
 import { PROJECT } from '../support/project.js';

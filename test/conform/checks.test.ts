@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { AGENT_CHECKS } from '../../src/conform/agents/suite.js';
-import { APP_CHECKS } from '../../src/conform/apps/checks.js';
-import { CLIENT_CHECKS } from '../../src/conform/clients/checks.js';
-import { CLAUSES } from '../../src/conform/common/clauses.js';
+import { AGENT_CHECKS } from '../../tools/conform/agents/suite.js';
+import { APP_CHECKS } from '../../tools/conform/apps/checks.js';
+import { CLIENT_CHECKS } from '../../tools/conform/clients/checks.js';
+import { CLAUSES } from '../../tools/conform/common/clauses.js';
 import { read } from '../codebase/source-files.js';
 
 describe('the checks of paxosd conform', () => {

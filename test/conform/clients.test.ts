@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { clientSuite } from '../../src/conform/clients/suite.js';
-import { run } from '../../src/conform/run.js';
+import { clientSuite } from '../../tools/conform/clients/suite.js';
+import { run } from '../../tools/conform/run.js';
 import { describeLanguage } from '../clients/languages.js';
 import { some } from '../faults/support/mode.js';
 import {

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { run } from '../../src/conform/run.js';
-import type { Harness, Suite } from '../../src/conform/harness/suite.js';
-import type { Check } from '../../src/conform/common/check.js';
-import type { Clause } from '../../src/conform/common/clauses.js';
+import { run } from '../../tools/conform/run.js';
+import type { Harness, Suite } from '../../tools/conform/harness/suite.js';
+import type { Check } from '../../tools/conform/common/check.js';
+import type { Clause } from '../../tools/conform/common/clauses.js';
 import { LANGUAGES } from '../clients/languages.js';
 import { some } from '../faults/support/mode.js';
 import { PROJECT } from '../support/project.js';

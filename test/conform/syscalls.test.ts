@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { callsIn, isFlushed } from '../../src/conform/agents/syscalls.js';
+import { callsIn, isFlushed } from '../../tools/conform/agents/syscalls.js';
 
 const OPENED = (flags: string): string =>
   `7 openat(AT_FDCWD</data>, "journal", O_WRONLY|O_CREAT|${flags}O_CLOEXEC, 0666) = 21</data/journal>`;

@@ -7,7 +7,7 @@ import { Bag, USUAL, type Odds } from '../support/bag.js';
 import { HealedWorld } from '../support/healed.js';
 import { ask, hello } from '../support/make.js';
 import { SeededRandom } from '../support/random.js';
-import type { CoreNode } from '../../src/lab/core-node.js';
+import type { CoreNode } from '../../tools/lab/core-node.js';
 
 /** Long enough for the longest back-off, a few tries, and catching up. */
 const HEALING_MS = 30_000;

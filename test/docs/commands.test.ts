@@ -1,9 +1,8 @@
-import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect } from 'chai';
 import type { Command } from 'commander';
 import { createProgram } from '../../src/cli/program.js';
 import { commandsVia } from '../../src/server/members/commands.js';
+import { filesBelow } from '../codebase/source-files.js';
 import { faultOf } from '../support/command-lines.js';
 import { codeBlocks, codeSpans, markdownFiles, readText, withoutCodeBlocks } from './markdown.js';
 
@@ -31,11 +30,13 @@ function examplesOf(command: Command): string[] {
 
 /** The commands in a file's messages, each with all combinations of sample values. */
 function commandsInMessages(file: string): string[][] {
-  const source = readText(join('src', file));
+  const source = readText(file);
   const told = [...source.matchAll(/(["'])paxosd ([a-z][^"'`\n]*)\1/g)].map(
     ([, , words = '']) => `paxosd ${words}`,
   );
-  const about = file.startsWith('server') ? [...source.matchAll(/command\(([`'])(.+?)\1\)/g)] : [];
+  const about = /^src\/(server|app|cluster)\//.test(file)
+    ? [...source.matchAll(/command\(([`'])(.+?)\1\)/g)]
+    : [];
   const asked = about.map(([, , words = '']) => commandsVia('10.0.0.1:7001', true)(words));
   return [...told, ...asked].map(fillings);
 }
@@ -74,9 +75,7 @@ describe('documented commands', () => {
   });
 
   it('in messages exist', async () => {
-    const files = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((file) =>
-      file.endsWith('.ts'),
-    );
+    const files = ['src', 'tools'].flatMap((folder) => filesBelow(folder, '.ts'));
     const said = files.flatMap(commandsInMessages);
     expect(said.length).to.be.above(40);
     for (const lines of said) {

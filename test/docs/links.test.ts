@@ -23,7 +23,7 @@ function filesBelow(folder: string): string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true }).map((entry) => entry.name);
 }
 
-const SOURCE_FOLDERS = ['src', 'schema', 'clients', 'examples', 'bench', 'scripts', 'docs'];
+const SOURCE_FOLDERS = ['src', 'tools', 'schema', 'clients', 'examples', 'bench', 'scripts', 'docs'];
 const SOURCE_ENDINGS = '.ts .tsx .js .py .go .rs .java .sh .json .yaml .txt .service'.split(' ');
 
 /** The citations in a comment or message that name no page or no heading, as in `docs/a.md#b` or `docs/a.md, "B"`. */
@@ -79,12 +79,13 @@ describe('the documentation', () => {
     it(`${file} names source files that exist`, () => {
       const names = new Set([
         ...filesBelow('src'),
+        ...filesBelow('tools'),
         ...filesBelow('clients'),
         ...filesBelow('test'),
         ...filesBelow('examples'),
       ]);
       const spans = codeSpans(readText(file));
-      const paths = spans.filter((span) => /^(src|clients|schema|test|docs)\/[\w./-]+$/.test(span));
+      const paths = spans.filter((span) => /^(src|tools|clients|schema|test|docs)\/[\w./-]+$/.test(span));
       expect(paths.filter((path) => !existsSync(path))).to.deep.equal([]);
       const bare = spans.filter((span) => /^[\w-]+\.ts$/.test(span));
       expect(bare.filter((name) => !names.has(basename(name)))).to.deep.equal([]);

@@ -8,7 +8,7 @@ export const LEVELS = ['debug', 'info', 'warn', 'error', 'fatal'];
 export type LogCall = readonly [code: string, level: string];
 
 /** These modules do not write to a node's log. */
-const NOT_IN_A_NODE = /^src\/(conform|lab|pages)\//;
+const NOT_IN_A_NODE = /^src\/pages\//;
 
 /** Codes that reach a log call through a variable, and the level of that call. */
 const INDIRECT: readonly LogCall[] = [

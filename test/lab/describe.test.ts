@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Laboratory } from '../../src/lab/laboratory.js';
+import { Laboratory } from '../../tools/lab/laboratory.js';
 
 /** What a client is told when these things happen at a node that is a cluster by itself. */
 function told(cluster: string, ...commands: readonly string[]): string[] {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { labelsFor } from '../../src/lab/labels.js';
+import { labelsFor } from '../../tools/lab/labels.js';
 
 const labelled = (...texts: string[]): string[] => texts.map(labelsFor(texts));
 

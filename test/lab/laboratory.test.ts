@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Laboratory } from '../../src/lab/laboratory.js';
+import { Laboratory } from '../../tools/lab/laboratory.js';
 
 const FREE = '> cluster 3\n> start all\n';
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Playback } from '../../src/lab/playback.js';
+import { Playback } from '../../tools/lab/playback.js';
 import { readRecording } from '../../src/recording/text.js';
 import { generatePlan } from '../simulator/generate-plan.js';
 import { record } from '../recording/support.js';

@@ -5,7 +5,7 @@ import type { Plan } from '../simulator/world/plan.js';
 import { simulate, type RunResult } from '../simulator/simulation.js';
 import { Bag, USUAL } from '../support/bag.js';
 import { SeededRandom } from '../support/random.js';
-import { Scenario } from '../../src/lab/scenario.js';
+import { Scenario } from '../../tools/lab/scenario.js';
 import { urlOf } from '../support/project.js';
 
 /**

@@ -10,7 +10,7 @@ import type { Event } from '../../src/core/types/event.js';
 import { agentIndex, clientId, connectionId, entry, requestNumber, round } from '../../src/core/types/ids.js';
 import { isPeerMessage, MessageType, type Message, type PeerMessage } from '../../src/core/types/message.js';
 import { pack, type Packed } from '../../src/recording/pack.js';
-import { StepRecorder } from '../../src/recording/step-recorder.js';
+import { StepRecorder } from '../../tools/replay/step-recorder.js';
 import { readRecording, RecordingError, RecordingWriter, writeRecording } from '../../src/recording/text.js';
 import { unpack } from '../../src/recording/unpack.js';
 import { generatePlan } from '../simulator/generate-plan.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { Scenario } from '../../src/lab/scenario.js';
+import { Scenario } from '../../tools/lab/scenario.js';
 import { PROJECT } from '../support/project.js';
 
 /**
@@ -13,7 +13,7 @@ import { PROJECT } from '../support/project.js';
 const FOLDERS = {
   scenarios: `${PROJECT}test/scenarios`,
   // What the laboratory tells, with what becomes of it.
-  'lessons of the laboratory': `${PROJECT}src/pages/lab/lessons`,
+  'lessons of the laboratory': `${PROJECT}tools/lab/page/lessons`,
 };
 
 /** The text as it would read if everything under each command were written down afresh. */

@@ -1,6 +1,6 @@
 import { closeSync, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { Command, InvalidArgumentError } from 'commander';
-import { StepRecorder } from '../../src/recording/step-recorder.js';
+import { StepRecorder } from '../../tools/replay/step-recorder.js';
 import { RecordingWriter } from '../../src/recording/text.js';
 import { serveLaboratory } from '../../src/server/http/laboratory.js';
 import { VERSION } from '../../src/server/common/version.js';

@@ -1,5 +1,5 @@
 import { indexOf } from '../../src/core/types/membership.js';
-import type { StepRecorder } from '../../src/recording/step-recorder.js';
+import type { StepRecorder } from '../../tools/replay/step-recorder.js';
 import { Nemesis } from './nemesis.js';
 import { Operator } from './operator.js';
 import { Alarms } from './checkers/alarms.js';

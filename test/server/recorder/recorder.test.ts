@@ -6,7 +6,7 @@ import { newAgent } from '../../../src/core/agent.js';
 import { DEFAULT_TIMES, type AgentState } from '../../../src/core/state/state.js';
 import { agentIndex, position } from '../../../src/core/types/ids.js';
 import { withMutant } from '../../../src/core/types/mutants.js';
-import { Replay } from '../../../src/recording/replay.js';
+import { Replay } from '../../../tools/replay/replay.js';
 import { readRecording, writeRecording } from '../../../src/recording/text.js';
 import { newRedaction } from '../../../src/recording/redact.js';
 import { FlightRecorder } from '../../../src/server/recorder/flight-recorder.js';

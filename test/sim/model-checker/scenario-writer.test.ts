@@ -4,8 +4,8 @@ import { ModelChecker } from '../../simulator/model-checker/model-checker.js';
 import type { Action } from '../../simulator/model-checker/local.js';
 import { SHIPPED } from '../../simulator/model-checker/protocol.js';
 import { ScenarioWriter } from '../../simulator/model-checker/scenario-writer.js';
-import { showDecree } from '../../../src/lab/scenario-text.js';
-import { Scenario } from '../../../src/lab/scenario.js';
+import { showDecree } from '../../../tools/lab/scenario-text.js';
+import { Scenario } from '../../../tools/lab/scenario.js';
 import { some } from '../../faults/support/mode.js';
 
 function kindOf(explorer: ModelChecker, action: Action): string {

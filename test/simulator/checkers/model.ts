@@ -1,7 +1,7 @@
 import { isNoOp, type Decree } from '../../../src/core/types/decree.js';
 import { MAX_NUMBERS_PER_SESSION, MAX_SESSIONS } from '../../../src/core/types/limits.js';
 import { textOf } from '../../../src/core/types/value.js';
-import type { ApplicationEntry } from '../../../src/lab/generations.js';
+import type { ApplicationEntry } from '../../../tools/lab/generations.js';
 import { mustHold } from '../report/failure.js';
 import type { Alarms } from './alarms.js';
 import { ExpectedResponses } from './expected-responses.js';

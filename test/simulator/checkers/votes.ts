@@ -4,7 +4,7 @@ import type { JournalRecord } from '../../../src/core/types/record.js';
 import { textOf } from '../../../src/core/types/value.js';
 import { mustHold } from '../report/failure.js';
 import { DurableRecords } from './compaction.js';
-import { Generations, type ApplicationEntry } from '../../../src/lab/generations.js';
+import { Generations, type ApplicationEntry } from '../../../tools/lab/generations.js';
 import type { Electorate } from '../../../src/core/types/membership.js';
 
 /** A node's durable state, derived from its records independently of the core. */

@@ -2,7 +2,7 @@ import type { ConfigurationEntry } from '../../../src/core/types/configuration.j
 import type { AgentIndex } from '../../../src/core/types/ids.js';
 import { indexOf, type Member } from '../../../src/core/types/membership.js';
 import { DEFAULT_TIMES, type AgentConfig, type AgentState } from '../../../src/core/state/state.js';
-import { beginWith } from '../../../src/lab/members.js';
+import { beginWith } from '../../../tools/lab/members.js';
 import type { Bounds } from './bounds.js';
 import type { Action } from './local.js';
 

@@ -1,5 +1,5 @@
 import type { AgentIndex, Entry } from '../../../src/core/types/ids.js';
-import { Generations } from '../../../src/lab/generations.js';
+import { Generations } from '../../../tools/lab/generations.js';
 import type { Item, Slot } from './items.js';
 
 /** A leadership term and its voters. */

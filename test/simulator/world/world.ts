@@ -3,7 +3,7 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import { compareAddresses, type Address } from '../../../src/core/types/address.js';
 import type { Effect } from '../../../src/core/types/effect.js';
 import type { Event } from '../../../src/core/types/event.js';
-import type { StepRecorder } from '../../../src/recording/step-recorder.js';
+import type { StepRecorder } from '../../../tools/replay/step-recorder.js';
 import type { Checker } from '../checkers/checker.js';
 import type { Counters } from '../report/counters.js';
 import type { Trace } from '../report/trace.js';

@@ -1,0 +1,116 @@
+import type { ClientReply } from '../../src/core/types/effect.js';
+import type { ErrorCode } from '../../src/core/types/errors.js';
+import { MessageType } from '../../src/core/types/message.js';
+import { textOf } from '../../src/core/types/value.js';
+
+/** Errors after which the client retries. */
+const AGAIN: readonly ErrorCode[] = ['leadership-lost', 'no-leader', 'overloaded', 'timeout'];
+
+/** A request whose outcome is not known yet. */
+export interface PendingRequest {
+  readonly no: number;
+  readonly value: string;
+  /** Whether it was sent on the current connection. */
+  sent: boolean;
+}
+
+/**
+ * A simulated client. It outlives its connections and retries with the same session id and request number.
+ */
+export interface LabClient {
+  readonly name: string;
+  /** The agent that it is connected to, if any. */
+  at: number | undefined;
+  /** The agent of its most recent connection. */
+  last: number;
+  /** The connection id at that agent. */
+  connection: number;
+  /** The session id, or 0 without a session. */
+  id: number;
+  /** The highest request number used. */
+  no: number;
+  /** Oldest first. */
+  asked: PendingRequest[];
+  /** The port from the last redirect. */
+  elsewhere: string | undefined;
+  /** Received responses, by entry. */
+  readonly told: Map<number, string>;
+}
+
+/** A scenario's clients, by name. */
+export class Clients {
+  readonly #all = new Map<string, LabClient>();
+  #connections = 0;
+
+  get all(): readonly LabClient[] {
+    return [...this.#all.values()];
+  }
+
+  get(name: string): LabClient | undefined {
+    return this.#all.get(name);
+  }
+
+  /** Returns the named client, creating it and connecting it to `agent` if necessary. */
+  at(name: string, agent: number): LabClient {
+    const known = this.#all.get(name);
+    if (known?.at === agent) return known;
+    const connection = ++this.#connections;
+    const fresh = { at: agent, last: agent, connection, elsewhere: undefined };
+    const client = known ?? { ...fresh, name, id: 0, no: 0, asked: [], told: new Map() };
+    Object.assign(client, fresh);
+    for (const asked of client.asked) asked.sent = false;
+    this.#all.set(name, client);
+    return client;
+  }
+
+  on(agent: number, connection: number): LabClient | undefined {
+    return this.all.find((one) => one.at === agent && one.connection === connection);
+  }
+
+  /** Drops all connections to an agent. */
+  lose(agent: number): void {
+    for (const one of this.#all.values()) if (one.at === agent) one.at = undefined;
+  }
+
+  /** Closes a client's connection and abandons its requests. */
+  close(client: LabClient): void {
+    client.at = undefined;
+    client.asked = [];
+  }
+
+  onRequest(client: LabClient, no: number, value: string): void {
+    client.no = Math.max(client.no, no);
+    const again = client.asked.find((one) => one.no === no);
+    if (again === undefined) client.asked.push({ no, value, sent: true });
+    else again.sent = true;
+  }
+
+  onReply(agent: number, connection: number, message: ClientReply): void {
+    const client = this.on(agent, connection);
+    if (client === undefined) return;
+    switch (message.type) {
+      case MessageType.ClientConn:
+        client.id = message.request.id;
+        return;
+      case MessageType.ClientRedirect:
+        client.elsewhere = message.leaderport;
+        return;
+      case MessageType.ClientResponse:
+        if (message.read !== true) client.told.set(message.entry, textOf(message.value));
+        client.asked = client.asked.filter(({ no }) => no !== message.request.no);
+        return;
+      case MessageType.Error:
+        return refused(client, message.request.no, message.error);
+      default:
+        return;
+    }
+  }
+}
+
+/** Handles an Error. A retry with the same number reveals the request's outcome. */
+function refused(client: LabClient, no: number, error: string): void {
+  const asked = client.asked.find((one) => one.no === no);
+  if (asked === undefined) return;
+  if (AGAIN.some((code) => error.startsWith(`${code}:`))) asked.sent = false;
+  else client.asked = client.asked.filter((one) => one !== asked);
+}

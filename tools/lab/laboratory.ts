@@ -1,0 +1,315 @@
+import { entry as entryOf } from '../../src/core/types/ids.js';
+import { tokenize } from './command.js';
+import { InvariantError } from '../../src/core/state/invariants.js';
+import { ScenarioError, UnsafeError } from './errors.js';
+import { nodeViewOf, type NodeView } from './node-view.js';
+import { AGENTS } from './names.js';
+import type { Packet } from './network.js';
+import { showDecree } from './scenario-text.js';
+import { Scenario, type Passed } from './scenario.js';
+import { explain, describeEffects, describeAction, type Violation } from './describe.js';
+import { parseScenarioFile, formatScenarioFile, type Step, type ScenarioFile } from './scenario-file.js';
+import { EventQueue } from './event-queue.js';
+import type { View } from './view.js';
+
+/** Size limit for a scenario, since the page opens untrusted texts and links. */
+export const MAX_TEXT_LENGTH = 1_000_000;
+
+/** Commands that select messages in transit. */
+const PACKET_COMMANDS: ReadonlySet<string> = new Set(['deliver', 'drop', 'duplicate', 'hold', 'copy']);
+
+/** Maximum number of timers without a visible effect that one step skips. */
+const MAX_SILENT = 50;
+
+/** Commands that only print. The laboratory omits them because it displays all state. */
+const PRINT_COMMANDS: ReadonlySet<string> = new Set(['state', 'chosen', 'network', 'timers']);
+
+/**
+ * A scenario that can be stepped in both directions and branched. Its state derives entirely from its
+ * commands, so stepping back replays a shorter prefix.
+ */
+export class Laboratory implements View {
+  readonly names = AGENTS;
+  #script: ScenarioFile;
+  #at = 0;
+  #scenario = new Scenario();
+  #events = new EventQueue();
+  #shown: string[][] = [];
+  /** The agents and the number of violations before the last command. */
+  #before: { agents: readonly NodeView[]; broken: number } = { agents: [], broken: 0 };
+  /** The original script and the position at which the user branched off. */
+  #branch_point: { script: ScenarioFile; at: number } | undefined;
+
+  constructor(text: string) {
+    if (text.length > MAX_TEXT_LENGTH)
+      throw new ScenarioError(`the scenario is longer than ${MAX_TEXT_LENGTH} characters`);
+    this.#script = withoutPrintCommands(parseScenarioFile(text));
+    const verbs = this.#script.steps.map(({ command }) => tokenize(command)[0]);
+    if (verbs.find((verb) => verb !== 'mistake') !== 'cluster')
+      throw new ScenarioError('a scenario must begin with a cluster command, such as "> cluster 3"');
+  }
+
+  get script(): ScenarioFile {
+    return this.#script;
+  }
+
+  /** Number of executed commands. */
+  get at(): number {
+    return this.#at;
+  }
+
+  get scenario(): Scenario {
+    return this.#scenario;
+  }
+
+  get agents(): readonly NodeView[] {
+    return this.#scenario.nodes.map((node) => nodeViewOf(node));
+  }
+
+  /** The agents before the last command. */
+  get before(): readonly NodeView[] {
+    return this.#before.agents;
+  }
+
+  /** The violations caused by the last command. */
+  get violations(): readonly Violation[] {
+    return this.#scenario.broken.slice(this.#before.broken).map(explain);
+  }
+
+  get breaks(): readonly number[] {
+    return this.#shown.flatMap((lines, i) =>
+      lines.some((line) => line.startsWith('BROKEN: ')) ? [i + 1] : [],
+    );
+  }
+
+  /** The effects of the last command, as sentences. */
+  get news(): readonly string[] {
+    const lines = describeEffects(this.#scenario.passed, this.#before.agents, this.agents);
+    const verb = tokenize(this.#script.steps[this.#at - 1]?.command ?? '')[0] ?? '';
+    return lines.length === 0 ? describeAction(verb) : lines;
+  }
+
+  /** Whether the lesson is waiting for the reader to run this command. */
+  isWanted(command: string): boolean {
+    return this.ahead?.yours === true && this.#meaning(this.ahead.command) === this.#meaning(command);
+  }
+
+  get length(): number {
+    return this.#script.steps.length;
+  }
+
+  get now_ms(): number {
+    return this.#events.now_ms;
+  }
+
+  get packets(): readonly Packet[] {
+    return this.#scenario.network.transit;
+  }
+
+  get cuts(): ReadonlySet<string> {
+    return this.#scenario.network.cuts;
+  }
+
+  get passed(): readonly Passed[] {
+    return this.#scenario.passed;
+  }
+
+  chosenAt(entry: number): string | undefined {
+    const chosen = this.#scenario.chosen.get(entryOf(entry));
+    return chosen && showDecree(chosen.decree);
+  }
+
+  /** The transcript of each executed command. */
+  get shown(): readonly (readonly string[])[] {
+    return this.#shown;
+  }
+
+  /** The entire script, including commands not yet executed. */
+  get text(): string {
+    return formatScenarioFile(this.#script);
+  }
+
+  /** Whether the cluster is idle except for heartbeats. */
+  get isQuiet(): boolean {
+    const { nodes, network, clients } = this.#scenario;
+    const up = nodes.filter((node) => node.up);
+    const [first] = up;
+    return (
+      this.ahead === undefined &&
+      network.transit.length === 0 &&
+      clients.all.every(({ asked }) => asked.length === 0) &&
+      up.filter(({ state }) => state.proposer.reign !== undefined).length === 1 &&
+      up.every(({ paused, state }) => !paused && state.learner.committed === first?.state.learner.committed)
+    );
+  }
+
+  /** Whether the user has branched off the opened script. */
+  get hasBranched(): boolean {
+    return this.#branch_point !== undefined;
+  }
+
+  /** Whether the opened script was completed, regardless of later commands. */
+  get isOver(): boolean {
+    const { script, at } = this.#branch_point ?? { script: this.#script, at: this.#at };
+    return at === script.steps.length;
+  }
+
+  /** The next scripted step, if any. */
+  get ahead(): Step | undefined {
+    return this.#script.steps[this.#at];
+  }
+
+  /** The most recent prose at this position. */
+  get prose(): string {
+    const { steps, end } = this.#script;
+    if (this.ahead === undefined && end !== '') return end;
+    return steps.slice(0, this.#at + 1).findLast(({ prose }) => prose !== '')?.prose ?? '';
+  }
+
+  /**
+   * Runs a command, branching off the script unless it is the next step. Throws a `ScenarioError` if it is
+   * invalid.
+   */
+  do(command: string): void {
+    const { ahead } = this;
+    const isNext = ahead !== undefined && this.#meaning(ahead.command) === this.#meaning(command);
+    // The reader may choose the value of a client request.
+    const isOwn = command.startsWith('client');
+    const told: Step = isNext ? ahead : { command, prose: '', yours: false };
+    const step = isOwn ? { ...told, command } : told;
+    this.#run(step);
+    const at = this.#at - 1;
+    const { steps, end } = this.#script;
+    if (isNext) {
+      this.#script = { steps: steps.with(at, step), end };
+      return;
+    }
+    if (end !== '' || steps.slice(at).some(({ prose }) => prose !== ''))
+      this.#branch_point ??= { script: this.#script, at };
+    this.#script = { steps: [...steps.slice(0, at), step], end: '' };
+  }
+
+  /**
+   * Advances to the next visible change, using the script or, after its end, the event queue. Returns false
+   * if nothing was left to run.
+   */
+  forward(): boolean {
+    if (this.ahead !== undefined) {
+      const shouldContinue = (): boolean =>
+        this.#isSilent(this.#at - 1) && this.ahead?.prose === '' && !this.ahead.yours;
+      do this.#run(this.ahead);
+      while (shouldContinue());
+      return true;
+    }
+    for (let i = 0; i < MAX_SILENT; i++) {
+      const due = this.#events.next(this.#scenario);
+      if (due === undefined) return i > 0;
+      this.do(due.command);
+      if (!this.#isSilent(this.#at - 1)) return true;
+    }
+    return true;
+  }
+
+  /** Steps back to the previous visible change. */
+  back(): void {
+    let at = this.#at - 1;
+    while (at > 0 && this.#isSilent(at - 1) && this.#script.steps[at]?.prose === '') at--;
+    this.goTo(at);
+  }
+
+  /** Most timers expire without any effect. */
+  #isSilent(at: number): boolean {
+    return this.#shown[at]?.length === 0 && this.#script.steps[at]?.command.startsWith('timer') === true;
+  }
+
+  /** Moves to the state after `at` commands. */
+  goTo(at: number): void {
+    const wanted = Math.max(0, Math.min(at, this.#script.steps.length));
+    if (wanted < this.#at) {
+      this.#reset();
+    }
+    for (const step of this.#script.steps.slice(this.#at, wanted)) this.#run(step, this.#at === wanted - 1);
+  }
+
+  #reset(): void {
+    this.#at = 0;
+    this.#scenario = new Scenario();
+    this.#events = new EventQueue();
+    this.#shown = [];
+    this.#before = { agents: [], broken: 0 };
+  }
+
+  /** Returns to the script at the position where the user branched off. */
+  returnToScript(): void {
+    if (this.#branch_point === undefined) return;
+    const { script, at } = this.#branch_point;
+    this.#branch_point = undefined;
+    this.goTo(0);
+    this.#script = script;
+    this.goTo(at);
+  }
+
+  /** Formats the executed commands and their transcripts as a scenario. */
+  write(): string {
+    const steps = this.#script.steps.slice(0, this.#at);
+    const end = this.#at === this.#script.steps.length ? this.#script.end : '';
+    return formatScenarioFile({ steps, end }, (_step, i) => this.#shown[i] ?? []);
+  }
+
+  /** `is_seen` is false for intermediate steps, whose previous state need not be captured. */
+  #run(step: Step, is_seen = true): void {
+    const due = this.#events.next(this.#scenario);
+    const isDue =
+      due !== undefined &&
+      (due.command === step.command || this.#meaning(due.command) === this.#meaning(step.command));
+    this.#before = { agents: is_seen ? this.agents : [], broken: this.#scenario.broken.length };
+    let shown: string[];
+    try {
+      shown = this.#scenario.run(step.command);
+    } catch (error) {
+      // With no mutant enabled, a violation is a real bug. It is displayed in the same way.
+      if (!(error instanceof UnsafeError || error instanceof InvariantError)) throw this.#undo(step, error);
+      shown = [`BROKEN: ${error.message}`];
+    }
+    this.#events.follow(this.#scenario, isDue ? due : undefined);
+    this.#shown.push(shown);
+    this.#at++;
+  }
+
+  /** Restores the previous state, because an invalid command may have been partly executed. */
+  #undo({ command }: Step, error: unknown): ScenarioError {
+    const { at } = this;
+    this.#reset();
+    this.goTo(at);
+    const what = error instanceof Error ? error.message : String(error);
+    return new ScenarioError(`"> ${command}": ${what}`, { cause: error });
+  }
+
+  /** Normalizes a command, so that different selectors for the same messages compare equal. */
+  #meaning(command: string): string {
+    const [verb = '', ...words] = tokenize(command);
+    // The reader may choose the value of a client request.
+    if (verb === 'client') return [verb, ...words.filter((word) => !word.startsWith('value='))].join(' ');
+    if (!PACKET_COMMANDS.has(verb) || words[0] === 'all') return [verb, ...words].join(' ');
+    try {
+      const end = words.indexOf('as');
+      const packets = this.#scenario.network.matching(words.slice(0, end < 0 ? undefined : end));
+      return `${verb} ${packets.map(({ no }) => no).join()}`;
+    } catch {
+      return command;
+    }
+  }
+}
+
+/** Removes the commands that only print, keeping their prose. */
+function withoutPrintCommands({ steps, end }: ScenarioFile): ScenarioFile {
+  const doing: Step[] = [];
+  let prose: string[] = [];
+  for (const step of steps) {
+    if (step.prose !== '') prose.push(step.prose);
+    if (PRINT_COMMANDS.has(tokenize(step.command)[0] ?? '')) continue;
+    doing.push({ ...step, prose: prose.join('\n') });
+    prose = [];
+  }
+  return { steps: doing, end: [...prose, ...(end === '' ? [] : [end])].join('\n') };
+}
