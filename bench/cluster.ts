@@ -1,7 +1,7 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Address, AgentStatus } from '../src/index.js';
-import type { AppPlace } from '../src/server/common/options.js';
+import type { AppPlace } from '../src/cluster/common/options.js';
 import { BenchNode } from './node.js';
 import { makeKey, type BenchKey } from './key.js';
 import { LOOPBACK } from './paths.js';

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { packageFolder } from '../src/server/common/version.js';
+import { packageFolder } from '../src/cluster/common/version.js';
 
 /** The package directory. */
 export const PROJECT = packageFolder();

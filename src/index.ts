@@ -19,9 +19,9 @@ export { JournalError, type JournalErrorCode } from './journal/journal-error.js'
 export { ListenError } from './net/common/listen-error.js';
 export type { ListenerLimits } from './net/clients/client-listener.js';
 export type { Log, LogDetails, LogLevel } from './common/logging.js';
-export type { AppSummary } from './server/app/app-summary.js';
+export type { AppSummary } from './app/runtime/app-summary.js';
 export { Agent, createAgent, type AgentEvents } from './server/agent.js';
-export { createLogger, logThrough } from './server/common/log.js';
-export { membersFrom, OptionError, parseAddress, type AgentOptions } from './server/common/options.js';
+export { createLogger, logThrough } from './cluster/common/log.js';
+export { membersFrom, OptionError, parseAddress, type AgentOptions } from './cluster/common/options.js';
 export type { AgentStatus, PeerStatus } from './server/monitoring/status.js';
-export { VERSION } from './server/common/version.js';
+export { VERSION } from './cluster/common/version.js';

@@ -16,7 +16,7 @@ import { quorumSize } from '../core/types/quorum.js';
 import type { Predecessor } from '../journal/identity.js';
 import { JournalError } from '../journal/journal-error.js';
 import { disk } from '../journal/storage.js';
-import { needsKey, writeKeyMarker } from '../server/common/security.js';
+import { needsKey, writeKeyMarker } from '../cluster/common/security.js';
 import { copySnapshotFiles, entryOfName } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
 import { startWarning, type RecoverySource } from './recovery-source.js';

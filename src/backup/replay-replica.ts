@@ -3,8 +3,8 @@ import { join, resolve } from 'node:path';
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 import { entry as entryOf } from '../core/types/ids.js';
-import { AppProgram } from '../server/app/runner/app-program.js';
-import { aboutReplica } from '../server/members/program-status.js';
+import { AppProgram } from '../app/runtime/runner/app-program.js';
+import { aboutReplica } from '../cluster/members/program-status.js';
 import type { RecoverySource } from './recovery-source.js';
 import { newProcess, runUntilDone, sourceOf, stateIn } from './rehearsal.js';
 

@@ -4,10 +4,10 @@ import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises'
 import { describeError } from '../common/errors.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
-import { OptionError } from '../server/common/options.js';
-import { afterTimeout } from '../server/common/platform.js';
-import type { ProgramCondition, ProgramReport } from '../server/members/program-status.js';
-import type { ReplicationPeers } from '../server/members/replication-peers.js';
+import { OptionError } from '../cluster/common/options.js';
+import { afterTimeout } from '../cluster/common/platform.js';
+import type { ProgramCondition, ProgramReport } from '../cluster/members/program-status.js';
+import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
 import { Poller } from './common/poller.js';
 import { admission } from './exec/admission.js';
 import { ExecServer } from './exec/server.js';

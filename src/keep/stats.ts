@@ -1,6 +1,6 @@
 import { Durations } from '../common/durations.js';
 import type { Log } from '../common/logging.js';
-import type { HeldBack, ProgramReport } from '../server/members/program-status.js';
+import type { HeldBack, ProgramReport } from '../cluster/members/program-status.js';
 import { replicaBytes } from './replica/replica.js';
 
 /** The recent latencies cover between one and two such windows. */

@@ -15,21 +15,21 @@ import {
 } from '../net/clients/client-listener.js';
 import type { Counters } from '../common/counters.js';
 import type { Log } from '../common/logging.js';
-import type { Application } from './app/application.js';
-import type { SentResponses } from './app/divergence/sent-responses.js';
-import { answerFor, asksForAnswer, asksForDigests, digestsFor } from './app/divergence/digests.js';
+import type { Application } from '../app/runtime/application.js';
+import type { SentResponses } from '../app/runtime/divergence/sent-responses.js';
+import { answerFor, asksForAnswer, asksForDigests, digestsFor } from '../app/runtime/divergence/digests.js';
 import type { Driver } from '../driver/driver.js';
 import type { Watches } from '../driver/watches.js';
-import { peerAddress } from './common/listening.js';
-import { listOf } from './common/member-lists.js';
-import { acceptsDone, type AgentOptions } from './common/options.js';
-import type { ReplicationPeers } from './members/replication-peers.js';
-import type { Members } from './members/members.js';
-import { isMembersRequest, MemberRequests, type EntryDecisions } from './members/member-requests.js';
-import type { Peers } from './members/peers.js';
+import { peerAddress } from '../cluster/common/listening.js';
+import { listOf } from '../cluster/common/member-lists.js';
+import { acceptsDone, type AgentOptions } from '../cluster/common/options.js';
+import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
+import type { Members } from '../cluster/members/members.js';
+import { isMembersRequest, MemberRequests, type EntryDecisions } from '../cluster/members/member-requests.js';
+import type { Peers } from '../cluster/members/peers.js';
 import { joined, MessageWriter, type Encoded } from '../wire/bytes/message-writer.js';
-import { asNewWrite } from './time/pending-limit.js';
-import type { Security } from './common/security.js';
+import { asNewWrite } from '../app/time/pending-limit.js';
+import type { Security } from '../cluster/common/security.js';
 
 export interface ClientPortOptions {
   readonly options: AgentOptions;

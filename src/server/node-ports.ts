@@ -7,9 +7,9 @@ import type { AgentSocket } from '../net/agents/agent-socket.js';
 import { probePort } from '../net/common/probe-port.js';
 import type { LocalEndpoint } from '../net/common/hosts.js';
 import { fetchLog, fetchTimeouts } from '../net/log/fetch-log.js';
-import { afterTimeout } from './common/platform.js';
-import { peerAddress } from './common/listening.js';
-import { listOf } from './common/member-lists.js';
+import { afterTimeout } from '../cluster/common/platform.js';
+import { peerAddress } from '../cluster/common/listening.js';
+import { listOf } from '../cluster/common/member-lists.js';
 
 /** Placeholder address on which connections fail. */
 const NOWHERE: Address = { address: '127.0.0.1', port: '1' };

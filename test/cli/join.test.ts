@@ -8,7 +8,7 @@ import { ownAddress, type LocalNetwork } from '../../src/cli/commands/own-addres
 import { sharedStartFlags, startArguments } from '../../src/cli/commands/start-line.js';
 import { createProgram } from '../../src/cli/program.js';
 import { formatAddress, parseAddress } from '../../src/index.js';
-import type { MemberList } from '../../src/server/members/member-list.js';
+import type { MemberList } from '../../src/cluster/members/member-list.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually, type Program } from '../support/process.js';

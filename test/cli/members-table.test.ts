@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { membersText } from '../../src/cli/terminal/members-table.js';
-import type { MemberList, MemberStatus } from '../../src/server/members/member-list.js';
+import type { MemberList, MemberStatus } from '../../src/cluster/members/member-list.js';
 
 /** What is said below the table of a cluster whose members run these versions; undefined: one that says none. */
 function below(versions: readonly (string | undefined)[], silent?: number): string[] {

@@ -21,8 +21,8 @@ import { asTyped } from '../../src/cli/terminal/shell.js';
 import { DEFAULT_TIMES } from '../../src/core/state/state.js';
 import { SEGMENT_BYTES } from '../../src/journal/segment.js';
 import { RECORD_BYTES } from '../../src/server/recorder/flight-recorder.js';
-import { SNAPSHOT_LOG_BYTES } from '../../src/server/snapshots/snapshot-scheduler.js';
-import { MAX_PENDING_BYTES } from '../../src/server/time/pending-limit.js';
+import { SNAPSHOT_LOG_BYTES } from '../../src/cluster/snapshots/snapshot-scheduler.js';
+import { MAX_PENDING_BYTES } from '../../src/app/time/pending-limit.js';
 import { DEFAULT_LISTENER_LIMITS } from '../../src/net/clients/client-listener.js';
 import { formatAddress, JournalError, OptionError, parseAddress, type Address } from '../../src/index.js';
 

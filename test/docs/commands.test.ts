@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { Command } from 'commander';
 import { createProgram } from '../../src/cli/program.js';
-import { commandsVia } from '../../src/server/members/commands.js';
+import { commandsVia } from '../../src/cluster/members/commands.js';
 import { filesBelow } from '../codebase/source-files.js';
 import { faultOf } from '../support/command-lines.js';
 import { codeBlocks, codeSpans, markdownFiles, readText, withoutCodeBlocks } from './markdown.js';

@@ -6,7 +6,7 @@ import type { Journal } from '../../src/journal/journal.js';
 import { limitedLog } from '../../src/common/logging.js';
 import { Clock } from '../../src/driver/clock.js';
 import { Driver, MAX_EVENTS_PER_STEP } from '../../src/driver/driver.js';
-import { afterTimeout } from '../../src/server/common/platform.js';
+import { afterTimeout } from '../../src/cluster/common/platform.js';
 import { acceptRequest, agent, config, decree, heartbeat, prepare } from '../support/make.js';
 
 /** A driver on a disk that hangs: what is appended waits, and is as many bytes as the test says. */

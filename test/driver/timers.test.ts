@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { TimerName } from '../../src/core/types/event.js';
 import { Timers } from '../../src/driver/timers.js';
-import { afterTimeout } from '../../src/server/common/platform.js';
+import { afterTimeout } from '../../src/cluster/common/platform.js';
 import { eventually } from '../support/process.js';
 
 /** Timers on a clock that the test moves; the platform's own timers only make them look at it. */

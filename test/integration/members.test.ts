@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { rename } from 'node:fs/promises';
-import type { MemberList } from '../../src/server/members/member-list.js';
+import type { MemberList } from '../../src/cluster/members/member-list.js';
 import type { Cluster } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually, paxosd, Program } from '../support/process.js';

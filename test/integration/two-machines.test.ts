@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { openStore } from '../../src/backup/store/open-store.js';
 import { readIdentity } from '../../src/journal/identity.js';
-import type { MemberList, PairStatus } from '../../src/server/members/member-list.js';
+import type { MemberList, PairStatus } from '../../src/cluster/members/member-list.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';

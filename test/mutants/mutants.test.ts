@@ -183,10 +183,10 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   claim_ignores_pending_change: 'test/sim/model-checker/tiebreaker.test.ts',
   claim_drops_accepted: 'test/sim/model-checker/tiebreaker.test.ts',
   claim_term_adds_voter: 'test/sim/model-checker/tiebreaker.test.ts',
-  claim_timeout_is_success: 'test/server/tiebreaker/claim.test.ts',
-  claim_without_flags: 'test/server/tiebreaker/claim.test.ts',
-  flag_read_first: 'test/server/tiebreaker/claim.test.ts',
-  claim_unconditional: 'test/server/tiebreaker/claim.test.ts',
+  claim_timeout_is_success: 'test/cluster/tiebreaker/claim.test.ts',
+  claim_without_flags: 'test/cluster/tiebreaker/claim.test.ts',
+  flag_read_first: 'test/cluster/tiebreaker/claim.test.ts',
+  claim_unconditional: 'test/cluster/tiebreaker/claim.test.ts',
   claim_deleted: 'test/sim/pair.test.ts',
   spent_claim_stays: 'test/sim/pair.test.ts',
   sole_voter_must_be_armed: 'test/sim/pair.test.ts',
@@ -201,8 +201,8 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   version_taken_in_between: 'test/core/versions.test.ts',
   snapshot_names_no_version: 'test/core/versions.test.ts',
   members_forget_version: 'test/core/versions.test.ts',
-  waiting_saves: 'test/server/app/application.test.ts',
-  state_on_one_disk: 'test/server/upgrade/cutover.test.ts',
+  waiting_saves: 'test/app/runtime/application.test.ts',
+  state_on_one_disk: 'test/app/upgrade/cutover.test.ts',
 };
 
 /** What the table says of it: what it breaks, or where that is seen. */

@@ -3,7 +3,7 @@ import { Command, InvalidArgumentError } from 'commander';
 import { StepRecorder } from '../../tools/replay/step-recorder.js';
 import { RecordingWriter } from '../../src/recording/text.js';
 import { serveLaboratory } from '../../src/server/http/laboratory.js';
-import { VERSION } from '../../src/server/common/version.js';
+import { VERSION } from '../../src/cluster/common/version.js';
 import { commit } from './commit.js';
 import { generatePlan } from './generate-plan.js';
 import { Counters, SOMETIMES, unseen } from './report/counters.js';

@@ -3,8 +3,8 @@ import fc from 'fast-check';
 import { checksumOfBlocks, RunningChecksum } from '../../src/common/block-checksum.js';
 import { describeError } from '../../src/common/errors.js';
 import { entry } from '../../src/core/types/ids.js';
-import { SnapshotRepair } from '../../src/server/snapshots/snapshot-repair.js';
-import { SnapshotTransfer } from '../../src/server/snapshots/snapshot-transfer.js';
+import { SnapshotRepair } from '../../src/cluster/snapshots/snapshot-repair.js';
+import { SnapshotTransfer } from '../../src/cluster/snapshots/snapshot-transfer.js';
 import { appPath, objectsPath } from '../../src/snapshots/files.js';
 import type { ObjectRequest, ObjectSource } from '../../src/snapshots/object-download.js';
 import {

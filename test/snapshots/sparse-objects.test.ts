@@ -6,7 +6,7 @@ import { checksumOfBlocks } from '../../src/common/block-checksum.js';
 import { describeError } from '../../src/common/errors.js';
 import { entry } from '../../src/core/types/ids.js';
 import { disk } from '../../src/journal/storage.js';
-import { SnapshotTransfer } from '../../src/server/snapshots/snapshot-transfer.js';
+import { SnapshotTransfer } from '../../src/cluster/snapshots/snapshot-transfer.js';
 import { copySnapshotFiles, objectsPath } from '../../src/snapshots/files.js';
 import type { ObjectSource } from '../../src/snapshots/object-download.js';
 import { formatObjectList, objectName, type SnapshotObject } from '../../src/snapshots/objects.js';

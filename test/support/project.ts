@@ -1,4 +1,4 @@
-import { packageFolder } from '../../src/server/common/version.js';
+import { packageFolder } from '../../src/cluster/common/version.js';
 
 /** The project's folder, with a slash: tests run from `dist/`, or from their sources. */
 export const PROJECT = `${packageFolder()}/`;

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect } from 'chai';
-import type { MemberList } from '../../src/server/members/member-list.js';
+import type { MemberList } from '../../src/cluster/members/member-list.js';
 import type { Cluster, TestNode } from './cluster.js';
 import { runToEnd } from './process.js';
 

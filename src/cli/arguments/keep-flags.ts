@@ -23,7 +23,7 @@ import {
 } from './supervision-flags.js';
 import { hasReplicated } from '../../keep/program/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
-import { proxyConnections } from '../../server/common/descriptors.js';
+import { proxyConnections } from '../../cluster/common/descriptors.js';
 
 /**
  * The entry cache and the flight recorder are smaller than for an application, because a program has only one

@@ -2,8 +2,8 @@ import { Option, type Command } from 'commander';
 import type { AgentOptions, ListenerLimits } from '../../index.js';
 import { ROLES } from '../../keys/roles.js';
 import { DEFAULT_LISTENER_LIMITS } from '../../net/clients/listener-options.js';
-import { CALL, CALL_ONCE, readCall } from '../../server/calls/programs.js';
-import { APP_PLACES, parseAppVersion } from '../../server/common/options.js';
+import { CALL, CALL_ONCE, readCall } from '../../app/calls/programs.js';
+import { APP_PLACES, parseAppVersion } from '../../cluster/common/options.js';
 import { wholeNumber } from './values.js';
 
 /**

@@ -1,4 +1,4 @@
-import { DRAIN_TIMEOUT_MS } from '../../server/calls/calls.js';
+import { DRAIN_TIMEOUT_MS } from '../../app/calls/calls.js';
 import type { NodeFlags } from '../arguments/node-flags.js';
 import { programStop_ms } from '../arguments/supervision-flags.js';
 import { Exit } from '../terminal/failure.js';

@@ -3,9 +3,9 @@ import { isatty } from 'node:tty';
 import { Option, type Command } from 'commander';
 import { MAX_AGENTS } from '../../core/types/limits.js';
 import { formatAddress, OptionError } from '../../index.js';
-import { needsKey } from '../../server/common/security.js';
-import { levelFrom } from '../../server/common/log.js';
-import { standardError } from '../../server/common/output.js';
+import { needsKey } from '../../cluster/common/security.js';
+import { levelFrom } from '../../cluster/common/log.js';
+import { standardError } from '../../cluster/common/output.js';
 import {
   planNodes,
   prepareDirectories,

@@ -15,8 +15,8 @@ import {
   type NotPrimary,
 } from '../../keep/exec/protocol.js';
 import { readCredentials } from '../../keys/credentials.js';
-import { standardError } from '../../server/common/output.js';
-import { MAX_SWITCHOVER_MS } from '../../server/members/switchover.js';
+import { standardError } from '../../cluster/common/output.js';
+import { MAX_SWITCHOVER_MS } from '../../cluster/members/switchover.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { onStopSignals } from '../terminal/signals.js';
 import { requestMembers } from './members-request.js';

@@ -9,7 +9,7 @@ import { identityPath } from '../../journal/segment.js';
 import { ownCredentials, type Credentials } from '../../keys/credentials.js';
 import { readKeyring } from '../../keys/key-file.js';
 import { listenError } from '../../net/common/listen-error.js';
-import type { MemberList } from '../../server/members/member-list.js';
+import type { MemberList } from '../../cluster/members/member-list.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { asTyped } from '../terminal/shell.js';
 import { requestMembers, type MembersResponse } from './members-request.js';

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import { describeError } from '../../common/errors.js';
-import { readHeaders } from '../../server/calls/headers.js';
-import { post } from '../../server/calls/post.js';
-import { readUrl, type Service } from '../../server/calls/service.js';
-import { OptionError } from '../../server/common/options.js';
-import { standardError } from '../../server/common/output.js';
+import { readHeaders } from '../../app/calls/headers.js';
+import { post } from '../../app/calls/post.js';
+import { readUrl, type Service } from '../../app/calls/service.js';
+import { OptionError } from '../../cluster/common/options.js';
+import { standardError } from '../../cluster/common/output.js';
 import { CommandFailure, Exit } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 

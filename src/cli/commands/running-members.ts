@@ -2,7 +2,7 @@ import { lookup } from 'node:dns/promises';
 import { formatAddress, readAddress, sameAddress, type Address } from '../../core/types/address.js';
 import type { Membership } from '../../core/types/membership.js';
 import type { Credentials } from '../../keys/credentials.js';
-import type { MemberList } from '../../server/members/member-list.js';
+import type { MemberList } from '../../cluster/members/member-list.js';
 import { requestMembers } from './members-request.js';
 
 /** A running node responds within milliseconds. Addresses are probed concurrently, and lost machines often drop packets silently. */

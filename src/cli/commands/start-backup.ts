@@ -15,7 +15,7 @@ import { OptionError, type Address, type Log } from '../../index.js';
 import { initialise, readIdentity } from '../../journal/identity.js';
 import { identityPath } from '../../journal/segment.js';
 import { readBackupNote, writeBackupNote } from '../../server/backup/note.js';
-import type { BackupOptions } from '../../server/common/backup-options.js';
+import type { BackupOptions } from '../../cluster/common/backup-options.js';
 import { reachableMembers } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { scratchParent, withBackup } from './backup-source.js';

@@ -12,12 +12,12 @@ import {
 } from '../../index.js';
 import { commandOptions } from '../../keep/program/supervisor.js';
 import { checkCommand } from '../../process/app-command.js';
-import { commandOf } from '../../server/app/runner/app-program.js';
-import { parseCalls } from '../../server/calls/programs.js';
+import { commandOf } from '../../app/runtime/runner/app-program.js';
+import { parseCalls } from '../../app/calls/programs.js';
 import { checkOptions } from '../../server/check-options.js';
-import { levelFrom } from '../../server/common/log.js';
-import { standardError } from '../../server/common/output.js';
-import { aboutReplica } from '../../server/members/program-status.js';
+import { levelFrom } from '../../cluster/common/log.js';
+import { standardError } from '../../cluster/common/output.js';
+import { aboutReplica } from '../../cluster/members/program-status.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
 import { configureHeap } from '../../common/heap.js';
 import { addBackupFlags, backupOptions, type BackupFlags } from '../arguments/backup-flags.js';

@@ -3,11 +3,11 @@ import {
   pairText,
   type MemberList,
   type MemberStatus,
-} from '../../server/members/member-list.js';
-import { list as listed } from '../../server/members/plan.js';
-import { commandsVia } from '../../server/members/commands.js';
-import { conditionText } from '../../server/members/program-status.js';
-import { versionLines } from '../../server/members/version-lines.js';
+} from '../../cluster/members/member-list.js';
+import { list as listed } from '../../cluster/members/plan.js';
+import { commandsVia } from '../../cluster/members/commands.js';
+import { conditionText } from '../../cluster/members/program-status.js';
+import { versionLines } from '../../cluster/members/version-lines.js';
 import { agoText } from './ago.js';
 import { table } from './status-table.js';
 

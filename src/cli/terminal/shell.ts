@@ -1,7 +1,7 @@
 import { realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { CLIENT_VARIABLE } from '../../keys/credentials.js';
-import { packageFolder } from '../../server/common/version.js';
+import { packageFolder } from '../../cluster/common/version.js';
 
 /** Path of the built executable, to be run with `process.execPath`. */
 export const SCRIPT = join(packageFolder(), 'dist/src/cli/paxosd.js');

@@ -1,12 +1,12 @@
 import type { AgentStatus, AppSummary, PeerStatus } from '../../index.js';
 import { backupText } from '../../server/backup/status.js';
-import { callsText } from '../../server/calls/format.js';
-import { conditionText, type KeptStatus } from '../../server/members/program-status.js';
+import { callsText } from '../../app/calls/format.js';
+import { conditionText, type KeptStatus } from '../../cluster/members/program-status.js';
 import { printable } from '../../common/logging.js';
-import { alarmsText, NO_ALARMS } from '../../server/time/format.js';
+import { alarmsText, NO_ALARMS } from '../../app/time/format.js';
 import { agoText } from './ago.js';
 import { amountText, sizeText, taskOf } from './task.js';
-import { pairText } from '../../server/members/member-list.js';
+import { pairText } from '../../cluster/members/member-list.js';
 
 const NODE_HEADINGS = [
   'NODE',

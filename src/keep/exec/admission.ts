@@ -1,5 +1,5 @@
 import { formatAddress } from '../../core/types/address.js';
-import type { ReplicationPeers } from '../../server/members/replication-peers.js';
+import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
 import type { ProgramState } from '../primary/state-machine.js';
 import type { Admission } from './session.js';
 

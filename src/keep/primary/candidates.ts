@@ -1,7 +1,7 @@
 import type { Log } from '../../common/logging.js';
 import { formatAddress } from '../../core/types/address.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import type { ReplicationMember, ReplicationPeers } from '../../server/members/replication-peers.js';
+import type { ReplicationMember, ReplicationPeers } from '../../cluster/members/replication-peers.js';
 import type { Epochs } from '../common/log-entries.js';
 import type { Upstream } from '../proxy/router.js';
 import { timeoutsFor, type Member } from './state-machine.js';

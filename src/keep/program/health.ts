@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Log } from '../../common/logging.js';
-import type { ProgramCondition } from '../../server/members/program-status.js';
+import type { ProgramCondition } from '../../cluster/members/program-status.js';
 import { describeProcesses, isStopped, processesWithOpen } from '../common/processes.js';
 import { isListening } from '../proxy/dial.js';
 import { HealthCheck } from './health-check.js';

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, statfsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { OptionError } from '../../server/common/options.js';
+import { OptionError } from '../../cluster/common/options.js';
 import { MAX_FILES } from '../common/log-entries.js';
 import { isWithin } from '../files/paths.js';
 import { mountPointsIn, resolveLinks } from '../sqlite/paths.js';

@@ -10,7 +10,7 @@ import type { FilePosition } from '../sqlite/wal-reader.js';
 import { ensureDirectory, markerPath, MarkerWriter, openLocked, type Marker } from './marker.js';
 import { bytesWithJournals, discardedPath, removeDatabase, setAsidePaths } from './set-aside.js';
 import { WorkingFile } from './working-file.js';
-import type { SetAside } from '../../server/members/program-status.js';
+import type { SetAside } from '../../cluster/members/program-status.js';
 
 /** On a replica, an unknown database is moved aside once it has been unchanged for this long. */
 const QUIET_MS = 3_000;

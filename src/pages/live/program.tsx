@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import type { KeptView } from '../../server/monitoring/cluster-view.js';
-import type { ProgramCondition } from '../../server/members/program-status.js';
+import type { ProgramCondition } from '../../cluster/members/program-status.js';
 import { duration, number, size, span } from './format.js';
 
 const CONDITIONS: Readonly<Record<ProgramCondition, string>> = {

@@ -4,7 +4,7 @@ import type { AgentState } from '../../core/state/state.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { memberAt } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
-import type { AgentOptions } from '../common/options.js';
+import type { AgentOptions } from '../../cluster/common/options.js';
 import type { BackupProblem } from './status.js';
 
 /** The backup flags on which all members must agree, because any of them may lead. */

@@ -18,7 +18,7 @@ import { spareBytes } from './disk-space.js';
 import { UploadLag } from './lag.js';
 import { MemberSettings } from './member-settings.js';
 import { readBackupNote, writeBackupNote, type BackupNote } from './note.js';
-import type { BackupOptions } from '../common/backup-options.js';
+import type { BackupOptions } from '../../cluster/common/backup-options.js';
 import { VERIFICATION_DIRECTORY, type BackupProgress, type UploaderReport } from './protocol.js';
 import { DAY_MS, spanText, TIMELINE_PROBLEMS, type BackupProblem, type BackupStatus } from './status.js';
 import { timestampEntry } from './timestamp.js';

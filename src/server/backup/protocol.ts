@@ -1,7 +1,7 @@
 /** The interface between a node and its uploader process (docs/explanation/continuous-backup.md). */
 import type { RequestCounts } from '../../backup/store/object-store.js';
 import type { Predecessor } from '../../journal/identity.js';
-import type { BackupOptions } from '../common/backup-options.js';
+import type { BackupOptions } from '../../cluster/common/backup-options.js';
 
 /** The uploader's temporary files, in the data directory. */
 export const VERIFICATION_DIRECTORY = 'backup-verification';

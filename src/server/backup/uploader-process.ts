@@ -2,7 +2,7 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { storeEnvironment } from '../../backup/store/credentials.js';
 import { describeError } from '../../common/errors.js';
-import { packageFolder } from '../common/version.js';
+import { packageFolder } from '../../cluster/common/version.js';
 import type {
   NodeMessage,
   UploaderMessage,

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Address } from '../../core/types/address.js';
-import { packageFolder } from '../common/version.js';
+import { packageFolder } from '../../cluster/common/version.js';
 import { json, type Routes } from './routes.js';
 import { serveHttp } from './server.js';
 

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { packageFolder } from '../common/version.js';
+import { packageFolder } from '../../cluster/common/version.js';
 import { forStrangers } from '../monitoring/readiness.js';
 import type { AgentStatus } from '../monitoring/status.js';
 import { json, type Answer, type Route, type Routes } from './routes.js';

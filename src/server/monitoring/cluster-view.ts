@@ -1,9 +1,9 @@
 import type { Role } from '../../core/types/membership.js';
-import type { AlarmsStatus } from '../time/format.js';
+import type { AlarmsStatus } from '../../app/time/format.js';
 import type { BackupStatus } from '../backup/status.js';
-import type { CallsSummary } from '../calls/calls.js';
-import type { KeptStatus, ProgramMoved } from '../members/program-status.js';
-import type { Presence } from '../members/member-list.js';
+import type { CallsSummary } from '../../app/calls/calls.js';
+import type { KeptStatus, ProgramMoved } from '../../cluster/members/program-status.js';
+import type { Presence } from '../../cluster/members/member-list.js';
 
 /** One node's view of the cluster, as shown on the status page at `/`. Times are in milliseconds. */
 export interface ClusterView {

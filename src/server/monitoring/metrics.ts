@@ -1,5 +1,5 @@
-import type { MemberList, MemberStatus } from '../members/member-list.js';
-import type { ProgramReport } from '../members/program-status.js';
+import type { MemberList, MemberStatus } from '../../cluster/members/member-list.js';
+import type { ProgramReport } from '../../cluster/members/program-status.js';
 import { backupMetrics } from './backup-metrics.js';
 import type { AgentStatus } from './status.js';
 import type { DiskSpace } from './cluster-view.js';

@@ -3,24 +3,24 @@ import type { Journal } from '../../journal/journal.js';
 import type { ClientListener } from '../../net/clients/client-listener.js';
 import type { Watches } from '../../driver/watches.js';
 import type { Counters } from '../../common/counters.js';
-import { whyNoSubstitute } from '../app/app-summary.js';
-import { NO_ALARMS } from '../time/format.js';
-import type { Application } from '../app/application.js';
-import type { Comparison } from '../app/divergence/comparison.js';
-import type { AlarmScheduler } from '../time/alarm-scheduler.js';
-import type { Versions } from '../upgrade/versions.js';
+import { whyNoSubstitute } from '../../app/runtime/app-summary.js';
+import { NO_ALARMS } from '../../app/time/format.js';
+import type { Application } from '../../app/runtime/application.js';
+import type { Comparison } from '../../app/runtime/divergence/comparison.js';
+import type { AlarmScheduler } from '../../app/time/alarm-scheduler.js';
+import type { Versions } from '../../app/upgrade/versions.js';
 import type { NodeBackup } from '../backup/node-backup.js';
-import type { Calls } from '../calls/calls.js';
-import type { NodeSnapshots } from '../snapshots/node-snapshots.js';
-import type { MemberList } from '../members/member-list.js';
-import type { ReplicationPeers } from '../members/replication-peers.js';
-import type { Peers } from '../members/peers.js';
-import { versionLines } from '../members/version-lines.js';
+import type { Calls } from '../../app/calls/calls.js';
+import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
+import type { MemberList } from '../../cluster/members/member-list.js';
+import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
+import type { Peers } from '../../cluster/members/peers.js';
+import { versionLines } from '../../cluster/members/version-lines.js';
 import type { Monitor } from './monitor.js';
 import { NO_SPACE, type ReadinessInputs } from './readiness.js';
-import type { Security } from '../common/security.js';
+import type { Security } from '../../cluster/common/security.js';
 import { statusOf, type AgentStatus } from './status.js';
-import { VERSION } from '../common/version.js';
+import { VERSION } from '../../cluster/common/version.js';
 
 /** The components that contribute to a node's status. */
 export interface NodeSources {

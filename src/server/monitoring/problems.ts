@@ -3,13 +3,13 @@ import {
   foreignClusters,
   type MemberList,
   type MemberStatus,
-} from '../members/member-list.js';
-import { commandsVia, type CommandLine } from '../members/commands.js';
-import { alarmProblems, NO_ALARMS } from '../time/format.js';
-import { AGREEMENT_MS } from '../time/cluster-clock.js';
-import { callProblems } from '../calls/format.js';
-import { NOT_RUNNING } from '../members/program-status.js';
-import { list as listed } from '../members/plan.js';
+} from '../../cluster/members/member-list.js';
+import { commandsVia, type CommandLine } from '../../cluster/members/commands.js';
+import { alarmProblems, NO_ALARMS } from '../../app/time/format.js';
+import { AGREEMENT_MS } from '../../app/time/cluster-clock.js';
+import { callProblems } from '../../app/calls/format.js';
+import { NOT_RUNNING } from '../../cluster/members/program-status.js';
+import { list as listed } from '../../cluster/members/plan.js';
 import type { SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';

@@ -2,8 +2,8 @@ import { isBehind } from '../../core/liveness/catchup.js';
 import { knownLeader } from '../../core/liveness/election.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
-import type { AppSummary } from '../app/app-summary.js';
-import { NOT_RUNNING } from '../members/program-status.js';
+import type { AppSummary } from '../../app/runtime/app-summary.js';
+import { NOT_RUNNING } from '../../cluster/members/program-status.js';
 import { memberAt } from '../../core/types/membership.js';
 
 /** The inputs of `whyNotReady` that are not part of the core's state. */

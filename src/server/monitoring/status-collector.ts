@@ -1,13 +1,13 @@
 import type { Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
-import { CAUGHT_UP_ENTRIES, type MemberList, type MemberStatus } from '../members/member-list.js';
-import type { PeerState } from '../members/peer-state.js';
-import { alarmsText, NO_ALARMS } from '../time/format.js';
-import { versionLines } from '../members/version-lines.js';
+import { CAUGHT_UP_ENTRIES, type MemberList, type MemberStatus } from '../../cluster/members/member-list.js';
+import type { PeerState } from '../../cluster/members/peer-state.js';
+import { alarmsText, NO_ALARMS } from '../../app/time/format.js';
+import { versionLines } from '../../cluster/members/version-lines.js';
 import type { ClusterView, KeptView, MemberView, SelfReport } from './cluster-view.js';
 import { backupText } from '../backup/status.js';
-import { callsText } from '../calls/format.js';
+import { callsText } from '../../app/calls/format.js';
 import { formatEvents } from './format-events.js';
 import { readReport } from './read-report.js';
 import { Timeline } from './timeline.js';

@@ -4,16 +4,16 @@ import { knownLeader } from '../../core/liveness/election.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { addressAt, indexOf } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
-import type { Rollout } from '../members/rollout.js';
-import { aboutReplica, whyNotServed, type KeptStatus } from '../members/program-status.js';
+import type { Rollout } from '../../cluster/members/rollout.js';
+import { aboutReplica, whyNotServed, type KeptStatus } from '../../cluster/members/program-status.js';
 import type { JournalSize } from '../../journal/segment-writer.js';
-import type { AlarmsStatus } from '../time/format.js';
-import type { AppSummary } from '../app/app-summary.js';
+import type { AlarmsStatus } from '../../app/time/format.js';
+import type { AppSummary } from '../../app/runtime/app-summary.js';
 import type { BackupStatus } from '../backup/status.js';
-import type { CallsStatus } from '../calls/calls.js';
-import type { SnapshotStatus } from '../snapshots/node-snapshots.js';
+import type { CallsStatus } from '../../app/calls/calls.js';
+import type { SnapshotStatus } from '../../cluster/snapshots/node-snapshots.js';
 import { whyNotReady, type ReadinessInputs } from './readiness.js';
-import type { PairStatus } from '../members/member-list.js';
+import type { PairStatus } from '../../cluster/members/member-list.js';
 
 /** A node's status, as served at `/status` and shown by `paxosd status`. Times are in milliseconds. */
 export interface AgentStatus {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { checkOptions } from '../../../src/server/check-options.js';
 import { openHttp, type HttpParts } from '../../../src/server/http/open.js';
-import type { AgentOptions } from '../../../src/server/common/options.js';
+import type { AgentOptions } from '../../../src/cluster/common/options.js';
 
 /** What a node says that is given these options; what else it is made of isn't looked at before. */
 async function refusal(options: Partial<AgentOptions>): Promise<string> {

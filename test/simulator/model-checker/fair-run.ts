@@ -152,7 +152,7 @@ export class FairRun {
   }
 
   /**
-   * Like src/server/members/changes.ts, makes a removed leader transfer leadership to a voter that recently
+   * Like src/cluster/members/changes.ts, makes a removed leader transfer leadership to a voter that recently
    * sent it a message.
    */
   #handOver(member: Member): void {

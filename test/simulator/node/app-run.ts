@@ -5,9 +5,9 @@ import {
   CRASH_LOOP_THRESHOLD,
   type AppProcessOptions,
   type AppStatus,
-} from '../../../src/server/app/runner/app-process.js';
-import type { Application } from '../../../src/server/app/application.js';
-import type { AppRunner } from '../../../src/server/app/application.js';
+} from '../../../src/app/runtime/runner/app-process.js';
+import type { Application } from '../../../src/app/runtime/application.js';
+import type { AppRunner } from '../../../src/app/runtime/application.js';
 import { isPoison, type Rules } from '../checkers/program.js';
 import { AppProcess, type AppHost } from './app-process.js';
 import type { Core, Process } from './process.js';

@@ -2,7 +2,7 @@ import { newAgent } from '../../../src/core/agent.js';
 import { agentIndex } from '../../../src/core/types/ids.js';
 import type { JournalRecord } from '../../../src/core/types/record.js';
 import { DEFAULT_TIMES, type AgentConfig, type AgentState } from '../../../src/core/state/state.js';
-import type { NodeSnapshots } from '../../../src/server/snapshots/node-snapshots.js';
+import type { NodeSnapshots } from '../../../src/cluster/snapshots/node-snapshots.js';
 import type { DiskSession } from '../world/disk-session.js';
 import type { Disk } from '../world/disk.js';
 import type { Incarnation } from './incarnation.js';

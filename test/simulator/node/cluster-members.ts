@@ -2,19 +2,19 @@ import { isBehind, target } from '../../../src/core/liveness/catchup.js';
 import { agentIndex, type AgentIndex } from '../../../src/core/types/ids.js';
 import { isRemoved } from '../../../src/core/types/membership.js';
 import type { Ports } from '../../../src/driver/ports.js';
-import { MembershipChanges } from '../../../src/server/members/changes.js';
-import { Handover } from '../../../src/server/members/handover.js';
-import type { Peers } from '../../../src/server/members/peers.js';
+import { MembershipChanges } from '../../../src/cluster/members/changes.js';
+import { Handover } from '../../../src/cluster/members/handover.js';
+import type { Peers } from '../../../src/cluster/members/peers.js';
 import {
   reportedBy,
   type AppReport,
   type PeerState,
   type ReportedState,
-} from '../../../src/server/members/peer-state.js';
+} from '../../../src/cluster/members/peer-state.js';
 import type { PeerGreeting } from '../world/network.js';
 import { REFUSED } from './releases.js';
 import type { Core, Process } from './process.js';
-import { Tiebreaker } from '../../../src/server/tiebreaker/tiebreaker.js';
+import { Tiebreaker } from '../../../src/cluster/tiebreaker/tiebreaker.js';
 
 /** A peer is reachable if it sent a greeting within this many heartbeat intervals. */
 const PRESENT_BEATS = 2.5;

@@ -1,7 +1,7 @@
 import { entry as entryOf } from '../../../src/core/types/ids.js';
 import type { Ports } from '../../../src/driver/ports.js';
-import { AlarmScheduler } from '../../../src/server/time/alarm-scheduler.js';
-import { Timekeeper } from '../../../src/server/time/timekeeper.js';
+import { AlarmScheduler } from '../../../src/app/time/alarm-scheduler.js';
+import { Timekeeper } from '../../../src/app/time/timekeeper.js';
 import type { NodeApp } from './node-app.js';
 import type { Core, Process } from './process.js';
 

@@ -1,5 +1,5 @@
 import type { PutResult } from '../../../src/backup/store/object-store.js';
-import type { TiebreakerStore } from '../../../src/server/tiebreaker/store-probe.js';
+import type { TiebreakerStore } from '../../../src/cluster/tiebreaker/store-probe.js';
 import type { BucketPlan } from './plan.js';
 import { Random } from './random.js';
 import type { World } from './world.js';

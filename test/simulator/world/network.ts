@@ -3,13 +3,13 @@ import type { AgentIndex, Entry } from '../../../src/core/types/ids.js';
 import { MAX_DATAGRAM_BYTES } from '../../../src/core/types/limits.js';
 import type { Membership } from '../../../src/core/types/membership.js';
 import type { Greeting } from '../../../src/core/types/message.js';
-import type { AppReport } from '../../../src/server/members/peer-state.js';
+import type { AppReport } from '../../../src/cluster/members/peer-state.js';
 import type { Counters } from '../report/counters.js';
 import { mustHold } from '../report/failure.js';
 import { CALM_NETWORK, type NetworkPlan } from './plan.js';
 import type { Random } from './random.js';
 import type { Schedule } from './schedule.js';
-import type { PeerState } from '../../../src/server/members/peer-state.js';
+import type { PeerState } from '../../../src/cluster/members/peer-state.js';
 
 /** A network endpoint. Nodes are 0, 1, …; clients start at FIRST_CLIENT_HOST. */
 export type Host = number;

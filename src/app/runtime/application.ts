@@ -1,0 +1,697 @@
+import type { LearnerState } from '../../core/state/learner-state.js';
+import type { AppRead } from '../../core/types/effect.js';
+import { entry, type Entry } from '../../core/types/ids.js';
+import type { AppResponse, ClientApp, Greeting } from '../../core/types/message.js';
+import type { PendingAction } from '../../core/types/pending-action.js';
+import { mutants } from '../../core/types/mutants.js';
+import type { CommandOptions } from '../../process/app-command.js';
+import { AppProcess, type AppProcessCallbacks, type AppProcessOptions } from './runner/app-process.js';
+import type { LoadFile } from '../../net/log/app-files.js';
+import { LogReaders } from '../../net/log/app-readers.js';
+import type { AppSource } from '../../net/log/app-stream.js';
+import type { TimeSource } from '../../net/log/log-time.js';
+import type { PendingActions } from '../../net/log/pending-actions.js';
+import type { ClientConnection, ClientRefusal } from '../../net/clients/client-connection.js';
+import { ResponseCheck, type Difference } from './divergence/response-check.js';
+import { NO_SENT_RESPONSES, type SentResponses } from './divergence/sent-responses.js';
+import { DivergenceHandler } from './divergence/divergence-handler.js';
+import { AppFailures } from './app-failures.js';
+import { AppProgram, type AppProgramOptions } from './runner/app-program.js';
+import type { After } from '../../driver/ports.js';
+import type { ApplicationMetadata } from '../../journal/application-metadata.js';
+import type { AppPlace } from '../../cluster/common/options.js';
+import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
+import type { AppExchange } from './runner/app-exchange.js';
+import { versionName } from './version-name.js';
+import { AppRole } from './app-role.js';
+import { answerEvent, clientCallbacks, newPace, readerCallbacks, type Dispatcher } from './dispatcher.js';
+import { Standby } from './divergence/standby.js';
+import { summaryOfConnection, summaryOfProcess, type AppSummary } from './app-summary.js';
+import { ApplyBatcher } from './apply-batcher.js';
+import { ReadCache } from './read-cache.js';
+import { Latch } from '../../cluster/common/latch.js';
+import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
+
+/** Runs the `--app` program. */
+export type AppRunner = Pick<
+  AppProcess,
+  'status' | 'start' | 'stop' | 'hurry' | 'restart' | 'save' | 'wake' | 'read'
+> &
+  Partial<Pick<AppProcess, 'wishes'>>;
+
+export interface ApplicationOptions extends AppProgramOptions {
+  /** Which nodes run the application. */
+  readonly place: AppPlace;
+  /** Whether to check the owner of the process that connects as the application. */
+  readonly is_guarded?: boolean;
+  /** A user who may own that process, in addition to the node's own. */
+  readonly user?: string | undefined;
+  /** How long a response may be outstanding before the application counts as hung: the request timeout. */
+  readonly hang_ms: number;
+  /** The snapshots from which it can start. */
+  readonly states?: Pick<SnapshotSelector, 'choose' | 'failed' | 'damaged'>;
+  /** The responses that clients received, which the application must reproduce. */
+  readonly told?: SentResponses & { cut(entry: Entry): void };
+  /** Whether it is paxosd's own replica of a managed program, which operators do not upgrade or roll back. */
+  readonly is_replica?: boolean;
+  /** Application metadata that persists across restarts of the node. */
+  readonly note?: Pick<ApplicationMetadata, 'is_foreign' | 'dependencies' | 'keep'>;
+  /** Exchanges snapshot files with an application that runs as another user. */
+  readonly exchange?: Pick<AppExchange, 'receive' | 'removeCopy' | 'close'> | undefined;
+  /** Replacements for the process runner and the timers, for the simulator. */
+  readonly run?: (options: AppProcessOptions) => AppRunner;
+  readonly after?: After;
+}
+
+/** The active version and the skipped entries, according to the log. */
+type LoggedAppState = Pick<LearnerState, 'deciding' | 'skips'>;
+
+/** The replica process always connects, but on a slow disk it may first flush its databases for a long time. */
+const REPLICA_CONNECT_MS = 600_000;
+
+/** An application that lags by more entries counts as replaying the log. */
+const MAX_LACKING_ENTRIES = 4096;
+
+/**
+ * Manages all consumers of the log: the application, whether a child process or a connection, as well as log
+ * readers and agents that are catching up (spec.md, "Applications").
+ */
+export class Application {
+  readonly #options: ApplicationOptions;
+  /** Checks the application's responses against those that clients received. */
+  readonly answers: ResponseCheck;
+  readonly #program: AppProgram;
+  /** Compares its responses while another version is active. */
+  readonly standby: Standby;
+  #divergence: DivergenceHandler | undefined;
+  #role: AppRole | undefined;
+  #process: AppRunner | undefined;
+  #driver: Dispatcher | undefined;
+  /** Holds back a prestarted process until its snapshot is chosen; see `refresh`. */
+  #latch: Latch | undefined;
+  #readers: LogReaders | undefined;
+  #source: AppSource | undefined;
+  /** Number of application runs that have requested the log. */
+  #runs = 0;
+  /** The length of the log when the application connected. */
+  #replay_to = entry(0);
+  /** The first entry that it requested. Its own state covers the earlier ones. */
+  #first = entry(0);
+  /** Returns the highest known commit index. */
+  #known = (): Entry => entry(0);
+  /** The end of the log, including entries that a new leader has inherited and not yet committed again. */
+  #log_end = (): number => 0;
+  /** The size of the snapshot from which it starts. */
+  #state_bytes = 0;
+  #lacks_state = false;
+  /** Whether its next run must load a snapshot even if it has a state of its own. */
+  #is_damaged = false;
+  #leads = false;
+  #isHeld = false;
+  #wants_time: boolean | undefined;
+  #time: TimeSource | undefined;
+  #logged: LoggedAppState = { deciding: undefined, skips: [] };
+  /** The name under which the program runs; see `versionName`. */
+  #version: string | undefined;
+  /** The active version whose responses this program did not reproduce, although it has the same name. */
+  #diverged_from: string | undefined;
+  /** The local version, if it was active until a cutover. */
+  replaced_version: string | undefined;
+  /** The features that the application declared when it last connected. */
+  features: Pick<Greeting, 'lacks_save' | 'serves_reads'> = {};
+  /** The application receives no entry from this one on; see `stopBefore`. */
+  #limit: Entry | undefined;
+  readonly #batcher: ApplyBatcher;
+  readonly #failures = new AppFailures();
+  /** The primary of a managed program repeats one read, its epoch check, for nearly every response. */
+  readonly #reads = new ReadCache();
+
+  constructor(options: ApplicationOptions) {
+    this.#options = options;
+    const { told = NO_SENT_RESPONSES } = options;
+    this.answers = new ResponseCheck(told);
+    this.standby = new Standby(told);
+    this.#batcher = new ApplyBatcher(
+      () => this.#source?.committed() ?? entry(0),
+      () => this.#process?.wake(),
+      options.after,
+    );
+    this.#program = new AppProgram(options, () => {
+      this.#diverged_from = undefined;
+      if (this.#updateVersion()) this.#run();
+    });
+    this.#version = options.version;
+  }
+
+  /** Rejects with an OptionError if the command cannot be run. Call before the node joins the cluster. */
+  async check(): Promise<void> {
+    await this.#program.check();
+    const { note } = this.#options;
+    const { dependencies } = this.#program.versions;
+    if (dependencies !== undefined && note?.dependencies === undefined)
+      await note?.keep({ dependencies: dependencies.digest });
+    this.#version = this.#versionName;
+  }
+
+  /**
+   * The version that runs or would run on this node, available once `check` has resolved. Undefined if none
+   * was given and none can be derived.
+   */
+  get version(): string | undefined {
+    return this.#version;
+  }
+
+  get #versionName(): string | undefined {
+    const { version, dependencies } = this.#program.versions;
+    const isUnchanged = dependencies?.digest === this.#options.note?.dependencies;
+    return versionName({
+      version,
+      alias: isUnchanged ? dependencies?.version_without : undefined,
+      active: this.#logged.deciding?.version,
+      diverged_from: this.#diverged_from,
+    });
+  }
+
+  /** Applies a change of the program or of the active version. Returns whether the local role has changed. */
+  #updateVersion(): boolean {
+    const active = this.#logged.deciding?.version;
+    if (this.answers.verdict === 'changed' && active !== undefined && this.#options.is_replica !== true) {
+      // An unnamed new version: it becomes a standby like any other.
+      this.#diverged_from = active;
+      if (this.#version !== undefined) this.answers.reset();
+    }
+    const version = this.#versionName;
+    if (version === this.#version) return false;
+    this.#version = version;
+    this.standby.forget();
+    this.#driver?.dispatch({ type: 'app-version', version });
+    return this.#role?.poll() === true;
+  }
+
+  /** Whether `version` is confirmed for the running process. */
+  get is_version_sure(): boolean {
+    return this.#program.versions.is_sure;
+  }
+
+  /**
+   * Connects the application to the log and the driver. `known` returns the highest known commit index, and
+   * `said` is the application state in the log.
+   */
+  attach(
+    source: AppSource,
+    driver: Dispatcher,
+    known: () => Entry,
+    said: LoggedAppState = this.#logged,
+    logEnd: () => number = known,
+  ): void {
+    const { hang_ms } = this.#options;
+    this.#known = known;
+    this.#log_end = logEnd;
+    this.#driver = driver;
+    this.#time = source.time;
+    this.#logged = said;
+    this.#version = this.#versionName;
+    const begin = (first: Entry): void => {
+      this.#runs++;
+      this.#replay_to = known();
+      this.#first = first;
+      if (this.#leads) this.#checkState();
+    };
+    const onAttached = (first: Entry, reads: boolean, later: boolean): void => {
+      this.#wants_time = later;
+      begin(first);
+      driver.dispatch({ type: 'app-attached', first, reads });
+    };
+    const { command } = this.#program;
+    this.#readers = new LogReaders({
+      source,
+      mayRegister: () => command === undefined,
+      callbacks: { ...readerCallbacks(driver, this.#options.log), onAttached },
+      newPace: () => newPace(driver),
+      hang_ms,
+    });
+    if (command === undefined) return;
+    this.#source = source;
+    this.#role = this.#newRole(driver, said);
+    this.#process = this.#newProcess(command, source, driver, begin, this.#role);
+  }
+
+  #newRole(driver: Dispatcher, said: LoggedAppState): AppRole {
+    const { log } = this.#options;
+    const version = (): string | undefined => this.version;
+    const done = (): Entry | undefined => this.#process?.status.done;
+    const reload = (): void => this.reload();
+    const leads = (): boolean => this.#leads;
+    const forget = (entry: Entry): void => this.#options.told?.cut(entry);
+    const divergence = new DivergenceHandler({
+      check: this.answers,
+      driver,
+      leads,
+      version,
+      done,
+      reload,
+      onChanged: () => {
+        if (this.#updateVersion()) this.#run();
+      },
+      log,
+    });
+    this.#divergence = divergence;
+    return new AppRole({
+      version,
+      divergence,
+      standby: this.standby,
+      driver,
+      done,
+      forget,
+      reload,
+      deciding: () => said.deciding,
+      skips: () => said.skips,
+      next: () => this.#process?.status.next,
+    });
+  }
+
+  #newProcess(
+    command: CommandOptions,
+    source: AppSource,
+    driver: Dispatcher,
+    begin: (first: Entry) => void,
+    role: AppRole,
+  ): AppRunner {
+    const { told = NO_SENT_RESPONSES, note, log, hang_ms } = this.#options;
+    const { run = (options: AppProcessOptions) => new AppProcess(options) } = this.#options;
+    return run({
+      command,
+      chooseState: () => this.#chooseState(driver, role),
+      mustLoad: (first) =>
+        this.#is_damaged || note?.is_foreign === true || !role.decides || !role.mayBeginWith(first),
+      source: {
+        ...source,
+        committed: () => {
+          if (this.#isWithheld) return this.#first;
+          // Followers expose entries in batches. Otherwise every response would fetch the few newly chosen
+          // entries.
+          const end = this.#leads ? source.committed() : this.#batcher.end;
+          return this.#limit === undefined ? end : entry(Math.min(end, this.#limit));
+        },
+        // Also request the responses that no client can retrieve any more, so that they can be compared.
+        // Without snapshots, the next version is compared with all of them, so missing digests are recomputed.
+        isRemembered: (at, decree) =>
+          role.waits ||
+          this.features.lacks_save === true ||
+          source.isRemembered(at, decree) ||
+          told.get(at) !== 0,
+      },
+      callbacks: this.#processCallbacks(driver, begin, role),
+      watch: this.#program.versions,
+      isStandby: () => !role.decides,
+      log,
+      timing: { hang_ms, ...(this.#options.is_replica === true && { connect_ms: REPLICA_CONNECT_MS }) },
+      ...(this.#options.is_guarded && { openListener: openOwnerCheckedListener(this.#options.user) }),
+    });
+  }
+
+  /** Chooses the snapshot for an application that has requested the log. */
+  async #chooseState(driver: Dispatcher, role: AppRole): Promise<LoadFile | undefined> {
+    const { states, note } = this.#options;
+    await this.#latch?.passed();
+    const state = await states?.choose(role.mayBeginWith, role.decides);
+    // A standby's own files will reflect an inactive version. Loading a snapshot as the active version
+    // rebuilds them.
+    if (!role.decides) await note?.keep({ is_foreign: true });
+    else if (state !== undefined) await note?.keep({ is_foreign: false });
+    this.#state_bytes = state?.bytes ?? 0;
+    this.#lacks_state = state === undefined && (this.#source?.first() ?? 0) > 0;
+    // The application will not repeat the responses to the entries in the snapshot.
+    if (state !== undefined) driver.dispatch({ type: 'recalled', answers: state.answers });
+    return state;
+  }
+
+  #processCallbacks(driver: Dispatcher, begin: (first: Entry) => void, role: AppRole): AppProcessCallbacks {
+    const { states, exchange } = this.#options;
+    return {
+      ...clientCallbacks(driver),
+      onAttached: (first, reads, later = false) => {
+        this.#wants_time = later;
+        this.#lacks_state = false;
+        this.#is_damaged = false;
+        const saves = this.#process?.status.saves === true;
+        this.features = { ...(!saves && { lacks_save: true }), ...(reads && { serves_reads: true }) };
+        begin(first);
+        role.attached(first, reads);
+      },
+      onDetached: () => {
+        this.#reads.clear();
+        role.detached();
+        // A child process is always restarted, whether it was stopped or crashed.
+        driver.dispatch({ type: 'app-detached', expected: true });
+      },
+      onLoadFailed: (state) => states?.failed(state),
+      onDamaged: () => {
+        this.#is_damaged = true;
+        states?.damaged();
+      },
+      onBusy: (busy) => {
+        driver.dispatch({ type: 'app-busy', busy });
+        if (!busy) void exchange?.removeCopy();
+      },
+      onAnswer: (entry, value, wishes) => {
+        this.#failures.gotPast(entry);
+        if (role.passes(entry, value, wishes)) driver.dispatchSoon(answerEvent(entry, value, wishes));
+      },
+      onAnswerTooLarge: (entry) => {
+        if (role.passes(entry, undefined))
+          driver.dispatchSoon({ type: 'app-response', entry, value: undefined });
+      },
+      onReadAnswered: (ticket, value) => {
+        if (!this.answers.mayAnswer || role.waits) return;
+        this.#reads.onResponse(ticket, value);
+        driver.dispatchSoon({ type: 'read-answered', ticket, value });
+      },
+      onTrouble: (trouble) => {
+        if (trouble.kind === 'failing' && trouble.entry !== undefined && !role.decides)
+          this.standby.crashed(trouble.entry);
+        if (this.#failures.isReason(trouble, this.#leads, this.is_everywhere))
+          driver.dispatch({ type: 'app-failed', reason: trouble.text });
+      },
+    };
+  }
+
+  /**
+   * Whether the application requested the cluster time when it last connected; undefined before the first
+   * connection.
+   */
+  get wants_time(): boolean | undefined {
+    return this.#wants_time;
+  }
+
+  /** The pending alarms and calls of the active application; undefined if none is connected. */
+  get wishes(): PendingActions | undefined {
+    if (this.waits || !this.answers.mayAnswer) return undefined;
+    return this.#process === undefined ? this.#readers?.wishes : this.#process.wishes;
+  }
+
+  /**
+   * The application has processed all entries below this one; undefined if it is not connected or is still
+   * replaying the log.
+   */
+  get done(): Entry | undefined {
+    const done = this.#process === undefined ? this.#readers?.app?.done : this.#process.status.done;
+    const { void_from, at } = this.#logged.deciding ?? {};
+    // After `paxosd rewrite`, wait for the rewrite entry, which determines the calls that must not be made
+    // again.
+    const known = Math.max(this.#replay_to, void_from === undefined || at === undefined ? 0 : at + 1);
+    return done === undefined || done < known ? undefined : done;
+  }
+
+  /**
+   * Set if the application is known to differ from the responses that clients received: `from` is the first
+   * such entry, and the entries below `replay_to` were in the log when this run began.
+   */
+  get divergence(): { readonly from: Entry; readonly replay_to: Entry } | undefined {
+    const { difference } = this.answers;
+    return difference && { from: difference.entry, replay_to: this.#replay_to };
+  }
+
+  /** The length of the log when the application connected. */
+  get replay_to(): Entry {
+    return this.#replay_to;
+  }
+
+  /** The entry that repeatedly crashes the active version, if that version can save its state. */
+  get unsaved_crash(): Entry | undefined {
+    const canSave = this.features.lacks_save !== true && this.answers.difference === undefined;
+    const isActive = this.#role?.decides === true && this.#options.is_replica !== true;
+    const { state, failing_entry } = this.#process?.status ?? {};
+    return canSave && isActive && state !== 'stopped' ? failing_entry : undefined;
+  }
+
+  /** Restarts the application and withholds the entries from `limit` on. Undefined releases them. */
+  stopBefore(limit: Entry | undefined): void {
+    if (limit === this.#limit) return;
+    this.#limit = limit;
+    if (limit === undefined) this.#process?.wake();
+    else this.reload();
+  }
+
+  /** Whether the application has executed exactly the entries below the limit of `stopBefore`. */
+  get is_stopped(): boolean {
+    const { next, done, busy, saves } = this.#process?.status ?? {};
+    return saves === true && busy === undefined && !this.waits && next === this.#limit && done === next;
+  }
+
+  get runs(): number {
+    return this.#runs;
+  }
+
+  /** Whether the local application is a standby because another version is active. */
+  get waits(): boolean {
+    return this.#role?.waits === true;
+  }
+
+  /**
+   * Whether to withhold entries from a standby that has its own state and cannot load a snapshot, because
+   * that state could not be repaired.
+   */
+  get #isWithheld(): boolean {
+    return this.waits && this.#first > 0 && this.#process?.status.saves === false;
+  }
+
+  /** Whether it has replayed the log as it was when it connected. */
+  get has_begun(): boolean {
+    const { done } = this.#process?.status ?? {};
+    return done !== undefined && done >= this.#replay_to;
+  }
+
+  /** Whether followers run the application too. */
+  get is_everywhere(): boolean {
+    return this.#options.place === 'all';
+  }
+
+  /** A condition that blocks all requests while this application runs, if any. */
+  get obstacle(): string | undefined {
+    return this.#divergence?.obstacle;
+  }
+
+  /**
+   * The first entry processed by the standby for which the response that clients received is unknown here, if
+   * any.
+   */
+  get unknown(): Entry | undefined {
+    return this.standby.unknown;
+  }
+
+  /** Reports a response that differs from the leader's. */
+  differ(difference: Difference): void {
+    this.#divergence?.differ(difference);
+  }
+
+  get summary(): AppSummary {
+    const { version, standby } = this;
+    const lacking = this.#wants_time === true ? this.#time?.obstacle : undefined;
+    const about = { version, standby: standby.life, replay_to: this.#replay_to, obstacle: lacking };
+    if (this.#process === undefined) return summaryOfConnection(this.#readers?.app, about);
+    const { difference } = this.answers;
+    const obstacle = this.obstacle ?? lacking;
+    return summaryOfProcess(this.#process.status, {
+      ...about,
+      obstacle,
+      differs_at: difference?.entry,
+      state_bytes: this.#state_bytes,
+      is_other: this.#role?.decides === false,
+    });
+  }
+
+  /** Call when the node joins the cluster. */
+  start(): void {
+    this.#run();
+    this.#batcher.now();
+  }
+
+  /**
+   * Starts or stops the process as needed. A standby version also runs on followers, so that it can be
+   * compared.
+   */
+  #run(): void {
+    const isWanted = this.is_everywhere || this.#leads || this.#role?.decides === false;
+    if (isWanted && !this.#isHeld) this.#process?.start();
+    else void this.#process?.stop();
+  }
+
+  /** Stops the application until the returned function is called. */
+  hold(): () => void {
+    this.#isHeld = true;
+    this.#run();
+    return () => {
+      this.#isHeld = false;
+      this.#run();
+    };
+  }
+
+  /** Call when this node becomes leader. Clients now wait for the application's responses. */
+  lead(): void {
+    this.#leads = true;
+    this.#run();
+    this.#process?.hurry();
+    this.#divergence?.turn();
+    this.#checkState();
+    this.#batcher.now();
+  }
+
+  /**
+   * Warns if the application's state is ahead of the log. With the state of an earlier cluster it would skip
+   * new entries.
+   */
+  #checkState(): void {
+    const logged = Math.max(this.#known(), this.#log_end());
+    if (this.#first <= logged) return;
+    const text =
+      `the application's state covers ${this.#first} entries, but the log ` +
+      `has only ${logged}; it receives no entries until the log reaches ` +
+      'that length. If the state belongs to another cluster, remove it';
+    this.#options.log('warn', 'app-state-file', text);
+  }
+
+  /**
+   * Call when this node steps down. The application has seen only chosen entries, so there is nothing to
+   * undo.
+   */
+  follow(): void {
+    this.#leads = false;
+    this.#divergence?.turn();
+    this.#batcher.now();
+    this.#run();
+  }
+
+  /** Call when the commit index advances. */
+  wake(): void {
+    const active_here = this.#role?.was_active === true ? this.#version : undefined;
+    if (this.#role?.poll() === true || this.answers.verdict === 'changed') {
+      this.#updateVersion();
+      this.replaced_version = active_here;
+      this.#run();
+    }
+    if (this.#leads) this.#process?.wake();
+    else this.#batcher.soon();
+    this.#readers?.wake();
+  }
+
+  /** Whether the application supports snapshots and is close enough to the end of the log to save one now. */
+  get can_save(): boolean {
+    const { state, saves = false, busy, next } = this.#process?.status ?? {};
+    const lacks = (this.#source?.committed() ?? 0) - (next ?? 0);
+    const isReady = state === 'connected' && busy === undefined && lacks < MAX_LACKING_ENTRIES;
+    // An incorrect state must not reach other nodes.
+    const isRight = !this.waits || mutants.waiting_saves;
+    return isReady && saves && isRight && this.answers.difference === undefined;
+  }
+
+  /**
+   * Saves the state after all entries below `entry`, which must be the commit index or the limit of `stopBefore`. Resolves to the alarms
+   * and calls that are pending at that point.
+   */
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+    const saves = (path: string): Promise<readonly PendingAction[]> =>
+      this.#process?.save(entry, path) ?? Promise.reject(new Error('this node runs no application'));
+    const { exchange } = this.#options;
+    const saved = exchange === undefined ? saves(file) : exchange.receive(file, saves);
+    this.#batcher.now();
+    return saved;
+  }
+
+  /**
+   * Prestarts a process that waits until `reload` chooses its snapshot, so that its startup time does not
+   * delay clients.
+   */
+  refresh(): void {
+    if (this.#latch !== undefined) return;
+    this.#latch = new Latch();
+    this.#process?.restart();
+  }
+
+  /** Whether a prestarted process is connected and waiting. */
+  get is_fresh(): boolean {
+    return this.#latch?.is_awaited === true;
+  }
+
+  /**
+   * Whether the application cannot start because the log is compacted and no usable snapshot is available.
+   */
+  get lacks_state(): boolean {
+    return this.#lacks_state;
+  }
+
+  /**
+   * Restarts the application from the best available snapshot, using the prestarted process if there is one.
+   */
+  reload(): void {
+    const latch = this.#latch;
+    this.#latch = undefined;
+    if (latch?.is_awaited === true) return latch.open();
+    latch?.open();
+    this.#process?.restart();
+  }
+
+  get is_loading(): boolean {
+    return this.#process?.status.busy === 'loading';
+  }
+
+  /** Restarts the application from a snapshot, because its own state may be damaged. */
+  discardState(): void {
+    this.#is_damaged = true;
+    if (this.#leads)
+      this.#driver?.dispatch({ type: 'app-failed', reason: "the application's state is damaged" });
+    this.reload();
+  }
+
+  /** Sends reads to the application once it has received all entries below `index`. */
+  read(index: Entry, reads: readonly AppRead[]): void {
+    if (this.#process === undefined) return this.#readers?.read(index, reads);
+    if (this.#respondFromCache(index, reads)) return;
+    this.#process.read(index, reads);
+    if (!this.#leads) this.#batcher.want(index);
+  }
+
+  #respondFromCache(index: Entry, reads: readonly AppRead[]): boolean {
+    const [read] = reads;
+    // Watches evaluate their reads without the core.
+    if (this.#options.is_replica !== true || read === undefined || reads.length > 1 || 'answered' in read)
+      return false;
+    const value = this.answers.mayAnswer && !this.waits ? this.#reads.lookUp(index, read) : undefined;
+    if (value !== undefined) this.#driver?.dispatch({ type: 'read-answered', ticket: read.ticket, value });
+    return value !== undefined;
+  }
+
+  reads(connection: ClientConnection): boolean {
+    return this.#readers?.reads(connection.id) === true;
+  }
+
+  handle(connection: ClientConnection, message: ClientApp | AppResponse): void {
+    this.#readers?.handle(connection, message);
+  }
+
+  ended(connection: ClientConnection): void {
+    this.#readers?.ended(connection.id);
+  }
+
+  /** Reports a rejected message, which is logged if it came from the application. */
+  refused(connection: ClientConnection, code: ClientRefusal, why: string): void {
+    this.#readers?.refused(connection.id, code, why);
+  }
+
+  /** Reports that a connection sent an empty message. */
+  empty(connection: ClientConnection): void {
+    this.#readers?.empty(connection.id);
+  }
+
+  closed(connection: ClientConnection): void {
+    this.#readers?.closed(connection.id);
+  }
+
+  /** Closes all streams. Resolves when the process has exited. */
+  async end(): Promise<void> {
+    this.#batcher.stop();
+    this.#readers?.stop();
+    await this.#process?.stop();
+    await this.#options.exchange?.close();
+  }
+}

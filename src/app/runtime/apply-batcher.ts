@@ -1,0 +1,60 @@
+import { entry as entryOf, type Entry } from '../../core/types/ids.js';
+import type { After } from '../../driver/ports.js';
+import { afterTimeout } from '../../cluster/common/platform.js';
+
+/**
+ * A follower sends chosen entries to its application in batches at this interval, which is cheaper. It also
+ * bounds the application's lag when the node becomes leader.
+ */
+const FOLLOWER_BATCH_MS = 20;
+
+/** Controls how much of the log a follower's application may receive. */
+export class ApplyBatcher {
+  #cancel: (() => void) | undefined;
+  #end = entryOf(0);
+  /** Pending reads need the entries below this one. */
+  #wanted = entryOf(0);
+
+  /** `committed` returns the commit index, and `wake` sends more entries to the application. */
+  constructor(
+    private readonly committed: () => Entry,
+    private readonly wake: () => void,
+    private readonly after: After = afterTimeout,
+  ) {}
+
+  /** The application may receive all entries below this one. */
+  get end(): Entry {
+    return this.#end;
+  }
+
+  /** Releases all committed entries. */
+  now(): void {
+    this.stop();
+    this.#end = this.committed();
+    this.wake();
+  }
+
+  /**
+   * Call when the log grows. Releases the entries after a delay, or immediately if a read is waiting for
+   * them.
+   */
+  soon(): void {
+    if (this.#isWanted) this.now();
+    else this.#cancel ??= this.after(FOLLOWER_BATCH_MS, () => this.now());
+  }
+
+  /** Registers a read that needs the entries below `index`. */
+  want(index: Entry): void {
+    this.#wanted = entryOf(Math.max(this.#wanted, index));
+    if (this.#isWanted) this.now();
+  }
+
+  get #isWanted(): boolean {
+    return this.#end < this.#wanted && this.#wanted <= this.committed();
+  }
+
+  stop(): void {
+    this.#cancel?.();
+    this.#cancel = undefined;
+  }
+}

@@ -1,0 +1,44 @@
+import { ResponseDigests } from '../../journal/response-digests.js';
+import type { ApplicationMetadata } from '../../journal/application-metadata.js';
+import type { Identity } from '../../journal/identity.js';
+import { disk } from '../../journal/storage.js';
+import type { Log } from '../../common/logging.js';
+import type { SnapshotSelector } from '../../cluster/snapshots/snapshot-selector.js';
+import { AppExchange } from './runner/app-exchange.js';
+import { Application } from './application.js';
+import { appPlace, parseAppVersion, timesFrom, type AgentOptions } from '../../cluster/common/options.js';
+
+/**
+ * Creates a node's application without starting it, and opens the response digest file. Throws an OptionError
+ * if the command cannot be run.
+ */
+export async function openApplication(
+  identity: Identity,
+  options: AgentOptions,
+  {
+    states,
+    note,
+    log,
+  }: { readonly states: SnapshotSelector; readonly note: ApplicationMetadata; readonly log: Log },
+): Promise<{ readonly application: Application; readonly record: ResponseDigests }> {
+  const { data_dir, app: command, app_version: version, key, app_user: user } = options;
+  const record = await ResponseDigests.open(disk, data_dir, log);
+  const exchange = await AppExchange.for(data_dir, user);
+  const application = new Application({
+    command,
+    version: version === undefined ? undefined : parseAppVersion(version),
+    is_guarded: key !== undefined,
+    user,
+    place: appPlace(identity, options),
+    hang_ms: timesFrom(options).request_timeout_ms,
+    states: exchange?.withCopies(states) ?? states,
+    exchange,
+    told: record,
+    note,
+    // Only the members of a cluster with a managed program write to the log themselves.
+    is_replica: options.members_write === true,
+    log,
+  });
+  await application.check();
+  return { application, record };
+}

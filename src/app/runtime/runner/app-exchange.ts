@@ -1,0 +1,149 @@
+import { randomBytes } from 'node:crypto';
+import { chmodSync, constants, mkdirSync, writeFileSync } from 'node:fs';
+import { chmod, copyFile, mkdir, mkdtemp, realpath, rename, rm, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import { userNumber } from '../../../process/owner.js';
+import type { LoadFile } from '../../../net/log/app-files.js';
+import type { SnapshotSelector } from '../../../cluster/snapshots/snapshot-selector.js';
+
+/** The mode of the node's own files. */
+const FILE_MODE = 0o640;
+
+const ROOT = 0;
+
+type States = Pick<SnapshotSelector, 'choose' | 'failed' | 'damaged'>;
+
+/**
+ * Exchanges snapshot files with an application that runs as another user. That user usually cannot read the
+ * data directory, and the node cannot read that user's files. Each file therefore gets its own directory,
+ * which both can write and whose name only they know.
+ */
+export class AppExchange {
+  #folder: string | undefined;
+  #shared: string | undefined;
+
+  private constructor(
+    private readonly directory: string,
+    private readonly user: number,
+  ) {}
+
+  /** Returns undefined if `app_user` is absent, root or the node's own user. */
+  static async for(directory: string, app_user: string | undefined): Promise<AppExchange | undefined> {
+    const user = app_user === undefined ? undefined : await userNumber(app_user);
+    if (user === undefined || user === ROOT || user === process.getuid?.()) return undefined;
+    return new AppExchange(directory, user);
+  }
+
+  /**
+   * Creates the exchange directory: in the data directory if the user can reach it, otherwise in the
+   * temporary directory.
+   */
+  async #open(): Promise<void> {
+    if (this.#folder !== undefined) return;
+    const own = resolve(this.directory, 'exchange');
+    // A killed process may have left it behind.
+    await rm(own, { recursive: true, force: true });
+    const isOpen = await mayEnter(await realpath(this.directory), this.user);
+    const folder = isOpen ? own : await mkdtemp(resolve(tmpdir(), 'paxosd-'));
+    if (isOpen) await mkdir(folder);
+    await chmod(folder, 0o711);
+    this.#folder = folder;
+  }
+
+  /**
+   * Calls `saves` with an empty file that the application can write, and on success moves the result to
+   * `file`.
+   */
+  async receive<Of>(file: string, saves: (offered: string) => Promise<Of>): Promise<Of> {
+    const offered = this.#offer();
+    try {
+      const saved = await saves(offered);
+      await this.#take(offered, file);
+      return saved;
+    } finally {
+      await drop(offered);
+    }
+  }
+
+  #offer(): string {
+    const file = this.#newPath();
+    writeFileSync(file, '');
+    chmodSync(file, 0o666);
+    return file;
+  }
+
+  #newPath(): string {
+    if (this.#folder === undefined)
+      throw new Error('the directory for exchanging snapshots with the application is not open');
+    const room = join(this.#folder, randomBytes(16).toString('hex'));
+    mkdirSync(room);
+    // Set explicitly, to override the umask.
+    chmodSync(room, 0o777);
+    return join(room, 'state');
+  }
+
+  async #take(offered: string, file: string): Promise<void> {
+    const { uid } = await stat(offered);
+    const isOwn = uid === process.getuid?.();
+    const isMoved =
+      isOwn &&
+      (await rename(offered, file).then(
+        () => true,
+        () => false,
+      ));
+    if (!isMoved) await copyFile(offered, file);
+    await chmod(file, FILE_MODE);
+  }
+
+  /** Wraps `states` so that each snapshot is provided as a copy that the application can read. */
+  withCopies(states: States): States {
+    let chosen: LoadFile | undefined;
+    return {
+      choose: async (...criteria) => {
+        await this.#open();
+        await this.removeCopy();
+        const state = await states.choose(...criteria);
+        chosen = state;
+        return state && { ...state, file: await this.#share(state.file) };
+      },
+      failed: (state) => states.failed(chosen ?? state),
+      damaged: () => states.damaged(),
+    };
+  }
+
+  async #share(file: string): Promise<string> {
+    const copy = this.#newPath();
+    this.#shared = copy;
+    await copyFile(file, copy, constants.COPYFILE_FICLONE);
+    await chmod(copy, 0o644);
+    return copy;
+  }
+
+  /** Removes the copy once the application no longer needs it. */
+  async removeCopy(): Promise<void> {
+    const lent = this.#shared;
+    this.#shared = undefined;
+    if (lent !== undefined) await drop(lent);
+  }
+
+  async close(): Promise<void> {
+    const folder = this.#folder;
+    this.#folder = undefined;
+    if (folder !== undefined) await rm(folder, { recursive: true, force: true });
+  }
+}
+
+/** Removes a file and its private directory. Anything that cannot be removed now is removed by `close`. */
+async function drop(file: string): Promise<void> {
+  await rm(dirname(file), { recursive: true, force: true }).catch(() => undefined);
+}
+
+/**
+ * Whether a user can traverse the path to a directory, as its owner or through the permissions for others.
+ */
+async function mayEnter(folder: string, user: number): Promise<boolean> {
+  const { mode, uid } = await stat(folder);
+  if ((mode & (uid === user ? 0o100 : 0o001)) === 0) return false;
+  return folder === dirname(folder) || mayEnter(dirname(folder), user);
+}

@@ -1,0 +1,200 @@
+import { printable } from '../../common/logging.js';
+import type { AgentIndex, Entry } from '../../core/types/ids.js';
+import { quorumSize } from '../../core/types/quorum.js';
+import { list } from '../../cluster/members/plan.js';
+import type { Rollout } from '../../cluster/members/rollout.js';
+import { countWitnesses, keepsOwnState, type VoterVersion } from './version-step.js';
+
+/**
+ * How long a missing report of another member is awaited, which takes seconds on a busy machine. Suggesting
+ * `paxosd rewrite` earlier could make an operator invalidate responses needlessly.
+ */
+export const REPORT_TIMEOUT_MS = 10_000;
+
+/** Maximum length of an application's own error in a reason, which travels in every greeting. */
+export const MAX_ERROR_LENGTH = 200;
+
+/** The current run of the standby application. */
+export interface StandbyProgress {
+  /** The entry from which it started. */
+  readonly state: Entry;
+  /** Whether it supports snapshots. */
+  readonly loads: boolean;
+  /** The first entry at which its response differs from the one that clients received. */
+  readonly differs_at?: Entry | undefined;
+  /** The first replayed entry for which the response that clients received is unknown. */
+  readonly unverified?: Entry | undefined;
+}
+
+/** Everything that determines the rollout state of a node whose version is not the active one. */
+export interface RolloutInputs {
+  readonly version: string;
+  readonly active_version: string;
+  /** Whether `version` was active on this node until a cutover replaced it. */
+  readonly is_replaced: boolean;
+  /** The leader, which may be this node; undefined if none is known or this node is catching up. */
+  readonly leader: AgentIndex | undefined;
+  readonly voters: readonly VoterVersion[];
+  /** Undefined while the application is not connected. */
+  readonly run: StandbyProgress | undefined;
+  /** How the application last failed, unless it has recovered. */
+  readonly failure: string | undefined;
+  /** The startup step that the application has yet to complete, if any. */
+  readonly startup: string | undefined;
+  /** An entry that crashed this version, although the active version executed it. */
+  readonly crashed_at: Entry | undefined;
+  /** Whether the leader has announced a cutover to this version. */
+  readonly is_announced: boolean;
+  /** Why the leader's last cutover failed, if it did. */
+  readonly cutover_failure: string | undefined;
+  /** Time since the comparison last advanced or the reachable members changed. */
+  readonly stalled_ms: number;
+}
+
+export interface RolloutState extends Rollout {
+  /** Set if the leader must not count this node towards a cutover. */
+  readonly is_veto?: true;
+}
+
+/**
+ * Computes the rollout state of a standby node (spec.md, "Rollout states"). `/readyz`, `paxosd members`, the
+ * log and the status page all show this value.
+ */
+export function rolloutState(inputs: RolloutInputs): RolloutState {
+  const { voters, leader, active_version } = inputs;
+  // A leader of an early release reports no version, and responds regardless of the active one.
+  const hasActive = voters.some(({ index, is_here, is_unfit, version }) =>
+    index === leader
+      ? (version ?? active_version) === active_version
+      : is_here && !is_unfit && version === active_version,
+  );
+  if (!hasActive) return startupState(inputs) ?? withoutActiveVersion(inputs);
+  const veto = whyVetoed(inputs);
+  if (veto !== undefined) return { ...blocked(veto), is_veto: true };
+  return startupState(inputs) ?? besideActiveVersion(inputs);
+}
+
+function blocked(reason: string): Rollout {
+  return { state: 'blocked', reason };
+}
+
+/** A condition that a report from another member may still resolve. */
+function blockedUnlessReported({ stalled_ms }: RolloutInputs, reason: string): Rollout {
+  return stalled_ms >= REPORT_TIMEOUT_MS
+    ? blocked(reason)
+    : { state: 'comparing', reason: 'waiting for reports from the other members' };
+}
+
+/** The state of an application that is not running at the end of the log yet. */
+function startupState(inputs: RolloutInputs): Rollout | undefined {
+  const { failure, startup, leader, is_announced, cutover_failure } = inputs;
+  if (failure !== undefined) return blocked(printable(failure, MAX_ERROR_LENGTH));
+  // Each attempt restarts the application, which must not hide the failure of the previous attempt.
+  if (is_announced || (cutover_failure !== undefined && hasMajority(inputs))) return cutoverState(inputs);
+  if (leader === undefined) return { state: 'comparing', reason: 'waiting for the log from a leader' };
+  return startup === undefined ? undefined : { state: 'comparing', reason: startup };
+}
+
+/** Whether the version can start only by replaying the whole log, because no snapshot can be passed to it. */
+function mustReplay({ run, voters, active_version }: RolloutInputs): boolean {
+  return run?.loads === false || voters.some((one) => one.version === active_version && one.lacks_save);
+}
+
+function replayAdvice({ active_version }: RolloutInputs): string {
+  return (
+    'Both versions need save and load to change behaviour. To deploy a version that computes the same ' +
+    `state, such as one that only adds them, start it with --app-version ${active_version}`
+  );
+}
+
+/** Why the version must not replace the running active version. */
+function whyVetoed(inputs: RolloutInputs): string | undefined {
+  const { run, crashed_at, voters, active_version } = inputs;
+  if (crashed_at !== undefined)
+    return `it crashed at entry ${crashed_at}, which version ${active_version} executed. Fix it`;
+  if (run === undefined || !mustReplay(inputs)) return undefined;
+  if (keepsOwnState(run))
+    return 'it stores its own state and cannot load a snapshot. Stop all nodes, and start them with this version';
+  if (run.differs_at !== undefined)
+    return `it replays the log and diverges at entry ${run.differs_at}. ${replayAdvice(inputs)}`;
+  // Only responses to writes have digests, so a replay can change the result of a read unnoticed.
+  return voters.some((one) => one.version === active_version && one.serves_reads)
+    ? `it replays the log, which could change the results of reads. ${replayAdvice(inputs)}`
+    : undefined;
+}
+
+function besideActiveVersion(inputs: RolloutInputs): Rollout {
+  const { run, voters, active_version, is_replaced } = inputs;
+  if (run?.unverified !== undefined && mustReplay(inputs))
+    return blockedUnlessReported(inputs, `${unknownResponse(run.unverified)}. ${replayAdvice(inputs)}`);
+  if (hasMajority(inputs)) return cutoverState(inputs);
+  const lacking = quorumSize(voters.length) - sameVersion(inputs).length;
+  const reason = is_replaced
+    ? `version ${active_version} has replaced it. Restart this node with that version to complete the rollout`
+    : `it becomes active when ${lacking} more ${lacking === 1 ? 'member runs' : 'members run'} it`;
+  return { state: 'able', reason };
+}
+
+/** Without the active version, the new one may continue only if it reproduces all responses since its snapshot. */
+function withoutActiveVersion(inputs: RolloutInputs): Rollout {
+  const { run, voters, active_version } = inputs;
+  const entry = firstMismatch(run);
+  const alike = sameVersion(inputs).filter(({ standby }) => standby?.is_alike === true);
+  if (entry === undefined && alike.length + countWitnesses(voters) >= quorumSize(voters.length))
+    return cutoverState(inputs);
+  const old = voters.find(({ is_here, version }) => is_here && version === active_version);
+  if (old !== undefined)
+    return blockedUnlessReported(
+      inputs,
+      `member ${old.index + 1} runs the active version ${active_version}, but cannot lead yet`,
+    );
+  const cause = `no reachable voter runs the active version ${active_version}`;
+  if (entry === undefined)
+    return blockedUnlessReported(
+      inputs,
+      `${cause}, and no majority runs this version with matching responses. Start one member with ` +
+        `version ${active_version}. If the members run the same program, give them the same --app-version`,
+    );
+  const differs = run?.differs_at === entry;
+  // An unreachable member may have the active version or a newer snapshot.
+  const absent = voters.flatMap(({ index, is_here }) => (is_here ? [] : index + 1));
+  const advice =
+    absent.length === 0
+      ? `Start one member with version ${active_version}, or type: paxosd rewrite ${entry}`
+      : `Start member ${list(absent)} again, or one member with version ${active_version} ` +
+        `(as a last resort: paxosd rewrite ${entry})`;
+  const reason = `${cause}, and ${differs ? `this version diverges at entry ${entry}` : unknownResponse(entry)}. ${advice}`;
+  const isCertain =
+    differs && voters.every((one) => one.is_here && (one.version !== undefined || one.is_witness === true));
+  return isCertain ? blocked(reason) : blockedUnlessReported(inputs, reason);
+}
+
+/** The first entry at which a run diverges or cannot be verified. */
+export function firstMismatch(run: StandbyProgress | undefined): Entry | undefined {
+  const { differs_at, unverified } = run ?? {};
+  return differs_at === undefined || (unverified ?? Infinity) < differs_at ? unverified : differs_at;
+}
+
+function unknownResponse(entry: Entry): string {
+  return `no reachable member knows the response that clients received for entry ${entry}`;
+}
+
+function cutoverState(inputs: RolloutInputs): Rollout {
+  const { cutover_failure, active_version } = inputs;
+  if (cutover_failure !== undefined)
+    return blocked(`the cutover failed and is retried: ${printable(cutover_failure, MAX_ERROR_LENGTH)}`);
+  const late = sameVersion(inputs).filter(({ standby }) => standby === undefined || standby.is_blocked);
+  const reason =
+    late.length === 0
+      ? `it is replacing version ${active_version}`
+      : `waiting for the application on member ${list(late.map(({ index }) => index + 1))}`;
+  return { state: 'taking-over', reason };
+}
+
+function sameVersion({ voters, version }: RolloutInputs): VoterVersion[] {
+  return voters.filter((voter) => voter.is_here && voter.version === version);
+}
+
+function hasMajority(inputs: RolloutInputs): boolean {
+  return sameVersion(inputs).length >= quorumSize(inputs.voters.length);
+}

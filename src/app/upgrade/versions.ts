@@ -1,0 +1,530 @@
+import { isBehind } from '../../core/liveness/catchup.js';
+import { knownLeader } from '../../core/liveness/election.js';
+import { knowsVersion, runsActiveVersion } from '../../core/state/versions.js';
+import { isActiveVersion, mayBegin, missingSnapshotText } from '../../core/types/app-version.js';
+import type { AgentState } from '../../core/state/state.js';
+import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
+import type { Event } from '../../core/types/event.js';
+import { quorumSize } from '../../core/types/quorum.js';
+import type { After } from '../../driver/ports.js';
+import { describeError } from '../../common/errors.js';
+import { printable, type Log } from '../../common/logging.js';
+import { ConditionWaiter } from '../../cluster/common/condition-waiter.js';
+import type { AppReport, NextVersion, PeerState } from '../../cluster/members/peer-state.js';
+import { STOPPING } from '../../cluster/members/member-list.js';
+import { describeRollout, type Rollout } from '../../cluster/members/rollout.js';
+import type { Handover } from '../../cluster/members/handover.js';
+import type { Peers } from '../../cluster/members/peers.js';
+import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
+import type { Application } from '../runtime/application.js';
+import { StandbyReloader, wantedStates, type SavedState, type SnapshotFilter } from './standby-reloader.js';
+import { unansweredFrom, type UnansweredIndex } from './unanswered-index.js';
+import { describe, type Divergence } from '../runtime/divergence/standby.js';
+import { failureOf } from '../runtime/app-summary.js';
+import { CrashSnapshot } from './crash-snapshot.js';
+import { Cutover, RETRY_MS } from './cutover.js';
+import {
+  firstMismatch,
+  MAX_ERROR_LENGTH,
+  rolloutState,
+  type RolloutState,
+  type StandbyProgress,
+} from './rollout-state.js';
+import { countWitnesses, type VersionStep, type VoterVersion } from './version-step.js';
+
+/**
+ * Time limit for a cutover during shutdown, and for the final snapshot. A container is killed ten seconds
+ * after the stop signal, and the application needs part of that to exit.
+ */
+const SHUTDOWN_STEP_MS = 4_500;
+
+/**
+ * How long a stopping node waits for other nodes: for their own shutdown announcements, and for the votes on
+ * outstanding requests, which never arrive if a majority has already stopped.
+ */
+const SHUTDOWN_PEERS_MS = 500;
+
+/** A snapshot up to this size is saved within milliseconds. */
+const SMALL_STATE_BYTES = 4 * 1024 * 1024;
+
+/** A stopping node may be made leader after its final snapshot and then has to save another. */
+const MAX_LAST_SAVES = 3;
+
+const RELOADING = 'the application has to restart from a snapshot of the active version';
+
+/** Poll interval during a rollout. Otherwise it is `RETRY_MS`. */
+const POLL_MS = 100;
+
+/** Poll interval during a cutover, when clients are waiting. */
+const FAST_POLL_MS = 5;
+
+export interface VersionsOptions {
+  readonly state: AgentState;
+  readonly application: Pick<
+    Application,
+    | 'version'
+    | 'is_version_sure'
+    | 'waits'
+    | 'standby'
+    | 'summary'
+    | 'is_fresh'
+    | 'lacks_state'
+    | 'refresh'
+    | 'reload'
+    | 'features'
+    | 'replay_to'
+    | 'replaced_version'
+    | 'unsaved_crash'
+    | 'stopBefore'
+    | 'is_stopped'
+  >;
+  readonly snapshots: Pick<
+    NodeSnapshots,
+    'kept' | 'newest' | 'state_bytes' | 'copy' | 'can_save' | 'saveNow' | 'saveBefore'
+  >;
+  readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'whyNotAll'>;
+  readonly handover: Pick<Handover, 'is_under_way' | 'give'> & Partial<Pick<Handover, 'drainCalls'>>;
+  readonly unanswered_index: UnansweredIndex;
+  /** Fetches the request at an entry and the response that clients received. */
+  readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
+  readonly driver: { dispatch(event: Event): void };
+  readonly drawHex: (bytes: number) => string;
+  readonly after: After;
+  readonly now_ms: () => number;
+  readonly log: Log;
+}
+
+/** Coordinates application upgrades on a node (spec.md, "Application versions"). */
+export class Versions {
+  readonly #options: VersionsOptions;
+  readonly #cutover: Cutover;
+  readonly #reloader: StandbyReloader;
+  readonly #crash_snapshot: CrashSnapshot;
+  readonly #waiter: ConditionWaiter;
+  #cancel: (() => void) | undefined;
+  /** Whether the local standby was ready for the next entry at the last poll. */
+  #was_ready = false;
+  /** Earliest time of the next attempt to fetch the details of a divergence. */
+  #explains_from_ms = -Infinity;
+  /** A fingerprint of the comparison's progress and the reachable members, and when it last changed. */
+  #progress = { fingerprint: '', since_ms: 0 };
+  /** The last rollout state that was logged. */
+  #logged: string | undefined;
+  #is_yielding = false;
+
+  constructor(options: VersionsOptions) {
+    const { state, application, snapshots, peers, handover, driver, drawHex, after, now_ms, log } = options;
+    this.#options = options;
+    this.#crash_snapshot = new CrashSnapshot(options);
+    this.#waiter = new ConditionWaiter(after);
+    this.#cutover = new Cutover({
+      state,
+      driver,
+      drawHex,
+      after,
+      now_ms,
+      log,
+      voters: () => this.#voters,
+      isSure: () => application.is_version_sure,
+      isNewest: () => !this.#reloader.is_due,
+      saves: () => snapshots.can_save,
+      save: (answers_from) => snapshots.saveNow(answers_from),
+      greetAll: () => peers.greetAll(),
+      handOver: (to) => {
+        if (!handover.is_under_way) handover.give(to);
+      },
+      drainCalls: handover.drainCalls?.bind(handover),
+      allKnow: (format) => peers.whyNotAll(format) === undefined,
+    });
+    this.#reloader = new StandbyReloader({
+      now_ms,
+      log,
+      saved: () => this.#saved,
+      known: () => state.learner.committed,
+      kept: () => snapshots.kept,
+      wanted: () => this.#wanted,
+      copy: (least, from) => snapshots.copy(least, from),
+      reload: () => application.reload(),
+    });
+  }
+
+  start(): void {
+    const { state, application, after } = this.#options;
+    const isSoon = this.#cutover.is_under_way || this.#next !== undefined;
+    const isCalm = runsActiveVersion(state) && !application.waits && this.#crash_snapshot.entry === undefined;
+    this.#cancel = after(isSoon ? FAST_POLL_MS : isCalm ? RETRY_MS : POLL_MS, () => {
+      this.#poll();
+      this.start();
+    });
+  }
+
+  /**
+   * Saves a final snapshot before shutdown if it may be needed. If the other nodes cannot continue without
+   * this one, they may all restart with a new version, which then starts from this snapshot.
+   * `has_tiebreaker`: the other of two voters can continue alone.
+   */
+  async beforeStop(has_tiebreaker = false): Promise<void> {
+    const { state, snapshots, log } = this.#options;
+    const is_pair = this.#voters.filter(({ is_witness }) => is_witness !== true).length === 2;
+    this.#is_yielding = is_pair && (has_tiebreaker || countWitnesses(this.#voters) > 0);
+    await this.#wait(SHUTDOWN_STEP_MS, this.#cutover.beforeStop());
+    this.#cutover.stop();
+    await this.#waiter.waitFor(() => this.#crash_snapshot.entry === undefined, SHUTDOWN_STEP_MS);
+    if (!snapshots.can_save) return;
+    // Other nodes may be stopping at the same time. Saving a small snapshot is faster than finding out.
+    const isSmall = snapshots.state_bytes <= SMALL_STATE_BYTES;
+    if (!isSmall) await this.#wait(SHUTDOWN_PEERS_MS);
+    if (!isSmall && !this.#isNeeded) return;
+    for (let saves = 0; saves < MAX_LAST_SAVES; saves++) {
+      // Drain first: a response sent after the snapshot would have to be reproduced by the new version.
+      await this.#cutover.rest(SHUTDOWN_PEERS_MS);
+      if (snapshots.newest >= state.learner.committed) return;
+      const saved = snapshots.saveNow().then(
+        () => undefined,
+        (error: unknown) => {
+          const text = `cannot save a final snapshot before shutdown: ${describeError(error)}`;
+          log('warn', 'state-not-saved', text);
+        },
+      );
+      await this.#wait(SHUTDOWN_STEP_MS, saved);
+      // Repeat if another stopping node has made this one leader, because clients may have received more
+      // responses.
+      if (state.proposer.reign === undefined) return;
+    }
+  }
+
+  /** Whether the remaining voters lack a quorum or none of them runs the active version. */
+  get #isNeeded(): boolean {
+    const { state, peers } = this.#options;
+    const { deciding, membership } = state.learner;
+    const { voters } = membership;
+    const staying = voters.filter((voter) => {
+      const { is_present, unfit } = peers.peerState(voter);
+      return voter !== state.config.self && is_present && unfit !== STOPPING;
+    });
+    const isLast = !staying.some((voter) => isActiveVersion(deciding, peers.peerState(voter).version));
+    return voters.includes(state.config.self) && (isLast || staying.length < quorumSize(voters.length));
+  }
+
+  /** Resolves after `ms`, or earlier when `done` resolves. */
+  #wait(ms: number, done?: Promise<void>): Promise<void> {
+    return new Promise((resolve) => {
+      const cancel = this.#options.after(ms, resolve);
+      void done?.then(() => {
+        cancel();
+        resolve();
+      });
+    });
+  }
+
+  /** The current run of the local standby, if one is connected. */
+  get #run(): StandbyProgress | undefined {
+    const { standby, summary, replay_to } = this.#options.application;
+    const { life, unverified = Infinity } = standby;
+    if (life === undefined) return undefined;
+    // While clients are served, the digests of the latest responses are always in transit.
+    const isOverdue = unverified < replay_to || !standby.is_alike || !this.#isServed;
+    const loads = 'saves' in summary && summary.saves;
+    return {
+      state: life.state,
+      loads,
+      differs_at: life.first?.entry,
+      unverified: isOverdue ? standby.unverified : undefined,
+    };
+  }
+
+  /** Whether the leader runs the active version. */
+  get #isServed(): boolean {
+    const { learner, proposer } = this.#options.state;
+    return proposer.reign === undefined && isActiveVersion(learner.deciding, this.#leader?.version);
+  }
+
+  /**
+   * Implements `paxosd rewrite`: activates the local version although it diverges at `entry`. Resolves to the
+   * number of invalidated responses, or to an error message.
+   */
+  async rewrite(entry: Entry): Promise<{ readonly version: string; readonly different: number } | string> {
+    const { state, application } = this.#options;
+    const { version, standby } = application;
+    const { life } = standby;
+    const differs_from = firstMismatch(this.#run);
+    if (runsActiveVersion(state)) return 'the leader runs the active version, so there is nothing to rewrite';
+    if (life === undefined || version === undefined || differs_from === undefined)
+      return "the leader's application has not finished replaying the log; try again when it has";
+    if (entry !== differs_from) return `nothing was changed: the divergence begins at entry ${differs_from}`;
+    const { different } = life;
+    return (await this.#cutover.rewrite(version, life.state, entry)) ?? { version, different };
+  }
+
+  /** The next step; undefined if this node does not lead. */
+  get step(): VersionStep | undefined {
+    return this.#cutover.step;
+  }
+
+  /** The rollout state of this node; undefined if its version is the active one. */
+  get rollout(): RolloutState | undefined {
+    const { state, application, now_ms } = this.#options;
+    const { deciding } = state.learner;
+    const { version, summary, standby, is_fresh } = application;
+    if (deciding === undefined || version === undefined || runsActiveVersion(state)) return undefined;
+    const leads = state.proposer.reign !== undefined;
+    const isCurrent = leads ? knowsVersion(state) : !isBehind(state);
+    const obstacle = 'obstacle' in summary ? summary.obstacle : 'no application is connected';
+    return rolloutState({
+      version,
+      active_version: deciding.version,
+      is_replaced: application.replaced_version === version,
+      leader: isCurrent ? knownLeader(state) : undefined,
+      voters: this.#voters,
+      run: this.#run,
+      failure: failureOf(summary),
+      startup: obstacle ?? (this.#reloader.is_due ? 'fetching the newest snapshot' : undefined),
+      crashed_at: standby.crashed_at,
+      is_announced: is_fresh || this.#next?.version === version,
+      cutover_failure: leads ? this.#cutover.failure : this.#leader?.cutover_failure,
+      stalled_ms: this.#fingerprint === this.#progress.fingerprint ? now_ms() - this.#progress.since_ms : 0,
+    });
+  }
+
+  /** Why this node is not ready because of its application version, if that is the case. */
+  get obstacle(): string | undefined {
+    const { rollout } = this;
+    const isReady = rollout?.state === 'able' && this.#options.state.proposer.reign === undefined;
+    if (rollout === undefined) return this.#missing_snapshot;
+    return isReady ? undefined : this.#describe(rollout);
+  }
+
+  /** Set if the local version is the active one, but has only states of its predecessor to start from. */
+  get #missing_snapshot(): string | undefined {
+    const { state, application, snapshots } = this.#options;
+    const [{ deciding }, { life }] = [state.learner, application.standby];
+    if (deciding === undefined || !runsActiveVersion(state)) return undefined;
+    const isUsable = (saved: Entry): boolean => mayBegin(deciding, saved);
+    const is_missing =
+      life === undefined
+        ? application.lacks_state && deciding.from !== undefined && !snapshots.kept.some(isUsable)
+        : !isUsable(life.state);
+    if (!is_missing) return undefined;
+    return this.#reloader.is_due ? RELOADING : missingSnapshotText(deciding);
+  }
+
+  #describe(rollout: Rollout): string {
+    return `version ${this.#options.application.version ?? ''} of the application ${describeRollout(rollout)}`;
+  }
+
+  get #fingerprint(): string {
+    const members = this.#voters.map(({ is_here, version }) => is_here && version);
+    return JSON.stringify([this.#run, members]);
+  }
+
+  /** Logs each change of the rollout state, and sends it to the peers. */
+  #report(): void {
+    const { state, peers, log, now_ms } = this.#options;
+    const fingerprint = runsActiveVersion(state) ? '' : this.#fingerprint;
+    if (fingerprint !== this.#progress.fingerprint) this.#progress = { fingerprint, since_ms: now_ms() };
+    const { rollout } = this;
+    const isOutage = rollout?.state === 'blocked' && state.proposer.reign !== undefined;
+    const missing = state.proposer.reign === undefined ? undefined : this.#missing_snapshot;
+    const key = rollout?.state === 'blocked' ? `${isOutage} ${rollout.reason}` : (rollout?.state ?? missing);
+    if (key === this.#logged) return;
+    this.#logged = key;
+    peers.greetAll();
+    if (missing !== undefined && missing !== RELOADING)
+      log('warn', 'obstacle', `cannot serve requests: ${missing}`);
+    if (rollout === undefined) return;
+    const text = this.#describe(rollout);
+    if (isOutage) log('warn', 'obstacle', `cannot serve requests: ${text}`);
+    else if (rollout.state === 'blocked') log('warn', 'rollout', text, { state: rollout.state });
+    else log('info', 'rollout', text, { state: rollout.state });
+  }
+
+  stop(): void {
+    this.#cancel?.();
+    this.#cutover.stop();
+    this.#waiter.stop();
+  }
+
+  #poll(): void {
+    const { application, peers } = this.#options;
+    if (application.waits) {
+      application.standby.compare(this.#unansweredFrom);
+      void this.#explain();
+    }
+    const isReady = application.waits && this.#isReady;
+    // The leader may be waiting for this report.
+    if (isReady && !this.#was_ready) peers.greetAll();
+    this.#was_ready = isReady;
+    this.#cutover.poll();
+    this.#prepare();
+    this.#reloader.poll();
+    this.#crash_snapshot.poll();
+    this.#waiter.poll();
+    this.#report();
+  }
+
+  /** Fetches the details of the first divergence, for display. */
+  async #explain(): Promise<void> {
+    const { application, explain, now_ms } = this.#options;
+    const { first } = application.standby.life ?? {};
+    // Retried, because no leader may be known yet or it may not have the response.
+    if (first === undefined || first.told !== undefined || now_ms() < this.#explains_from_ms) return;
+    this.#explains_from_ms = now_ms() + RETRY_MS;
+    application.standby.explain(first.entry, await explain(first.entry));
+  }
+
+  /** The last report of the leader, if another node leads. */
+  get #leader(): PeerState | undefined {
+    const { state, peers } = this.#options;
+    const { leader } = state.election;
+    return leader === undefined ? undefined : peers.peerState(leader);
+  }
+
+  /** The version that the leader has announced for a cutover. */
+  get #next(): NextVersion | undefined {
+    return this.#leader?.next;
+  }
+
+  /** Prestarts a process of the next version, which waits for the cutover snapshot. */
+  #prepare(): void {
+    const { application } = this.#options;
+    const next = this.#next;
+    const isMeant = next !== undefined && next.version === application.version;
+    const canLoad = application.waits && this.#standbyReport?.loads === true;
+    if (isMeant && next.state === undefined && canLoad) application.refresh();
+    // The cutover was abandoned.
+    if (!isMeant && application.is_fresh) application.reload();
+  }
+
+  /** Whether the local standby could execute the next entry. */
+  get #isReady(): boolean {
+    const standby = this.#standbyReport;
+    return standby !== undefined && standby.agreed >= this.#options.state.learner.committed;
+  }
+
+  /** Call after each greeting from a member. */
+  heard(from: AgentIndex): void {
+    const { state, peers, unanswered_index, application } = this.#options;
+    const { silent_from, committed, version, standby } = peers.peerState(from);
+    const knows = silent_from !== undefined && committed !== undefined;
+    if (from === state.election.leader && knows) unanswered_index.hear(committed);
+    // No immediate action is needed if both nodes run the active version.
+    const isCalm = version === application.version && standby === undefined && !application.waits;
+    if (!isCalm || this.#cutover.is_under_way) this.#poll();
+  }
+
+  /** Call when the commit index advances. */
+  committed(): void {
+    this.#cutover.committed();
+  }
+
+  /** Call when the leader has responded to all accepted requests. */
+  finished(): void {
+    this.#cutover.finished();
+  }
+
+  /** The application state to include in greetings. */
+  get appReport(): AppReport {
+    const { application, snapshots, unanswered_index } = this.#options;
+    const { next, failure } = this.#cutover;
+    const { from } = unanswered_index;
+    const { rollout } = this;
+    const standby = this.#standbyReport;
+    return {
+      version: application.version ?? '',
+      saved: snapshots.newest,
+      silent_from: from === undefined ? 0 : from + 1,
+      next_version: next?.version ?? '',
+      next_state: next?.state === undefined ? 0 : next.state + 1,
+      ...application.features,
+      ...(standby && { standby: { ...standby, ...(rollout?.is_veto && { is_blocked: true }) } }),
+      ...(rollout && { rollout: { state: rollout.state, reason: rollout.reason } }),
+      ...(failure !== undefined && { cutover_failure: printable(failure, MAX_ERROR_LENGTH) }),
+    };
+  }
+
+  get #standbyReport(): AppReport['standby'] {
+    const { state, application } = this.#options;
+    const { version, standby, summary, is_fresh } = application;
+    const { life } = standby;
+    if (is_fresh)
+      return { state: entryOf(0), agreed: entryOf(0), is_alike: true, loads: true, is_fresh, about: '' };
+    if (life === undefined || !('saves' in summary) || summary.busy === 'loading' || summary.done === null)
+      return undefined;
+    return {
+      state: life.state,
+      agreed: standby.agreed(entryOf(summary.done)),
+      is_alike: standby.is_alike,
+      loads: summary.saves,
+      is_fresh,
+      about: describe(standby.seen, state.learner.deciding?.version, version),
+    };
+  }
+
+  get #voters(): VoterVersion[] {
+    const { state, peers, application } = this.#options;
+    return state.learner.membership.voters.map((index) => {
+      if (index === state.config.self)
+        return {
+          index,
+          is_here: true,
+          is_unfit: false,
+          is_yielding: this.#is_yielding && runsActiveVersion(state),
+          version: application.version,
+          standby: this.#standbyReport,
+        };
+      const { is_present, unfit, version, standby, lacks_save, serves_reads, witness } =
+        peers.peerState(index);
+      return {
+        index,
+        is_here: is_present,
+        is_unfit: unfit !== undefined,
+        is_witness: witness === true,
+        version,
+        standby,
+        lacks_save,
+        serves_reads,
+      };
+    });
+  }
+
+  /** The entry from which no client has received a response; undefined if unknown. */
+  get #unansweredFrom(): Entry | undefined {
+    const { state, peers, unanswered_index } = this.#options;
+    const { membership, deciding } = state.learner;
+    return unansweredFrom(
+      membership.voters.map((voter) => {
+        if (voter === state.config.self) return { silent_from: unanswered_index.from, is_answering: false };
+        const { silent_from, version } = peers.peerState(voter);
+        const is_answering = voter === state.election.leader && version === deciding?.version;
+        return { silent_from, is_answering };
+      }),
+    );
+  }
+
+  get #saved(): SavedState[] {
+    const { state, peers } = this.#options;
+    return state.learner.membership.voters.flatMap((member) => {
+      if (member === state.config.self) return [];
+      const { is_present, saved } = peers.peerState(member);
+      return is_present && saved !== undefined ? [{ member, entry: saved }] : [];
+    });
+  }
+
+  get #wanted(): SnapshotFilter {
+    const { state, application, snapshots } = this.#options;
+    const { is_fresh, lacks_state, standby } = application;
+    const { deciding, skips } = state.learner;
+    // Restarting would not help a standby that cannot load snapshots.
+    if (this.#run?.loads === false && !runsActiveVersion(state)) return undefined;
+    return wantedStates({
+      is_fresh,
+      lacks_state,
+      skips,
+      next: this.#next?.state,
+      life: standby.life?.state,
+      deciding,
+      decides: runsActiveVersion(state),
+      kept: snapshots.kept,
+    });
+  }
+}

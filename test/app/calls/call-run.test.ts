@@ -1,0 +1,112 @@
+import { expect } from 'chai';
+import { CallRun, outcomeOfCode, type CallRunOptions } from '../../../src/app/calls/call-run.js';
+import type { CallEnd } from '../../../src/app/calls/target.js';
+import { gone, isAlive } from '../../support/process.js';
+
+/** Longer than a shell takes to begin on a busy machine. */
+const PATIENCE_MS = 30_000;
+
+describe('a program that is called', () => {
+  const lines: string[] = [];
+
+  function options(script: string, more: Partial<CallRunOptions> = {}): Omit<CallRunOptions, 'onOver'> {
+    return {
+      program: {
+        name: 'pay',
+        file: '/bin/sh',
+        args: ['-c', script],
+        env: process.env,
+        is_once: false,
+      },
+      key: '5.2.3af4868b88fae430',
+      value: '17 €',
+      timeout_ms: PATIENCE_MS,
+      log: (_, code, text) => lines.push(`${code}: ${text}`),
+      ...more,
+    };
+  }
+
+  const call = (script: string, more?: Partial<CallRunOptions>): Promise<CallEnd> =>
+    new Promise((resolve) => {
+      new CallRun({ ...options(script, more), onOver: resolve });
+    });
+
+  it('gets the value on standard input, and its key; what it prints is the answer', async () => {
+    expect(await call('printf "%s: " "$PAXOS_CALL"; cat /dev/stdin; echo')).to.eql({
+      outcome: 'done',
+      answer: '5.2.3af4868b88fae430: 17 €',
+      reason: 'exited with code 0',
+      has_begun: true,
+    });
+    // It needn't read any of it, and a large value doesn't fit into a pipe.
+    expect(await call('exit 3', { value: 'x'.repeat(1_000_000) })).to.include({ outcome: 'again' });
+    expect((await call('wc -c', { value: 'x'.repeat(1_000_000) })).answer?.trim()).to.equal('1000000');
+  });
+
+  it('finds its value also where it comes to that late', async () => {
+    // By then whoever has written it has long ended.
+    expect(await call('sleep 0.1; cat /dev/stdin; cat /dev/stdin')).to.include({ answer: '17 €17 €' });
+  });
+
+  it('tells by its code what came of it', async () => {
+    for (let code = 0; code < 256; code++) {
+      const expected = code === 0 ? 'done' : code >= 64 && code <= 78 && code !== 75 ? 'refused' : 'again';
+      expect(outcomeOfCode(code), String(code)).to.equal(expected);
+    }
+    expect(await call('echo no such card; exit 65')).to.eql({
+      outcome: 'refused',
+      answer: 'no such card',
+      reason: 'exited with code 65',
+      has_begun: true,
+    });
+    expect(await call('kill -9 $$')).to.include({ outcome: 'again', reason: 'was killed by SIGKILL' });
+    const program = { ...options('').program, file: '/no/such/program' };
+    expect(await call('', { program }))
+      .to.include({ outcome: 'again' })
+      .and.property('reason')
+      .match(/ENOENT/);
+  });
+
+  it('has no answer where that is no text, or too long for the log', async () => {
+    expect(await call(String.raw`printf '\377'`)).to.include({ outcome: 'done', answer: undefined });
+    expect(await call('head -c 3000000 /dev/zero')).to.include({ outcome: 'done', answer: undefined });
+  });
+
+  it('logs its standard error', async () => {
+    await call('echo out of paper >/dev/stderr');
+    expect(lines).to.include('call-output: pay | out of paper');
+  });
+
+  it('is ended with all that it has started, when its time is up or nobody wants it any more', async () => {
+    const late = await call('sleep 1000 & wait', { timeout_ms: 50, grace_ms: 50 });
+    expect(late).to.include({ outcome: 'again', reason: 'timed out after 0.05 s' });
+    let run: CallRun | undefined;
+    let pid = 0;
+    const over = new Promise<CallEnd>((resolve) => {
+      const log = (_: string, __: string, text: string): void => {
+        pid = Number(text.replace('pay | ', ''));
+        run?.end();
+      };
+      run = new CallRun({ ...options('sleep 1000 & echo $! >&2; wait', { log }), onOver: resolve });
+    });
+    expect(await over).to.include({ outcome: 'again' });
+    expect(pid).to.be.above(0);
+    await gone(pid);
+    expect(isAlive(pid)).to.equal(false);
+  });
+
+  it('doesn’t make the platform warn where many are called', async () => {
+    const before = process.listenerCount('exit');
+    let most = 0;
+    const log = (): void => void (most = Math.max(most, process.listenerCount('exit')));
+    await Promise.all(Array.from({ length: 8 }, () => call('echo here >&2', { log })));
+    expect([before, most, process.listenerCount('exit')]).to.eql([before, before + 1, before]);
+  });
+
+  it('never begins if it isn’t wanted any more by then', async () => {
+    const over = new Promise<CallEnd>((resolve) => {
+      new CallRun({ ...options('echo begun'), onOver: resolve }).end();
+    });
+    expect(await over).to.include({ outcome: 'again', answer: '' });
+  });
+});

@@ -1,0 +1,431 @@
+import { expect } from 'chai';
+import { BEGUN_BEFORE, type PendingCall } from '../../../src/core/types/pending-action.js';
+import type { AttemptOptions, CallEnd, CallTarget } from '../../../src/app/calls/target.js';
+import { Calls, DRAIN_TIMEOUT_MS } from '../../../src/app/calls/calls.js';
+import type { CallEntry } from '../../../src/app/calls/call-queue.js';
+
+interface Run extends AttemptOptions {
+  readonly target: CallTarget;
+  isWanted: boolean;
+}
+
+/** A leader's node whose programs, clock and log are the test's. */
+class Leader {
+  readonly open = new Map<string, PendingCall>();
+  readonly runs: Run[] = [];
+  readonly said: CallEntry[] = [];
+  readonly lines: string[] = [];
+  hasCaughtUp = true;
+  /** Whether start records are logged at once instead of being collected in `said`. */
+  logsStarts = true;
+  readonly divergent = new Set<string>();
+  round: number | undefined = 7;
+  readonly calls: Calls;
+  #now_ms = 0;
+  #timers: { readonly at_ms: number; readonly done: () => void }[] = [];
+
+  constructor(names: Readonly<Record<string, Partial<CallTarget>>> = { pay: {}, mail: {} }) {
+    const program = { file: 'true', args: [], env: {}, is_once: false };
+    this.calls = new Calls({
+      programs: new Map(Object.entries(names).map(([name, more]) => [name, { ...program, name, ...more }])),
+      open: () => (this.hasCaughtUp ? this.open : undefined),
+      propose: (entry) => {
+        const call = this.open.get(entry.of ?? '');
+        if (!this.logsStarts || entry.begins === undefined || call === undefined) this.said.push(entry);
+        else {
+          this.open.set(call.key, { ...call, begun: entry.begins });
+          this.calls.poll();
+        }
+      },
+      isDivergent: ({ key }) => this.divergent.has(key),
+      time_ms: () => this.#now_ms,
+      round: () => this.round,
+      keyOf: ({ key }) => `c1.${key}`,
+      now_ms: () => this.#now_ms,
+      after: (ms, done) => {
+        const timer = { at_ms: this.#now_ms + ms, done };
+        this.#timers.push(timer);
+        return () => void (this.#timers = this.#timers.filter((other) => other !== timer));
+      },
+      log: (level, code, text) => this.lines.push(`${level} ${code}: ${text}`),
+      run: (target, options) => {
+        const run: Run = { ...options, target, isWanted: true };
+        this.runs.push(run);
+        return { end: () => (run.isWanted = false) };
+      },
+    });
+  }
+
+  /** The application has wished it. */
+  wish(key: string, name = 'pay', more: Partial<PendingCall> = {}): void {
+    this.open.set(key, { key, name, value: `value of ${key}`, ...more });
+    this.calls.poll();
+  }
+
+  /** The application has heard what came of it. */
+  close(key: string): void {
+    this.open.delete(key);
+    this.calls.poll();
+  }
+
+  pass(ms: number): void {
+    const end_ms = this.#now_ms + ms;
+    for (;;) {
+      const next = this.#timers.filter(({ at_ms }) => at_ms <= end_ms).sort((a, b) => a.at_ms - b.at_ms)[0];
+      if (next === undefined) break;
+      this.#timers = this.#timers.filter((timer) => timer !== next);
+      this.#now_ms = Math.max(this.#now_ms, next.at_ms);
+      next.done();
+    }
+    this.#now_ms = end_ms;
+  }
+
+  finish(run: Run | undefined, end: Partial<CallEnd> = {}): void {
+    run?.onOver({ outcome: 'done', answer: '', reason: 'exited with code 0', has_begun: true, ...end });
+  }
+}
+
+const FAILED = { outcome: 'again', reason: '503 Service Unavailable' } as const;
+
+describe('calls of the leader', () => {
+  it('are made once they are open, and what came of them is said until the log has it', () => {
+    const leader = new Leader();
+    leader.wish('2.aa');
+    leader.pass(20);
+    expect(leader.runs).to.have.length(1);
+    expect(leader.runs[0]).to.include({ key: 'c1.2.aa', value: 'value of 2.aa' });
+    leader.finish(leader.runs[0], { answer: 'ch_1' });
+    const said = { of: '2.aa', outcome: 'done', answer: 'ch_1' };
+    expect(leader.said).to.eql([said]);
+    leader.pass(1000);
+    expect(leader.said).to.eql([said, said]);
+    leader.close('2.aa');
+    leader.pass(10_000);
+    expect([leader.said.length, leader.runs.length, leader.calls.summary.length]).to.eql([2, 1, 0]);
+    expect(leader.calls.status).to.eql({
+      count: 0,
+      open: [],
+      ended: [{ name: 'pay', outcome: 'done', times: 1 }],
+    });
+  });
+
+  it('are tried again after 1 s, 2 s, and so on up to 5 minutes, under the same key', () => {
+    const leader = new Leader();
+    leader.wish('2.aa');
+    leader.pass(20);
+    const pauses = [1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300];
+    for (const [i, pause_s] of pauses.entries()) {
+      leader.finish(leader.runs[i], FAILED);
+      expect(leader.calls.summary).to.deep.include({
+        ...{ name: 'pay', open: 1, is_named: true, tries: i + 1, next_in_ms: pause_s * 1000 },
+        ...{
+          reason: '503 Service Unavailable',
+          failing_ms: pauses.slice(0, i).reduce((a, b) => a + b, 0) * 1000,
+        },
+      });
+      leader.pass(pause_s * 1000 - 1);
+      expect(leader.runs).to.have.length(i + 1);
+      leader.pass(1);
+      expect(leader.runs).to.have.length(i + 2);
+    }
+    expect(new Set(leader.runs.map(({ key }) => key))).to.eql(new Set(['c1.2.aa']));
+    expect(leader.said).to.eql([]);
+    expect(leader.lines[0]).to.equal(
+      'warn call-again: pay: 503 Service Unavailable; retrying the call in 1 s',
+    );
+  });
+
+  it('are 16 at a time, and a service that hangs leaves room for others', () => {
+    const leader = new Leader();
+    for (let i = 0; i < 100; i++) leader.wish(`2.${i}`);
+    leader.pass(20);
+    expect(leader.runs).to.have.length(12);
+    for (let i = 0; i < 100; i++) leader.wish(`3.${i}`, 'mail');
+    leader.pass(20);
+    expect(leader.runs.map(({ target }) => target.name).slice(12)).to.eql(['mail', 'mail', 'mail', 'mail']);
+    leader.finish(leader.runs[12]);
+    leader.close('3.0');
+    leader.pass(20);
+    expect(leader.runs[16]?.target.name).to.equal('mail');
+  });
+
+  it('are 32 at a time for a URL, whatever the commands do', () => {
+    const service = { url: new URL('http://127.0.0.1/'), inside: false };
+    const leader = new Leader({ pay: {}, mail: {}, a: { service }, b: { service }, c: { service } });
+    const counts = ['pay', 'mail', 'a', 'b', 'c'].map((name) => {
+      for (let i = 0; i < 100; i++) leader.wish(`2.${name}${i}`, name);
+      leader.pass(20);
+      return leader.runs.splice(0).length;
+    });
+    expect(counts).to.eql([12, 4, 32, 32, 0]);
+  });
+
+  it('are retried ten times a second while a service fails, and at full speed once it responds', () => {
+    const leader = new Leader();
+    for (let i = 0; i < 12; i++) leader.wish(`2.${i}`);
+    leader.pass(20);
+    for (const run of leader.runs.splice(0)) leader.finish(run, FAILED);
+    leader.pass(1250);
+    expect(leader.runs).to.have.length(3);
+    leader.finish(leader.runs[0]);
+    leader.close(leader.runs[0]?.key.slice(3) ?? '');
+    leader.pass(20);
+    expect(leader.runs).to.have.length(1 + 6);
+  });
+
+  it('start at once, however many others have failed and now hang', () => {
+    const leader = new Leader();
+    for (let i = 0; i < 12; i++) leader.wish(`2.${i}`);
+    leader.pass(20);
+    for (const run of leader.runs.splice(0)) leader.finish(run, FAILED);
+    leader.pass(30_000);
+    expect(leader.runs.splice(0), 'half of the slots').to.have.length(6);
+    for (const key of ['3.a', '3.b', '3.c']) leader.wish(key);
+    leader.pass(20);
+    expect(leader.runs.map(({ key }) => key)).to.have.members(['c1.3.a', 'c1.3.b', 'c1.3.c']);
+  });
+
+  it('wait as long as Retry-After requests, up to an hour', () => {
+    const leader = new Leader();
+    leader.wish('2.aa');
+    leader.pass(20);
+    for (const [retry_after_ms, pause_ms] of [
+      [30_000, 30_000],
+      [1, 2000],
+      [1e12, 3_600_000],
+    ] as const) {
+      leader.finish(leader.runs.pop(), { ...FAILED, retry_after_ms });
+      leader.pass(pause_ms - 1);
+      expect(leader.runs).to.have.length(0);
+      leader.pass(1);
+      expect(leader.runs).to.have.length(1);
+    }
+  });
+
+  it('start no attempt after their deadline', () => {
+    const leader = new Leader();
+    leader.pass(1000);
+    for (let i = 0; i < 20; i++) leader.wish(`1.${i}`, 'pay', { until_ms: 1000 });
+    leader.wish('2.while-logging', 'pay', { until_ms: 1015 });
+    leader.wish('3.before-retry', 'pay', { until_ms: 1500 });
+    leader.pass(20);
+    leader.finish(leader.runs[0], FAILED);
+    leader.pass(10_000);
+    expect(leader.runs.map(({ key }) => key)).to.eql(['c1.3.before-retry']);
+  });
+
+  it('start only after their key is in the log, and are repeated by the next leader', () => {
+    const leader = new Leader();
+    leader.logsStarts = false;
+    leader.wish('2.aa');
+    leader.wish('1.bb', 'pay', { begun: 6 });
+    leader.pass(500);
+    expect(leader.said).to.eql([{ of: '2.aa', begins: 7 }]);
+    expect(leader.runs.map(({ key }) => key)).to.eql(['c1.1.bb']);
+  });
+
+  it('are not made if the replay of their entry differs, unless the log has their key', () => {
+    const leader = new Leader();
+    leader.divergent.add('1.aa').add('2.bb');
+    leader.wish('1.aa');
+    leader.wish('2.bb', 'pay', { begun: 6 });
+    leader.pass(20);
+    expect(leader.said).to.eql([{ of: '1.aa', outcome: 'unknown' }]);
+    expect(leader.runs.map(({ key }) => key)).to.eql(['c1.2.bb']);
+  });
+
+  it('are drained before a planned stop: running ones are logged, and no new one starts', () => {
+    const leader = new Leader();
+    let drained = 0;
+    leader.calls.drain(() => drained++)();
+    expect(drained, 'nothing is running').to.equal(1);
+    leader.wish('2.aa');
+    leader.pass(20);
+    const resume = leader.calls.drain(() => drained++);
+    leader.wish('3.bb');
+    leader.finish(leader.runs[0]);
+    leader.pass(500);
+    expect([drained, leader.runs.length]).to.eql([1, 1]);
+    leader.close('2.aa');
+    leader.pass(20);
+    expect([drained, leader.runs.length]).to.eql([2, 1]);
+    resume();
+    leader.pass(20);
+    expect(leader.runs).to.have.length(2);
+    leader.calls.drain(() => drained++);
+    leader.pass(DRAIN_TIMEOUT_MS - 1);
+    expect(drained).to.equal(2);
+    leader.pass(1);
+    leader.calls.stop();
+    expect(drained, 'a call that hangs').to.equal(3);
+  });
+
+  it('do not delay a change of leader while the application is unusable', () => {
+    const leader = new Leader();
+    let drained = 0;
+    leader.wish('2.aa');
+    leader.pass(20);
+    leader.calls.drain(() => drained++);
+    leader.hasCaughtUp = false;
+    leader.calls.drain(() => drained++);
+    expect(drained).to.equal(1);
+    leader.calls.poll();
+    leader.pass(20);
+    expect(drained).to.equal(2);
+  });
+
+  it('are ended when the application has given them up, or when another node leads', () => {
+    const leader = new Leader();
+    leader.wish('2.aa');
+    leader.wish('3.bb', 'mail');
+    leader.pass(20);
+    leader.close('2.aa');
+    leader.pass(20);
+    expect(leader.runs.map(({ isWanted }) => isWanted)).to.eql([false, true]);
+    leader.round = undefined;
+    leader.calls.poll();
+    expect(leader.runs.map(({ isWanted }) => isWanted)).to.eql([false, false]);
+    for (const run of leader.runs) leader.finish(run);
+    leader.pass(1_000_000);
+    expect([leader.said, leader.runs.length]).to.eql([[], 2]);
+  });
+
+  it('go on while the application is given the log again, and none begins meanwhile', () => {
+    const leader = new Leader();
+    leader.wish('2.aa');
+    leader.pass(20);
+    leader.hasCaughtUp = false;
+    leader.open.clear();
+    leader.wish('1.old');
+    leader.pass(5000);
+    expect(leader.runs.map(({ key, isWanted }) => [key, isWanted])).to.eql([['c1.2.aa', true]]);
+    leader.hasCaughtUp = true;
+    leader.open.clear();
+    leader.wish('2.aa');
+    leader.pass(20);
+    expect(leader.runs).to.have.length(1);
+  });
+
+  it('of a name that the node doesn’t have stay open, and the log says so once', () => {
+    const leader = new Leader();
+    leader.wish('2.aa', 'ship');
+    leader.wish('2.bb', 'ship');
+    leader.pass(100_000);
+    expect(leader.lines).to.eql([
+      'warn call-unnamed: no target is configured for call ship, so it remains pending; start this node with --call ship=…',
+    ]);
+    expect(leader.calls.summary).to.deep.include({
+      ...{ name: 'ship', open: 2, is_named: false, tries: 0, next_in_ms: 0, reason: '', failing_ms: 0 },
+    });
+  });
+
+  it('have an empty answer where the log can’t hold what was printed', () => {
+    const leader = new Leader();
+    for (const [i, answer] of [undefined, 'x'.repeat(65_000), '"'.repeat(20_000)].entries()) {
+      leader.wish(`2.${i}`);
+      leader.pass(20);
+      leader.finish(leader.runs[i], { outcome: 'refused', answer });
+      expect(leader.said[i]).to.eql({ of: `2.${i}`, outcome: 'refused' });
+      leader.close(`2.${i}`);
+    }
+    expect(leader.lines.filter((line) => line.includes('call-answer'))).to.have.length(3);
+  });
+});
+
+describe('calls that must not happen twice', () => {
+  const once = (): Leader => Object.assign(new Leader({ pay: { is_once: true } }), { logsStarts: false });
+
+  it('are made by the leader of round 0', () => {
+    const leader = Object.assign(once(), { round: 0, logsStarts: true });
+    leader.wish('2.aa');
+    leader.pass(20);
+    leader.finish(leader.runs[0]);
+    expect(leader.said).to.eql([{ of: '2.aa', outcome: 'done' }]);
+  });
+
+  it('begin when the log says in which round', () => {
+    const leader = once();
+    leader.wish('2.aa');
+    leader.pass(20);
+    expect([leader.said, leader.runs]).to.eql([[{ of: '2.aa', begins: 7 }], []]);
+    // A leader whose voters have changed goes on in another round.
+    leader.round = 8;
+    leader.wish('2.aa', 'pay', { begun: 7 });
+    leader.pass(20);
+    expect(leader.runs).to.have.length(1);
+    leader.finish(leader.runs[0]);
+    leader.pass(5000);
+    expect(leader.runs).to.have.length(1);
+    expect(leader.said.at(-1)).to.eql({ of: '2.aa', outcome: 'done' });
+  });
+
+  it('are unknown where another leader has begun them, or where they ended without a word', () => {
+    const leader = once();
+    leader.wish('2.aa', 'pay', { begun: 6 });
+    leader.wish('3.bb', 'pay');
+    leader.pass(20);
+    leader.wish('3.bb', 'pay', { begun: 7 });
+    leader.pass(20);
+    expect(leader.runs.map(({ key }) => key)).to.eql(['c1.3.bb']);
+    leader.finish(leader.runs[0], FAILED);
+    expect(leader.said).to.eql([
+      { of: '2.aa', outcome: 'unknown' },
+      { of: '3.bb', begins: 7 },
+      { of: '3.bb', outcome: 'unknown' },
+    ]);
+    leader.pass(100_000);
+    expect(leader.runs).to.have.length(1);
+  });
+
+  it('are unknown, and not made, where another version of the application may have called before', () => {
+    const leader = new Leader();
+    leader.wish('2.aa', 'pay', { begun: BEGUN_BEFORE });
+    leader.pass(20);
+    expect([leader.said, leader.runs]).to.eql([[{ of: '2.aa', outcome: 'unknown' }], []]);
+  });
+
+  it('are tried again where no process could be made', () => {
+    const leader = once();
+    leader.wish('2.aa');
+    leader.pass(20);
+    leader.wish('2.aa', 'pay', { begun: 7 });
+    leader.pass(20);
+    leader.finish(leader.runs[0], { ...FAILED, has_begun: false });
+    leader.pass(1000);
+    expect([leader.runs.length, leader.said]).to.eql([2, [{ of: '2.aa', begins: 7 }]]);
+  });
+
+  it('leave no names behind that nobody is called by', () => {
+    const leader = new Leader();
+    for (let i = 0; i < 1000; i++) {
+      leader.wish(`${i}.aa`, `name ${i}`);
+      leader.pass(20);
+      leader.close(`${i}.aa`);
+      leader.pass(20);
+    }
+    expect(leader.calls.names).to.equal(32);
+    expect(leader.calls.summary).to.be.empty;
+  });
+
+  it('cost little while very many wait for a service, which gets them as fast as before when it is back', () => {
+    const leader = new Leader();
+    const count = 20_000;
+    for (let i = 0; i < count; i++) leader.wish(`${i}.aa`, 'pay', { begun: 6 });
+    let rounds = 0;
+    const { open } = leader;
+    open[Symbol.iterator] = () => {
+      rounds++;
+      return open.entries();
+    };
+    for (let ms = 0; ms < 1000; ms += 20) {
+      leader.calls.poll();
+      leader.pass(20);
+      for (const run of leader.runs.splice(0)) {
+        leader.finish(run);
+        leader.open.delete(run.key.slice('c1.'.length));
+      }
+    }
+    expect(rounds, 'all that is open is gone through').to.equal(5);
+    expect(leader.open.size, '12 at a time').to.equal(count - 50 * 12);
+  });
+});

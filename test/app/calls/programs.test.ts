@@ -1,0 +1,67 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import type { CallTarget } from '../../../src/app/calls/target.js';
+import { OptionError } from '../../../src/cluster/common/options.js';
+import { callPrograms } from '../../../src/app/calls/programs.js';
+
+describe('what --call names', () => {
+  let folder: string;
+
+  before(async () => (folder = await mkdtemp(join(tmpdir(), 'paxosd-calls-'))));
+  after(() => rm(folder, { recursive: true }));
+
+  const read = async (...calls: string[]): Promise<CallTarget[]> => [
+    ...(await callPrograms({ calls }, () => undefined)).values(),
+  ];
+
+  it('logs a warning at startup for a --headers file without headers', async () => {
+    const headers = join(folder, 'empty.headers');
+    await writeFile(headers, '');
+    const lines: string[] = [];
+    const calls = [`pay=https://pay.example/ --headers ${headers}`];
+    await callPrograms({ calls }, (level, _code, text) => void lines.push(`${level}: ${text}`));
+    expect(lines).to.have.length(1);
+    expect(lines[0]).to.include(`warn: --call pay: --headers: ${headers} contains no headers`);
+  });
+
+  it('is a command, split as a shell would, or a URL', async () => {
+    const headers = join(folder, 'pay.headers');
+    await writeFile(headers, 'Authorization: Bearer secret\n');
+    const [mail, pay] = await read(
+      `mail=/bin/echo -t 'a b'`,
+      `pay=https://pay.example/charges?a=1&b=2 --headers ${headers} --inside`,
+    );
+    expect(mail).to.deep.include({ name: 'mail', file: '/bin/echo', args: ['-t', 'a b'] });
+    const url = new URL('https://pay.example/charges?a=1&b=2');
+    expect(pay).to.eql({ name: 'pay', is_once: false, service: { url, headers, inside: true } });
+  });
+
+  it('is refused with a word about what to write', async () => {
+    const refusals: Readonly<Record<string, string>> = {
+      'https://pay.example/': `--call: "https://pay.example/" has no name; expected NAME=COMMAND, such as --call pay=https://`,
+      '=/bin/true': '--call: "" is not a valid name; use up to 64 letters',
+      'a b=/bin/true': '--call: "a b" is not a valid name',
+      'pay=': '--call pay: the command is empty; give a program, such as --call pay="python3',
+      'pay=no-such-program': '--call pay: no such program "no-such-program" on PATH',
+      'pay=echo a > b': `has no effect; use: --call pay="sh -c 'echo a > b'"`,
+      "pay=echo 'a": '--call pay: unterminated quote or escape',
+      'pay=ftp://pay.example/':
+        '--call pay: "ftp://pay.example/" is not an HTTP or HTTPS URL, such as https://',
+      'pay=https://pay.example/ --header x': `--call pay: Unknown option '--header'`,
+      'pay=https://pay.example/ again': '--call pay: unexpected argument "again" after the URL',
+      [`pay=https://pay.example/ --headers ${tmpdir()}/no/such`]:
+        '--call pay: --headers: cannot read the file: ENOENT',
+    };
+    for (const [text, expected] of Object.entries(refusals)) {
+      const refusal = await read(text).then(
+        () => expect.fail(text),
+        (error: unknown) => error,
+      );
+      expect(refusal, text).to.be.instanceOf(OptionError);
+      expect(String(refusal)).to.include(expected);
+    }
+    expect(await read('a=/bin/true', 'a=/bin/false').catch(String)).to.include('--call: a is defined twice');
+  });
+});

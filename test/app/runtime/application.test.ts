@@ -1,0 +1,211 @@
+import { expect } from 'chai';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { NO_REQUEST } from '../../../src/core/types/decree.js';
+import { connectionId, entry, readTicket, type ReadTicket } from '../../../src/core/types/ids.js';
+import { MessageType } from '../../../src/core/types/message.js';
+import { withMutant } from '../../../src/core/types/mutants.js';
+import { ApplicationMetadata } from '../../../src/journal/application-metadata.js';
+import { disk } from '../../../src/journal/storage.js';
+import type { ClientConnection } from '../../../src/net/clients/client-listener.js';
+import { Application } from '../../../src/app/runtime/application.js';
+import type { Dispatcher } from '../../../src/app/runtime/dispatcher.js';
+import { MemoryLog } from '../../net/app-source.js';
+import type { Event } from '../../../src/core/types/event.js';
+import type { AppProcessCallbacks } from '../../../src/app/runtime/runner/app-process.js';
+
+describe('server, application', () => {
+  it('has a version once it was checked, also where it connects by itself', async () => {
+    const options = { place: 'all', hang_ms: 1, log: () => undefined } as const;
+    for (const [command, version, expected] of [
+      ['kvapp', undefined, 'kvapp-1'],
+      ['kvapp', '2.4.1', '2.4.1'],
+      [undefined, '2.4.1', '2.4.1'],
+      [undefined, undefined, undefined],
+    ] as const) {
+      const application = new Application({ ...options, command, version });
+      await application.check();
+      expect(application.version).to.equal(expected);
+      expect(application.summary.version).to.equal(expected);
+    }
+  });
+
+  it('retains the version name from release 0.3.0 until a dependency changes', async () => {
+    /** The name that release 0.3.0 computes for this program. */
+    const released = 'afc5017e';
+    const directory = await mkdtemp(join(tmpdir(), 'paxosd-alias-'));
+    const versionWith = async (lock_file: string): Promise<string | undefined> => {
+      await writeFile(join(directory, 'yarn.lock'), lock_file);
+      const note = await ApplicationMetadata.open(disk, directory);
+      const command = `node '${directory}/bank.mjs'`;
+      const application = new Application({ command, note, place: 'all', hang_ms: 1, log: () => undefined });
+      await application.check();
+      const driver = { dispatch: () => undefined } as unknown as Dispatcher;
+      const logged = { deciding: { version: released, at: entry(0) }, skips: [] };
+      application.attach(new MemoryLog(), driver, () => entry(0), logged);
+      return application.version;
+    };
+    try {
+      await writeFile(join(directory, 'bank.mjs'), '// bank\n');
+      expect(await versionWith('fees 1')).to.equal(released);
+      expect(await versionWith('fees 1'), 'after a restart').to.equal(released);
+      expect(await versionWith('fees 2'))
+        .to.match(/^[0-9a-f]{8}$/)
+        .and.not.equal(released);
+    } finally {
+      await rm(directory, { recursive: true });
+    }
+  });
+
+  it('says where the node is process 1 that nobody clears away what ended there', async () => {
+    for (const [pid, expected] of [
+      [1, ['app-zombies']],
+      [2, []],
+    ] as const) {
+      const codes: string[] = [];
+      const log = (_level: string, code: string): void => void codes.push(code);
+      await new Application({ command: 'kvapp', place: 'all', hang_ms: 1, log, pid }).check();
+      await new Application({ command: undefined, place: 'all', hang_ms: 1, log, pid }).check();
+      expect(codes).to.deep.equal(expected);
+    }
+  });
+
+  it('says where the application has a state that the log has not led to', () => {
+    const driver = { dispatch: () => undefined } as unknown as Dispatcher;
+    const log = new MemoryLog().add('a', 'b', 'c');
+    const warnings = (first: number, leads_first: boolean): string[] => {
+      const codes: string[] = [];
+      const note = (level: string, code: string): void => void codes.push(`${level} ${code}`);
+      const application = new Application({ command: undefined, place: 'all', hang_ms: 1000, log: note });
+      application.attach(log, driver, () => log.committed());
+      if (leads_first) application.lead();
+      const connection = { id: connectionId(1), onDrain: () => undefined } as unknown as ClientConnection;
+      application.handle(connection, {
+        type: MessageType.ClientApp,
+        request: NO_REQUEST,
+        entry: entry(first),
+      });
+      expect(codes.length, 'before it leads').to.equal(leads_first && first > 3 ? 1 : 0);
+      if (!leads_first) application.lead();
+      return codes;
+    };
+    for (const leads_first of [true, false]) {
+      expect(warnings(3, leads_first)).to.deep.equal([]);
+      expect(warnings(4, leads_first)).to.deep.equal(['warn app-state-file']);
+    }
+  });
+
+  it('accepts a state that includes entries which a new leader has yet to commit again', () => {
+    // After a power cut, the stored commit index may be behind the entries that the application has applied.
+    const driver = { dispatch: () => undefined } as unknown as Dispatcher;
+    const log = new MemoryLog().add('a', 'b', 'c');
+    for (const [first, expected] of [
+      [4, []],
+      [5, ['app-state-file']],
+    ] as const) {
+      const codes: string[] = [];
+      const note = (_level: string, code: string): void => void codes.push(code);
+      const application = new Application({ command: undefined, place: 'all', hang_ms: 1000, log: note });
+      application.attach(
+        log,
+        driver,
+        () => log.committed(),
+        undefined,
+        () => 4,
+      );
+      const connection = { id: connectionId(1), onDrain: () => undefined } as unknown as ClientConnection;
+      application.handle(connection, {
+        type: MessageType.ClientApp,
+        request: NO_REQUEST,
+        entry: entry(first),
+      });
+      application.lead();
+      expect(codes).to.deep.equal(expected);
+    }
+  });
+
+  /** Whether an application of the version `old` could save its state, where the log names that version. */
+  function canSave(deciding: string): boolean {
+    const driver = { dispatch: () => undefined } as unknown as Dispatcher;
+    const log = new MemoryLog().add('a');
+    const application = new Application({
+      ...{ command: 'kvapp', version: 'old', place: 'all', hang_ms: 1000, log: () => undefined },
+      run: ({ callbacks }) => {
+        const status = { state: 'connected', saves: true, busy: undefined, next: entry(1), done: entry(1) };
+        return { status, wake: () => undefined, start: () => callbacks.onAttached(entry(0), false) } as never;
+      },
+      after: () => () => undefined,
+    });
+    const said = { deciding: { version: deciding, at: entry(0) }, skips: [] };
+    application.attach(log, driver, () => log.committed(), said);
+    application.start();
+    return application.can_save;
+  }
+
+  type Step = readonly [index: number, request: string] | 'restart';
+
+  /** Submits reads, and returns the tickets of those that reach the application. */
+  function forwardedReads(is_replica: boolean, steps: readonly Step[]): number[] {
+    const forwarded: number[] = [];
+    const answered: unknown[] = [];
+    const dispatch = (event: Event): void => {
+      if (event.type === 'read-answered') answered.push(event.value);
+    };
+    const log = new MemoryLog();
+    let app!: AppProcessCallbacks;
+    const application = new Application({
+      ...{ command: 'kvapp', place: 'all', hang_ms: 1000, log: () => undefined, is_replica },
+      run: ({ callbacks }) => {
+        app = callbacks;
+        const read = (index: number, [{ ticket, value }]: [{ ticket: ReadTicket; value: string }]): void => {
+          forwarded.push(ticket);
+          callbacks.onReadAnswered(ticket, `${value} at ${index}`);
+        };
+        return { status: {}, wake: () => undefined, read } as never;
+      },
+      after: () => () => undefined,
+    });
+    application.attach(log, { dispatch, dispatchSoon: dispatch } as unknown as Dispatcher, () =>
+      log.committed(),
+    );
+    app.onAttached(entry(0), true, false);
+    const reads = steps.filter((step) => step !== 'restart');
+    for (const step of steps) {
+      if (step === 'restart') {
+        app.onDetached(true);
+        app.onAttached(entry(0), true, false);
+      } else
+        application.read(entry(step[0]), [
+          { ticket: readTicket(reads.indexOf(step)), request: NO_REQUEST, value: step[1] },
+        ]);
+    }
+    expect(answered).to.deep.equal(reads.map(([index, value]) => `${value} at ${index}`));
+    return forwarded;
+  }
+
+  it('repeats a read to the replica process only after a new entry or a restart', () => {
+    const steps: Step[] = [[3, 'a'], [3, 'a'], [4, 'a'], [4, 'a'], [4, 'b'], [4, 'b'], 'restart', [4, 'b']];
+    expect(forwardedReads(true, steps)).to.deep.equal([0, 2, 4, 6]);
+    expect(forwardedReads(false, steps)).to.have.length(7);
+  });
+
+  it('gives the replica process minutes to connect', () => {
+    const limits = [true, false].map((is_replica) => {
+      let limit_ms: number | undefined;
+      const application = new Application({
+        ...{ command: 'kvapp', place: 'all', hang_ms: 1000, log: () => undefined, is_replica },
+        run: ({ timing }) => ((limit_ms = timing?.connect_ms), {} as never),
+      });
+      application.attach(new MemoryLog(), {} as Dispatcher, () => entry(0));
+      return limit_ms;
+    });
+    expect(limits).to.deep.equal([600_000, undefined]);
+  });
+
+  it('saves no state while another version decides', () => {
+    expect(canSave('old')).to.equal(true);
+    expect(canSave('new')).to.equal(false);
+    expect(withMutant('waiting_saves', () => canSave('new'))).to.equal(true);
+  });
+});

@@ -1,0 +1,68 @@
+import { expect } from 'chai';
+import { crc32 } from 'node:zlib';
+import { ResponseCache } from '../../../../src/core/collections/response-cache.js';
+import { entry } from '../../../../src/core/types/ids.js';
+import { RawValue } from '../../../../src/core/types/value.js';
+import {
+  digestAt,
+  digestOf,
+  readDigests,
+  sentDigests,
+} from '../../../../src/app/runtime/divergence/digests.js';
+import { NO_SENT_RESPONSES } from '../../../../src/app/runtime/divergence/sent-responses.js';
+import { heartbeat } from '../../../support/make.js';
+import { OneAgent } from '../../../support/one-agent.js';
+
+describe('server, digests of answers (spec.md, "Response digests")', () => {
+  it('are the same however an answer came, and however it was escaped', () => {
+    const long = 'läng'.repeat(30);
+    const object = '"{\\"ok\\":true,\\"value\\":\\"a\\\\\\\\b\\/\\"}"';
+    const texts = [object, '"ann has 900"', '"\\u00e4"', '"ä"', `"${long}"`, `"${long}\\n"`, `"\\"${long}"`];
+    const values = texts.map((text) => JSON.parse(text) as string);
+    const came = new ResponseCache(texts.map((text, i) => [entry(i), new RawValue(Buffer.from(text))]));
+    const read = new ResponseCache(values.map((value, i) => [entry(i), value]));
+    for (const given of [came, read])
+      expect(values.map((_, i) => digestAt(given, entry(i)))).to.deep.equal(
+        values.map((value) => crc32(value)),
+      );
+    expect(digestAt(read, entry(99))).to.equal(0);
+  });
+
+  it('leave out what an application has answered as long as the log may name another version', () => {
+    const one = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead();
+    one.step({ type: 'app-attached', first: entry(0) }).log('x', 1);
+    one.step({ type: 'app-response', entry: entry(0), value: 'x' });
+    const told = sentDigests(one.state, entry(0), 1, NO_SENT_RESPONSES);
+    expect(readDigests(told)).to.deep.equal([crc32('x')]);
+    // A follower that hears of further entries has yet to read them.
+    one.message(1, heartbeat(1, one.state.proposer.reign!.round + 1, 9));
+    expect(sentDigests(one.state, entry(0), 1, NO_SENT_RESPONSES)).to.equal('');
+  });
+
+  it('tell an empty answer from none, and from one that is too large', () => {
+    const given = new ResponseCache([
+      [entry(0), ''],
+      [entry(1), new RawValue(Buffer.from('""'))],
+      [entry(2), undefined],
+    ]);
+    expect([0, 1, 2, 3].map((at) => digestAt(given, entry(at)))).to.deep.equal([1, 1, 2, 0]);
+    expect(digestOf('')).to.equal(1);
+  });
+
+  it('are others if an answer wishes something else', () => {
+    const given = new ResponseCache([
+      [entry(0), 'ok'],
+      [entry(1), 'ok', 7],
+      [entry(2), new RawValue(Buffer.from('"ok"')), 7],
+      [entry(3), new RawValue(Buffer.from('"ok"')), 8],
+    ]);
+    const digests = [0, 1, 2, 3].map((at) => digestAt(given, entry(at)));
+    expect(digests[1]).to.equal(digests[2]).and.equal(digestOf('ok', 7));
+    expect(new Set(digests).size).to.equal(3);
+    const copy = new ResponseCache(given);
+    expect([0, 1, 2, 3].map((at) => digestAt(copy, entry(at)))).to.deep.equal(digests);
+    given.cut(entry(1));
+    given.keep(entry(1), 'ok');
+    expect(digestAt(given, entry(1)), 'of another life').to.equal(digests[0]);
+  });
+});

@@ -1,0 +1,166 @@
+import { expect } from 'chai';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { AppProcess } from '../../../../src/app/runtime/runner/app-process.js';
+import { VersionWatch } from '../../../../src/app/runtime/runner/version-watch.js';
+import { writePrograms } from './app-programs.js';
+import { textOf } from '../../../../src/core/types/value.js';
+import { MemoryLog, signal } from '../../../net/app-source.js';
+
+describe('the version of an application that runs', () => {
+  let folder: string;
+  const lines: string[] = [];
+  const seen: (string | undefined)[] = [];
+
+  beforeEach(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'version-watch-'));
+    lines.length = 0;
+    seen.length = 0;
+    await edit('first');
+  });
+
+  afterEach(() => rm(folder, { recursive: true, force: true }));
+
+  const edit = (text: string): Promise<void> => writeFile(join(folder, 'bank.py'), text);
+
+  function watching(command: string | undefined, given?: string, wait_ms = 60_000): VersionWatch {
+    return new VersionWatch({
+      given,
+      command: command === undefined ? undefined : { command, ownCommands: {}, env: process.env },
+      log: (level, code, text) => lines.push(`${level} ${code}: ${text}`),
+      onVersion: (version) => seen.push(version),
+      wait_ms,
+    });
+  }
+
+  it('is known at once, and changes when another program is started', async () => {
+    const watch = watching(`python3 ${folder}/bank.py`);
+    await watch.open();
+    const first = watch.version;
+    expect(first).to.match(/^[0-9a-f]{8}$/);
+    await watch.scan();
+    expect(await watch.wasCopied()).to.equal(false);
+    await edit('second');
+    expect([watch.version, seen]).to.deep.equal([first, []]);
+    await watch.scan();
+    expect(watch.version)
+      .to.match(/^[0-9a-f]{8}$/)
+      .and.not.to.equal(first);
+    expect(seen).to.deep.equal([watch.version]);
+    expect(lines).to.deep.equal([
+      `info app-version: starting version ${watch.version} of the application; the previous version was ${first}`,
+    ]);
+  });
+
+  it('is waited for before a large program is given anything that has begun meanwhile', async () => {
+    const watch = watching(`python3 ${folder}/bank.py`, undefined, 0);
+    await watch.open();
+    const before = watch.version;
+    await writeFile(join(folder, 'bank.py'), Buffer.alloc(32 * 1024 * 1024));
+    await watch.scan();
+    expect(watch.version, 'the process may begin').to.equal(before);
+    await watch.scanning;
+    expect([watch.scanning, seen]).to.deep.equal([undefined, [watch.version]]);
+  });
+
+  it('is what was given, whatever the files are, and also without a command', async () => {
+    for (const command of [`python3 ${folder}/bank.py`, undefined]) {
+      const watch = watching(command, '2.4.1');
+      await watch.open();
+      await watch.scan();
+      await edit('second');
+      expect([await watch.wasCopied(), watch.version]).to.deep.equal([false, '2.4.1']);
+    }
+    const watch = watching(undefined);
+    await watch.open();
+    expect(watch.version).to.equal(undefined);
+    expect([lines, seen]).to.deep.equal([[], []]);
+  });
+
+  it('is advised to be given by hand where the command names no file', async () => {
+    await watching('python3 -m bank').open();
+    expect(lines).to.have.lengthOf(1);
+    expect(lines[0]).to.match(
+      /^info app-version: --app does not refer to a program file, .*set --app-version for each version/,
+    );
+  });
+
+  it('has a program started anew that is being copied, for as long as it is, and not one that writes its own files', async () => {
+    const watch = watching(`python3 ${folder}/bank.py`);
+    await watch.open();
+    for (let part = 0; part < 5; part++) {
+      await edit(`begun ${part}`);
+      await watch.scan();
+      await edit(`more ${part}`);
+      expect(await watch.wasCopied(), `part ${part}`).to.equal(true);
+      expect(watch.is_sure).to.equal(false);
+    }
+    await watch.scan();
+    expect(await watch.wasCopied()).to.equal(false);
+    expect(watch.is_sure).to.equal(true);
+    expect(watch.version).to.equal(seen.at(-1)).and.not.to.equal(undefined);
+
+    await watch.scan();
+    await edit('written by itself');
+    expect(await watch.wasCopied()).to.equal(true);
+    await watch.scan();
+    await edit('written by itself once more');
+    expect(await watch.wasCopied()).to.equal(false);
+    expect(watch.version).to.equal(undefined);
+    expect(lines.at(-1)).to.match(
+      /^warn app-version: the application modifies files .*set --app-version for each version/,
+    );
+    await watch.scan();
+    expect([await watch.wasCopied(), watch.version]).to.deep.equal([false, undefined]);
+  });
+
+  it('is that of the process: one that has read a half copied program is replaced', async () => {
+    const programs = await writePrograms();
+    const command = { command: programs.command('echo'), ownCommands: {}, env: process.env };
+    const watch = new VersionWatch({ given: undefined, command, log: () => undefined, wait_ms: 60_000 });
+    const { promise, resolve } = signal(15_000);
+    const heard: string[] = [];
+    const source = new MemoryLog();
+    source.add('a');
+    let looks = 0;
+    const app = new AppProcess({
+      command,
+      source,
+      timing: { copy_pause_ms: 1, grace_ms: 3_000 },
+      watch: {
+        scanning: undefined,
+        scan: async () => {
+          await watch.scan();
+          if (looks++ === 0) await writeFile(join(programs.folder, 'rules.mjs'), 'the last file to come');
+        },
+        wasCopied: async () => {
+          const was_copied = await watch.wasCopied();
+          heard.push(`copied: ${was_copied}`);
+          if (!was_copied) resolve();
+          return was_copied;
+        },
+      },
+      log: (_level, code) => {
+        if (code === 'app-copied') heard.push(code);
+      },
+      callbacks: {
+        onAttached: () => undefined,
+        onDetached: (expected) => heard.push(`detached, expected: ${expected}`),
+        onAnswer: (_entry, answer) => expect(textOf(answer)).to.equal('echo a'),
+        onAnswerTooLarge: () => undefined,
+        onReadAnswered: () => undefined,
+        onTrouble: ({ text }) => heard.push(text),
+        onClientMessage: () => undefined,
+        onClientEnded: () => undefined,
+        onClientClosed: () => undefined,
+      },
+    });
+    app.start();
+    await promise;
+    expect(heard).to.deep.equal(['copied: true', 'detached, expected: true', 'app-copied', 'copied: false']);
+    expect(app.status).to.deep.include({ state: 'connected', restarts: 0 });
+    await app.stop();
+    await programs.remove();
+  });
+});

@@ -1,0 +1,155 @@
+import { expect } from 'chai';
+
+import { entry, round, type Entry } from '../../../src/core/types/ids.js';
+import { systemEntryOf } from '../../../src/core/types/system-entry.js';
+import { PendingActions } from '../../../src/net/log/pending-actions.js';
+import { AlarmScheduler } from '../../../src/app/time/alarm-scheduler.js';
+import { Schedule } from '../../simulator/world/schedule.js';
+
+/** A leader whose application hears what is logged when the test says so. */
+class Leader {
+  readonly #schedule = new Schedule();
+  readonly wishes = new PendingActions();
+  /** The names of what was logged, in order. */
+  readonly logged: string[] = [];
+  reign: { round: ReturnType<typeof round>; gap: Entry; inherited: [] } | undefined = {
+    ...{ round: round(3), gap: entry(0), inherited: [] },
+  };
+  done: Entry | undefined = entry(0);
+  readonly due: AlarmScheduler;
+
+  constructor() {
+    const now_ms = (): number => this.#schedule.now_ms;
+    const getDone = (): Entry | undefined => this.done;
+    this.due = new AlarmScheduler({
+      reign: () => this.reign,
+      app: {
+        wishes: this.wishes,
+        get done() {
+          return getDone();
+        },
+      },
+      dispatch: (event) => {
+        for (const one of event.type === 'several' ? event.events : [event]) {
+          const { of = '', time_ms = 0 } = (one.type === 'say' && systemEntryOf(one.decree)) || {};
+          expect(time_ms).to.equal(now_ms());
+          this.logged.push(this.wishes.open.get(of)?.value ?? of);
+        }
+        // Whoever hands in an event looks again, as a driver does.
+        this.due.poll();
+      },
+      ...{ time_ms: now_ms, now_ms },
+      after: (ms, done) => {
+        const appointment = this.#schedule.after(ms, done);
+        return () => (appointment.cancelled = true);
+      },
+    });
+  }
+
+  wish(value: string, at_ms: number): this {
+    this.wishes.answered(entry(this.wishes.alarms), { later: [{ value, at_ms }] });
+    this.due.poll();
+    return this;
+  }
+
+  /** The application hears so many. */
+  hear(count = 1): void {
+    const time_ms = this.#schedule.now_ms;
+    for (const { key: of } of this.wishes.due(time_ms, count).due)
+      this.wishes.applySystemEntry({ time_ms, of }, time_ms);
+    this.done = entry((this.done ?? 0) + count);
+    this.due.poll();
+  }
+
+  at(end_ms: number): readonly string[] {
+    while (this.#schedule.step(end_ms));
+    return this.logged;
+  }
+}
+
+describe('server, what is due for an application (spec.md, "Alarms")', () => {
+  it('is logged at its time, once, in the order of time', () => {
+    const leader = new Leader().wish('late', 90).wish('early', 50).wish('soon', 70);
+    expect(leader.at(49)).to.deep.equal([]);
+    expect(leader.at(50)).to.deep.equal(['early']);
+    leader.hear();
+    expect(leader.at(89)).to.deep.equal(['early', 'soon']);
+    leader.hear();
+    expect(leader.at(95)).to.deep.equal(['early', 'soon', 'late']);
+    leader.hear();
+    expect(leader.at(20_000)).to.have.length(3);
+    expect(leader.due.delay.count).to.equal(3);
+    expect(leader.due.delay.sum_ms).to.equal(0 + 19 + 5);
+  });
+
+  it('is logged when the time of an alarm is moved forward', () => {
+    const leader = new Leader().wish('a', 900);
+    leader.at(10);
+    leader.wish('a', 20);
+    expect(leader.at(20)).to.deep.equal(['a']);
+  });
+
+  it('is logged together, and not more than may be on the way', () => {
+    const leader = new Leader();
+    for (let i = 0; i < 1_000; i++) leader.wish(`${i}`, 10 + (i % 2));
+    const names = [0, 1].flatMap((odd) => Array.from({ length: 500 }, (_, i) => `${2 * i + odd}`));
+    expect(leader.at(10)).to.deep.equal(names.slice(0, 256));
+    leader.hear(10);
+    expect(leader.at(12), 'what follows soon comes together').to.have.length(256);
+    expect(leader.at(100), 'many are still to be heard').to.have.length(256);
+    leader.hear(118);
+    expect(leader.at(105)).to.deep.equal(names.slice(0, 384));
+    for (let at = 110; leader.logged.length < 1_000; at += 5) {
+      leader.hear(100);
+      leader.at(at);
+    }
+    expect(leader.logged).to.deep.equal(names);
+  });
+
+  it('is logged at its time though the application has yet to hear another one', () => {
+    const leader = new Leader().wish('a', 10).wish('b', 50);
+    expect(leader.at(49)).to.deep.equal(['a']);
+    expect(leader.at(50)).to.deep.equal(['a', 'b']);
+  });
+
+  it('is logged again if it got lost, and at once in another reign', () => {
+    const leader = new Leader().wish('a', 10);
+    expect(leader.at(1_900)).to.deep.equal(['a']);
+    expect(leader.at(2_100)).to.deep.equal(['a', 'a']);
+    leader.reign = { round: round(6), gap: entry(0), inherited: [] };
+    leader.due.poll();
+    expect(leader.logged).to.have.length(3);
+  });
+
+  it('waits for a leader whose application has answered what the reign began with', () => {
+    const leader = new Leader();
+    const { reign } = leader;
+    leader.reign = undefined;
+    leader.wish('a', 10);
+    expect(leader.at(50)).to.deep.equal([]);
+    leader.reign = { ...reign!, gap: entry(7) };
+    leader.done = undefined;
+    leader.due.poll();
+    leader.done = entry(6);
+    leader.due.poll();
+    expect(leader.at(60)).to.deep.equal([]);
+    leader.done = entry(7);
+    leader.due.poll();
+    expect(leader.logged).to.deep.equal(['a']);
+    leader.due.stop();
+    expect(leader.at(9_999)).to.have.length(1);
+  });
+});
+
+describe('entries about calls', () => {
+  it('are proposed in batches, and only by a leader', () => {
+    const leader = new Leader();
+    leader.due.proposeSoon({ of: 'a' });
+    expect(leader.at(4)).to.eql([]);
+    leader.due.proposeSoon({ of: 'b' });
+    expect(leader.at(5)).to.eql(['a', 'b']);
+    leader.due.proposeSoon({ of: 'c' });
+    leader.reign = undefined;
+    expect(leader.at(100)).to.eql(['a', 'b']);
+  });
+});

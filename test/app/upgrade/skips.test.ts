@@ -1,0 +1,110 @@
+import { expect } from 'chai';
+import { isMarkedSkipped } from '../../../src/core/safety/learner.js';
+import type { Event } from '../../../src/core/types/event.js';
+import { entry } from '../../../src/core/types/ids.js';
+import { MessageType } from '../../../src/core/types/message.js';
+import type { AppSummary } from '../../../src/app/runtime/app-summary.js';
+import { Skips } from '../../../src/app/upgrade/skips.js';
+import { NO_SENT_RESPONSES } from '../../../src/app/runtime/divergence/sent-responses.js';
+import type { PeerState } from '../../../src/cluster/members/peer-state.js';
+import { accepted } from '../../support/make.js';
+import { OneAgent } from '../../support/one-agent.js';
+
+interface ReadinessInputs {
+  readonly failing_entry?: number | null;
+  /** What clients were told of entry 0. */
+  readonly told?: number;
+  /** What member 3 says, and how it is. */
+  readonly hasGotPast?: boolean | undefined;
+  readonly peerState?: Partial<PeerState>;
+  readonly old?: string;
+  /** Whether the others take what is proposed. */
+  readonly accepts?: boolean;
+}
+
+/** Asks the leader of three to pass over entry 0. Resolves to its answer, and to what became of its application meanwhile. */
+async function skip(
+  about: ReadinessInputs = {},
+): Promise<{ answer: unknown; steps: string[]; done: boolean }> {
+  const { failing_entry = 0, told = 0, peerState = {}, old, accepts = true } = about;
+  const one = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead().log('deadly', 1);
+  const steps: string[] = [];
+  let now_ms = 0;
+  const dispatch = (event: Event): void => {
+    const [proposed] = one.step(event).sent(MessageType.AcceptRequest);
+    if (proposed === undefined || !accepts) return;
+    steps.push('logged');
+    const { entry: at, round, request, value } = proposed;
+    one.message(1, accepted(at, round, { ...request, value }));
+  };
+  const skips = new Skips({
+    state: one.state,
+    application: {
+      summary: { state: 'failing', failing_entry } as unknown as AppSummary,
+      hold: () => {
+        steps.push('held');
+        return () => steps.push('released');
+      },
+    },
+    peers: { peerState: () => ({ is_present: true, ...peerState }) as PeerState, whyNotAll: () => old },
+    told: { ...NO_SENT_RESPONSES, get: () => told },
+    hasGotPast: (member) => Promise.resolve(member === 2 && 'hasGotPast' in about ? about.hasGotPast : false),
+    driver: { dispatch },
+    drawHex: () => '00',
+    after: (ms, act) => {
+      now_ms += ms;
+      queueMicrotask(act);
+      return () => undefined;
+    },
+    now_ms: () => now_ms,
+  });
+  const answer = await skips.skip(entry(0));
+  return { answer, steps, done: isMarkedSkipped(one.state.learner, entry(0)) };
+}
+
+describe('an entry that an operator wants passed over', () => {
+  it('is, while the application of the leader rests', async () => {
+    expect(await skip()).to.eql({ answer: { entry: 0 }, steps: ['held', 'logged', 'released'], done: true });
+  });
+
+  const REFUSED: readonly (readonly [string, ReadinessInputs, RegExp])[] = [
+    [
+      'has not ended the application',
+      { failing_entry: null },
+      /three times in a row, which has not happened at entry 0$/,
+    ],
+    ['is another one than ends it', { failing_entry: 7 }, /crashes at entry 7, not at entry 0$/],
+    ['was answered to clients', { told: 5 }, /^clients have received a response to entry 0/],
+    ['a member of an older release would execute', { old: 'update member 2' }, /^update member 2$/],
+    [
+      'a silent member may have executed',
+      { peerState: { is_present: false } },
+      /^member 2 may .*start it, or remove it$/,
+    ],
+    ['a member says nothing of', { hasGotPast: undefined }, /^member 3 may have executed entry 0/],
+    [
+      'a member has got past',
+      { hasGotPast: true },
+      /^the application on member 3 has already processed entry 0/,
+    ],
+    [
+      'a saved state rests on',
+      { peerState: { saved: entry(1) } },
+      /^the application on member 2 has already processed/,
+    ],
+  ];
+  for (const [what, circumstances, why] of REFUSED) {
+    it(`is not if it is one that ${what}`, async () => {
+      const { answer, steps, done } = await skip(circumstances);
+      expect(answer).to.match(why);
+      expect(done).to.equal(false);
+      expect(steps.filter((step) => step === 'held')).to.have.length(steps.length / 2);
+    });
+  }
+
+  it('says so if nobody can tell yet', async () => {
+    const { answer, steps } = await skip({ accepts: false });
+    expect(answer).to.match(/^timed out, and the skip may still be applied/);
+    expect(steps).to.eql(['held', 'released']);
+  });
+});

@@ -1,0 +1,170 @@
+import { expect } from 'chai';
+import type { AgentState } from '../../../src/core/state/state.js';
+import { entry } from '../../../src/core/types/ids.js';
+import type { AgentIndex, Entry } from '../../../src/core/types/ids.js';
+import { UnansweredIndex } from '../../../src/app/upgrade/unanswered-index.js';
+import { Standby } from '../../../src/app/runtime/divergence/standby.js';
+import { Versions } from '../../../src/app/upgrade/versions.js';
+import { NOTHING_REPORTED, type PeerState } from '../../../src/cluster/members/peer-state.js';
+import { digestOf } from '../../../src/app/runtime/divergence/digests.js';
+import { whyNotReady } from '../../../src/server/monitoring/readiness.js';
+import { OneAgent } from '../../support/one-agent.js';
+
+const CONNECTED = { state: 'connected', next: 1, done: 1, unanswered: 0, hanging_entry: null } as const;
+
+/** A leader that came back with `new`, as all others did; clients were answered by `old`. */
+class Harness {
+  now_ms = 0;
+  readonly told = new Map<number, number>();
+  readonly log: string[] = [];
+  readonly away = new Set<number>();
+  /** Members that haven't said yet which version they run. */
+  readonly unsaid = new Set<number>();
+  /** The entries of the local snapshots. */
+  readonly kept: Entry[] = [];
+  readonly standby = new Standby({ get: (at) => this.told.get(at) ?? 0 });
+  reloads = 0;
+  saves = 0;
+  readonly state: AgentState;
+  readonly versions: Versions;
+  readonly #poll: () => void;
+
+  constructor() {
+    const one = new OneAgent(0, 3, { has_app: true, app_follows: true });
+    one.step({ type: 'app-version', version: 'old' }).lead();
+    const state = (this.state = one.state);
+    state.learner.deciding = { version: 'old', at: entry(0) };
+    one.step({ type: 'app-version', version: 'new' });
+    const { standby } = this;
+    standby.begin(entry(0), true);
+    standby.take(entry(0), 'mine');
+    let poll = (): void => undefined;
+    this.versions = new Versions({
+      state,
+      application: {
+        ...{ version: 'new', is_version_sure: true, waits: true, standby, is_fresh: false },
+        ...{
+          summary: { ...CONNECTED, obstacle: null },
+          lacks_state: false,
+          features: {},
+          replay_to: entry(1),
+        },
+        ...{ replaced_version: undefined, unsaved_crash: undefined, is_stopped: false },
+        stopBefore: () => undefined,
+        refresh: () => undefined,
+        reload: () => this.reloads++,
+      },
+      snapshots: {
+        ...{ kept: this.kept, newest: entry(0), state_bytes: 0, can_save: false },
+        copy: () => Promise.resolve(),
+        saveNow: () => Promise.resolve(entry(this.saves++)),
+        saveBefore: () => Promise.resolve(),
+      },
+      peers: {
+        peerState: (peer) => this.#peerState(peer),
+        greetAll: () => undefined,
+        whyNotAll: () => undefined,
+      },
+      handover: { is_under_way: false, give: () => undefined },
+      unanswered_index: new UnansweredIndex(state, undefined),
+      explain: () => Promise.resolve({}),
+      driver: { dispatch: (event) => one.step(event) },
+      drawHex: () => '00',
+      after: (_ms, run) => {
+        poll = run;
+        return () => undefined;
+      },
+      now_ms: () => this.now_ms,
+      log: (level, code) => this.log.push(`${level} ${code}`),
+    });
+    this.versions.start();
+    this.#poll = () => poll();
+  }
+
+  #peerState(peer: AgentIndex): PeerState {
+    const is_present = !this.away.has(peer);
+    const version = this.unsaid.has(peer) ? undefined : 'new';
+    return { ...NOTHING_REPORTED, refusal: undefined, is_present, heard_ms_ago: 0, version };
+  }
+
+  /** What is in the way after so long. */
+  after(ms: number): string | undefined {
+    this.#poll();
+    this.now_ms += ms;
+    this.#poll();
+    return this.versions.obstacle;
+  }
+}
+
+describe('a stopping node', () => {
+  it('saves no final snapshot unless the scheduler allows one', async () => {
+    const harness = new Harness();
+    const { learner } = harness.state;
+    learner.configuration = { cluster: 'c', format: 2 };
+    learner.committed = entry(5);
+    harness.state.proposer.reign = undefined;
+    await harness.versions.beforeStop();
+    expect(harness.saves).to.equal(0);
+  });
+});
+
+describe('a leader whose version is not active', () => {
+  const COMPARING =
+    'version new of the application is being compared: waiting for reports from the other members';
+
+  it('does not suggest a rewrite while members may still report the missing digests', () => {
+    const harness = new Harness();
+    expect(harness.versions.obstacle).to.equal(COMPARING);
+    expect(harness.after(9_000)).to.equal(COMPARING);
+    expect(harness.log).to.eql(['info rollout']);
+    expect(harness.after(1_000)).to.match(
+      /is blocked: .*no reachable member knows .* entry 0\. Start one member with version old, or type: paxosd rewrite 0$/,
+    );
+    expect(harness.log).to.eql(['info rollout', 'warn obstacle']);
+    harness.told.set(0, digestOf('mine'));
+    expect(harness.after(0), 'a member has reported it').to.equal(COMPARING);
+  });
+
+  it('waits for a member that has yet to report its version', () => {
+    const harness = new Harness();
+    harness.told.set(0, digestOf('mine'));
+    harness.unsaid.add(2);
+    expect(harness.after(9_000)).to.equal(COMPARING);
+    expect(harness.after(1_000)).to.match(/no majority runs this version/);
+  });
+
+  it('reports a divergence at once if all members are reachable', () => {
+    const harness = new Harness();
+    harness.told.set(0, digestOf('another'));
+    expect(harness.after(0)).to.match(/diverges at entry 0\. .*, or type: paxosd rewrite 0$/);
+    harness.away.add(2);
+    expect(harness.after(9_000), 'it may have the old program').to.equal(COMPARING);
+    expect(harness.after(1_000)).to.match(
+      /Start member 3 again, or one member with version old \(as a last resort: paxosd rewrite 0\)$/,
+    );
+  });
+});
+
+describe("a leader whose version is active, but has started from its predecessor's state", () => {
+  it('is not ready until it has reloaded, and warns only if it has no snapshot to reload', () => {
+    const harness = new Harness();
+    const { state, standby, kept, log } = harness;
+    const whyUnready = (): string | undefined =>
+      whyNotReady(state, {
+        app: { ...CONNECTED, obstacle: null },
+        other_version: harness.after(0),
+        no_substitute: undefined,
+        isFull: false,
+        obstacleOf: () => '',
+      });
+    state.learner.deciding = { version: 'new', from: entry(1), at: entry(1) };
+    kept.push(entry(1));
+    expect(whyUnready()).to.equal('the application has to restart from a snapshot of the active version');
+    expect([harness.reloads, log]).to.eql([1, []]);
+    kept.pop();
+    expect(whyUnready()).to.include('needs a snapshot');
+    expect(log).to.eql(['warn obstacle']);
+    standby.begin(entry(1), true);
+    expect(whyUnready()).to.equal(undefined);
+  });
+});

@@ -1,0 +1,136 @@
+import { expect } from 'chai';
+import { newAgent } from '../../../src/core/agent.js';
+import type { AgentState } from '../../../src/core/state/state.js';
+import type { AgentIndex } from '../../../src/core/types/ids.js';
+import { changeMembers, type Member } from '../../../src/core/types/membership.js';
+import { MembershipChanges } from '../../../src/cluster/members/changes.js';
+import { accepted, accepted_at, config, decree, promise } from '../../support/make.js';
+import { OneAgent } from '../../support/one-agent.js';
+
+const PLACE = { address: '10.0.0.1', port: '7009' };
+const OLD = 'it runs an older release';
+
+/** What a node of three answers where agent 1 can't read other members, and the agents `present` are there. */
+function changesOf(
+  state: AgentState,
+  present: readonly number[],
+  dispatch = (): void => undefined,
+): MembershipChanges {
+  return new MembershipChanges({
+    state,
+    journal: 'j0',
+    peers: {
+      peerState: (peer) => ({
+        refusal: undefined,
+        is_present: present.includes(peer),
+        heard_ms_ago: 0,
+        behind: 0,
+        release: undefined,
+        unfit: undefined,
+        version: undefined,
+      }),
+      journalOf: () => '',
+      whyNotAll: (_format, isExempt) => (isExempt?.(1 as AgentIndex) === true ? undefined : OLD),
+    },
+    driver: { dispatch },
+    handOver: () => Promise.resolve(false),
+    command: (words) => `paxosd ${words}`,
+    drawHex: () => '00',
+    // Nobody leads, and time is up at once.
+    after: (_ms, done) => {
+      const timer = setImmediate(done);
+      return () => clearImmediate(timer);
+    },
+    now_ms: () => 0,
+  });
+}
+
+/** What it says to a fourth member. */
+async function asked(present: readonly number[], isAgreed: boolean): Promise<string> {
+  const state = newAgent(config(0, 3));
+  if (isAgreed) state.learner.configuration = { cluster: 'c', format: 2 };
+  const outcome = await changesOf(state, present).add(PLACE, 'joining');
+  return 'text' in outcome ? outcome.text : 'done';
+}
+
+describe('changes among the members', () => {
+  it('are refused while somebody can’t read them, also one that was put back to an older release', async () => {
+    expect(await asked([1, 2], false)).to.equal(OLD);
+    expect(await asked([2], false)).to.equal(OLD);
+    expect(await asked([1, 2], true)).to.equal(OLD);
+  });
+
+  it('need no word of who is away, once all have said that they can read them', async () => {
+    expect(await asked([2], true)).to.match(/^timed out, and the change may still be applied/);
+  });
+
+  it('are redirected if another node becomes the leader before they are proposed', async () => {
+    const state = newAgent(config(0, 3));
+    state.learner.configuration = { cluster: 'c', format: 2 };
+    Object.assign(state.election, { leader: 2, confirmed: true });
+    expect(await changesOf(state, [2]).add(PLACE, 'joining')).to.deep.equal({
+      ok: false,
+      is_elsewhere: true,
+    });
+  });
+
+  it('wait for a leadership transfer, during which the core would drop them', async () => {
+    const one = new OneAgent(0, 3).lead();
+    const { state } = one;
+    state.learner.configuration = { cluster: 'c', format: 2 };
+    one.step({ type: 'hand-over', successor: 2 as AgentIndex });
+    const result = changesOf(state, [2], () => expect.fail('proposed')).add(PLACE, 'joining');
+    await Promise.resolve();
+    state.proposer.reign = undefined;
+    Object.assign(state.election, { leader: 2, confirmed: true });
+    expect(await result).to.deep.equal({ ok: false, is_elsewhere: true });
+  });
+
+  it('wait until a new leader has committed the entries that it inherited', async () => {
+    const inherited = decree('x');
+    const one = new OneAgent(0, 3).stand();
+    one.message(1, promise(0, 0, { length: 1, roundvalue: accepted_at(0, inherited) }));
+    one.state.learner.configuration = { cluster: 'c', format: 2 };
+    const committed_at_proposal: number[] = [];
+    const changes = changesOf(one.state, [2], () => void committed_at_proposal.push(one.committed));
+    const result = changes.add(PLACE, 'joining');
+    await Promise.resolve();
+    one.message(1, accepted(0, 0, inherited));
+    changes.poll();
+    await result;
+    expect(committed_at_proposal).to.deep.equal([1]);
+  });
+
+  it('take nobody’s place who doesn’t vote, and say so', async () => {
+    const state = newAgent(config(0, 3));
+    const { next, members } = state.learner.membership;
+    const joining: Member = { id: next, address: PLACE, journal: '', role: 'joining' };
+    const joined = changeMembers(state.learner.membership, {
+      next: next + 1,
+      members: [...members, joining],
+    });
+    state.learner.membership = joined!;
+    const changes = changesOf(state, [1, 2]);
+    const elsewhere = { ...PLACE, port: '7010' };
+    expect(await changes.replace(4, elsewhere))
+      .to.have.property('text')
+      .that.matches(/^member 4 is not a voter.*paxosd remove 4/);
+    expect(await changes.replace(5, elsewhere)).to.deep.equal({
+      ok: false,
+      text: 'there is no member 5; the members are 1, 2, 3 and 4',
+    });
+  });
+
+  it('are incomplete while the leader still commits with the previous voters', () => {
+    const { state } = new OneAgent(0, 3).lead();
+    const changes = changesOf(state, [1, 2]);
+    expect(changes.pendingElection).to.equal(undefined);
+    const { next, members } = state.learner.membership;
+    const voter: Member = { id: next, address: PLACE, journal: '', role: 'voter' };
+    state.learner.membership = changeMembers(state.learner.membership, {
+      next: next + 1,
+      members: [...members, voter],
+    })!;
+    expect(changes.pendingElection?.waitsFor).to.include('previous voters: 1, 2 and 3');
+  });
+});

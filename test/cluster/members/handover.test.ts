@@ -1,0 +1,80 @@
+import { expect } from 'chai';
+import { agentIndex } from '../../../src/core/types/ids.js';
+import { Handover } from '../../../src/cluster/members/handover.js';
+import { OneAgent } from '../../support/one-agent.js';
+
+describe('server, a leader whose application can’t answer', () => {
+  /** Whom it has called after so many ms, where the others say this of themselves. */
+  function calledAfter(
+    ms: number,
+    fault: string | undefined,
+    unfit: readonly (string | undefined)[],
+  ): number[] {
+    const called: number[] = [];
+    let now_ms = 0;
+    const { state } = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead();
+    const handover = new Handover({
+      state,
+      peers: {
+        peerState: (peer) => ({
+          ...{ refusal: undefined, is_present: true, heard_ms_ago: peer, behind: 0, release: '0.3.0' },
+          unfit: unfit[peer - 1],
+          version: undefined,
+        }),
+        greetAll: () => undefined,
+      },
+      driver: {
+        dispatch: (event) => {
+          if (event.type === 'hand-over') called.push(event.successor ?? -1);
+        },
+      },
+      after: () => () => undefined,
+      noSubstitute: () => fault,
+      now_ms: () => now_ms,
+    });
+    handover.relieve();
+    now_ms = ms;
+    handover.relieve();
+    return called;
+  }
+
+  it('has a member lead whose application can, after as long as clients wait', () => {
+    const fault = 'the application exited with code 1; restarting it';
+    expect(calledAfter(4_999, fault, [undefined, undefined])).to.deep.equal([]);
+    expect(calledAfter(5_000, fault, [undefined, undefined])).to.deep.equal([agentIndex(1)]);
+    expect(calledAfter(5_000, fault, ['its application isn’t ready', undefined])).to.deep.equal([
+      agentIndex(2),
+    ]);
+    expect(calledAfter(5_000, fault, ['it is stopping', 'it is stopping'])).to.deep.equal([]);
+    expect(calledAfter(5_000, undefined, [undefined, undefined])).to.deep.equal([]);
+  });
+});
+
+describe('a planned leadership transfer', () => {
+  it('waits for the running calls, and resumes calls if it fails', async () => {
+    const events: string[] = [];
+    let onDrained = (): void => undefined;
+    const { state } = new OneAgent(0, 3).lead();
+    const peer = { refusal: undefined, is_present: true, heard_ms_ago: 0, behind: 0, release: '0.3.0' };
+    const handover = new Handover({
+      state,
+      peers: {
+        peerState: () => ({ ...peer, unfit: undefined, version: undefined }),
+        greetAll: () => undefined,
+      },
+      driver: { dispatch: ({ type }) => void events.push(type) },
+      after: () => () => undefined,
+      noSubstitute: () => undefined,
+      now_ms: () => 0,
+      drainCalls: (listener) => {
+        onDrained = listener;
+        return () => void events.push('resume');
+      },
+    });
+    const outcome = handover.transfer(agentIndex(1));
+    expect([events, handover.is_under_way]).to.eql([[], true]);
+    onDrained();
+    handover.over(agentIndex(0));
+    expect([events, (await outcome).ok]).to.eql([['hand-over', 'resume'], false]);
+  });
+});

@@ -1,0 +1,76 @@
+import { expect } from 'chai';
+import { clientId, entry } from '../../../src/core/types/ids.js';
+import { DISK_FULL, memberList, whyUnfit } from '../../../src/cluster/members/member-list.js';
+import { NOTHING_REPORTED, type PeerState } from '../../../src/cluster/members/peer-state.js';
+import { NO_SPACE } from '../../../src/server/monitoring/readiness.js';
+import { OneAgent } from '../../support/one-agent.js';
+
+/** `may_fail` as reported by a healthy leader with these two peers. */
+function mayFail(...peers: readonly Partial<PeerState>[]): number {
+  const { state } = new OneAgent().lead();
+  const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
+  return memberList(state, (peer) => ({ ...present, ...peers[peer - 1] }), undefined).may_fail;
+}
+
+function standby(
+  version: string,
+  changes: Partial<NonNullable<PeerState['standby']>> = {},
+): Partial<PeerState> {
+  const report = {
+    state: entry(0),
+    agreed: entry(0),
+    is_alike: true,
+    loads: true,
+    is_fresh: false,
+    about: '',
+  };
+  return { version, unfit: 'standby', standby: { ...report, ...changes } };
+}
+
+describe('the number of members that may fail', () => {
+  it('counts a standby version only if it could take over without the active one', () => {
+    expect(mayFail({}, standby('b'))).to.equal(1);
+    expect(mayFail(standby('b'), standby('b'))).to.equal(1);
+    expect(mayFail(standby('b'), standby('c'))).to.equal(0);
+    expect(mayFail(standby('b'), standby('b', { is_alike: false }))).to.equal(0);
+  });
+
+  it('does not count a voter whose data volume is full', () => {
+    expect(whyUnfit(new OneAgent().state, false, NO_SPACE)).to.equal(DISK_FULL);
+    expect(mayFail({}, { unfit: DISK_FULL })).to.equal(0);
+    expect(mayFail({ unfit: DISK_FULL }, { unfit: DISK_FULL }), 'they still vote').to.equal(0);
+  });
+});
+
+describe('the state of a replica', () => {
+  function stateWith(unfit: string | undefined, problem: string): string | undefined {
+    const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
+    const keeps = { session: clientId(1), runs: 0, fronts: '', file: '', is_failing: false, problem };
+    const peer = { ...present, unfit, keeps };
+    return memberList(new OneAgent().lead().state, () => peer, undefined).members[1]?.state;
+  }
+
+  it('gives the cause of its ineligibility once', () => {
+    expect(stateWith(undefined, 'no space')).to.equal('follows; not eligible as primary: no space');
+    expect(stateWith('its application has exited', 'its replica process has exited')).to.equal(
+      'follows; its replica process has exited; not eligible as primary',
+    );
+  });
+});
+
+describe('the state of a pair', () => {
+  const pair = { state: 'protected', text: 'Either member may fail now.' } as const;
+  const listWith = (peer: Partial<PeerState>, unfit?: string) => {
+    const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
+    return memberList(new OneAgent(0, 2).state, () => ({ ...present, ...peer }), unfit, { pair });
+  };
+
+  it('is protected only if either member could serve alone', () => {
+    expect(listWith({})).to.deep.include({ may_fail: 1, pair });
+    const unfit = 'its application crashes repeatedly';
+    for (const list of [listWith({ unfit }), listWith({}, unfit), listWith({ unfit: DISK_FULL })]) {
+      expect(list.may_fail).to.equal(0);
+      expect(list.pair?.state).to.equal('unprotected');
+    }
+  });
+});

@@ -1,0 +1,146 @@
+import { expect } from 'chai';
+import { newAgent } from '../../../src/core/agent.js';
+import { NO_REQUEST } from '../../../src/core/types/decree.js';
+import { entry } from '../../../src/core/types/ids.js';
+import { MessageType, type Message } from '../../../src/core/types/message.js';
+import type { KeptStatus } from '../../../src/cluster/members/program-status.js';
+import {
+  isMembersRequest,
+  MemberRequests,
+  type MemberRequestsOptions,
+} from '../../../src/cluster/members/member-requests.js';
+import type { SwitchoverOutcome } from '../../../src/cluster/members/switchover.js';
+import { textOf } from '../../../src/core/types/value.js';
+import { config } from '../../support/make.js';
+import { OneAgent } from '../../support/one-agent.js';
+import { commandTimeout } from '../../../src/cluster/common/command-timeout.js';
+
+const SELF = 1;
+
+interface Around {
+  /** The member at which the program runs. */
+  readonly holder?: number;
+  readonly status?: Partial<KeptStatus>;
+  readonly outcome?: SwitchoverOutcome;
+  readonly is_local?: boolean;
+  readonly around?: Partial<MemberRequestsOptions>;
+}
+
+/** What a node of a cluster that keeps a program says to `move-program`. */
+async function saidBy(
+  { holder, status, outcome, is_local = true, around }: Around,
+  wish: string,
+): Promise<Message> {
+  const place = holder && { node: holder, address: { address: `10.0.0.${holder}`, port: '7001' } };
+  const replication = { self: SELF, holder: place, status, move: () => Promise.resolve(outcome) };
+  const options = {
+    ...{ state: newAgent(config(0)), options: {}, replication, report: () => ({}) },
+    ...{ peers: { hosts: [] }, members: { changes: { unknown: (name: string) => `who is ${name}?` } } },
+    ...around,
+  };
+  const requests = new MemberRequests(options as unknown as MemberRequestsOptions);
+  const message = {
+    type: MessageType.ClientRequest,
+    ...{ request: { ...NO_REQUEST, noset: true }, entry: entry(0), value: '', members: wish },
+  } as const;
+  if (!isMembersRequest(message)) return expect.fail('this is about the members');
+  return new Promise((resolve) => {
+    const send = (said: Message): boolean => {
+      resolve(said);
+      return true;
+    };
+    requests.handle({ send, close: () => undefined, is_local, remote: '10.9.9.9:1' }, message);
+  });
+}
+
+describe('a member of a rebuilt cluster', () => {
+  it('tells new members and backups which clusters had the log before: calls keep their keys', async () => {
+    const before = [{ cluster: 'c'.repeat(32), entry: 7 }];
+    const place = { address: '127.0.0.1', port: '7009' };
+    const one = new OneAgent().lead();
+    const { membership } = one.state.learner;
+    const added = { id: 4, address: place, journal: '', role: 'joining' } as const;
+    one.state.learner.membership = { ...membership, next: 5, members: [...membership.members, added] };
+    const around = { before, state: one.state };
+    for (const wish of ['log', 'join 127.0.0.1:7009']) {
+      const said = await saidBy({ around }, wish);
+      if (said.type !== MessageType.ClientResponse) return expect.fail(JSON.stringify(said));
+      expect(JSON.parse(textOf(said.value)), wish).to.deep.include({ before });
+    }
+  });
+});
+
+describe('an administrative command that fails', () => {
+  it('is reported as definite only if its entry cannot be chosen later', async () => {
+    const { state } = new OneAgent().lead();
+    const errorFor = async (text: string): Promise<unknown> => {
+      const decisions = { skip: () => Promise.resolve(text), rewrite: () => Promise.resolve(text) };
+      const response = await saidBy({ around: { state, decisions } }, 'skip 7');
+      return response.type === MessageType.Error && response.error.split(':')[0];
+    };
+    expect(await errorFor('another entry is being skipped')).to.equal('change-refused');
+    expect(await errorFor(commandTimeout('the skip', 'try again'))).to.equal('timeout');
+  });
+});
+
+describe('a membership change that concerns the primary', () => {
+  const COMMANDS = ['remove 2', 'move 2 127.0.0.1:7009', 'replace 2 127.0.0.1:7009'];
+
+  /** Returns the calls that the command causes on member `self`, and the response. */
+  async function run(command: string, self: number, holder: number, voters = 3, ok = true) {
+    const calls: string[] = [];
+    const record = (name: string, result: object) => () => Promise.resolve(calls.push(name) && result);
+    const change = record('change', { ok: true, member: 2 });
+    const around = {
+      state: new OneAgent().lead().state,
+      members: { changes: { remove: change, move: change, replace: change } },
+      replication: {
+        ...{ self, voters, holder: { node: holder, address: { address: '10.0.0.2', port: '7001' } } },
+        move: record('switchover', { ok, member: 3, text: 'member 3 is unreachable' }),
+      },
+    } as unknown as MemberRequestsOptions;
+    return { response: await saidBy({ around }, command), calls };
+  }
+
+  for (const command of COMMANDS)
+    it(`switches over before "${command}"`, async () => {
+      const redirected = await run(command, 1, 2);
+      expect(redirected.response).to.include({ leaderaddress: '10.0.0.2' });
+      const switched = await run(command, 2, 2);
+      expect([switched.calls, switched.response.type]).to.eql([['switchover'], MessageType.ClientRedirect]);
+      const { calls, response } = await run(command, 2, 2, 3, false);
+      expect([calls, 'error' in response && response.error]).to.match(
+        /^switchover,change-refused.*unreachable/,
+      );
+      expect((await run(command, 1, 3)).calls, 'a replica').to.eql(['change']);
+      expect((await run(command, 2, 2, 1)).calls, 'the only voter').to.eql(['change']);
+    });
+});
+
+describe('a wish to move the kept program', () => {
+  it('is granted by the node that runs it, and the others name that', async () => {
+    const moved = await saidBy({ holder: SELF, outcome: { ok: true, member: 3 } }, 'move-program');
+    expect(moved).to.include({ type: MessageType.ClientResponse, value: '{"member":3}' });
+    expect(await saidBy({ holder: 2 }, 'move-program 3')).to.include({
+      ...{ type: MessageType.ClientRedirect, leaderaddress: '10.0.0.2', leaderport: '7001' },
+    });
+  });
+
+  it('is refused with what is in the way', async () => {
+    const refusals: readonly (readonly [Around, string, RegExp])[] = [
+      [{ holder: SELF, is_local: false }, 'move-program', /^not-allowed: .*--allow-remote-members/],
+      [{}, 'move-program', /has no managed program.*transfer-leader/],
+      [
+        { status: { runs_on: null, problem: 'no port' } },
+        'move-program',
+        /is not running: no port; it can be/,
+      ],
+      [{ holder: SELF }, 'move-program 77', /who is 77/],
+      [{ holder: SELF, outcome: { ok: false, text: 'it fails there' } }, 'move-program 2', /it fails there$/],
+    ];
+    for (const [around, wish, text] of refusals) {
+      const said = await saidBy(around, wish);
+      expect(said.type === MessageType.Error ? said.error : said, wish).to.match(text);
+    }
+  });
+});

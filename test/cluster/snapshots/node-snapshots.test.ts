@@ -1,0 +1,209 @@
+import { expect } from 'chai';
+import { newAgent, step } from '../../../src/core/agent.js';
+import { learnChosen } from '../../../src/core/safety/learner.js';
+import type { AgentState } from '../../../src/core/state/state.js';
+import { entry, position, type Entry } from '../../../src/core/types/ids.js';
+import type { PendingAction } from '../../../src/core/types/pending-action.js';
+import { readBase } from '../../../src/journal/base.js';
+import type { Journal } from '../../../src/journal/journal.js';
+import { ANY_SNAPSHOT } from '../../../src/net/log/snapshot-stream.js';
+import { NodeSnapshots } from '../../../src/cluster/snapshots/node-snapshots.js';
+import { entriesOfSnapshots, entryOfName, objectsPath, partOf } from '../../../src/snapshots/files.js';
+import { formatObjectList } from '../../../src/snapshots/objects.js';
+import { systemError, type MemoryStorage } from '../../journal/memory-storage.js';
+import {
+  accepted,
+  DIRECTORY,
+  IDENTITY,
+  MEMBERS,
+  newDisk,
+  Opened,
+  refusal,
+  SELF,
+} from '../../journal/support.js';
+import { config, decree } from '../../support/make.js';
+import { eventually } from '../../support/process.js';
+
+/** Every so many entries a snapshot is due. */
+const DUE = 10;
+
+const nothing = (): void => undefined;
+
+function open(storage: MemoryStorage, clock = { ms: 0 }): Promise<NodeSnapshots> {
+  let names = 0;
+  return NodeSnapshots.open({
+    storage,
+    directory: DIRECTORY,
+    drawHex: () => String(names++).padStart(8, '0'),
+    random: () => 0,
+    now_ms: () => clock.ms,
+    copy: () => Promise.reject(new Error('nobody has one')),
+    log: nothing,
+  });
+}
+
+/** A follower whose application saves at once, with a journal of which only the length counts. */
+class Follower {
+  readonly state: AgentState = newAgent(config(0, 3));
+  /** Where its log begins. */
+  first = 0;
+  readonly installed: Entry[] = [];
+  /** The contents of the application's snapshot file. */
+  saved = 'state';
+
+  constructor(
+    readonly storage: MemoryStorage,
+    readonly snapshots: NodeSnapshots,
+  ) {
+    this.state.learner.configuration = { cluster: 'c', format: 2 };
+  }
+
+  async attach(): Promise<this> {
+    const journal = {
+      appended: position(0),
+      durable: position(0),
+      bytesSince: (from: number) => this.state.learner.committed - from,
+      compact: (to: number) => {
+        this.first = to;
+        return Promise.resolve();
+      },
+    };
+    const install = ({ entry: at }: { entry: Entry }): Promise<void> => {
+      this.installed.push(at);
+      return Promise.resolve();
+    };
+    const save = (_at: Entry, path: string): Promise<readonly PendingAction[]> => {
+      this.storage.put(path, Buffer.from(this.saved));
+      return Promise.resolve([]);
+    };
+    await this.snapshots.attach({
+      state: this.state,
+      journal: journal as unknown as Journal,
+      driver: { dispatch: nothing, install },
+      app: { can_save: true, save },
+      here: SELF,
+      log_bytes: DUE,
+      allKnow: () => true,
+    });
+    return this;
+  }
+
+  /** So many entries more are known chosen. */
+  learn(entries: number): void {
+    for (let i = 0; i < entries; i++) {
+      const { committed } = this.state.learner;
+      learnChosen(this.state.learner, committed, decree('x', 65537, committed + 1));
+      step(this.state, { type: 'durable', position: this.state.journal.appended });
+    }
+  }
+
+  /** The same, one by one, with time for a snapshot after each. */
+  readonly grow = async (entries: number): Promise<void> => {
+    for (let i = 0; i < entries; i++) {
+      this.learn(1);
+      this.snapshots.poll();
+      for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve));
+    }
+  };
+}
+
+async function follower(clock?: { ms: number }, storage?: MemoryStorage): Promise<Follower> {
+  const disk = storage ?? (await newDisk());
+  return new Follower(disk, await open(disk, clock));
+}
+
+describe('server, the snapshots of a node (spec.md, "Snapshots")', () => {
+  it('keeps the log behind a snapshot for as long as that is being sent, however fast it grows, and a while longer', async () => {
+    const clock = { ms: 0 };
+    const node = await (await follower(clock)).attach();
+    await node.grow(2 * DUE);
+    expect(node.first).to.equal(DUE);
+    const lent = (await node.snapshots.openForPeer(ANY_SNAPSHOT, entry(0)))!;
+    expect(lent.entry).to.equal(2 * DUE);
+    for (let part = 0; part < 6; part++) {
+      clock.ms += 9 * 60_000;
+      await lent.read('app', 0);
+      await node.grow(DUE);
+      expect(node.first, 'where the log begins').to.be.at.most(lent.entry);
+    }
+    await lent.close();
+    clock.ms += 11 * 60_000;
+    await node.grow(DUE);
+    expect(node.first).to.be.above(lent.entry);
+  });
+
+  it('removes unused objects after the start, without delaying it', async () => {
+    const before = await (await follower()).attach();
+    before.saved = formatObjectList([]);
+    await before.grow(DUE);
+    const storage = before.storage.clone();
+    await storage.makeDirectory(objectsPath(DIRECTORY));
+    for (let id = 0; id < 100; id++)
+      storage.put(`${objectsPath(DIRECTORY)}/${id}-1-0-0000000000000000`, Buffer.alloc(0));
+    const node = await follower(undefined, storage);
+    node.learn(DUE);
+    await node.attach();
+    const unused = (): number => storage.paths().filter((path) => path.includes('/objects/')).length;
+    expect(unused()).to.equal(100);
+    await eventually('the removal', () => unused() === 0 || undefined);
+  });
+
+  it('begins with what came whole before the last life could, and gives up what that had no time to', async () => {
+    const before = await (await follower()).attach();
+    await before.grow(2 * DUE);
+    const behind = await follower(undefined, before.storage.clone());
+    behind.learn(DUE);
+    expect((await behind.attach()).installed).to.deep.equal([2 * DUE]);
+
+    // Died when its third snapshot had its name.
+    const dying = before.storage.clone();
+    const third = await follower(undefined, dying);
+    third.learn(2 * DUE);
+    await third.attach();
+    dying.before = ({ operation, path }) => {
+      const isDead = operation === 'remove' && entryOfName(partOf(path.split('/').at(-1)!)!.name) === DUE;
+      if (isDead) throw new Error('dead');
+      return undefined;
+    };
+    await third.grow(DUE);
+    const left = dying.clone();
+    expect(await entriesOfSnapshots(left, DIRECTORY)).to.deep.equal([DUE, 2 * DUE, 3 * DUE]);
+    const next = await follower(undefined, left);
+    next.learn(3 * DUE);
+    expect((await next.attach()).first).to.equal(2 * DUE);
+    expect(await entriesOfSnapshots(left, DIRECTORY)).to.deep.equal([2 * DUE, 3 * DUE]);
+  });
+
+  it('refuses to begin with a hole: where what stands for the beginning of the log is damaged, or older', async () => {
+    const { storage, grow } = await (await follower()).attach();
+    await grow(2 * DUE);
+    const opened = await Opened.on(storage);
+    await opened.write(...Array.from({ length: 3 * DUE }, (_, e) => accepted(e, 'x'.repeat(200))));
+    await opened.journal.compact(entry(DUE + 5));
+    await opened.journal.close();
+    const restore = async (disk: MemoryStorage): Promise<number> => {
+      const state = newAgent(config(1, 3));
+      await (await open(disk)).restore(state, IDENTITY);
+      return state.learner.committed;
+    };
+    expect((await readBase(storage, DIRECTORY, MEMBERS)).first).to.equal(DUE + 5);
+    expect(await restore(storage.clone()), 'the newer one serves').to.equal(2 * DUE);
+
+    const newer = storage.paths().find((path) => path.includes(`${2 * DUE}-`) && path.endsWith('.node'))!;
+    const short = storage.clone();
+    short.before = ({ operation, path }) => {
+      if (operation === 'open' && path === newer) throw systemError('EMFILE', path);
+      return undefined;
+    };
+    const refused = await refusal(restore(short));
+    expect(refused.message, 'tried again, and nothing to copy').to.contain(`${newer} can't be read: EMFILE`);
+    short.relent();
+    expect(await restore(short)).to.equal(2 * DUE);
+
+    const damaged = storage.clone();
+    damaged.bytes(newer)[30]! ^= 1;
+    const error = await refusal(restore(damaged));
+    expect(error.message).to.contain(`begins with entry ${DUE + 5}, but no complete snapshot`);
+    expect(error.message).to.contain('copy its "snapshots" directory here');
+  });
+});

@@ -1,0 +1,192 @@
+import { expect } from 'chai';
+import { agentIndex, entry } from '../../../src/core/types/ids.js';
+import type { SnapshotPart } from '../../../src/driver/ports.js';
+import { SnapshotTransfer } from '../../../src/cluster/snapshots/snapshot-transfer.js';
+import { snapshotsPath } from '../../../src/snapshots/files.js';
+import { Snapshots } from '../../../src/snapshots/snapshots.js';
+import { PART_BYTES } from '../../../src/snapshots/text.js';
+import { systemError, type Call, type MemoryStorage } from '../../journal/memory-storage.js';
+import { DIRECTORY, newDisk } from '../../journal/support.js';
+
+const AT = entry(7);
+const PEER = agentIndex(1);
+
+function open(storage: MemoryStorage): Promise<Snapshots> {
+  return Snapshots.open({ storage, directory: DIRECTORY, draw: () => '0badcafe', log: () => undefined });
+}
+
+/** A snapshot that another node has made, as it sends it. */
+async function partsOfOther(state = 'state'): Promise<SnapshotPart[]> {
+  const storage = await newDisk();
+  const snapshots = await open(storage);
+  await snapshots.makeFolder();
+  const draft = snapshots.begin(AT);
+  const file = await storage.open(draft.app_file, 'create');
+  await file.write(Buffer.from(state), 0);
+  const configuration = { cluster: 'c', format: 2 };
+  await snapshots.finish(draft, { entry: AT, configuration, floor: 0, sessions: [], answers: [] });
+  const opened = (await snapshots.open('any', AT))!;
+  const parts: SnapshotPart[] = [];
+  for (const name of ['node', 'app'] as const) {
+    for (let offset = 0, isOver = false; !isOver;) {
+      const bytes = await opened.read(name, offset);
+      parts.push({ snapshot: opened.name, entry: AT, file: name, offset, bytes });
+      offset += bytes.length;
+      isOver = bytes.length === 0;
+    }
+  }
+  return parts;
+}
+
+describe('taking a snapshot over (spec.md, "Installing a snapshot")', () => {
+  const notLater = (): Promise<void> => Promise.reject(new Error('it lies ahead'));
+  const filesOn = (storage: MemoryStorage): string[] =>
+    storage.paths().filter((path) => path.startsWith(snapshotsPath(DIRECTORY)));
+
+  it('is not disturbed by a copy of the same one that comes at the same time, and fails', async () => {
+    const storage = await newDisk();
+    const snapshots = await open(storage);
+    const parts = await partsOfOther();
+    const copy = new SnapshotTransfer(snapshots, () => undefined, { beforeAdopting: notLater });
+    const transfer = new SnapshotTransfer(snapshots, () => undefined);
+    const outcomes: string[] = [];
+    for (const part of parts) {
+      for (const [name, one] of Object.entries({ transfer, copy })) {
+        await one.take(part).then(
+          (snapshot) => snapshot && outcomes.push(`${name} has come`),
+          () => outcomes.push(`${name} is refused`),
+        );
+      }
+    }
+    expect(outcomes).to.include('transfer has come');
+    const [whole] = (await open(storage.crash(() => false, false))).whole;
+    expect(whole?.entry).to.equal(AT);
+    expect(await snapshots.newestLoadable()).to.include({ entry: AT });
+  });
+
+  it('leaves nothing on the disk when it is given up', async () => {
+    const storage = await newDisk();
+    const transfer = new SnapshotTransfer(await open(storage), () => undefined);
+    const [first] = await partsOfOther();
+    await transfer.take(first!);
+    expect(filesOn(storage)).not.to.be.empty;
+    await transfer.giveUp();
+    expect(filesOn(storage)).to.be.empty;
+  });
+
+  it('goes on after a restart with what had come, and needs the rest only', async () => {
+    const storage = await newDisk();
+    const parts = await partsOfOther('state '.repeat(PART_BYTES / 2));
+    const before = new SnapshotTransfer(await open(storage), () => undefined);
+    for (const part of parts.slice(0, 4)) await before.take(part);
+    const snapshots = await open(storage.clone());
+    const transfer = new SnapshotTransfer(snapshots, () => undefined);
+    transfer.resume((await snapshots.resume(entry(0)))!);
+    expect(transfer.ask(PEER, entry(0))).to.deep.equal({
+      begun: { snapshot: parts[0]!.snapshot, offset: 2 * PART_BYTES },
+    });
+    expect(transfer.status).to.deep.equal({ entry: AT, bytes: 2 * PART_BYTES, total_bytes: 3 * PART_BYTES });
+    const [rest, end] = parts.slice(4);
+    expect(await transfer.take(rest!)).to.equal(undefined);
+    expect(await transfer.take(end!)).to.include({ entry: AT });
+    expect(await snapshots.newestLoadable()).to.include({ entry: AT });
+  });
+
+  it('keeps what has come when the node stops while a part is being written', async () => {
+    const storage = await newDisk();
+    const parts = await partsOfOther('state '.repeat(PART_BYTES / 2));
+    const transfer = new SnapshotTransfer(await open(storage), () => undefined);
+    for (const part of parts.slice(0, 4)) await transfer.take(part);
+    const writing = new Promise<() => void>((resolve) => {
+      storage.before = ({ operation }) =>
+        operation === 'write' ? new Promise((go) => resolve(() => go(undefined))) : undefined;
+    });
+    const taken = transfer.take(parts[4]!);
+    const goOn = await writing;
+    const stopped = transfer.stop();
+    goOn();
+    await Promise.all([taken, stopped]);
+    expect((await (await open(storage.clone())).resume(entry(0)))?.app_bytes).to.equal(3 * PART_BYTES);
+  });
+
+  it('loses nothing that has come when the system refuses to open or to read it for a moment', async () => {
+    const parts = await partsOfOther('state '.repeat(PART_BYTES / 2));
+    const fresh = await newDisk();
+    const isReading = ({ operation, path }: Call): boolean =>
+      path.startsWith(snapshotsPath(DIRECTORY)) && (operation === 'open' || operation === 'read');
+    /** Sends all of it, over a new stream when one has ended. Returns from where on the application's file was sent. */
+    const receive = async (storage: MemoryStorage): Promise<number[]> => {
+      const transfer = new SnapshotTransfer(await open(storage), () => undefined);
+      const streams: number[] = [];
+      for (let isOver = false; !isOver && streams.length < 3;) {
+        transfer.ask(PEER, entry(0));
+        transfer.ask(PEER, entry(0));
+        const { offset = 0 } = transfer.begun ?? {};
+        streams.push(offset);
+        const rest = parts.filter((part) => offset === 0 || (part.file === 'app' && part.offset >= offset));
+        try {
+          for (const part of rest) isOver = (await transfer.take(part)) !== undefined;
+        } catch (error) {
+          expect(String(error)).to.contain('EMFILE');
+        }
+      }
+      return streams;
+    };
+    const counted = fresh.clone();
+    await receive(counted);
+    const reads = counted.calls.filter(isReading).length;
+    const went_on: number[] = [];
+    for (let k = 1; k <= reads; k++) {
+      const storage = fresh.clone();
+      let calls = 0;
+      storage.before = (call) => {
+        if (isReading(call) && ++calls === k) throw systemError('EMFILE', call.path);
+        return undefined;
+      };
+      const streams = await receive(storage);
+      expect(streams, `open or read ${k}`).to.have.length(2);
+      went_on.push(streams[1]!);
+      expect(await (await open(storage)).newestLoadable()).to.include({ entry: AT });
+    }
+    // Whole, and not taken for damaged: only its end is sent once more.
+    expect(went_on).to.include(3 * PART_BYTES);
+    expect(went_on.at(-1)).to.equal(3 * PART_BYTES);
+  });
+
+  it('removes what had come where the log has got as far without it, before a restart or after', async () => {
+    const storage = await newDisk();
+    const transfer = new SnapshotTransfer(await open(storage), () => undefined);
+    for (const part of (await partsOfOther('state '.repeat(PART_BYTES))).slice(0, 4))
+      await transfer.take(part);
+    const after = storage.clone();
+    expect(await (await open(after)).resume(AT)).to.equal(undefined);
+    expect(filesOn(after)).to.be.empty;
+    transfer.overtaken(entry(AT - 1));
+    await transfer.settled();
+    expect(filesOn(storage)).not.to.be.empty;
+    transfer.overtaken(AT);
+    await transfer.settled();
+    expect(filesOn(storage)).to.be.empty;
+  });
+
+  it('asks every peer for the log, and for the rest of what has begun, before it begins anew', async () => {
+    const storage = await newDisk();
+    const transfer = new SnapshotTransfer(await open(storage), () => undefined);
+    const [A, B] = [agentIndex(1), agentIndex(2)];
+    expect([transfer.ask(A, entry(3)), transfer.ask(B, entry(3))]).to.deep.equal([undefined, undefined]);
+    expect(transfer.ask(A, entry(3)), 'nobody has the log').to.deep.equal({ begun: undefined });
+    const parts = await partsOfOther();
+    for (const part of parts.slice(0, 3)) await transfer.take(part);
+    const begun = { snapshot: parts[0]!.snapshot, offset: 5 };
+    const others = parts.map((part) => ({ ...part, snapshot: '000000000000009-0badcafe' }));
+
+    // A is gone. B has another one, and A may come back: only when B is asked again it is taken.
+    expect(transfer.ask(B, entry(4)), 'what else is missing').to.deep.equal({ begun });
+    expect(await transfer.take(others[0]!).catch(String)).to.contain("the peer's snapshot differs");
+    expect(transfer.begun).to.deep.equal(begun);
+    expect(transfer.ask(B, entry(4))).to.deep.equal({ begun });
+    for (const part of others.slice(0, 3)) await transfer.take(part);
+    expect(transfer.begun).to.deep.equal({ ...begun, snapshot: others[0]!.snapshot });
+    expect(filesOn(storage).some((path) => path.includes(begun.snapshot))).to.equal(false);
+  });
+});

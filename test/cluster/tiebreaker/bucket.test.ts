@@ -1,0 +1,95 @@
+import { randomBytes } from 'node:crypto';
+import { setImmediate as turn } from 'node:timers/promises';
+import { expect } from 'chai';
+import { Bucket } from '../../../src/cluster/tiebreaker/bucket.js';
+import { openTiebreakerStore } from '../../../src/cluster/tiebreaker/open-store.js';
+import { probeStore, type TiebreakerStore } from '../../../src/cluster/tiebreaker/store-probe.js';
+
+/** A store in memory. `racy` checks and writes in two steps; `caches_misses` repeats an earlier `NoSuchKey`. */
+function storeWith(condition: 'atomic' | 'racy' | 'ignored' | 'unsupported', caches_misses = false) {
+  const objects = new Map<string, Buffer>();
+  const misses = new Set<string>();
+  const store: TiebreakerStore = {
+    url: 's3://test',
+    async put(key, body, { if_absent = false } = {}) {
+      if (if_absent && condition === 'unsupported') return 'unsupported';
+      if (if_absent && condition !== 'ignored' && objects.has(key)) return 'exists';
+      if (condition === 'racy') await turn();
+      objects.set(key, Buffer.from(body));
+      return 'stored';
+    },
+    get(key) {
+      if (caches_misses && !objects.has(key)) misses.add(key);
+      return Promise.resolve(misses.has(key) ? undefined : objects.get(key));
+    },
+    delete: (key) => Promise.resolve(void objects.delete(key)),
+  };
+  return { store, objects };
+}
+
+function bucketOn(store: TiebreakerStore): Bucket {
+  return new Bucket({ store, drawHex: (bytes) => randomBytes(bytes).toString('hex'), now_ms: () => 0 });
+}
+
+describe("the tiebreaker's store", () => {
+  for (const [condition, observed] of [
+    ['atomic', 'atomic'],
+    ['racy', 'broken'],
+    ['ignored', 'broken'],
+    ['unsupported', 'unsupported'],
+  ] as const) {
+    it(`is used with a condition that is ${condition} if reads follow writes`, async () => {
+      const { store, objects } = storeWith(condition);
+      expect(await probeStore(store, 'p', {})).to.deep.equal({
+        condition: observed,
+        reads_after_writes: true,
+      });
+      expect(objects.size).to.equal(0);
+      const [first, second] = [bucketOn(store), bucketOn(store)];
+      const target = { marker: (await first.createMarker())!, generation: 3, self: 1, peer: 2 };
+      expect(await second.check(2, target.marker, target)).to.deep.equal({
+        lacks_marker: false,
+        is_spent: false,
+      });
+      expect(await first.claim(target)).to.equal('won');
+      expect(await second.check(2, target.marker, target)).to.deep.equal({
+        lacks_marker: false,
+        is_spent: true,
+      });
+      expect(await second.claim({ ...target, self: 2, peer: 1 })).to.equal('lost');
+      objects.clear();
+      expect(await second.claim({ ...target, self: 2, peer: 1 })).to.equal('no-marker');
+    });
+
+    it(`is ${condition === 'atomic' ? 'used' : 'refused'} with stale reads and a condition that is ${condition}`, async () => {
+      const bucket = bucketOn(storeWith(condition, true).store);
+      const marker = await bucket.createMarker();
+      if (condition === 'atomic') return void expect(marker).to.be.a('string');
+      expect(bucket.problem).to.include('neither an atomic If-None-Match nor read-after-write consistency');
+      expect(await bucket.claim({ marker: 'm', generation: 0, self: 1, peer: 2 })).to.equal('unknown');
+    });
+  }
+
+  it('stays unusable after a failed write until a write succeeds', async () => {
+    const { store } = storeWith('atomic');
+    let is_read_only = false;
+    const bucket = bucketOn({
+      ...store,
+      put: (...args) => (is_read_only ? Promise.reject(new Error('AccessDenied')) : store.put(...args)),
+    });
+    const marker = await bucket.createMarker();
+    is_read_only = true;
+    await bucket.createMarker();
+    await bucket.check(1, marker);
+    expect(bucket.problem).to.equal('AccessDenied');
+    is_read_only = false;
+    await bucket.check(1, marker);
+    expect(bucket.problem).to.equal(undefined);
+  });
+
+  it('must be an S3 bucket', () => {
+    expect(() => openTiebreakerStore('/mnt/shared', undefined)).to.throw('a directory cannot be used');
+    expect(() => openTiebreakerStore(true, '/mnt/backup')).to.throw('a directory cannot be used');
+    expect(() => openTiebreakerStore(true, undefined)).to.throw('add --backup-to');
+  });
+});
