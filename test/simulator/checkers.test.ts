@@ -4,10 +4,10 @@ import { agentIndex, clientId, entry, requestNumber, round } from '../../src/cor
 import { MAX_NUMBERS_PER_SESSION } from '../../src/core/types/limits.js';
 import type { JournalRecord } from '../../src/core/types/record.js';
 import { JournalSummaryBuilder } from '../../src/core/types/journal-summary.js';
-import { DurableRecords } from '../simulator/checkers/compaction.js';
-import { History } from '../simulator/checkers/history.js';
-import { LogModel } from '../simulator/checkers/model.js';
-import { Votes } from '../simulator/checkers/votes.js';
+import { DurableRecords } from './checkers/compaction.js';
+import { History } from './checkers/history.js';
+import { LogModel } from './checkers/model.js';
+import { Votes } from './checkers/votes.js';
 
 function decree(no: number, value = `value ${no}`, id = 65_537): Decree {
   return { id: clientId(id), no: requestNumber(no), noset: false, value };

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { DiskFile } from '../simulator/world/disk-file.js';
+import { DiskFile } from './world/disk-file.js';
 
 const SECTOR_BYTES = 512;
 

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { generatePlan } from '../simulator/generate-plan.js';
-import { Counters } from '../simulator/report/counters.js';
-import { SimulationFailure } from '../simulator/report/failure.js';
-import { shrink } from '../simulator/shrink.js';
-import type { RunResult } from '../simulator/simulation.js';
-import { CALM_NETWORK, type Plan } from '../simulator/world/plan.js';
+import { generatePlan } from './generate-plan.js';
+import { Counters } from './report/counters.js';
+import { SimulationFailure } from './report/failure.js';
+import { shrink } from './shrink.js';
+import type { RunResult } from './simulation.js';
+import { CALM_NETWORK, type Plan } from './world/plan.js';
 
 function resultOf(plan: Plan, failure: SimulationFailure | undefined): RunResult {
   const counters = new Counters();

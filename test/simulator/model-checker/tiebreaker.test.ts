@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
-import type { Bounds } from '../../simulator/model-checker/bounds.js';
-import { ModelChecker } from '../../simulator/model-checker/model-checker.js';
+import type { Bounds } from './bounds.js';
+import { ModelChecker } from './model-checker.js';
 import { foundBehind, preset, type Wanted } from '../../support/explored.js';
 
 const areArmed: Wanted = (agents) =>

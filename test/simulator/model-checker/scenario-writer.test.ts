@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { PRESETS } from '../../simulator/model-checker/bounds.js';
-import { ModelChecker } from '../../simulator/model-checker/model-checker.js';
-import type { Action } from '../../simulator/model-checker/local.js';
-import { SHIPPED } from '../../simulator/model-checker/protocol.js';
-import { ScenarioWriter } from '../../simulator/model-checker/scenario-writer.js';
+import { PRESETS } from './bounds.js';
+import { ModelChecker } from './model-checker.js';
+import type { Action } from './local.js';
+import { SHIPPED } from './protocol.js';
+import { ScenarioWriter } from './scenario-writer.js';
 import { showDecree } from '../../../tools/lab/scenario-text.js';
 import { Scenario } from '../../../tools/lab/scenario.js';
 import { some } from '../../faults/support/mode.js';

@@ -3,9 +3,9 @@ import { newAgent, step } from '../../../src/core/agent.js';
 import type { Event } from '../../../src/core/types/event.js';
 import { position } from '../../../src/core/types/ids.js';
 import type { AgentState } from '../../../src/core/state/state.js';
-import { cloneAgent } from '../../simulator/model-checker/clone.js';
-import { ModelChecker } from '../../simulator/model-checker/model-checker.js';
-import { stateText } from '../../simulator/checkers/fuzzed-packets.js';
+import { cloneAgent } from './clone.js';
+import { ModelChecker } from './model-checker.js';
+import { stateText } from '../checkers/fuzzed-packets.js';
 import * as make from '../../support/make.js';
 
 const BOUNDS = { agents: 3, entries: 2, rounds: 2, restarts: 0, learners: true };

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
 import { MessageType } from '../../../src/core/types/message.js';
-import type { Bounds } from '../../simulator/model-checker/bounds.js';
-import { ModelChecker } from '../../simulator/model-checker/model-checker.js';
-import { checkLiveness } from '../../simulator/model-checker/liveness.js';
-import { SHIPPED, type Protocol } from '../../simulator/model-checker/protocol.js';
+import type { Bounds } from './bounds.js';
+import { ModelChecker } from './model-checker.js';
+import { checkLiveness } from './liveness.js';
+import { SHIPPED, type Protocol } from './protocol.js';
 import { foundBehind, knows, leads, preset, type Wanted } from '../../support/explored.js';
 
 const hasReadOnce: Wanted = (agents) => {

@@ -2,13 +2,9 @@ import { expect } from 'chai';
 import type { Effect } from '../../src/core/types/effect.js';
 import { agentIndex, entry, position, round } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
-import { generatePlan } from '../simulator/generate-plan.js';
-import {
-  checkFuzzedPackets,
-  type FuzzedPackets,
-  type Outcome,
-} from '../simulator/checkers/fuzzed-packets.js';
-import { simulate } from '../simulator/simulation.js';
+import { generatePlan } from './generate-plan.js';
+import { checkFuzzedPackets, type FuzzedPackets, type Outcome } from './checkers/fuzzed-packets.js';
+import { simulate } from './simulation.js';
 
 const KINDS = [
   'answered: claim of a round promised to another',

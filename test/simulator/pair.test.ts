@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { mutants, type Mutant } from '../../src/core/types/mutants.js';
 import { EVERY } from '../faults/support/mode.js';
-import { generatePairPlan } from '../simulator/generate-pair.js';
-import { simulate, type RunResult } from '../simulator/simulation.js';
-import { CALM_DISK, CALM_NETWORK, type Plan } from '../simulator/world/plan.js';
+import { generatePairPlan } from './generate-pair.js';
+import { simulate, type RunResult } from './simulation.js';
+import { CALM_DISK, CALM_NETWORK, type Plan } from './world/plan.js';
 
 /** An armed pair that is partitioned. Node 1 reaches the bucket only after node 0 has won. */
 const PARTITION: Plan = {

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
 import { MessageType } from '../../../src/core/types/message.js';
-import type { Bounds, Reduction } from '../../simulator/model-checker/bounds.js';
-import { decreeKey } from '../../simulator/model-checker/items.js';
-import { ModelChecker, type Result } from '../../simulator/model-checker/model-checker.js';
-import { checkLiveness } from '../../simulator/model-checker/liveness.js';
-import { SHIPPED, type Protocol } from '../../simulator/model-checker/protocol.js';
+import type { Bounds, Reduction } from './bounds.js';
+import { decreeKey } from './items.js';
+import { ModelChecker, type Result } from './model-checker.js';
+import { checkLiveness } from './liveness.js';
+import { SHIPPED, type Protocol } from './protocol.js';
 import { preset } from '../../support/explored.js';
 
 function explored(bounds: Bounds, reduction: Reduction = 'full'): [ModelChecker, Result] {

@@ -4,10 +4,10 @@ import type { Decree } from '../../../src/core/types/decree.js';
 import { entry } from '../../../src/core/types/ids.js';
 import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
 import type { AgentState } from '../../../src/core/state/state.js';
-import type { Bounds } from '../../simulator/model-checker/bounds.js';
-import { ModelChecker } from '../../simulator/model-checker/model-checker.js';
-import { checkLiveness } from '../../simulator/model-checker/liveness.js';
-import { SHIPPED } from '../../simulator/model-checker/protocol.js';
+import type { Bounds } from './bounds.js';
+import { ModelChecker } from './model-checker.js';
+import { checkLiveness } from './liveness.js';
+import { SHIPPED } from './protocol.js';
 import { foundBehind, leads, preset, type Wanted } from '../../support/explored.js';
 
 /** What an agent has accepted at an entry, and at which round. */

@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { EVERY } from '../faults/support/mode.js';
-import { generatePlan } from '../simulator/generate-plan.js';
-import { Counters, ENOUGH_SEEDS, SOMETIMES, unseen } from '../simulator/report/counters.js';
-import { shrink } from '../simulator/shrink.js';
-import { simulate, type RunResult } from '../simulator/simulation.js';
-import { CALM_NETWORK, type Plan, type TimedAction } from '../simulator/world/plan.js';
+import { generatePlan } from './generate-plan.js';
+import { Counters, ENOUGH_SEEDS, SOMETIMES, unseen } from './report/counters.js';
+import { shrink } from './shrink.js';
+import { simulate, type RunResult } from './simulation.js';
+import { CALM_NETWORK, type Plan, type TimedAction } from './world/plan.js';
 import { urlOf } from '../support/project.js';
 
 /** Short runs, so that many fit into seconds; `npm run sim` takes longer ones. */
@@ -16,9 +16,9 @@ const LONGEST_MS = 8_000;
 /** Coverage is checked from ENOUGH_SEEDS runs on, so only with FAULTS=every. */
 const SEEDS = EVERY ? 120 : 40;
 
-const REGRESSIONS = urlOf('test/sim/regressions/');
+const REGRESSIONS = urlOf('test/simulator/regressions/');
 
-const LIGHT_LOAD = urlOf('test/sim/loads/light.json');
+const LIGHT_LOAD = urlOf('test/simulator/loads/light.json');
 
 /** Of a failing run, so that its plan is small and the tests still end. */
 const SHRINKING_TRIES = 60;

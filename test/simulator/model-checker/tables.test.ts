@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { PairMap } from '../../simulator/model-checker/pair-map.js';
-import { StateTable } from '../../simulator/model-checker/state-table.js';
+import { PairMap } from './pair-map.js';
+import { StateTable } from './state-table.js';
 
 const small = fc.nat({ max: 40 });
 
