@@ -3,22 +3,23 @@ import { expect } from 'chai';
 import { filesBelow, importsOf, read, moduleOf, type Import } from './source-files.js';
 
 /**
- * The modules that each module may import (docs/explanation/architecture.md). No module imports `cli`. `top`
- * is the package's entry point.
+ * The modules that each module may import (docs/explanation/architecture.md). `top` is the package's entry
+ * point. `cli` may import any module, and no module imports it.
  */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   core: [],
   common: ['core'],
   process: ['core', 'common'],
   recording: ['core'],
-  lab: ['core', 'recording'],
   keys: ['core', 'common'],
-  wire: ['core', 'common', 'keys'],
+  wire: ['core', 'common'],
   journal: ['core', 'common', 'wire'],
-  snapshots: ['core', 'common', 'wire', 'journal'],
+  snapshots: ['core', 'common', 'journal'],
   driver: ['core', 'journal'],
   net: ['core', 'common', 'keys', 'wire'],
   'backup/store': ['common', 'process'],
+  cluster: ['core', 'common', 'process', 'keys', 'journal', 'snapshots', 'driver', 'net', 'backup/store'],
+  app: ['core', 'common', 'process', 'wire', 'journal', 'driver', 'net', 'cluster'],
   server: [
     'core',
     'common',
@@ -31,31 +32,30 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'driver',
     'net',
     'backup/store',
+    'cluster',
+    'app',
   ],
-  keep: ['core', 'common', 'process', 'journal', 'snapshots', 'net', 'server'],
-  backup: ['core', 'common', 'keys', 'wire', 'journal', 'snapshots', 'net', 'backup/store', 'server'],
-  conform: ['core', 'wire'],
-  top: ['core', 'common', 'wire', 'journal', 'net', 'server'],
-  // Runs in browsers, so it must not depend on Node.js.
-  pages: ['core', 'recording', 'lab'],
-  cli: [
+  keep: ['core', 'common', 'process', 'journal', 'snapshots', 'net', 'cluster', 'server'],
+  backup: [
     'core',
     'common',
-    'process',
-    'recording',
     'keys',
     'wire',
     'journal',
     'snapshots',
     'net',
-    'driver',
-    'server',
-    'keep',
-    'backup',
     'backup/store',
-    'conform',
-    'top',
+    'cluster',
+    'app',
+    'server',
   ],
+  // Runs in browsers, so it must not depend on Node.js.
+  pages: ['core'],
+  'tools/replay': ['core', 'common', 'recording', 'driver'],
+  'tools/lab': ['core', 'recording', 'pages', 'tools/replay'],
+  'tools/conform': ['core', 'wire'],
+  'tools/load': ['core', 'keys', 'net'],
+  top: ['core', 'common', 'wire', 'journal', 'net', 'cluster', 'app', 'server'],
 };
 
 /** Each subdirectory may import those before it. Files at the top of the module may import all. */
@@ -64,27 +64,19 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
   'src/net': ['common', 'agents', 'clients', 'log'],
   'src/keep': ['common', 'sqlite', 'store', 'files', 'replica', 'proxy', 'program', 'primary', 'exec'],
   'src/wire': ['codec', 'bytes', 'stream'],
-  'src/server': [
-    'common',
-    'members',
-    'tiebreaker',
-    'time',
-    'snapshots',
-    'backup',
-    'app',
-    'upgrade',
-    'calls',
-    'monitoring',
-    'http',
-    'recorder',
-  ],
-  'src/pages': ['common', 'lab', 'live'],
+  'src/cluster': ['common', 'members', 'tiebreaker', 'snapshots'],
+  'src/app': ['time', 'runtime', 'upgrade', 'calls'],
+  'src/server': ['backup', 'monitoring', 'http', 'recorder'],
+  'src/pages': ['common', 'live'],
   'tools/conform': ['common', 'harness', 'clients', 'apps', 'agents'],
-  'src/cli': ['arguments', 'terminal', 'config', 'manual', 'cluster', 'load', 'commands'],
+  'src/cli': ['arguments', 'terminal', 'config', 'manual', 'cluster', 'commands'],
 };
 
 /** Additional modules that may be imported for types only. */
-const MAY_IMPORT_TYPES: Readonly<Record<string, readonly string[]>> = { pages: ['server'], net: ['driver'] };
+const MAY_IMPORT_TYPES: Readonly<Record<string, readonly string[]>> = {
+  pages: ['cluster', 'server'],
+  net: ['driver'],
+};
 
 /** Imports from a later subdirectory of the same module. */
 function innerViolations(file: string, imports: readonly Import[]): string[] {
@@ -103,6 +95,7 @@ function innerViolations(file: string, imports: readonly Import[]): string[] {
 
 function violations(file: string, imports: readonly Import[]): string[] {
   const module = moduleOf(file);
+  if (module === 'cli') return [];
   const allowed = module === undefined ? undefined : MAY_IMPORT[module];
   if (module === undefined || allowed === undefined) return [`${file} is in no known module`];
   return imports
@@ -157,7 +150,7 @@ function valueEdges(files: readonly string[]): Map<string, string[]> {
 }
 
 describe('code base, imports (docs/explanation/architecture.md)', () => {
-  const sources = filesBelow('src', '.ts', '.tsx');
+  const sources = ['src', 'tools'].flatMap((folder) => filesBelow(folder, '.ts', '.tsx'));
 
   it('are parsed in every form', () => {
     const text = `
@@ -201,7 +194,7 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
   });
 
   it('of the conformance suite use only the types of the core', () => {
-    const files = sources.filter((file) => file.startsWith('tools/conform/'));
+    const files = sources.filter((file) => moduleOf(file) === 'tools/conform');
     expect(files).to.not.be.empty;
     const seen = files.flatMap((file) => importsOf(file).map(({ target }) => target));
     expect(seen.filter((target) => /^src\/core\/(?!types\/)/.test(target))).to.deep.equal([]);
@@ -210,15 +203,15 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
   it('match the tables in the architecture page', () => {
     const rows = [
       ...read('docs/explanation/architecture.md').matchAll(
-        /^\| `src\/([\w/]+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm,
+        /^\| `(?:src\/)?([\w/]+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm,
       ),
     ];
     const modules = rows.map(([, module = '', may = '']) => [module, may.split(', ')] as const);
-    const documented = { core: ['nothing'], conform: ['core types', 'wire'] };
+    const documented = { core: ['nothing'], 'tools/conform': ['core types', 'wire'] };
     const all = { ...MAY_IMPORT, ...documented, cli: ['any module'] };
     expect({ top: MAY_IMPORT['top'], ...Object.fromEntries(modules) }).to.deep.equal(all);
     const inner = [
-      ...read('docs/explanation/architecture.md').matchAll(/^\| `(src\/\w+)` \| `([^|]+)` \|$/gm),
+      ...read('docs/explanation/architecture.md').matchAll(/^\| `(\w+\/\w+)` \| `([^|]+)` \|$/gm),
     ];
     expect(
       Object.fromEntries(inner.map(([, module, names = '']) => [module, names.split('`, `')])),

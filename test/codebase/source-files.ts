@@ -62,9 +62,13 @@ function resolved(file: string, specifier: string, is_type_only: boolean): Impor
   return { target: path.replace(/\.js$/, '.ts'), is_local: true, is_type_only };
 }
 
-/** The module of a source file: its directory directly below `src`, or `top` for a file in `src` itself. */
+/**
+ * The module of a source file: its directory directly below `src` or `tools`, or `top` for a file in `src`
+ * itself. The files that implement a tool's command belong to `cli`.
+ */
 export function moduleOf(file: string): string | undefined {
   const [first, second, third] = file.split('/');
+  if (first === 'tools') return third === 'cli.ts' ? 'cli' : `tools/${second}`;
   if (first !== 'src' || second === undefined) return undefined;
   // The object store is a module of its own, because the server uses it too.
   if (file.startsWith('src/backup/store/')) return 'backup/store';
