@@ -8,8 +8,8 @@ import { parseLocation, type S3Location } from '../../src/backup/store/location.
 import { StoreError, type ObjectStore } from '../../src/backup/store/object-store.js';
 import { openStore } from '../../src/backup/store/open-store.js';
 import { bucketUrl, S3Store } from '../../src/backup/store/s3-store.js';
-import type { FaultProxy } from '../support/fault-proxy.js';
-import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
+import type { Fault, FaultProxy } from '../support/fault-proxy.js';
+import { describeWithMinio, Minio, NO_RETRIES, S3_ENV } from '../support/minio.js';
 
 async function failure(request: Promise<unknown>): Promise<StoreError> {
   const error = await request.then(
@@ -108,15 +108,20 @@ describe('object store', () => {
     after(() => minio.stop());
 
     it('stores objects and reads every page of a listing', async () => {
-      const store = new S3Store(parseLocation(minio.url('paged', proxy)) as S3Location, S3_ENV, 2);
+      const store = new S3Store(
+        parseLocation(minio.url('paged', proxy)) as S3Location,
+        S3_ENV,
+        NO_RETRIES,
+        2,
+      );
       await checkOperations(store);
       expect(proxy.requests.filter(({ url }) => url.includes('continuation-token'))).to.have.length(2);
       proxy.fault = ({ url }) => (url.includes('continuation-token') ? 'truncate' : undefined);
       expect((await failure(store.list(''))).is_transient).to.equal(true);
     });
 
-    it('distinguishes a missing key, a missing bucket, 501, and lost or late responses', async () => {
-      const store = openStore(minio.url('faults', proxy), S3_ENV);
+    it('distinguishes a missing key, a missing bucket, 501, and lost responses', async () => {
+      const store = openStore(minio.url('faults', proxy), S3_ENV, NO_RETRIES);
       const elsewhere = openStore(minio.url('x').replace('//bucket', '//absent'), S3_ENV);
       expect((await failure(elsewhere.get('a'))).code).to.equal('NoSuchBucket');
       proxy.fault = () => ({ status: 501, code: 'NotImplemented' });
@@ -125,10 +130,51 @@ describe('object store', () => {
       expect((await failure(store.put('a', Buffer.from('data')))).is_transient).to.equal(true);
       proxy.fault = () => 'truncate';
       expect((await failure(store.get('a'))).is_transient).to.equal(true);
-      proxy.fault = () => 'hang';
-      expect((await failure(store.get('a', { timeout_ms: 50 }))).code).to.equal('Timeout');
       proxy.fault = () => undefined;
       expect(String(await store.get('a'))).to.equal('data');
+    });
+
+    it('retries each request after a transient failure, and a listing from the page that failed', async () => {
+      const location = parseLocation(minio.url('retried', proxy)) as S3Location;
+      const store = new S3Store(location, S3_ENV, { ...NO_RETRIES, delays_ms: [0, 0, 0] }, 2);
+      const faults: (Fault | undefined)[] = [
+        'drop-request',
+        { status: 429, code: 'SlowDown' },
+        { status: 200, code: 'InternalError' },
+        undefined,
+      ];
+      // S3 never sends an error with status 200 in response to GetObject.
+      proxy.fault = ({ method, url }) => {
+        const fault = faults[(proxy.requests.length - 1) % faults.length];
+        return fault === faults[2] && method === 'GET' && !url.includes('?') ? 'drop-response' : fault;
+      };
+      await checkOperations(store);
+      // Two listings have one page, and the last has three.
+      expect(store.requests.list).to.equal(5 * faults.length);
+    });
+
+    it('retries a request without a response, with a longer deadline', async () => {
+      const url = minio.url('lost', proxy);
+      const store = openStore(url, S3_ENV, { delays_ms: [0, 0], deadlines_ms: [20, 60_000] });
+      proxy.fault = () => (store.requests.put === 1 ? 'hang' : undefined);
+      expect(await store.put('a', Buffer.from('data'))).to.equal('stored');
+      expect(store.requests.put).to.equal(2);
+      const impatient = openStore(url, S3_ENV, { delays_ms: [0, 0], deadlines_ms: [20, 40] });
+      proxy.fault = () => 'hang';
+      expect((await failure(impatient.get('a'))).message).to.include('no response within 40 ms');
+      expect(impatient.requests.get).to.equal(2);
+    });
+
+    it('stops retrying at a permanent failure, after the last delay, and when it is aborted', async () => {
+      const url = minio.url('failing', proxy);
+      const store = openStore(url, S3_ENV, { ...NO_RETRIES, delays_ms: [0, 0] });
+      proxy.fault = ({ method }) =>
+        method === 'GET' ? { status: 503, code: 'SlowDown' } : { status: 403, code: 'AccessDenied' };
+      await Promise.all([failure(store.get('a')), failure(store.delete('a'))]);
+      expect(store.requests).to.include({ get: 3, delete: 1 });
+      const waiting = openStore(url, S3_ENV, { ...NO_RETRIES, delays_ms: [3_600_000] });
+      await failure(waiting.get('a', { signal: AbortSignal.timeout(100) }));
+      expect(waiting.requests.get).to.equal(1);
     });
 
     it('reloads credentials that the store rejects', async () => {
@@ -164,7 +210,7 @@ describe('object store', () => {
     });
 
     it('classifies the documented errors, including those with status 200', async () => {
-      const store = openStore(minio.url('errors', proxy), S3_ENV);
+      const store = openStore(minio.url('errors', proxy), S3_ENV, NO_RETRIES);
       const put = (): Promise<unknown> => store.put('a', Buffer.from('data'), { if_absent: true });
       const cases = [
         [200, 'InternalError', put, true],
@@ -184,14 +230,14 @@ describe('object store', () => {
     });
 
     it('allows a large object more time than the deadline of a small one', async () => {
-      const store = openStore(minio.url('slow', proxy), S3_ENV);
+      const store = openStore(minio.url('slow', proxy), S3_ENV, { delays_ms: [], deadlines_ms: [20] });
       // The earlier of two timers fires first, so the upload is released after its base deadline.
       proxy.fault = async ({ method }) => {
         if (method === 'GET') return 'hang';
-        await failure(store.get('a', { timeout_ms: 20 }));
+        await failure(store.get('a'));
         return undefined;
       };
-      expect(await store.put('a', Buffer.alloc(1 << 20), { timeout_ms: 20 })).to.equal('stored');
+      expect(await store.put('a', Buffer.alloc(1 << 20))).to.equal('stored');
     });
   });
 });

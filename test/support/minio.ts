@@ -5,6 +5,7 @@ import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 import { openStore } from '../../src/backup/store/open-store.js';
+import type { RetryPolicy } from '../../src/backup/store/s3-store.js';
 import { freePorts, LOOPBACK } from './cluster-ports.js';
 import { FaultProxy } from './fault-proxy.js';
 import { eventually, findOnPath, Program } from './process.js';
@@ -24,6 +25,8 @@ export const S3_ENV = {
   PAXOSD_S3_ACCESS_KEY_ID: 'test-access-key',
   PAXOSD_S3_SECRET_ACCESS_KEY: 'made-up-secret-for-tests',
 } as const;
+
+export const NO_RETRIES: RetryPolicy = { delays_ms: [], deadlines_ms: [60_000] };
 
 export const BUCKET = 'bucket';
 
@@ -53,7 +56,7 @@ export class Minio {
     };
     const command = [MINIO, 'server', '--quiet', '--address', `${LOOPBACK}:${port}`, join(home, 'data')];
     const minio = new Minio(port, new Program('minio', command, { env, cwd: home }), home);
-    const store = openStore(minio.url(''), S3_ENV);
+    const store = openStore(minio.url(''), S3_ENV, NO_RETRIES);
     try {
       await eventually('MinIO to serve its bucket', () => store.list('').catch(() => undefined), {
         poll_ms: 100,

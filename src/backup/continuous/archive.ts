@@ -1,7 +1,7 @@
-import { setTimeout } from 'node:timers/promises';
 import type { ClusterFacts, TimelineReason } from '../../server/backup/protocol.js';
-import { StoreError, type ObjectStore } from '../store/object-store.js';
+import type { ObjectStore } from '../store/object-store.js';
 import { openStore } from '../store/open-store.js';
+import type { RetryPolicy } from '../store/s3-store.js';
 import { DamagedObject, readBackupKey, seal, unseal, type BackupKey } from './envelope.js';
 import { infoKey, timelinesOf, type Timeline } from './layout.js';
 
@@ -15,47 +15,39 @@ export interface TimelineInfo extends ClusterFacts {
   readonly ancestors: readonly string[];
 }
 
-/** The delays before each retry of a transient failure. */
-const RETRY_DELAYS_MS: readonly number[] = [100, 500, 2_000];
-
-/** A backup in a store: adds retries, compression and encryption. */
+/** A backup in a store: adds compression and encryption. */
 export class Archive {
   readonly #infos = new Map<string, TimelineInfo>();
 
   constructor(
     readonly store: ObjectStore,
     private readonly key: BackupKey | undefined,
-    private readonly delays_ms = RETRY_DELAYS_MS,
   ) {}
 
-  static async open(
-    url: string,
-    key_file: string | undefined,
-    delays_ms?: readonly number[],
-  ): Promise<Archive> {
-    return new Archive(openStore(url), await readBackupKey(key_file), delays_ms);
+  static async open(url: string, key_file: string | undefined, retries?: RetryPolicy): Promise<Archive> {
+    return new Archive(openStore(url, undefined, retries), await readBackupKey(key_file));
   }
 
   /** Lists all timelines, oldest first, or the one with this id. */
   async list(id?: string): Promise<{ timelines: Timeline[]; date_ms: number | undefined }> {
-    const { objects, date_ms } = await this.retry(() => this.store.list(id === undefined ? '' : `${id}/`));
+    const { objects, date_ms } = await this.store.list(id === undefined ? '' : `${id}/`);
     return { timelines: timelinesOf(objects), date_ms };
   }
 
   async put(key: string, contents: Buffer): Promise<void> {
     const sealed = await seal(key, contents, this.key);
-    await this.retry(() => this.store.put(key, sealed));
+    await this.store.put(key, sealed);
   }
 
   /** Rejects with a DamagedObject if the object is missing or damaged. */
   async get(key: string): Promise<Buffer> {
-    const stored = await this.retry(() => this.store.get(key));
+    const stored = await this.store.get(key);
     if (stored === undefined) throw new DamagedObject(key, 'is missing');
     return unseal(key, stored, this.key);
   }
 
   delete(key: string): Promise<void> {
-    return this.retry(() => this.store.delete(key));
+    return this.store.delete(key);
   }
 
   /** Stores a document with its format and its own name. */
@@ -78,20 +70,6 @@ export class Archive {
     const info = this.#infos.get(id) ?? (await this.getJson<TimelineInfo>(infoKey(id)));
     this.#infos.set(id, info);
     return info;
-  }
-
-  /** Repeats a request to the store after a transient failure. */
-  async retry<T>(request: () => Promise<T>): Promise<T> {
-    for (let attempt = 0; ; attempt++) {
-      try {
-        return await request();
-      } catch (error) {
-        const delay_ms = this.delays_ms[attempt];
-        const is_transient = error instanceof StoreError && error.is_transient;
-        if (delay_ms === undefined || !is_transient) throw error;
-        await setTimeout(delay_ms);
-      }
-    }
   }
 }
 

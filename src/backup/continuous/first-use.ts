@@ -8,7 +8,7 @@ export async function testStore(archive: Archive, needs_delete: boolean): Promis
   const key = `write-test/${randomBytes(8).toString('hex')}`;
   await archive.putJson(key, {});
   await archive.getJson(key);
-  const { objects } = await archive.retry(() => archive.store.list(key));
+  const { objects } = await archive.store.list(key);
   if (objects.length !== 1)
     throw new Error(`${archive.store.url} does not list the object that it has just stored`);
   await archive.delete(key).catch((error: unknown) => {

@@ -6,7 +6,6 @@ import { describeError, errorCode, hasCode } from '../../common/errors.js';
 import {
   checkKey,
   noRequests,
-  REQUEST_TIMEOUT_MS,
   StoreError,
   type Listing,
   type ObjectStore,
@@ -21,6 +20,8 @@ import {
 const TEMPORARY = '.upload-';
 /** A temporary file of this age was left by a crash. */
 const ABANDONED_MS = 24 * 3_600_000;
+/** An operation is not retried, because a file system that hangs would block another thread each time. */
+const TIMEOUT_MS = 60_000;
 
 /** Stores each object as a file, written by flush and rename. */
 export class DirectoryStore implements ObjectStore {
@@ -95,7 +96,7 @@ export class DirectoryStore implements ObjectStore {
     options: RequestOptions,
     act: () => Promise<T>,
   ): Promise<T> {
-    const { timeout_ms = REQUEST_TIMEOUT_MS, signal } = options;
+    const { signal } = options;
     const failure = (cause: string, code: string, is_transient = false): StoreError =>
       new StoreError(`cannot ${operation} ${join(this.url, key)}: ${cause}`, code, is_transient);
     if (signal?.aborted) throw failure('the operation was aborted', 'Aborted');
@@ -103,8 +104,8 @@ export class DirectoryStore implements ObjectStore {
     let timer: NodeJS.Timeout | undefined;
     const deadline = new Promise<never>((_, reject) => {
       timer = setTimeout(
-        () => reject(failure(`no result within ${timeout_ms} ms`, 'Timeout', true)),
-        timeout_ms,
+        () => reject(failure(`no result within ${TIMEOUT_MS} ms`, 'Timeout', true)),
+        TIMEOUT_MS,
       );
     });
     try {

@@ -2,7 +2,7 @@
 export interface ObjectStore {
   /** The canonical URL, for messages. It contains no credentials. */
   readonly url: string;
-  /** Requests sent so far, including failed ones. */
+  /** Requests sent so far, including failed ones and retries. */
   readonly requests: Readonly<RequestCounts>;
   /**
    * Stores an object atomically and durably. With `if_absent` (`If-None-Match: *`), the result is `exists`
@@ -22,8 +22,6 @@ export type RequestCounts = Record<Operation, number>;
 export type PutResult = 'stored' | 'exists' | 'unsupported';
 
 export interface RequestOptions {
-  /** The deadline of one request, which S3 extends for a large body. Default: `REQUEST_TIMEOUT_MS`. */
-  readonly timeout_ms?: number;
   readonly signal?: AbortSignal;
 }
 
@@ -42,9 +40,7 @@ export interface Listing {
   readonly date_ms: number | undefined;
 }
 
-export const REQUEST_TIMEOUT_MS = 60_000;
-
-/** A failed request. `is_transient` shows whether a retry may succeed. */
+/** A failed request. `is_transient` shows whether it may succeed later; the store has already retried it. */
 export class StoreError extends Error {
   constructor(
     message: string,

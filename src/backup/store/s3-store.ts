@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { request as httpRequest, type IncomingHttpHeaders } from 'node:http';
 import { request as httpsRequest } from 'node:https';
+import { setTimeout as delay } from 'node:timers/promises';
 
 import { errorCode } from '../../common/errors.js';
 import { CredentialSource, type Environment, type S3Credentials } from './credentials.js';
@@ -9,7 +10,6 @@ import { isRegion, type S3Location } from './location.js';
 import {
   checkKey,
   noRequests,
-  REQUEST_TIMEOUT_MS,
   StoreError,
   type Listing,
   type ObjectStore,
@@ -20,6 +20,20 @@ import {
   type StoredObject,
 } from './object-store.js';
 
+/** The retries of one request after transient failures. The request fails when either list is used up. */
+export interface RetryPolicy {
+  /** The pause before each retry. */
+  readonly delays_ms: readonly number[];
+  /** The deadline of an attempt, plus the allowance for its body. Each timeout advances to the next one. */
+  readonly deadlines_ms: readonly [number, ...number[]];
+}
+
+/** A lost request costs seconds, and a store that is merely slow still gets the time to respond. */
+export const DEFAULT_RETRIES: RetryPolicy = {
+  delays_ms: [100, 500, 2_000],
+  deadlines_ms: [5_000, 10_000, 20_000, 40_000],
+};
+
 interface Request extends RequestOptions {
   readonly operation: Operation;
   /** The object's key, or the prefix of a listing. */
@@ -27,6 +41,11 @@ interface Request extends RequestOptions {
   readonly query?: Record<string, string>;
   readonly headers?: Record<string, string>;
   readonly body?: Uint8Array;
+}
+
+interface Attempt extends Request {
+  readonly timeout_ms: number;
+  readonly is_retry: boolean;
 }
 
 interface Response {
@@ -85,6 +104,7 @@ export class S3Store implements ObjectStore {
   constructor(
     private readonly location: S3Location,
     env: Environment,
+    private readonly retries = DEFAULT_RETRIES,
     /** The size of a listing's pages; 1,000 is the maximum of S3. */
     private readonly page_keys = 1000,
   ) {
@@ -103,26 +123,29 @@ export class S3Store implements ObjectStore {
       ...(if_absent && { 'if-none-match': '*' }),
     };
     const request: Request = { ...options, operation: 'put', key: checkKey(key), body, headers };
-    const response = await this.#send(request);
-    // The ETag distinguishes the store from a web server that returns 200 for everything.
-    if (isSuccess(response) && response.headers.etag !== undefined) return 'stored';
-    if (if_absent && response.status === 412) return 'exists';
-    if (if_absent && response.status === 501) return 'unsupported';
-    throw this.#rejection(request, response);
+    return this.#request(request, (response) => {
+      // The ETag distinguishes the store from a web server that returns 200 for everything.
+      if (isSuccess(response) && response.headers.etag !== undefined) return 'stored';
+      if (if_absent && response.status === 412) return 'exists';
+      if (if_absent && response.status === 501) return 'unsupported';
+      throw this.#rejection(request, response);
+    });
   }
 
   async get(key: string, options: RequestOptions = {}): Promise<Buffer | undefined> {
     const request: Request = { ...options, operation: 'get', key: checkKey(key) };
-    const response = await this.#send(request);
-    if (response.status === 200) return response.body;
-    if (isNoSuchKey(response)) return undefined;
-    throw this.#rejection(request, response);
+    return this.#request(request, (response) => {
+      if (response.status === 200) return response.body;
+      if (isNoSuchKey(response)) return undefined;
+      throw this.#rejection(request, response);
+    });
   }
 
   async delete(key: string, options: RequestOptions = {}): Promise<void> {
     const request: Request = { ...options, operation: 'delete', key: checkKey(key) };
-    const response = await this.#send(request);
-    if (!isSuccess(response) && !isNoSuchKey(response)) throw this.#rejection(request, response);
+    await this.#request(request, (response) => {
+      if (!isSuccess(response) && !isNoSuchKey(response)) throw this.#rejection(request, response);
+    });
   }
 
   async list(prefix: string, options: RequestOptions = {}): Promise<Listing> {
@@ -135,32 +158,55 @@ export class S3Store implements ObjectStore {
     for (let token: string | undefined; ;) {
       const query = token === undefined ? first : { ...first, 'continuation-token': token };
       const request: Request = { ...options, operation: 'list', key: prefix, query };
-      const response = await this.#send(request);
-      if (!isSuccess(response)) throw this.#rejection(request, response);
-      const xml = response.body.toString();
-      const incomplete = this.#error(request, 'the listing is incomplete', 'BadResponse', true);
-      if (!/<\/ListBucketResult>\s*$/.test(xml)) throw incomplete;
-      for (const [contents] of xml.matchAll(/<Contents>.*?<\/Contents>/gs)) {
-        const key = element(contents, 'Key');
-        if (!key?.startsWith(first.prefix)) throw incomplete;
-        objects.push({
-          key: key.slice(this.location.prefix.length),
-          bytes: Number(element(contents, 'Size')),
-        });
+      const page = await this.#request(request, (response) => this.#page(request, response));
+      objects.push(...page.objects);
+      token = page.next;
+      // Not every provider sorts its listings.
+      if (token === undefined)
+        return { objects: objects.sort((a, b) => (a.key < b.key ? -1 : 1)), date_ms: page.date_ms };
+    }
+  }
+
+  /** Parses one page of a listing. `next` is the continuation token, unless the page is the last. */
+  #page(request: Request, response: Response): Listing & { readonly next: string | undefined } {
+    if (!isSuccess(response)) throw this.#rejection(request, response);
+    const xml = response.body.toString();
+    const incomplete = this.#error(request, 'the listing is incomplete', 'BadResponse', true);
+    if (!/<\/ListBucketResult>\s*$/.test(xml)) throw incomplete;
+    const objects = [...xml.matchAll(/<Contents>.*?<\/Contents>/gs)].map(([contents]) => {
+      const key = element(contents, 'Key');
+      if (!key?.startsWith(this.location.prefix + request.key)) throw incomplete;
+      return { key: key.slice(this.location.prefix.length), bytes: Number(element(contents, 'Size')) };
+    });
+    const is_last = element(xml, 'IsTruncated') === 'false';
+    const next = is_last ? undefined : element(xml, 'NextContinuationToken');
+    if (!is_last && (!next || next === request.query?.['continuation-token'])) throw incomplete;
+    return { objects, date_ms: Date.parse(response.headers.date ?? '') || undefined, next };
+  }
+
+  /**
+   * Sends a request until `interpret` accepts the response, or a failure is not transient. An earlier attempt
+   * may have taken effect, so a conditional PUT can return `exists` for the caller's own object.
+   */
+  async #request<T>(request: Request, interpret: (response: Response) => T): Promise<T> {
+    const delays_ms = [...this.retries.delays_ms];
+    const [first_ms, ...later_ms] = this.retries.deadlines_ms;
+    for (let attempt: Attempt = { ...request, timeout_ms: first_ms, is_retry: false }; ;) {
+      try {
+        return interpret(await this.#send(attempt));
+      } catch (error) {
+        if (!(error instanceof StoreError) || !error.is_transient) throw error;
+        const delay_ms = delays_ms.shift();
+        const timeout_ms = error.code === 'Timeout' ? later_ms.shift() : attempt.timeout_ms;
+        if (delay_ms === undefined || timeout_ms === undefined) throw error;
+        await delay(delay_ms, undefined, { signal: request.signal }).catch(() => Promise.reject(error));
+        attempt = { ...request, timeout_ms, is_retry: true };
       }
-      if (element(xml, 'IsTruncated') === 'false') {
-        // Not every provider sorts its listings.
-        objects.sort((a, b) => (a.key < b.key ? -1 : 1));
-        return { objects, date_ms: Date.parse(response.headers.date ?? '') || undefined };
-      }
-      const next = element(xml, 'NextContinuationToken');
-      if (!next || next === token) throw incomplete;
-      token = next;
     }
   }
 
   /** A request that was rejected for its credentials had no effect, so it is repeated with new ones. */
-  async #send(request: Request): Promise<Response> {
+  async #send(request: Attempt): Promise<Response> {
     const credentials = await this.#credentials.get();
     const response = await this.#sendAs(credentials, request);
     const is_renewed =
@@ -168,7 +214,7 @@ export class S3Store implements ObjectStore {
     return is_renewed ? this.#sendAs(await this.#credentials.get(), request) : response;
   }
 
-  async #sendAs(credentials: S3Credentials, request: Request): Promise<Response> {
+  async #sendAs(credentials: S3Credentials, request: Attempt): Promise<Response> {
     const { operation, key, query = {}, body = new Uint8Array() } = request;
     const search = Object.entries(query).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
     const path = operation === 'list' ? `?${search.join('&')}` : this.location.prefix + key;
@@ -251,7 +297,7 @@ function exchange(
   url: URL,
   method: string,
   headers: Record<string, string>,
-  { body, signal, timeout_ms = REQUEST_TIMEOUT_MS }: Request,
+  { body, signal, timeout_ms, is_retry }: Attempt,
 ): Promise<Response> {
   return new Promise((resolve, reject) => {
     const request = (url.protocol === 'https:' ? httpsRequest : httpRequest)(url, {
@@ -259,7 +305,8 @@ function exchange(
       headers,
       signal,
       // MinIO closes the connection after a 412 without announcing it, which would fail the next request.
-      ...('if-none-match' in headers && { agent: false }),
+      // A retry avoids the idle connections too, because they may have failed for the same reason.
+      ...((is_retry || 'if-none-match' in headers) && { agent: false }),
     });
     const fail = (error: Error): void => {
       clearTimeout(timer);

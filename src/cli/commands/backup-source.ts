@@ -7,6 +7,7 @@ import { Archive } from '../../backup/continuous/archive.js';
 import { download } from '../../backup/continuous/download.js';
 import { chooseRestorePoint, readCatalog } from '../../backup/continuous/restore-point.js';
 import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
+import type { RetryPolicy } from '../../backup/store/s3-store.js';
 import { OptionError } from '../../index.js';
 import { SCRATCH_PREFIX } from '../../backup/new-directory.js';
 import { identityPath } from '../../journal/segment.js';
@@ -34,7 +35,10 @@ export interface OpenBackup {
 }
 
 /** A restore retries longer than the uploader, because a failure discards its work. */
-const RETRY_DELAYS_MS = [100, 500, 1_000, 2_000, 4_000, 8_000, 15_000];
+const RETRIES: RetryPolicy = {
+  delays_ms: [100, 500, 1_000, 2_000, 4_000, 8_000, 15_000],
+  deadlines_ms: [5_000, 10_000, 20_000, 40_000, 80_000, 160_000],
+};
 
 export function isOneOffBackup(text: string): boolean {
   return existsSync(identityPath(text));
@@ -44,7 +48,7 @@ export function openArchive(text: string, { backupKey }: SourceFlags): Promise<A
   const url = storeUrl(text, 'the backup');
   if (!url.startsWith('s3:') && !existsSync(url))
     throw new CommandFailure(`${text} does not exist; create one with "paxosd backup" or --backup-to`);
-  return Archive.open(url, backupKey, RETRY_DELAYS_MS);
+  return Archive.open(url, backupKey, RETRIES);
 }
 
 /** Calls `use` with a local copy of the backup. Temporary files are created in `parent`, and removed. */

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { describeError } from '../../common/errors.js';
-import { StoreError, type RequestOptions } from '../../backup/store/object-store.js';
+import type { RequestOptions } from '../../backup/store/object-store.js';
 import { mutants } from '../../core/types/mutants.js';
 import {
   claimKeys,
@@ -13,16 +13,10 @@ import {
 } from './claim.js';
 import { isSafe, probeStore, type StoreProperties, type TiebreakerStore } from './store-probe.js';
 
-/** The objects are a few bytes long, so a slower request is better repeated. */
-const REQUEST_TIMEOUT_MS = 5_000;
-
 /** Expired or read-only credentials must be noticed before a failover needs them. */
 const WRITE_INTERVAL_MS = 3_600_000;
 
 const MARKER_BYTES = 16;
-
-/** Servers close idle connections at any time, so a reset is no sign of an outage. */
-const MAX_ATTEMPTS = 3;
 
 const UNSAFE =
   'the store has neither an atomic If-None-Match nor read-after-write consistency, so both nodes could win; use another store';
@@ -42,12 +36,12 @@ export class Bucket {
   problem: string | undefined = 'the store has not been tested yet';
   readonly #options: BucketOptions;
   readonly #abort = new AbortController();
-  readonly #request: RequestOptions = { timeout_ms: REQUEST_TIMEOUT_MS, signal: this.#abort.signal };
+  readonly #request: RequestOptions = { signal: this.#abort.signal };
   #probe: Promise<StoreProperties> | undefined;
   #written_ms = -Infinity;
 
   constructor(options: BucketOptions) {
-    this.#options = { ...options, store: withRetries(options.store) };
+    this.#options = options;
     // The probe sends its requests concurrently.
     setMaxListeners(0, this.#abort.signal);
   }
@@ -159,23 +153,4 @@ export class Bucket {
       return undefined;
     }
   }
-}
-
-/** Repeats requests that fail quickly. To the claim, an earlier attempt is like any other delayed PUT. */
-function withRetries(store: TiebreakerStore): TiebreakerStore {
-  async function retried<T>(request: () => Promise<T>, attempt = 1): Promise<T> {
-    try {
-      return await request();
-    } catch (error) {
-      const is_passing = error instanceof StoreError && error.is_transient && error.code !== 'Timeout';
-      if (!is_passing || attempt === MAX_ATTEMPTS) throw error;
-      return retried(request, attempt + 1);
-    }
-  }
-  return {
-    url: store.url,
-    put: (...args) => retried(() => store.put(...args)),
-    get: (...args) => retried(() => store.get(...args)),
-    delete: (...args) => retried(() => store.delete(...args)),
-  };
 }

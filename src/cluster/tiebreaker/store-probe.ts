@@ -1,10 +1,10 @@
-import type { ObjectStore, RequestOptions } from '../../backup/store/object-store.js';
+import { StoreError, type ObjectStore, type RequestOptions } from '../../backup/store/object-store.js';
 
 export type TiebreakerStore = Pick<ObjectStore, 'url' | 'put' | 'get' | 'delete'>;
 
 /** The observed behaviour of a store. A probe can disprove a property, but cannot prove it. */
 export interface StoreProperties {
-  /** `broken`: `If-None-Match` is ignored, or several concurrent requests succeed. */
+  /** `broken`: `If-None-Match` is ignored, several concurrent requests succeed, or the test was throttled. */
   readonly condition: 'atomic' | 'broken' | 'unsupported';
   readonly reads_after_writes: boolean;
 }
@@ -29,17 +29,21 @@ export async function probeStore(
   // The credentials need no permission to delete.
   void Promise.allSettled(keys.map((key) => store.delete(key, options)));
   const conditions = rounds.map(({ condition }) => condition);
-  return {
+  const properties: StoreProperties = {
     condition: conditions.find((condition) => condition !== 'atomic') ?? 'atomic',
     reads_after_writes: rounds.every(({ reads_after_writes }) => reads_after_writes),
   };
+  // An unsafe store is refused permanently, which a transient failure must not cause.
+  const failure = rounds.find((round) => round.failure !== undefined)?.failure;
+  if (failure !== undefined && !isSafe(properties)) throw failure;
+  return properties;
 }
 
 async function probeKey(
   store: TiebreakerStore,
   key: string,
   options: RequestOptions,
-): Promise<StoreProperties> {
+): Promise<StoreProperties & { readonly failure?: StoreError }> {
   const body = Buffer.from(key);
   const create = (): ReturnType<TiebreakerStore['put']> =>
     store.put(key, body, { ...options, if_absent: true });
@@ -49,9 +53,19 @@ async function probeKey(
   const race = await Promise.allSettled(Array.from({ length: RACERS }, create));
   const results = race.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
   if (results.includes('unsupported')) await store.put(key, body, options);
-  else if (!results.includes('stored') && (await create()) === 'stored') results.push('stored');
+  else if (results.length === 0 && (await create()) === 'stored') results.push('stored');
   const reads_after_writes = (await store.get(key, options))?.equals(body) === true;
-  const again = await create();
+  // Some stores accept only one write per second to a key.
+  const again = await create().catch((error: unknown) => {
+    if (error instanceof StoreError && error.is_transient) return error;
+    throw error;
+  });
+  if (again instanceof StoreError)
+    return {
+      condition: results.includes('unsupported') ? 'unsupported' : 'broken',
+      reads_after_writes,
+      failure: again,
+    };
   if (again === 'unsupported') return { condition: 'unsupported', reads_after_writes };
   const winners = results.filter((result) => result === 'stored').length;
   return { condition: winners <= 1 && again === 'exists' ? 'atomic' : 'broken', reads_after_writes };

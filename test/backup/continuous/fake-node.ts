@@ -114,7 +114,7 @@ export class FakeNode implements UploadSource {
   }
 
   get archive(): Archive {
-    return new Archive(this.store, this.key, []);
+    return new Archive(this.store, this.key);
   }
 
   get values(): string[] {

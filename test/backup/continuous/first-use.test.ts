@@ -3,26 +3,15 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { Archive } from '../../../src/backup/continuous/archive.js';
-import { testStore } from '../../../src/backup/continuous/first-use.js';
 import { agentIndex } from '../../../src/core/types/ids.js';
 import { NodeBackup, type NodeBackupOptions } from '../../../src/server/backup/node-backup.js';
 import { readBackupNote, writeBackupNote } from '../../../src/server/backup/note.js';
 import { OneAgent } from '../../support/one-agent.js';
-import { MemoryStore } from './fake-node.js';
 
 describe('continuous backup: the first use of a store', () => {
   let data_dir: string;
   beforeEach(async () => (data_dir = await mkdtemp(join(tmpdir(), 'paxosd-first-use-'))));
   afterEach(() => rm(data_dir, { recursive: true }));
-
-  it('survives a transient failure of each request', async () => {
-    const store = new MemoryStore();
-    let count = 0;
-    store.fault = () => (count++ % 2 === 0 ? 'refused' : undefined);
-    await testStore(new Archive(store, undefined, [0]), true);
-    expect(store.requests).to.deep.equal({ put: 2, get: 2, list: 4, delete: 2 });
-  });
 
   it('stays recorded if a greeting arrives while the node starts', async () => {
     const note = { url: 's3://acme/notes', timeline: 'earlier', was_interrupted: true };

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect } from 'chai';
+import { StoreError } from '../../../src/backup/store/object-store.js';
 import { Bucket } from '../../../src/cluster/tiebreaker/bucket.js';
 import { openTiebreakerStore } from '../../../src/cluster/tiebreaker/open-store.js';
 import { probeStore, type TiebreakerStore } from '../../../src/cluster/tiebreaker/store-probe.js';
@@ -25,6 +26,19 @@ function storeWith(condition: 'atomic' | 'racy' | 'ignored' | 'unsupported', cac
     delete: (key) => Promise.resolve(void objects.delete(key)),
   };
   return { store, objects };
+}
+
+/** Rejects every write to a key after the first, as a store does that allows one per second. */
+function throttled(store: TiebreakerStore, isThrottling: () => boolean = () => true): TiebreakerStore {
+  const written = new Set<string>();
+  return {
+    ...store,
+    async put(key, body, options) {
+      if (written.has(key) && isThrottling()) throw new StoreError('HTTP 429', 'SlowDown', true);
+      written.add(key);
+      return store.put(key, body, options);
+    },
+  };
 }
 
 function bucketOn(store: TiebreakerStore): Bucket {
@@ -69,6 +83,21 @@ describe("the tiebreaker's store", () => {
       expect(await bucket.claim({ marker: 'm', generation: 0, self: 1, peer: 2 })).to.equal('unknown');
     });
   }
+
+  it('is used if it throttles the writes to one key, and reads follow writes', async () => {
+    const bucket = bucketOn(throttled(storeWith('ignored').store));
+    const target = { marker: (await bucket.createMarker())!, generation: 0, self: 1, peer: 2 };
+    expect(await bucket.claim(target)).to.equal('won');
+  });
+
+  it('is probed again if it has stale reads and has throttled the test of its condition', async () => {
+    let is_throttling = true;
+    const bucket = bucketOn(throttled(storeWith('atomic', true).store, () => is_throttling));
+    expect(await bucket.createMarker()).to.equal(undefined);
+    expect(bucket.problem).to.equal('HTTP 429');
+    is_throttling = false;
+    expect(await bucket.createMarker()).to.be.a('string');
+  });
 
   it('stays unusable after a failed write until a write succeeds', async () => {
     const { store } = storeWith('atomic');

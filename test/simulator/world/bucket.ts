@@ -7,6 +7,9 @@ import type { World } from './world.js';
 /** A delayed request arrives within this time, often long after its sender has given up. */
 export const LONGEST_DELAY_MS = 20_000;
 
+/** The deadline of the first attempt in `S3Store`. */
+const TIMEOUT_MS = 5_000;
+
 /** With stale reads, an object may be invisible for this long. */
 const STALE_MS = 10_000;
 
@@ -40,11 +43,10 @@ export class SimulatedBucket {
   storeFor(requester: Requester): TiebreakerStore {
     return {
       url: 's3://simulated',
-      put: (key, body, { if_absent = false, timeout_ms } = {}) =>
-        this.#request(requester, key, timeout_ms, () => this.#put(key, Buffer.from(body), if_absent)),
-      get: (key, { timeout_ms } = {}) => this.#request(requester, key, timeout_ms, () => this.#get(key)),
-      delete: (key, { timeout_ms } = {}) =>
-        this.#request(requester, key, timeout_ms, () => void this.#objects.delete(key)),
+      put: (key, body, { if_absent = false } = {}) =>
+        this.#request(requester, key, () => this.#put(key, Buffer.from(body), if_absent)),
+      get: (key) => this.#request(requester, key, () => this.#get(key)),
+      delete: (key) => this.#request(requester, key, () => void this.#objects.delete(key)),
     };
   }
 
@@ -65,7 +67,7 @@ export class SimulatedBucket {
     return may_be_stale && schedule.now_ms - object.at_ms < STALE_MS ? undefined : object.body;
   }
 
-  #request<T>(requester: Requester, key: string, timeout_ms = Infinity, execute: () => T): Promise<T> {
+  #request<T>(requester: Requester, key: string, execute: () => T): Promise<T> {
     const { world, plan } = this;
     const { schedule, counters, trace } = world;
     const random = this.#random;
@@ -85,7 +87,7 @@ export class SimulatedBucket {
           settle();
         });
       const fail = (): void => respond(() => reject(new Error('the request failed')));
-      const timeout = schedule.after(timeout_ms, fail);
+      const timeout = schedule.after(TIMEOUT_MS, fail);
       const is_cut = !world.calm && schedule.now_ms < (this.#outages.get(index) ?? 0);
       if (is_cut || happens('request lost')) return void schedule.after(random.spread(1, 10_000), fail);
       schedule.after(delay_ms(), () => {
