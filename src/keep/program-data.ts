@@ -1,8 +1,8 @@
 import { dirname } from 'node:path';
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
-import type { ProgramReport } from '../cluster/members/program-status.js';
-import type { ReplicationPeers, ReplicationReport } from '../cluster/members/replication-peers.js';
+import type { ProgramReport, ReplicationReport } from '../cluster/members/program-status.js';
+import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
 import type { Epochs } from './common/log-entries.js';
 import { Eligibility } from './eligibility.js';
 import { hasOtherFiles, type ProgramState } from './primary/state-machine.js';

@@ -137,15 +137,10 @@ function findCycle(edges: ReadonlyMap<string, readonly string[]>): string[] | un
   return undefined;
 }
 
-function valueEdges(files: readonly string[]): Map<string, string[]> {
-  const values = ({ is_local, is_type_only }: Import): boolean => is_local && !is_type_only;
+/** The imports of each file, including those of types. A `.tsx` file has the name under which it is imported. */
+function importEdges(files: readonly string[]): Map<string, string[]> {
   return new Map(
-    files.map((file) => [
-      file,
-      importsOf(file)
-        .filter(values)
-        .map(({ target }) => target),
-    ]),
+    files.map((file) => [file.replace(/\.tsx$/, '.ts'), importsOf(file).map(({ target }) => target)]),
   );
 }
 
@@ -239,8 +234,8 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
     expect(findCycle(cycle)).to.deep.equal(['b', 'd', 'b']);
   });
 
-  it('of values form no cycle', () => {
-    expect(findCycle(valueEdges(sources))).to.equal(undefined);
+  it('form no cycle, including imports of types', () => {
+    expect(findCycle(importEdges(sources))).to.equal(undefined);
   });
 
   it('of the TypeScript client stay out of src', () => {

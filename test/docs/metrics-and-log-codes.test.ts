@@ -2,11 +2,12 @@
 import { writeFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { parseSync } from 'oxc-parser';
-import { metricsOf, type Metric, type MetricSources } from '../../src/server/monitoring/metrics.js';
+import { metricsOf, type MetricSources } from '../../src/server/monitoring/metrics.js';
 import { Stopwatch } from '../../src/server/monitoring/stopwatch.js';
 import { DESCRIPTIONS } from './log-code-descriptions.js';
 import { logCallsIn, logCodes } from './log-codes.js';
 import { readText } from './markdown.js';
+import type { Metric } from '../../src/server/monitoring/exposition.js';
 
 const PAGE = 'docs/reference/metrics-and-log-codes.md';
 

@@ -2,7 +2,8 @@ import { expect } from 'chai';
 import { Candidates } from '../../src/keep/primary/candidates.js';
 import { NO_EPOCH } from '../../src/keep/common/log-entries.js';
 import { clientId } from '../../src/core/types/ids.js';
-import type { ReplicationMember, ReplicationPeers } from '../../src/cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../../src/cluster/members/replication-peers.js';
+import type { ReplicationMember } from '../../src/cluster/members/program-status.js';
 
 /** The second member runs the program, and this is the first one. */
 const HOLDER: Omit<ReplicationMember, 'heard_ms_ago'> = {

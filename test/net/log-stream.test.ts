@@ -9,13 +9,9 @@ import {
 } from '../../src/core/types/message.js';
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { AppStream } from '../../src/net/log/app-stream.js';
-import {
-  LogStream,
-  READ_AHEAD_BYTES,
-  SHORT_READ_AHEAD_ENTRIES,
-  type StreamSink,
-} from '../../src/net/log/log-stream.js';
+import { LogStream, READ_AHEAD_BYTES, SHORT_READ_AHEAD_ENTRIES } from '../../src/net/log/log-stream.js';
 import { MemoryLog, responsesOf } from './app-source.js';
+import type { StreamSink } from '../../src/net/log/stream-sink.js';
 
 /** A reader with room for `room` messages until the test makes more. */
 class Sink implements StreamSink {

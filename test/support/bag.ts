@@ -4,11 +4,12 @@ import { agentIndex, entry, type AgentIndex } from '../../src/core/types/ids.js'
 import { indexOf, type Membership } from '../../src/core/types/membership.js';
 import type { MessageType } from '../../src/core/types/message.js';
 import type { Snapshot } from '../../src/core/types/snapshot.js';
-import { CoreNode, type Sent } from '../../tools/lab/core-node.js';
+import { CoreNode } from '../../tools/lab/core-node.js';
 import { ask, config, connection, hello } from './make.js';
 import { SeededRandom } from './random.js';
 import { anyChange } from './members.js';
 import { SafetyChecker } from '../../tools/lab/safety-checker.js';
+import type { Sent } from '../../tools/lab/network.js';
 
 /** How often things happen, per event. What is left over are deliveries. */
 export interface Odds {

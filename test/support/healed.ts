@@ -2,8 +2,9 @@ import type { Effect } from '../../src/core/types/effect.js';
 import type { TimerName } from '../../src/core/types/event.js';
 import { entry, type AgentIndex } from '../../src/core/types/ids.js';
 import { MessageType, type PeerMessage } from '../../src/core/types/message.js';
-import type { CoreNode, Sent } from '../../tools/lab/core-node.js';
+import type { CoreNode } from '../../tools/lab/core-node.js';
 import type { SeededRandom } from './random.js';
+import type { Sent } from '../../tools/lab/network.js';
 
 interface Due {
   readonly at_ms: number;

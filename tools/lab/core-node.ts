@@ -3,19 +3,13 @@ import { snapshotOf } from '../../src/core/safety/installation.js';
 import type { Effect } from '../../src/core/types/effect.js';
 import type { Event, TimerName } from '../../src/core/types/event.js';
 import { position, type AgentIndex, type Entry } from '../../src/core/types/ids.js';
-import { MessageType, type PeerMessage } from '../../src/core/types/message.js';
+import { MessageType } from '../../src/core/types/message.js';
 import type { JournalRecord } from '../../src/core/types/record.js';
 import type { AgentConfig, AgentState } from '../../src/core/state/state.js';
 import type { Snapshot } from '../../src/core/types/snapshot.js';
 import { JournalSummaryBuilder } from '../../src/core/types/journal-summary.js';
 import type { SafetyChecker } from './safety-checker.js';
-
-/** A message that has left its sender. */
-export interface Sent {
-  readonly from: AgentIndex;
-  readonly to: AgentIndex;
-  readonly message: PeerMessage;
-}
+import type { Sent } from './network.js';
 
 type SendEffect = Effect & { type: 'send' };
 

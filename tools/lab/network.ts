@@ -1,8 +1,15 @@
-import { MESSAGE_NAMES } from '../../src/core/types/message.js';
+import { MESSAGE_NAMES, type PeerMessage } from '../../src/core/types/message.js';
 import { settings, type Tokens } from './command.js';
-import type { Sent } from './core-node.js';
 import { ScenarioError } from './errors.js';
 import { nameOf } from './scenario-text.js';
+import type { AgentIndex } from '../../src/core/types/ids.js';
+
+/** A message that has left its sender. */
+export interface Sent {
+  readonly from: AgentIndex;
+  readonly to: AgentIndex;
+  readonly message: PeerMessage;
+}
 
 /** A message in transit, numbered in send order. */
 export interface Packet extends Sent {

@@ -13,7 +13,14 @@ import type { Snapshot } from '../../src/core/types/snapshot.js';
 import { textOf } from '../../src/core/types/value.js';
 import { UnsafeError, type Details } from './errors.js';
 import { Generations } from './generations.js';
-import type { CoreNode, Sent } from './core-node.js';
+import type { Sent } from './network.js';
+import type { AgentState } from '../../src/core/state/state.js';
+
+/** The part of `CoreNode` that the checker reads. */
+interface CheckedNode {
+  readonly self: AgentIndex;
+  readonly state: AgentState;
+}
 
 /** The state that an agent has revealed in messages and must therefore recover after a crash. */
 interface Shown {
@@ -136,7 +143,7 @@ export class SafetyChecker {
   }
 
   /** Binds a round to the generation whose voters form its quorums. */
-  #leads({ self, state }: CoreNode): void {
+  #leads({ self, state }: CheckedNode): void {
     const { reign } = state.proposer;
     if (reign === undefined || this.#led.has(reign.round)) return;
     const { generation, voters } = reign.electorate;
@@ -228,7 +235,7 @@ export class SafetyChecker {
   }
 
   /** Checks after each event that every entry the agent considers chosen really is. */
-  stepped(node: CoreNode): void {
+  stepped(node: CheckedNode): void {
     this.#leads(node);
     const checked = this.#checked.get(node.self) ?? new Set();
     this.#checked.set(node.self, checked);
@@ -255,7 +262,7 @@ export class SafetyChecker {
   }
 
   /** Checks that a restarted agent has recovered all state that it had revealed. */
-  recovered(node: CoreNode): void {
+  recovered(node: CheckedNode): void {
     this.#checked.delete(node.self);
     this.stepped(node);
     const shown = this.#shown.get(node.self);

@@ -5,12 +5,12 @@ import type { ClientConnectRequest, ClientRequest } from '../../src/core/types/m
 import { MUTANTS, withMutants, type Mutant } from '../../src/core/types/mutants.js';
 import { InvariantError } from '../../src/core/state/invariants.js';
 import { settings, tokenize, type Tokens } from './command.js';
-import { CoreNode, type Sent } from './core-node.js';
+import { CoreNode } from './core-node.js';
 import { ScenarioError, UnsafeError } from './errors.js';
 import { forged } from './forged.js';
 import * as make from './make.js';
 import { beginWith, listFrom } from './members.js';
-import { Network, type Packet } from './network.js';
+import { Network, type Packet, type Sent } from './network.js';
 import { SafetyChecker } from './safety-checker.js';
 import { showDecree, showEffect, showMessage, showState } from './scenario-text.js';
 import { Transfers, type ScenarioPart } from './transfers.js';

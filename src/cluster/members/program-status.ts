@@ -1,6 +1,24 @@
-import { formatAddress } from '../../core/types/address.js';
+import { formatAddress, type Address } from '../../core/types/address.js';
 import type { Durations } from '../../common/durations.js';
-import type { ReplicationMember } from './replication-peers.js';
+import type { Role } from '../../core/types/membership.js';
+import type { Greeting } from '../../core/types/message.js';
+
+/** A member's report on the managed program, sent in its greeting. */
+export type ReplicationReport = NonNullable<Greeting['keeps']>;
+
+/** A member that takes part in replicating the program. */
+export interface ReplicationMember extends ReplicationReport {
+  /** The member ID, from 1. */
+  readonly node: number;
+  readonly address: Address;
+  readonly role: Role;
+  /** Whether the member is reachable. */
+  readonly is_present: boolean;
+  /** 0 for this node itself. */
+  readonly heard_ms_ago: number;
+  /** The number of entries that the member lacked at its last progress report. */
+  readonly behind: number;
+}
 
 /** The prefix of a readiness failure that is caused by the managed program. */
 export const NOT_RUNNING = 'the program is not running';

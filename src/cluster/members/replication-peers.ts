@@ -2,8 +2,7 @@ import type { Socket } from 'node:net';
 import { sameAddress, type Address } from '../../core/types/address.js';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { AgentIndex } from '../../core/types/ids.js';
-import { indexOf, type Role } from '../../core/types/membership.js';
-import type { Greeting } from '../../core/types/message.js';
+import { indexOf } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { LocalEndpoint } from '../../net/common/hosts.js';
 import { dialTunnel, type AcceptTunnel } from '../../net/common/tunnel.js';
@@ -16,6 +15,8 @@ import {
   type ProgramReport,
   type KeptStatus,
   type ProgramMoved,
+  type ReplicationMember,
+  type ReplicationReport,
 } from './program-status.js';
 import type { Members } from './members.js';
 import {
@@ -32,23 +33,6 @@ import { randomBytes } from 'node:crypto';
 import { NEWEST_FORMAT } from '../../core/types/configuration.js';
 import type { Driver } from '../../driver/driver.js';
 import { nextConfiguration } from './plan.js';
-
-/** A member's report on the managed program, sent in its greeting. */
-export type ReplicationReport = NonNullable<Greeting['keeps']>;
-
-/** A member that takes part in replicating the program. */
-export interface ReplicationMember extends ReplicationReport {
-  /** The member ID, from 1. */
-  readonly node: number;
-  readonly address: Address;
-  readonly role: Role;
-  /** Whether the member is reachable. */
-  readonly is_present: boolean;
-  /** 0 for this node itself. */
-  readonly heard_ms_ago: number;
-  /** The number of entries that the member lacked at its last progress report. */
-  readonly behind: number;
-}
 
 export interface ReplicationPeersOptions {
   readonly state: AgentState;

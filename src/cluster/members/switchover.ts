@@ -1,7 +1,6 @@
 import { formatAddress } from '../../core/types/address.js';
 import type { Member } from '../../core/types/membership.js';
-import { primaryAmong } from './program-status.js';
-import type { ReplicationMember } from './replication-peers.js';
+import { primaryAmong, type ReplicationMember } from './program-status.js';
 
 /** The next primary, and the session in which it will log the program's changes. */
 export interface SwitchoverTarget {

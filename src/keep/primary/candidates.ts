@@ -1,11 +1,12 @@
 import type { Log } from '../../common/logging.js';
 import { formatAddress } from '../../core/types/address.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import type { ReplicationMember, ReplicationPeers } from '../../cluster/members/replication-peers.js';
+import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
 import type { Epochs } from '../common/log-entries.js';
 import type { Upstream } from '../proxy/router.js';
 import { timeoutsFor, type Member } from './state-machine.js';
 import { directorySources, wantsDirectory } from './directory-source.js';
+import type { ReplicationMember } from '../../cluster/members/program-status.js';
 
 /**
  * The minimum time between an election or a failed attempt and the transfer of leadership to the primary. A

@@ -1,5 +1,5 @@
 import { formatAddress } from '../../core/types/address.js';
-import type { ReplicationMember } from '../../cluster/members/replication-peers.js';
+import type { ReplicationMember } from '../../cluster/members/program-status.js';
 
 /** Whether `--keep` names a directory on some member, so that the cluster is meant to replicate one. */
 export function wantsDirectory(members: readonly ReplicationMember[]): boolean {

@@ -2,8 +2,7 @@ import { accessSync, closeSync, constants, existsSync, statSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import type { DirectoryReport } from '../../cluster/members/program-status.js';
-import type { ReplicationReport } from '../../cluster/members/replication-peers.js';
+import type { DirectoryReport, ReplicationReport } from '../../cluster/members/program-status.js';
 import type { Epochs } from '../common/log-entries.js';
 import { setAsideDirectories } from '../files/displaced.js';
 import { IgnoreRules, journalPatterns, loggedPattern, plainPattern } from '../files/ignore.js';

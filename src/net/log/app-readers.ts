@@ -7,11 +7,12 @@ import type { PendingAction } from '../../core/types/pending-action.js';
 import type { LoadFile } from './app-files.js';
 import type { AppSource, Suspects } from './app-stream.js';
 import type { ClientRefusal } from '../clients/client-connection.js';
-import { LogStream, type StreamSink } from './log-stream.js';
+import { LogStream } from './log-stream.js';
 import type { CatchUpThrottle } from './catch-up-throttle.js';
 import type { PendingActions } from './pending-actions.js';
 import { RegisteredApp, type AppState, type ReaderCallbacks } from './registered-app.js';
 import { NEWEST_SNAPSHOT, refusalOf, SnapshotStream, type OpenSnapshot } from './snapshot-stream.js';
+import type { StreamSink } from './stream-sink.js';
 
 /** A connection that can receive a log stream. `ClientConnection` implements it. */
 export interface ReaderConnection extends StreamSink {

@@ -1,11 +1,12 @@
 import { isNoOp } from '../../core/types/decree.js';
 import { entry as toEntry, type Entry } from '../../core/types/ids.js';
-import { MessageType, type LogResponse, type Message } from '../../core/types/message.js';
+import { MessageType, type LogResponse } from '../../core/types/message.js';
 import type { StoredEntry } from '../../core/types/record.js';
 import type { AppFiles } from './app-files.js';
 import type { AppReads } from './app-reads.js';
 import { AppStream, type AppSource, type LogLines } from './app-stream.js';
 import type { ReadBatch, CatchUpThrottle } from './catch-up-throttle.js';
+import type { StreamSink } from './stream-sink.js';
 
 /**
  * Read-ahead for the application. A batch costs several event loop iterations, so it should be large, but a
@@ -18,19 +19,6 @@ export const SHORT_READ_AHEAD_ENTRIES = 256;
 
 /** Read-ahead limit per reader in value bytes: two of the largest values. */
 export const READ_AHEAD_BYTES = 128 * 1024;
-
-/** The destination of a stream: a real or simulated connection. */
-export interface StreamSink {
-  send(message: Message): void;
-  /** Sends encoded, newline-terminated lines. */
-  sendBytes(lines: Buffer): void;
-  /** Whether the output buffer has capacity. The stream pauses while this is false. */
-  readonly writable: boolean;
-  /** Writes queued output without waiting for the end of the tick. */
-  flush(): void;
-  /** Calls back once when the buffer has drained, unless the reader disconnects first. */
-  onDrain(listener: () => void): void;
-}
 
 /**
  * The content of a stream (spec.md, "Applications" and "Learning and catch-up").

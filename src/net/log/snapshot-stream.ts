@@ -4,8 +4,8 @@ import { errorText } from '../../core/types/errors.js';
 import type { Entry } from '../../core/types/ids.js';
 import { MessageType, type ClientApp, type ErrorMessage } from '../../core/types/message.js';
 import { changedRuns } from '../../common/holes.js';
-import type { StreamSink } from './log-stream.js';
 import type { CatchUpThrottle } from './catch-up-throttle.js';
+import type { StreamSink } from './stream-sink.js';
 
 /**
  * A snapshot is sent as the node's state, then the application's. `objects` is the concatenation of the

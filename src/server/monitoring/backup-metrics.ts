@@ -1,5 +1,5 @@
 import type { BackupStatus } from '../backup/status.js';
-import type { Metric } from './metrics.js';
+import type { Metric } from './exposition.js';
 
 /** Empty if the node runs without `--backup-to`. */
 export function backupMetrics(backup: BackupStatus | undefined): Metric[] {

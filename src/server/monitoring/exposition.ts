@@ -1,6 +1,25 @@
 import type { Metric as LibraryMetric, Registry } from 'prom-client';
 import { BOUNDS_S, type Durations } from '../../common/durations.js';
-import type { Metric } from './metrics.js';
+
+export type Labels = Readonly<Record<string, string>>;
+
+/**
+ * A metric and its current values. Names follow the Prometheus conventions: base units, and `_total` for
+ * counters.
+ */
+export type Metric =
+  | {
+      readonly type: 'counter' | 'gauge';
+      readonly name: string;
+      readonly help: string;
+      readonly values: readonly { readonly value: number; readonly labels?: Labels }[];
+    }
+  | {
+      readonly type: 'histogram';
+      readonly name: string;
+      readonly help: string;
+      readonly durations: Durations;
+    };
 
 /**
  * Range of exported histogram buckets. Only about every third bound is exported, because each costs a time

@@ -5,26 +5,7 @@ import type { AgentStatus } from './status.js';
 import type { DiskSpace } from './cluster-view.js';
 import type { Durations } from '../../common/durations.js';
 import { REQUEST_KINDS, type Stopwatch } from './stopwatch.js';
-
-type Labels = Readonly<Record<string, string>>;
-
-/**
- * A metric and its current values. Names follow the Prometheus conventions: base units, and `_total` for
- * counters.
- */
-export type Metric =
-  | {
-      readonly type: 'counter' | 'gauge';
-      readonly name: string;
-      readonly help: string;
-      readonly values: readonly { readonly value: number; readonly labels?: Labels }[];
-    }
-  | {
-      readonly type: 'histogram';
-      readonly name: string;
-      readonly help: string;
-      readonly durations: Durations;
-    };
+import type { Labels, Metric } from './exposition.js';
 
 export interface MetricSources {
   readonly status: AgentStatus;

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import type { ClientId } from '../../../src/core/types/ids.js';
 import { Durations } from '../../../src/common/durations.js';
-import type { ReplicationMember } from '../../../src/cluster/members/replication-peers.js';
 import {
   aboutReplica,
   keptStatus,
@@ -9,6 +8,7 @@ import {
   whyNotServed,
   type ProgramReport,
   type ProgramMoved,
+  type ReplicationMember,
 } from '../../../src/cluster/members/program-status.js';
 import { appObstacle } from '../../../src/app/runtime/app-summary.js';
 

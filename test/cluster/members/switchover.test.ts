@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import type { ClientId } from '../../../src/core/types/ids.js';
 import type { Member } from '../../../src/core/types/membership.js';
-import type { ReplicationMember } from '../../../src/cluster/members/replication-peers.js';
 import {
   MAX_SWITCHOVER_MS,
   SwitchoverMonitor,
   chooseSwitchoverTarget,
 } from '../../../src/cluster/members/switchover.js';
+import type { ReplicationMember } from '../../../src/cluster/members/program-status.js';
 
 function member(id: number, role: Member['role'] = 'voter'): Member {
   return { id, role, address: { address: `10.0.0.${id}`, port: '7001' }, journal: '' };

@@ -8,9 +8,14 @@ import {
 import { Violation } from '../common/check.js';
 import { of, type OutgoingMessage } from '../common/wire.js';
 import type { Behaviour, Peer } from './peer.js';
-import type { AgentHarness } from './harness.js';
 
 /** Message constructors and protocol steps for the agent checks. */
+
+/** The part of `AgentHarness` that a step uses. */
+interface StepContext {
+  readonly entry: number;
+  readonly timeout_ms: number;
+}
 
 /** A decree with defaults for `id`, `no` and `noset`. */
 export interface DecreeSpec {
@@ -60,7 +65,7 @@ export const REFUSING: Behaviour = {
 
 /** Asserts that the agent promises `round` to `peer` within the timeout. */
 export async function promised(
-  harness: AgentHarness,
+  harness: StepContext,
   peer: Peer,
   round: number,
   entry = harness.entry,
@@ -75,14 +80,14 @@ export async function promised(
 }
 
 /** Makes `peer` the agent's leader in `round`. */
-export async function follow(harness: AgentHarness, peer: Peer, round: number): Promise<void> {
+export async function follow(harness: StepContext, peer: Peer, round: number): Promise<void> {
   await promised(harness, peer, round);
   peer.lead(round);
 }
 
 /** Asserts that the agent accepts a decree from its leader `peer`. */
 export async function acceptedBy(
-  harness: AgentHarness,
+  harness: StepContext,
   peer: Peer,
   entry: number,
   round: number,

@@ -1,4 +1,4 @@
-import type { Sent } from '../core-node.js';
+import type { Sent } from '../network.js';
 
 /** A position in percent of the diagram's width and height. */
 export interface Point {
