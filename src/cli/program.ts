@@ -2,6 +2,7 @@ import { Command } from 'commander';
 import { VERSION } from '../index.js';
 import { withoutSecrets } from '../common/secrets.js';
 import { standardError } from '../cluster/common/output.js';
+import { addPathChecks } from './arguments/literal-paths.js';
 import { addBackup } from './commands/backup.js';
 import { addBench } from '../../tools/load/cli.js';
 import { addCluster } from './commands/cluster.js';
@@ -84,5 +85,6 @@ export function createProgram(): Command {
   addCompletion(program);
   addConfigFlags(program);
   for (const command of program.commands) [command, ...command.commands].forEach(deferRequiredOptions);
+  addPathChecks(program);
   return program;
 }

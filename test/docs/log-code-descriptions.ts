@@ -54,6 +54,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'call-again': 'An outbound call failed and will be retried.',
   'call-answer': 'The response to a call is not text or is too long, and is delivered as empty.',
   'call-command': 'A remark about a `--call` command.',
+  'path-literal':
+    'A path such as `~/backup` exists under that literal name and is used. Move the data, and correct the setting.',
   'pending-limit': 'Pending alarms and calls have reached `--max-pending-bytes`, so new writes are refused.',
   'time-ahead': 'The log time is ahead of the clocks and advances at half speed.',
   'call-drain': 'The leader waits for running calls before it stops or transfers leadership.',

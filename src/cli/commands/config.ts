@@ -1,4 +1,5 @@
 import type { Command, Option } from 'commander';
+import { checkPaths } from '../arguments/literal-paths.js';
 import { KEY_VARIABLE } from '../arguments/node-flags.js';
 import { applyFile, nodeOptions } from '../config/config-flag.js';
 import { print } from '../terminal/print.js';
@@ -42,8 +43,9 @@ export function addConfig(program: Command, start: Command): void {
       await applyFile(program, start, file);
       // Many units pass this flag on the command line, and no check here depends on its value.
       if (start.getOptionValue('dataDir') === undefined) start.setOptionValue('dataDir', 'data');
-      const key = process.env[KEY_VARIABLE];
-      await startOptions({ ...(key !== undefined && { key }), ...start.opts<StartFlags>() });
+      if (start.getOptionValue('key') === undefined) start.setOptionValue('key', process.env[KEY_VARIABLE]);
+      for (const warning of checkPaths(start)) print(`warning: ${warning}\n`);
+      await startOptions(start.opts<StartFlags>());
       print(`${file} is valid\n`);
     });
 }

@@ -21,6 +21,7 @@ import { aboutReplica } from '../../cluster/members/program-status.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
 import { configureHeap } from '../../common/heap.js';
 import { addBackupFlags, backupOptions, type BackupFlags } from '../arguments/backup-flags.js';
+import { checkPaths } from '../arguments/literal-paths.js';
 import { addNodeFlags, agentOptionsFrom, type NodeFlags } from '../arguments/node-flags.js';
 import {
   addKeepFlags,
@@ -112,7 +113,7 @@ export function addStart(program: Command): Command {
     .addOption(new Option('--report-progress').hideHelp())
     .addHelpText('after', EXAMPLES)
     .action(async (flags: StartFlags) => {
-      process.exit(await start(flags, sharedStartFlags(command, program.args.slice(1))));
+      process.exit(await start(flags, sharedStartFlags(command, program.args.slice(1)), checkPaths(command)));
     });
 }
 
@@ -156,7 +157,11 @@ export async function startOptions(flags: StartFlags): Promise<AgentOptions> {
 }
 
 /** Runs the node and resolves with its exit code. */
-async function start(flags: StartFlags, start_flags: readonly string[] | undefined): Promise<Exit> {
+async function start(
+  flags: StartFlags,
+  start_flags: readonly string[] | undefined,
+  path_warnings: readonly string[],
+): Promise<Exit> {
   const options = await startOptions(flags);
   const { data_dir, backup } = options;
   configureHeap(flags.witness ? 'witness' : flags.keep === undefined ? 'app' : 'program');
@@ -167,6 +172,7 @@ async function start(flags: StartFlags, start_flags: readonly string[] | undefin
   logWarnings(logger);
   ignoreFileSizeSignal();
   const log = logThrough(logger);
+  for (const text of path_warnings) log('warn', 'path-literal', text);
   const manager = flags.supervised ? undefined : serviceManager(log);
   const progress = new ProgressWatch(displayFor(flags, log));
   protectCredentials([backup?.url, flags.tiebreaker], log);

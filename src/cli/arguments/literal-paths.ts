@@ -1,0 +1,77 @@
+/** Refuses a path that was evidently not meant literally, such as `~/backup` in a file that no shell reads. */
+import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { Command } from 'commander';
+import { OptionError } from '../../index.js';
+
+/** The placeholders in `--help` that denote a local path. */
+const PATH = /^(file|dir|path|database|backup)$/;
+
+/** These also take a URL, which `parseLocation` validates. */
+const STORES: ReadonlySet<string> = new Set(['start --backup-to', 'restore <backup>', 'backup <dir>']);
+const STORE_URL = /^(s3:|[a-z][a-z\d+.-]*:\/\/)/i;
+
+/** Each pattern with its cause and remedy. The value is never quoted, because it may contain a password. */
+const MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/^~/, 'starts with "~", which paxosd does not expand. Write the absolute path'],
+  [
+    /\$[a-z_{(]|`|\{\{|%[a-z_]\w+%|%[a-z](?![\da-z])/i,
+    'contains a variable, which paxosd does not expand. Write its value',
+  ],
+  [/^<.*>$/, 'is a placeholder. Replace it with a path'],
+  [/^(true|false|yes|no|on|off|none|null)$/i, 'is a switch, not a path. Write a path, or omit the setting'],
+  [/^--/, 'is another flag. Add the missing path before it'],
+  [/^(["']).*\1$/, 'includes its quotes. Remove them'],
+  [/^([a-z]:)?\\/i, 'is a Windows path. Write a path on this machine'],
+  // The time in a name such as backup-2027-01-12T09:30 is no host.
+  [
+    /^(?![^/:]*\d\d:\d\d(?!\d))[\w.@[\]-]*:/,
+    'is a URL or a remote location. Write a path on this machine, such as a mount point',
+  ],
+  [/\*/, 'contains a wildcard, which paxosd does not expand. Name one file or directory'],
+  [/\n|, /, 'is a list. Give each path separately'],
+];
+
+/** Validates the paths of each command before it runs. Call this after `addConfigFlags`, whose hook sets values. */
+export function addPathChecks(command: Command): void {
+  if (command.commands.length > 0) command.commands.forEach(addPathChecks);
+  else command.hook('preAction', () => void checkPaths(command));
+}
+
+/**
+ * Throws an OptionError for the first mistaken path. One that exists is accepted, because an earlier release
+ * may have stored data there; the result has a warning for each of those.
+ */
+export function checkPaths(command: Command): string[] {
+  const warnings: string[] = [];
+  for (const { label, path } of pathsOf(command)) {
+    if (path === '') throw new OptionError(`${label}: the path is empty`);
+    const is_store = STORES.has(`${command.name()} ${label}`);
+    const mistake = is_store && STORE_URL.test(path) ? undefined : mistakeIn(path);
+    if (mistake === undefined) continue;
+    const text = `${label}: the value ${mistake}${is_store ? '. A bucket is s3://BUCKET/PREFIX' : ''}`;
+    // A replica need not have the database file.
+    const is_in_use = label === '--keep' && mistakeIn(dirname(path)) === mistake && existsSync(dirname(path));
+    if (!is_in_use && !existsSync(path))
+      throw new OptionError(`${text}. To use the name literally, start it with "./"`);
+    warnings.push(`${text}. It is used literally, because a local path of that name exists`);
+  }
+  return warnings;
+}
+
+/** A leading `./`, or `/./` in an absolute path, marks a name as literal. */
+function mistakeIn(path: string): string | undefined {
+  return /^\/?\.\//.test(path) ? undefined : MISTAKES.find(([pattern]) => pattern.test(path))?.[1];
+}
+
+function pathsOf(command: Command): { readonly label: string; readonly path: string }[] {
+  const options = command.options
+    .filter(({ flags, long }) => long === '--backup-to' || PATH.test(/<(.*)>$/.exec(flags)?.[1] ?? ''))
+    .map((option): [string, unknown] => [option.long ?? '', command.getOptionValue(option.attributeName())]);
+  const operands = command.registeredArguments.flatMap((argument, i): [string, unknown][] =>
+    PATH.test(argument.name()) ? [[`<${argument.name()}>`, command.processedArgs[i]]] : [],
+  );
+  return [...options, ...operands].flatMap(([label, value]) =>
+    [value].flat().flatMap((path) => (typeof path === 'string' ? [{ label, path }] : [])),
+  );
+}
