@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
 import { describeError } from '../../common/errors.js';
+import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
 
 /** An encrypted object consists of MAGIC, the key's id, a salt, the ciphertext and the tag. */
 const MAGIC = Buffer.from('PXB1');
@@ -37,14 +38,16 @@ export class WrongKey extends DamagedObject {}
 
 export async function readBackupKey(path: string | undefined): Promise<BackupKey | undefined> {
   if (path === undefined) return undefined;
-  const advice = 'Create a key with: openssl rand -hex 32';
-  const text = await readFile(path, 'latin1').catch((error: unknown) => {
-    throw new Error(`cannot read the backup key: ${describeError(error)}. ${advice}`);
+  const bytes = await readFile(path).catch((error: unknown) => {
+    throw new Error(`cannot read the backup key: ${describeError(error)}`);
   });
-  const secret = text.trim();
+  if (isUtf16(bytes)) throw new Error(`the backup key ${path} ${UTF16_ERROR}`);
+  const text = decodeTextFile(bytes).trim();
+  // A key may itself start with "#", so the only line of a file is never a comment.
+  const secret = text.includes('\n') ? text.replace(/^\s*#.*$/gm, '').trim() : text;
   if (secret.length < MIN_KEY_LENGTH || !/^[!-~]+$/.test(secret))
     throw new Error(
-      `the backup key ${path} must be one line of at least ${MIN_KEY_LENGTH} random characters. ${advice}`,
+      `the backup key ${path} must be one line of at least ${MIN_KEY_LENGTH} ASCII characters without spaces, apart from comment lines`,
     );
   const id = createHmac('sha256', secret).update('paxosd-backup-key-id').digest().subarray(0, ID_BYTES);
   return { secret: Buffer.from(secret), id };

@@ -5,7 +5,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { describeError } from '../../common/errors.js';
-import { decodeTextFile } from '../../common/text-file.js';
+import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
 import { splitWords } from '../../process/shell-words.js';
 import { StoreError } from './object-store.js';
 
@@ -129,19 +129,21 @@ function fromVariables(env: Environment, prefix: string): S3Credentials | undefi
   return checked(`${prefix}ACCESS_KEY_ID and ${prefix}SECRET_ACCESS_KEY`, id, secret, token);
 }
 
-/** Reads the format of `~/.aws/credentials`, or the JSON of `credential_process`. */
+/** Reads the format of `~/.aws/credentials`, also with the syntax of shell variables, or the JSON of `credential_process`. */
 async function fromFile(path: string, profile: string): Promise<S3Credentials> {
   const bytes = await readFile(path).catch((error: unknown) => {
     throw unavailable(describeError(error));
   });
+  if (isUtf16(bytes)) throw unavailable(`${path} ${UTF16_ERROR}`);
   const text = decodeTextFile(bytes);
   if (text.trimStart().startsWith('{')) return fromJson(path, text);
   const values = new Map<string, string>();
   let section = profile;
   for (const line of text.split('\n')) {
     section = /^\s*\[\s*(.*?)\s*\]/.exec(line)?.[1] ?? section;
-    const [, name, value = ''] = /^\s*(\w+)\s*=\s*(.*)$/.exec(line) ?? [];
-    if (name !== undefined && section === profile) values.set(name.toUpperCase(), value);
+    const [, name, value = ''] = /^\s*(?:export\s+)?(\w+)\s*=\s*(.*?)(?:\s+[#;].*)?$/.exec(line) ?? [];
+    if (name !== undefined && section === profile)
+      values.set(name.toUpperCase(), value.replace(/^(["'])(.*)\1$/, '$2'));
   }
   const [id, secret, token] = AWS_SECRETS.map((name) => values.get(name));
   return checked(`profile ${profile} of ${path}`, id, secret, token);

@@ -5,11 +5,13 @@ import { join } from 'node:path';
 import { Archive } from '../../backup/continuous/archive.js';
 import { readBackupKey } from '../../backup/continuous/envelope.js';
 import { testStore } from '../../backup/continuous/first-use.js';
+import { timelinesOf } from '../../backup/continuous/layout.js';
 import { hasLostLog } from '../../backup/continuous/restore-point.js';
 import { SCRATCH_PREFIX } from '../../backup/new-directory.js';
 import { rebuild } from '../../backup/rebuild.js';
 import { readRecoverySource } from '../../backup/recovery-source.js';
 import { hideCredentials } from '../../backup/store/credentials.js';
+import { openStore } from '../../backup/store/open-store.js';
 import { describeError } from '../../common/errors.js';
 import { OptionError, type Address, type Log } from '../../index.js';
 import { initialise, readIdentity } from '../../journal/identity.js';
@@ -45,8 +47,8 @@ export async function prepareBackup(
   if (backup === undefined) return;
   const { dataDir: data_dir, restoreIfEmpty } = flags;
   const { url, key_file, retain_ms } = backup;
-  const key = await readBackupKey(key_file).catch((error: unknown) => {
-    throw new OptionError(`--backup-key: ${describeError(error)}`);
+  const key = await readBackupKey(key_file).catch(async (error: unknown) => {
+    throw new OptionError(`--backup-key: ${describeError(error)}${await keyAdvice(url)}`);
   });
   const is_empty = !existsSync(identityPath(data_dir));
   if (!is_empty && (await readBackupNote(data_dir)).url === url) return;
@@ -77,6 +79,17 @@ async function isNewCluster(data_dir: string): Promise<boolean> {
   const source = await readRecoverySource(data_dir);
   await source.close();
   return source.state.acceptor.length === 0 && source.state.learner.committed === 0;
+}
+
+/** A new key cannot read an existing backup, so creating one is advised only for an empty store. */
+async function keyAdvice(url: string): Promise<string> {
+  const listing = await openStore(url)
+    .list('')
+    .catch(() => undefined);
+  if (listing === undefined) return '';
+  return timelinesOf(listing.objects).length === 0
+    ? '. Create a key with: openssl rand -hex 32'
+    : `. ${url} contains a backup, which needs its original key`;
 }
 
 function addressesOf({ listen = DEFAULT_NODE, address: self = listen }: Flags): {
