@@ -93,7 +93,7 @@ export async function withBackup<T>(
   }
 }
 
-/** The location of temporary files for a new data directory, which may be a mount point. */
+/** The location of temporary files for a restore into a directory, which may be a mount point. */
 export function scratchParent(data_dir: string): string {
   return existsSync(data_dir) ? data_dir : dirname(resolve(data_dir));
 }

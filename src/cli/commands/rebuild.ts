@@ -119,7 +119,7 @@ function addRestore(program: Command): void {
     )
     .option(
       '--directory <dir>',
-      'write the files of --keep DIR to this new directory instead of creating a cluster',
+      'write the files of --keep DIR to this new or empty directory instead of creating a cluster',
     )
     .option('--listen <host:port>', 'address of the new member', addressOf('--listen'));
   withFlags(restore, RESTORE_EXAMPLES);
@@ -163,8 +163,10 @@ async function restoreFiles(backup: string, flags: RestoreFlags): Promise<void> 
   if ((listen ?? dataDir) !== undefined || (directory !== undefined && database.length > 0))
     throw new OptionError('choose one of --database, --directory, or --listen with --data-dir');
   const targets = directory === undefined ? database : [directory];
-  requireAbsent(targets);
-  await withBackup(backup, flags, dirname(targets[0] ?? ''), report, async (opened) => {
+  if (directory === undefined) requireAbsent(database);
+  else await requireEmptyTarget(directory);
+  const parent = directory === undefined ? dirname(database[0] ?? '') : scratchParent(directory);
+  await withBackup(backup, flags, parent, report, async (opened) => {
     const replayed = await replayProgram(opened);
     opened.progress.follow(() => ({ what: 'writing the files', unit: 'bytes' }));
     await (directory === undefined

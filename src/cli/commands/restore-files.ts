@@ -1,9 +1,11 @@
 /** Extracts a managed program's files from a backup, without a cluster. */
 import { constants, existsSync } from 'node:fs';
-import { copyFile, open, readdir } from 'node:fs/promises';
-import { basename, join, resolve } from 'node:path';
+import { copyFile, mkdir, open } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
 import { integrityCheck, isSqliteFile } from '../../backup/integrity-check.js';
 import { replayReplica } from '../../backup/replay-replica.js';
+import { runSliced } from '../../keep/common/work.js';
+import { writeFlat } from '../../keep/files/extract.js';
 import { exportReplica } from '../../keep/replica/export.js';
 import { readReplicaState, Replica, replicaPath } from '../../keep/replica/replica.js';
 import { replicaCommand } from '../arguments/keep-flags.js';
@@ -65,51 +67,46 @@ export async function extractDatabases({ replica }: Replayed, targets: readonly 
   }
 }
 
-/** Writes the directory of `--keep DIR`. `target` gets its name only when it is complete. */
-export async function extractDirectory(
-  { replica, snapshot, scratch }: Replayed,
-  target: string,
-): Promise<void> {
+/** Writes the directory of `--keep DIR`. The scratch directory must be on the file system of `target`. */
+export async function extractDirectory(replayed: Replayed, target: string): Promise<void> {
+  await exportReplica(await loadTree(replayed), resolve(target), join(replayed.scratch, 'tree'));
+}
+
+async function loadTree({ replica, snapshot, scratch }: Replayed): Promise<Replica> {
   if (readReplicaState(replica)?.epochs.has_tree !== true)
     throw new CommandFailure(
       'cannot restore: the cluster replicated no directory at that time. Use --database, or a later time',
     );
   const loaded = new Replica(join(scratch, 'export'));
   await loaded.load(snapshot);
-  await exportReplica(loaded, resolve(target));
+  loaded.finish();
+  return loaded;
 }
 
-/** Extracts all files, and returns the paths of the databases among them. */
-async function extractAll(replayed: Replayed): Promise<string[]> {
+/** Extracts all files, and returns their names for messages, by path. */
+async function extractAll(replayed: Replayed): Promise<Map<string, string>> {
   const { has_files = false, files = 0, has_tree } = readReplicaState(replayed.replica)?.epochs ?? {};
   const target = join(replayed.scratch, 'check');
   if (!has_tree) {
     const paths = Array.from({ length: has_files ? files : 0 }, (_, number) => `${target}-${number}.db`);
     if (paths.length > 0) await extractDatabases(replayed, paths);
-    return paths;
+    return new Map(paths.map((path, number) => [path, `number ${number + 1}`]));
   }
-  await extractDirectory(replayed, target);
-  const paths: string[] = [];
-  for (const directories = [target]; directories.length > 0;) {
-    const directory = directories.pop() ?? '';
-    // Symbolic links are not followed, because they may lead to live data.
-    for (const entry of await readdir(directory, { withFileTypes: true }).catch(() => [])) {
-      const path = join(directory, entry.name);
-      if (entry.isDirectory()) directories.push(path);
-      else if (entry.isFile() && (await isSqliteFile(path).catch(() => false))) paths.push(path);
-    }
-  }
-  return paths;
+  await mkdir(target);
+  return runSliced(writeFlat((await loadTree(replayed)).store, target));
 }
 
 /** Runs SQLite's `integrity_check` on the program's databases, and returns a summary. Rejects if it fails. */
 export async function checkDatabases(replayed: Replayed): Promise<string> {
-  const paths = await extractAll(replayed);
+  const files = await extractAll(replayed);
+  const has_tree = readReplicaState(replayed.replica)?.epochs.has_tree === true;
+  const paths: string[] = [];
+  for (const path of files.keys()) if (!has_tree || (await isSqliteFile(path))) paths.push(path);
   let checked = 0;
   for (const path of paths) {
     const result = await integrityCheck(path);
     if (result !== undefined && result !== 'ok')
-      throw new CommandFailure(`the restored database ${basename(path)} fails integrity_check: ${result}`);
+      throw new CommandFailure(`the restored database ${files.get(path)} fails integrity_check: ${result}`);
     if (result === 'ok') checked++;
   }
   const skipped =

@@ -1,12 +1,16 @@
-import { chmodSync, closeSync, linkSync, mkdirSync, openSync, symlinkSync } from 'node:fs';
+import { closeSync, existsSync, linkSync, mkdirSync, openSync, symlinkSync } from 'node:fs';
 import type { Work } from '../common/work.js';
 import { ROOT } from '../store/inode-table.js';
 import type { Store } from '../store/store.js';
 import { copyFromStore, setAttributes } from './file-writer.js';
-import { raw } from './paths.js';
+import { raw, shown } from './paths.js';
 
-/** Writes the committed tree into the empty directory at the byte path `top`, verifying each file. */
-export function* writeTree(store: Store, top: string): Work {
+/**
+ * Writes the committed tree into the empty directory at the byte path `top`, verifying each file. Returns the
+ * modes that the directories still need, by their path below `top` and with children first. Until then the
+ * tree can be moved and deleted.
+ */
+export function* writeTree(store: Store, top: string): Work<[path: string, mode: number][]> {
   const directories = new Map([[ROOT, top]]);
   /** The first name of each file that has several. */
   const linked = new Map<number, string>();
@@ -32,6 +36,38 @@ export function* writeTree(store: Store, top: string): Work {
       yield;
     }
   }
-  for (const [id, path] of [...directories].reverse())
-    chmodSync(raw(path), store.table.get(id)?.mode ?? 0o700);
+  return [...directories]
+    .reverse()
+    .map(([id, path]) => [path.slice(top.length), store.table.get(id)?.mode ?? 0o700]);
+}
+
+/**
+ * Writes each committed file into the empty directory `top`, verifying it. The files are named by inode and
+ * accessible to this user, whatever their paths and modes in the tree, and SQLite finds their journals.
+ * Returns the path in the tree of each file, by its path in `top`.
+ */
+export function* writeFlat(store: Store, top: string): Work<Map<string, string>> {
+  const files = new Map<string, string>();
+  const directories = new Map([[ROOT, '']]);
+  for (const [parent, parent_path] of directories) {
+    for (const [name, id] of store.table.get(parent)?.entries ?? []) {
+      const [type, path] = [store.table.get(id)?.type, `${top}/${id}`];
+      if (type === 'directory') directories.set(id, `${parent_path}${name}/`);
+      if (type !== 'file' || files.has(path)) continue;
+      files.set(path, shown(parent_path + name));
+      const [, database = '', suffix] = /^(.+)(-wal|-journal)$/s.exec(name) ?? [];
+      const owner = store.table.child(parent, database);
+      const fd = openSync(path, 'wx', 0o600);
+      try {
+        yield* copyFromStore(store, id, fd, 0);
+      } finally {
+        closeSync(fd);
+      }
+      // A database with several names may have a journal under each.
+      const journal = `${top}/${owner}${suffix}`;
+      if (owner !== undefined && !existsSync(journal)) linkSync(path, journal);
+      yield;
+    }
+  }
+  return files;
 }

@@ -1,30 +1,52 @@
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { chmodSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { hasCode } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced } from '../common/work.js';
 import { writeTree } from '../files/extract.js';
-import { toBytePath } from '../files/paths.js';
+import { list, lstat, raw, shown, toBytePath } from '../files/paths.js';
 import { flushFile, flushFileSystem } from '../store/flush.js';
 import type { Replica } from './replica.js';
 
 /**
- * Writes the replicated directory to `target`, which must not exist or be empty, and which gets its name only
- * when it is complete. The replica must not change meanwhile. Returns the total size of the files.
+ * Writes the replicated directory to `target`, where nothing appears before all files are complete. An existing
+ * `target` may be a mount point, so it is filled instead of replaced. `staging` is a new path on the same file
+ * system. The replica must not change meanwhile.
  */
-export async function exportReplica(replica: Replica, target: string): Promise<number> {
+export async function exportReplica(replica: Replica, target: string, staging: string): Promise<void> {
   replica.finish();
   if (!replica.epochs.has_tree) throw new KeepError('missing', 'the cluster has not replicated a directory');
-  if (existsSync(target) && readdirSync(target).length > 0)
-    throw new KeepError('exists', `${target} is not empty. Name a new directory`);
-  const temporary = `${target}.partial-${process.pid}`;
-  mkdirSync(temporary, { recursive: true, mode: 0o700 });
+  const [from, to] = [toBytePath(staging), toBytePath(target)];
+  mkdirSync(staging, { recursive: true, mode: 0o700 });
   try {
-    await runSliced(writeTree(replica.store, toBytePath(temporary)));
-    await flushFileSystem(temporary);
-    renameSync(temporary, target);
-    await flushFile(join(target, '..'));
+    const modes = await runSliced(writeTree(replica.store, from));
+    await flushFileSystem(staging);
+    const is_new = !existsSync(target);
+    if (is_new) renameSync(staging, target);
+    else moveEntries(from, to);
+    for (const [path, mode] of modes)
+      if (is_new || path !== '') chmodSync(raw(to + path), mode);
+      else setTopMode(target, mode);
+    await flushFileSystem(target);
+    if (is_new) await flushFile(dirname(target));
   } finally {
-    rmSync(temporary, { recursive: true, force: true });
+    rmSync(staging, { recursive: true, force: true });
   }
-  return replica.store.bytes;
+}
+
+function moveEntries(from: string, to: string): void {
+  const names = list(from);
+  const taken = names.find((name) => lstat(`${to}/${name}`) !== undefined);
+  if (taken !== undefined)
+    throw new KeepError('exists', `cannot restore: ${shown(`${to}/${taken}`)} exists. Move it away`);
+  for (const name of names) renameSync(raw(`${from}/${name}`), raw(`${to}/${name}`));
+}
+
+/** The caller may still have to delete its temporary files there, and the top of a volume often belongs to root. */
+function setTopMode(target: string, mode: number): void {
+  try {
+    chmodSync(target, mode | 0o700);
+  } catch (error) {
+    if (!hasCode(error, 'EPERM')) throw error;
+  }
 }

@@ -35,6 +35,8 @@ describe('continuous backups of each release (make-fixture.ts)', () => {
       ];
       await succeed(...words);
       expect(await notesIn(is_directory ? join(target, 'data.db') : target)).to.deep.equal(expected.notes);
-      expect((await runToEnd(paxosd(...words))).stderr).to.include(`${target} exists`);
+      expect((await runToEnd(paxosd(...words))).stderr).to.include(
+        `${target} ${is_directory ? 'is not empty' : 'exists'}`,
+      );
     });
 });

@@ -192,7 +192,7 @@ export class Pair {
   /** Writes the committed state to a new directory. */
   async exported(): Promise<string> {
     const target = join(mkdtempSync(join(this.top, 'export-')), 'files');
-    await exportReplica(this.replica.replica, target);
+    await exportReplica(this.replica.replica, target, `${target}.partial`);
     return target;
   }
 
