@@ -8,16 +8,16 @@ import { initialise, VERSION, type AgentStatus } from '../../src/index.js';
 import { writeKeyMarker } from '../../src/cluster/common/security.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { paxosd, Program, runToEnd } from '../support/process.js';
-import { run, useWorkshop } from './support.js';
+import { run, useSandbox } from './support.js';
 
 const QUICK = ['--heartbeat-ms', '50', '--leader-timeout-ms', '200', '--segment-bytes', '65536'];
 
-/** Makes the process reject a promise that nobody handles, on SIGUSR2. */
+/** Causes an unhandled promise rejection on SIGUSR2. */
 const SABOTAGE = "process.on('SIGUSR2', () => void Promise.reject(new Error('sabotage')))";
 
 describe('paxosd', function () {
   this.timeout(60_000);
-  const { path, launch } = useWorkshop();
+  const { path, launch } = useSandbox();
   let address = '';
   let port = '';
   let http = '';
@@ -27,31 +27,31 @@ describe('paxosd', function () {
     address = `${LOOPBACK}:${port}`;
   });
 
-  /** A cluster of one that leads. */
+  /** Starts a single-node cluster and waits until the node is the leader. */
   async function leading(flags: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Promise<Program> {
     const self = { address: LOOPBACK, port };
     await initialise(path('a'), { self, agents: [self] });
-    const words = ['start', '--data-dir', path('a'), '--http', `${LOOPBACK}:${http}`, ...QUICK, ...flags];
-    const node = launch(words, env);
+    const args = ['start', '--data-dir', path('a'), '--http', `${LOOPBACK}:${http}`, ...QUICK, ...flags];
+    const node = launch(args, env);
     await node.logged('leading');
     return node;
   }
 
-  it('explains itself and tells its version', async () => {
+  it('prints its help and its version', async () => {
     const help = await run('--help');
     expect(help).to.include({ code: 0, stderr: '' });
     expect(help.stdout).to.include('Examples:');
     expect((await run('--version')).stdout).to.equal(`${VERSION}\n`);
   });
 
-  it('init says of two nodes that they survive no loss', async () => {
+  it('init warns that a two-node cluster tolerates no failure', async () => {
     const two = ['init', '--listen', address, '--peers', '127.0.0.1:1', '--data-dir', path('two')];
     expect((await run(...two)).stdout).to.include('A two-node cluster tolerates no failure');
   });
 
-  it('init says what to type next, and that works', async () => {
-    const words = ['init', '--listen', address, '--data-dir', path('a b')];
-    const { code, stdout } = await run(...words);
+  it('init prints a start command that works', async () => {
+    const args = ['init', '--listen', address, '--data-dir', path('a b')];
+    const { code, stdout } = await run(...args);
     expect(code).to.equal(0);
     expect(stdout).to.include(`data directory of node ${address} in a single-node cluster`);
     const command = stdout.trimEnd().split('\n').at(-1)!.trim();
@@ -63,7 +63,7 @@ describe('paxosd', function () {
     }
   });
 
-  it('recover of a node that had a key says how to start the new one with it, which refuses to start without', async () => {
+  it('recover prints a start command with --key if the node had a key, and start fails without it', async () => {
     await run('init', '--listen', address, '--data-dir', path('a'));
     await writeKeyMarker(path('a'));
     const recovered = await run('recover', path('a'), '--listen', address, '--data-dir', path('b'));
@@ -74,7 +74,7 @@ describe('paxosd', function () {
     expect(open.stderr).to.include('was used with a key');
   });
 
-  it('start ends properly on SIGINT, SIGTERM and SIGQUIT, and goes on from there', async () => {
+  it('start exits cleanly on SIGINT, SIGTERM and SIGQUIT, and the node can be restarted', async () => {
     let node = await leading();
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const) {
       node.signal(signal);
@@ -85,7 +85,7 @@ describe('paxosd', function () {
     }
   });
 
-  it('start writes its log for people or for programs, as told', async () => {
+  it('start logs JSON or plain text according to --log-format', async () => {
     const node = await leading(['--log-format', 'json']);
     node.signal('SIGTERM');
     await node.ended;
@@ -95,7 +95,7 @@ describe('paxosd', function () {
     expect(pretty.log()).to.deep.equal([]);
   });
 
-  it('start ends on an error that nobody caught, and says so', async () => {
+  it('start logs an unhandled rejection and exits with code 1', async () => {
     const node = await leading([], {
       NODE_OPTIONS: `--import data:text/javascript,${encodeURIComponent(SABOTAGE)}`,
     });
@@ -106,7 +106,7 @@ describe('paxosd', function () {
     expect(JSON.stringify(line)).to.include('sabotage');
   });
 
-  it('status shows a node, also to programs, and says of others why they do not answer', async () => {
+  it('status prints a node as a table or as JSON, and reports why other addresses fail', async () => {
     const node = await leading();
     const text = await run('status', http);
     expect(text).to.include({ code: 0, stderr: '' });
@@ -118,14 +118,14 @@ describe('paxosd', function () {
     const [status] = JSON.parse(json.stdout) as AgentStatus[];
     expect(status).to.deep.include({ http: `${LOOPBACK}:${http}`, address, role: 'leader', pid: node.pid });
 
-    // Of those that don't answer it says why.
-    const [nobody = 0] = await freePorts(1);
-    const outcome = await run('status', http, port, String(nobody), '--timeout-ms', '20000');
+    // Each failing address is reported with its cause.
+    const [unused = 0] = await freePorts(1);
+    const outcome = await run('status', http, port, String(unused), '--timeout-ms', '20000');
     expect(outcome.code).to.equal(1);
     expect(outcome.stdout).to.include(`${address} `);
     expect(outcome.stderr).to.include(`paxosd: ${address}: this is a node's client port`);
-    expect(outcome.stderr).to.include(`paxosd: ${LOOPBACK}:${nobody}: cannot connect`);
-    const some = await run('status', String(nobody), http, '--json');
+    expect(outcome.stderr).to.include(`paxosd: ${LOOPBACK}:${unused}: cannot connect`);
+    const some = await run('status', String(unused), http, '--json');
     expect(some.code).to.equal(1);
     const items = JSON.parse(some.stdout) as { http: string; error?: string }[];
     expect(items[0]!.error).to.include('ECONNREFUSED');
@@ -134,7 +134,7 @@ describe('paxosd', function () {
       .and.not.have.property('error');
   });
 
-  it('done stops a node, which ends with 0', async () => {
+  it('done stops a node, which exits with code 0', async () => {
     const node = await leading();
     expect(await run('done', port)).to.include({ code: 0, stdout: `${address} stops\n`, stderr: '' });
     expect(await node.ended).to.deep.equal({ code: 0, signal: null });
@@ -143,27 +143,30 @@ describe('paxosd', function () {
     expect(again.stderr).to.include(`paxosd: ${address}: cannot connect`).and.include('ECONNREFUSED');
   });
 
-  it('done stops a node from its own machine, also where it listens on no loopback', async function () {
+  it('done stops a local node that does not listen on a loopback address', async function () {
     const own = Object.values(networkInterfaces())
       .flatMap((all) => all ?? [])
       .find(({ family, internal }) => family === 'IPv4' && !internal);
     if (own === undefined) return this.skip();
-    const there = `${own.address}:${port}`;
-    await run('init', '--listen', there, '--data-dir', path('b'));
+    const external = `${own.address}:${port}`;
+    await run('init', '--listen', external, '--data-dir', path('b'));
     const node = launch(['start', '--data-dir', path('b')]);
     await node.logged('started');
-    expect(await run('done', there)).to.include({ code: 0, stdout: `${there} stops\n` });
+    expect(await run('done', external)).to.include({ code: 0, stdout: `${external} stops\n` });
     expect(await node.ended).to.deep.equal({ code: 0, signal: null });
   });
 
-  it('done says when it is refused, when nothing happens, and when nobody of ours is there', async () => {
+  it('done reports a refusal, a timeout and a port that does not belong to a node', async () => {
     const refusing = createServer((socket) => {
       socket.on('error', () => undefined).resume();
       socket.write('{"type":16,"error":"not-allowed: Done is obeyed from the loopback only"}\n');
     }).listen(0, LOOPBACK);
-    const silent = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, LOOPBACK);
+    const unresponsive = createServer((socket) => socket.on('error', () => undefined).resume()).listen(
+      0,
+      LOOPBACK,
+    );
     const web = createHttpServer((_request, response) => response.end()).listen(0, LOOPBACK);
-    const servers = [refusing, silent, web];
+    const servers = [refusing, unresponsive, web];
     await Promise.all(servers.map((server) => once(server, 'listening')));
     const ports = servers.map((server) => String((server.address() as AddressInfo).port));
     const { code, stdout, stderr } = await run('done', ...ports, '--timeout-ms', '3000');
@@ -175,14 +178,14 @@ describe('paxosd', function () {
     expect(stderr).to.include(`${ports[2]!}: this is not a node's client port`);
   });
 
-  it('journal prints and verifies, while the node runs and after it', async () => {
+  it('journal prints the journal of a running node and verifies that of a stopped node', async () => {
     const node = await leading();
     const running = await run('journal', path('a'));
     expect(running).to.include({ code: 0, stderr: '' });
     expect(running.stdout)
       .to.include(`journal of ${address}`)
       .and.match(/used .*round 0/);
-    // Nobody has to read on.
+    // A closed output pipe is not an error.
     const command = paxosd('journal', path('a')).join(' ');
     const unread = await runToEnd(['bash', '-c', `set -o pipefail; ${command} | true`]);
     expect(unread).to.deep.include({ code: 0, stderr: '' });
@@ -192,7 +195,7 @@ describe('paxosd', function () {
     expect(verified.stdout).to.match(/^whole: 1 segments, .*promised round 0 to .*\n$/);
   });
 
-  it('journal finds damage and names the place', async () => {
+  it('journal reports the file and offset of corruption', async () => {
     const node = await leading();
     await node.end('SIGTERM');
     const file = path('a', 'journal', (await readdir(path('a', 'journal'))).sort()[0]!);

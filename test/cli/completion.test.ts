@@ -2,29 +2,32 @@ import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
-import { run, useWorkshop } from './support.js';
+import { run, useSandbox } from './support.js';
 
-/** What is typed before the Tab key, and what stands there then. */
+/** The command line before and after the Tab key. */
 const TYPED: readonly (readonly [string, string])[] = [
   ['paxosd clu', 'paxosd cluster'],
   ['paxosd key cl', 'paxosd key client'],
   ['paxosd help tran', 'paxosd help transfer-leader'],
   ['paxosd completion zs', 'paxosd completion zsh'],
   ['paxosd start --data-d', 'paxosd start --data-dir'],
-  // Of a file and a folder that begin alike, the one that is wanted.
+  // A file and a directory share this prefix. Only the kind that the argument expects is completed.
   ['paxosd start --data-dir he', 'paxosd start --data-dir here.d'],
   ['paxosd start --tls-key here.k', 'paxosd start --tls-key here.key'],
   ['paxosd key client one --role wr', 'paxosd key client one --role write'],
   ['paxosd journal he', 'paxosd journal here.d'],
   ['paxosd key show here.k', 'paxosd key show here.key'],
-  // Nobody can guess a number, nor a flag of another command.
+  // Numbers and the flags of other commands are not completed.
   ['paxosd start --idle-ms he', 'paxosd start --idle-ms he'],
   ['paxosd status --data-d', 'paxosd status --data-d'],
 ];
 
 interface Shell {
   readonly words: readonly string[];
-  /** Has it read the completion, say how often it has shown a line, and take lines into the file `lines`. */
+  /**
+   * Loads the completion, defines `shown` to append its arguments to `lines`, and counts its calls in the
+   * prompt.
+   */
   readonly setup: string;
 }
 
@@ -47,46 +50,47 @@ const SHELLS: Readonly<Record<string, Shell>> = {
   },
 };
 
-/** Gives a program the terminal that shells complete in only. */
+/** Runs a program on a pseudo-terminal, because shells complete only there. */
 const TERMINAL = ['-c', 'import pty, sys; pty.spawn(sys.argv[1:])'];
 
 describe('paxosd completion', function () {
   this.timeout(60_000);
-  const { path } = useWorkshop();
+  const { path } = useSandbox();
 
-  /** Resolves when the shell has said this since the last time. */
-  const hear = async (shell: ChildProcess, text: string): Promise<void> => {
-    let heard = '';
-    while (!heard.includes(text)) {
+  /** Waits until the shell prints `text`. */
+  const waitForOutput = async (shell: ChildProcess, text: string): Promise<void> => {
+    let received = '';
+    while (!received.includes(text)) {
       const [chunk] = (await once(shell.stdout!, 'data', { signal: AbortSignal.timeout(20_000) }).catch(
         (cause: unknown) => {
-          throw new Error(`no ${text} in: ${heard}`, { cause });
+          throw new Error(`no ${text} in: ${received}`, { cause });
         },
       )) as [Buffer];
-      heard += chunk.toString();
+      received += chunk.toString();
     }
   };
 
   for (const [name, { words, setup }] of Object.entries(SHELLS)) {
-    const is_there = [name, 'python3'].every((program) => spawnSync(program, ['--version']).status === 0);
-    (is_there ? it : it.skip)(`has ${name} complete commands, flags, files and folders`, async () => {
+    const is_available = [name, 'python3'].every((program) => spawnSync(program, ['--version']).status === 0);
+    (is_available ? it : it.skip)(`completes commands, flags, files and directories in ${name}`, async () => {
       await mkdir(path('here.d'));
       await writeFile(path('here.key'), '');
       await writeFile(path('completion'), (await run('completion', name)).stdout);
-      // Bash would note what was typed when it ends, and its folder may be gone by then.
+      // Without HISTFILE, Bash writes no history at exit, when the directory may already be deleted.
       const env = { PATH: process.env['PATH'], HOME: path('.'), HISTFILE: '', TERM: 'xterm', LC_ALL: 'C' };
       const shell = spawn('python3', [...TERMINAL, name, ...words], { cwd: path('.'), env });
       const ended = once(shell, 'exit');
       try {
         shell.stdin.write(`${setup}\r`);
-        await hear(shell, '[0] ');
+        await waitForOutput(shell, '[0] ');
         for (const [i, [typed]] of TYPED.entries()) {
-          // To the begin of the line, so that it is shown and not run.
+          // Ctrl-A moves to the start of the line, so that the line is passed to `shown` instead of being
+          // run.
           shell.stdin.write(`${typed}\t\u0001shown \r`);
-          await hear(shell, `[${i + 1}] `);
+          await waitForOutput(shell, `[${i + 1}] `);
         }
         const lines = (await readFile(path('lines'), 'utf8')).trimEnd().split('\n');
-        // Zsh takes the slash behind a folder back when a space follows.
+        // Zsh removes the trailing slash of a directory when a space follows.
         expect(lines.map((line) => line.replace(/\/$/, ''))).to.deep.equal(
           TYPED.map(([, completed]) => completed),
         );
@@ -97,7 +101,7 @@ describe('paxosd completion', function () {
     });
   }
 
-  it('says which shells there are', async () => {
+  it('lists the supported shells when given an unknown one', async () => {
     const { code, stderr } = await run('completion', 'tcsh');
     expect(code).to.equal(2);
     expect(stderr).to.match(/bash, zsh, fish/);

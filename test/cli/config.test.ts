@@ -3,24 +3,24 @@ import { expect } from 'chai';
 import { nodeOptions, withConfigLine } from '../../src/cli/config/config-flag.js';
 import { createProgram } from '../../src/cli/program.js';
 import { OptionError } from '../../src/index.js';
-import { run, useWorkshop } from './support.js';
+import { run, useSandbox } from './support.js';
 
 describe('--config', () => {
-  const { path } = useWorkshop();
+  const { path } = useSandbox();
 
   /** Parses a command line without running the command. `action` replaces it. */
-  async function flagsOf(words: string[], action = (): void => undefined): Promise<object> {
+  async function flagsOf(args: string[], action = (): void => undefined): Promise<object> {
     const program = createProgram();
-    const command = program.commands.find((one) => one.name() === words[0])!.action(action);
-    await program.parseAsync(words, { from: 'user' }).catch((error: unknown) => {
+    const command = program.commands.find((one) => one.name() === args[0])!.action(action);
+    await program.parseAsync(args, { from: 'user' }).catch((error: unknown) => {
       throw withConfigLine(program, error);
     });
     return Object.fromEntries(Object.entries(command.opts()).filter(([name]) => name !== 'config'));
   }
 
-  async function read(text: string | Buffer, words = ['start'], action?: () => void): Promise<object> {
+  async function read(text: string | Buffer, args = ['start'], action?: () => void): Promise<object> {
     await writeFile(path('c.yaml'), text);
-    return flagsOf([...words, '--config', path('c.yaml')], action);
+    return flagsOf([...args, '--config', path('c.yaml')], action);
   }
 
   function errorOf(reading: Promise<object>): Promise<string> {

@@ -57,7 +57,7 @@ describe('cli: --keep-ignore', () => {
     );
   });
 
-  it('takes the values for paths with --keep FILE, also before the database exists', () => {
+  it('treats the values as paths with --keep FILE, even before the database exists', () => {
     writeFileSync(join(top, 'app.db'), '');
     check('app.db', '!cache[1].db')();
     check('missing.db', '/srv/[a,b]/cache.db')();
@@ -65,16 +65,16 @@ describe('cli: --keep-ignore', () => {
     expect(directoryWith('[ab]').check()).to.include('character classes');
   });
 
-  it('is refused alike by start, cluster and config check', async () => {
+  it('rejects an invalid pattern with the same error in start, cluster and config check', async () => {
     const [keep, file] = [join(top, 'data/'), join(top, 'node.yaml')];
     writeFileSync(file, `data-dir: a\nrun: sleep 1\nkeep: ${keep}\nfront: 1=2\nkeep-ignore: ['!a']\n`);
     const flags = ['--data-dir', join(top, 'node'), '--run', 'sleep 1', '--keep', keep, '--front', '1=2'];
-    for (const words of [
+    for (const args of [
       ['start', ...flags, '--keep-ignore', '!a'],
       ['cluster', '--nodes', '1', '--base-port', '7001', ...flags, '--keep-ignore', '!a'],
       ['config', 'check', file],
     ]) {
-      const { code, stderr } = await runToEnd([process.execPath, PAXOSD, ...words]);
+      const { code, stderr } = await runToEnd([process.execPath, PAXOSD, ...args]);
       expect(stderr).to.include('keep-ignore: "!a" starts with "!"');
       expect(code).to.equal(2);
     }

@@ -12,7 +12,7 @@ import type { MemberList } from '../../src/cluster/members/member-list.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually, type Program } from '../support/process.js';
-import { run, useWorkshop } from './support.js';
+import { run, useSandbox } from './support.js';
 
 describe('the address of a node that joins', () => {
   const HOSTS: Readonly<Record<string, string[]>> = {
@@ -95,14 +95,14 @@ describe('the start command of a new member', () => {
 
 describe('paxosd start --join', function () {
   this.timeout(180_000);
-  const { path, launch } = useWorkshop();
+  const { path, launch } = useSandbox();
   let addresses: string[];
 
   const flagsOf = (i: number): string[] => {
     return ['--config', path('node.yaml'), '--listen', addresses[i]!, '--data-dir', path(`node-${i}`)];
   };
   const start = (i: number, ...more: string[]): Program => launch(['start', ...flagsOf(i), ...more]);
-  const admin = (...words: string[]) => run(...words, '--as', path('ops.client'));
+  const admin = (...args: string[]) => run(...args, '--as', path('ops.client'));
 
   async function bootstrap(): Promise<void> {
     const { code, stdout, stderr } = await run('init', '--bootstrap', ...flagsOf(0));
@@ -115,13 +115,13 @@ describe('paxosd start --join', function () {
   /** Waits until the members, each written as `ID ROLE`, are all reachable. */
   async function expectMembers(...expected: string[]): Promise<void> {
     let seen: string[] = [];
-    const look = async (): Promise<true | undefined> => {
+    const poll = async (): Promise<true | undefined> => {
       const { code, stdout } = await admin('members', addresses[0]!, '--json');
       const { members = [] } = code === 0 ? (JSON.parse(stdout) as MemberList) : {};
       seen = members.map(({ id, role, presence }) => `${id} ${presence === 'here' ? role : presence}`);
       return seen.join() === expected.join() || undefined;
     };
-    await eventually(expected.join(), look, { poll_ms: 200, seen: () => seen });
+    await eventually(expected.join(), poll, { poll_ms: 200, seen: () => seen });
   }
 
   beforeEach(async () => {
@@ -203,11 +203,11 @@ describe('paxosd start --join', function () {
     await start(0, '--app', 'kvapp', '--app-on=all').logged('leading');
     const config = ['--config', path('node.yaml')];
     const { stdout } = await run('add', addresses[1]!, ...config);
-    const words = split(stdout.slice(stdout.lastIndexOf(' start --join ')));
-    expect(words).to.include.members(['kvapp', '--app-on', 'all', ...config]);
+    const args = split(stdout.slice(stdout.lastIndexOf(' start --join ')));
+    expect(args).to.include.members(['kvapp', '--app-on', 'all', ...config]);
     const busy = await run('add', addresses[2]!, ...config);
     expect(busy.stderr).to.include(`members --wait ${addresses[0]} ${config.join(' ')}"`);
-    await launch(words.map((word) => (word === 'data/member-2' ? path(word) : word))).logged('started');
+    await launch(args.map((word) => (word === 'data/member-2' ? path(word) : word))).logged('started');
     expect((await run('members', '--wait', ...config)).stdout).to.include('2 of 2 voters');
   });
 

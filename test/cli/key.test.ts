@@ -6,15 +6,15 @@ import { authorityCertificate } from '../../src/keys/certificate.js';
 import { readKeyring } from '../../src/keys/key-file.js';
 import { readToken } from '../../src/keys/token.js';
 import { paxosd } from '../support/process.js';
-import { run, useWorkshop, type Outcome } from './support.js';
+import { run, useSandbox, type Outcome } from './support.js';
 
 describe('paxosd key', function () {
   this.timeout(60_000);
-  const { path } = useWorkshop();
+  const { path } = useSandbox();
 
-  /** What it prints; no secret is ever among it, but in a client's file. */
-  async function key(...words: string[]): Promise<string> {
-    const { code, stdout, stderr } = await run('key', ...words);
+  /** Runs `paxosd key`, asserts that it succeeds and returns its output. */
+  async function key(...args: string[]): Promise<string> {
+    const { code, stdout, stderr } = await run('key', ...args);
     expect(code, stderr).to.equal(0);
     return stdout;
   }
@@ -28,7 +28,7 @@ describe('paxosd key', function () {
     for (const part of parts) expect(stderr).to.include(part);
   }
 
-  it('makes a key, exchanges it for another one, and shows names only', async () => {
+  it('creates and rotates a key, revokes a client, and prints only key names', async () => {
     const file = path('cluster.key');
     const [, old = ''] = /new key ([0-9a-f]{8})\n$/.exec(await key('new', file)) ?? [];
     expect(await key('show', file)).to.equal(`${old}  the only key\n`);
@@ -51,10 +51,10 @@ describe('paxosd key', function () {
     expectRefusal(await run('key', 'show', file), 1, `chmod o= ${file}`);
   });
 
-  it('prints the file of a client, which nobody else may read', async () => {
+  it('prints a credentials file and restricts the output file to mode 0600', async () => {
     const [file, client] = [path('cluster.key'), path('billing.client')];
     await key('new', file);
-    const [program = '', ...words] = paxosd(
+    const [program = '', ...args] = paxosd(
       'key',
       'client',
       'billing',
@@ -66,7 +66,7 @@ describe('paxosd key', function () {
       file,
     );
     const output = openSync(client, 'w', 0o644);
-    const { status, stderr } = spawnSync(program, words, {
+    const { status, stderr } = spawnSync(program, args, {
       stdio: ['ignore', output, 'pipe'],
       encoding: 'utf8',
     });
@@ -76,30 +76,30 @@ describe('paxosd key', function () {
     const [, token = '', ca = ''] =
       /^token (\S+)\n(-----BEGIN [^]*)$/.exec(await readFile(client, 'utf8')) ?? [];
     const keyring = await readKeyring(file);
-    const said = { name: 'billing', role: 'write', ends_s: Date.UTC(2999, 11, 31) / 1000 };
+    const claims = { name: 'billing', role: 'write', ends_s: Date.UTC(2999, 11, 31) / 1000 };
     expect(readToken(keyring, token, Date.now())).to.deep.equal({
       ok: true,
-      token: { ...said, key_name: keyring.keys[0].name },
+      token: { ...claims, key_name: keyring.keys[0].name },
     });
     expect(ca.match(/BEGIN/g)).to.have.length(1);
   });
 
-  it('prints the file of a client that knows nodes by another authority', async () => {
+  it('prints a credentials file with a custom server name and certificate authority', async () => {
     const [file, other, ca] = [path('cluster.key'), path('other.key'), path('company.pem')];
     for (const name of [file, other]) await key('new', name);
     const certificate = authorityCertificate((await readKeyring(other)).keys[0]);
     await writeFile(ca, certificate);
-    const words = ['client', 'billing', '--role', 'read', '--key', file];
+    const args = ['client', 'billing', '--role', 'read', '--key', file];
     const known = (text: string): string => text.slice(text.indexOf('\n') + 1);
-    expect(known(await key(...words, '--name', 'db.example', '--ca', ca))).to.equal(
+    expect(known(await key(...args, '--name', 'db.example', '--ca', ca))).to.equal(
       `name db.example\n${certificate}`,
     );
-    expect(known(await key(...words, '--name', 'db.example'))).to.equal('name db.example\n');
-    expectRefusal(await run('key', ...words, '--ca', ca), 2, '--name db.example');
-    expectRefusal(await run('key', ...words, '--name', '10.0.0.1'), 2, 'Expected a host name');
+    expect(known(await key(...args, '--name', 'db.example'))).to.equal('name db.example\n');
+    expectRefusal(await run('key', ...args, '--ca', ca), 2, '--name db.example');
+    expectRefusal(await run('key', ...args, '--name', '10.0.0.1'), 2, 'Expected a host name');
   });
 
-  it('refuses what makes no sense, and quotes no secret', async () => {
+  it('rejects invalid arguments without printing a secret', async () => {
     const client = (...flags: string[]) => run('key', 'client', 'billing', ...flags);
     expectRefusal(await client('--role', 'admin', '--key', 'x'), 2, 'read, write, app, operate');
     expectRefusal(await client('--role', 'read'), 2, "'--key <file>' not specified");

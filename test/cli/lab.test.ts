@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
-import { run, useWorkshop } from './support.js';
+import { run, useSandbox } from './support.js';
 
 describe('paxosd lab', function () {
   this.timeout(60_000);
-  const { path, launch } = useWorkshop();
+  const { path, launch } = useSandbox();
 
-  it('serves the page, and what is to be opened to whoever has the whole address', async () => {
+  it('serves the page, and serves the scenario only with the key from the printed URL', async () => {
     const text = '> cluster 3\n';
     await writeFile(path('some.txt'), text);
     const program = launch(['lab', path('some.txt')]);
@@ -22,7 +22,7 @@ describe('paxosd lab', function () {
     expect((await program.end('SIGTERM')).code).to.equal(0);
   });
 
-  it('names a file that is not there', async () => {
+  it('reports a missing scenario file', async () => {
     const { code, stderr } = await run('lab', path('none.txt'));
     expect(code).to.equal(1);
     expect(stderr).to.match(/^paxosd: cannot read \S+none\.txt: ENOENT/);

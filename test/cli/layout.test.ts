@@ -6,19 +6,19 @@ import { describeExit, manualStartCommand, nextSteps } from '../../src/cli/clust
 import { commandLine, ownCommand } from '../../src/cli/terminal/shell.js';
 import { formatAddress, initialise, JournalError, OptionError, readIdentity } from '../../src/index.js';
 import { runToEnd } from '../support/process.js';
-import { useWorkshop } from './support.js';
+import { useSandbox } from './support.js';
 
 async function failureOf(promise: Promise<unknown>): Promise<Error> {
   const outcome = await promise.then(
     () => undefined,
     (error: unknown) => error,
   );
-  if (!(outcome instanceof Error)) throw new Error('was expected to be refused');
+  if (!(outcome instanceof Error)) throw new Error('expected a rejection');
   return outcome;
 }
 
 describe('ports of a cluster', () => {
-  it('follow each other, those for status a thousand above', () => {
+  it('are consecutive, with the HTTP ports 1000 higher', () => {
     const plans = planNodes({ nodes: 3, basePort: 7001, dataDir: 'data' });
     expect(plans.map(({ address }) => formatAddress(address))).to.deep.equal([
       '127.0.0.1:7001',
@@ -33,7 +33,7 @@ describe('ports of a cluster', () => {
     ]);
   });
 
-  it('are refused past the last port, and where the two rows meet', () => {
+  it('are rejected above 65535 or when the node and HTTP ranges overlap', () => {
     const plan = (basePort: number, httpBasePort?: number) => () =>
       planNodes({ nodes: 3, basePort, dataDir: 'data', ...(httpBasePort !== undefined && { httpBasePort }) });
     expect(plan(65_534)).to.throw(
@@ -48,111 +48,111 @@ describe('ports of a cluster', () => {
   });
 });
 
-describe('folders of a cluster', () => {
-  const { path, folder } = useWorkshop();
-  const plansOf = (nodes: number, basePort: number) => planNodes({ nodes, basePort, dataDir: folder() });
+describe('data directories of a cluster', () => {
+  const { path, directory } = useSandbox();
+  const plansOf = (nodes: number, basePort: number) => planNodes({ nodes, basePort, dataDir: directory() });
 
-  it('are made once, and found again', async () => {
+  it('are created on the first run and reused on the next', async () => {
     const plans = plansOf(3, 7001);
-    expect(await prepareDirectories(folder(), plans)).to.equal('initialised');
+    expect(await prepareDirectories(directory(), plans)).to.equal('initialised');
     const before = await readIdentity(path('node-7002'));
     expect(before.self.port).to.equal('7002');
     expect(before.agents.map(({ port }) => port)).to.deep.equal(['7001', '7002', '7003']);
-    expect(await prepareDirectories(folder(), plans)).to.equal('found');
+    expect(await prepareDirectories(directory(), plans)).to.equal('found');
     expect(await readIdentity(path('node-7002'))).to.deep.equal(before);
   });
 
-  it('are made below a folder that does not exist yet', async () => {
+  it('are created together with missing parent directories', async () => {
     const dataDir = path('deep', 'down');
     const plans = planNodes({ nodes: 1, basePort: 7001, dataDir });
     expect(await prepareDirectories(dataDir, plans)).to.equal('initialised');
     expect(await readdir(dataDir)).to.deep.equal(['node-7001']);
   });
 
-  it('are refused if one is lost, and nothing is made in its place', async () => {
+  it('are rejected if one is missing, which is not recreated', async () => {
     const plans = plansOf(3, 7001);
-    await prepareDirectories(folder(), plans);
+    await prepareDirectories(directory(), plans);
     await rm(path('node-7002'), { recursive: true });
-    const error = await failureOf(prepareDirectories(folder(), plans));
+    const error = await failureOf(prepareDirectories(directory(), plans));
     expect(error).to.be.instanceOf(OptionError);
     expect(error.message)
       .to.include(`but not ${path('node-7002')}`)
       .and.include('restore them');
-    expect(await readdir(folder())).to.deep.equal(['node-7001', 'node-7003']);
+    expect(await readdir(directory())).to.deep.equal(['node-7001', 'node-7003']);
   });
 
-  it('take nothing along that others have made, if they could not be made', async () => {
+  it('are removed if creation fails, while existing entries are preserved', async () => {
     const plans = plansOf(2, 7001);
     const elsewhere = path('elsewhere');
     await symlink(path('nowhere'), elsewhere);
     const [first, second] = plans;
-    await failureOf(prepareDirectories(folder(), [first!, { ...second!, directory: elsewhere }]));
-    expect(await readdir(folder())).to.deep.equal(['elsewhere']);
+    await failureOf(prepareDirectories(directory(), [first!, { ...second!, directory: elsewhere }]));
+    expect(await readdir(directory())).to.deep.equal(['elsewhere']);
   });
 
-  it('are refused for another number of nodes, with the flags that fit', async () => {
-    await prepareDirectories(folder(), plansOf(3, 7001));
-    const fewer = await failureOf(prepareDirectories(folder(), plansOf(1, 7001)));
+  it('are rejected for a different node count, with the matching flags in the error', async () => {
+    await prepareDirectories(directory(), plansOf(3, 7001));
+    const fewer = await failureOf(prepareDirectories(directory(), plansOf(1, 7001)));
     expect(fewer).to.be.instanceOf(OptionError);
     expect(fewer.message).to.include('cluster of 3').and.include('--nodes 3 --base-port 7001');
-    const more = await failureOf(prepareDirectories(folder(), plansOf(5, 7001)));
+    const more = await failureOf(prepareDirectories(directory(), plansOf(5, 7001)));
     expect(more.message).to.include(`but not ${path('node-7004')}, ${path('node-7005')}`);
   });
 
-  it('are refused for other ports', async () => {
-    await prepareDirectories(folder(), plansOf(3, 7001));
-    const error = await failureOf(prepareDirectories(folder(), plansOf(3, 7101)));
+  it('are rejected for different ports', async () => {
+    await prepareDirectories(directory(), plansOf(3, 7001));
+    const error = await failureOf(prepareDirectories(directory(), plansOf(3, 7101)));
     expect(error).to.be.instanceOf(OptionError);
     expect(error.message).to.include('node-7001, node-7002, node-7003').and.include('another --data-dir');
   });
 
-  it('are refused if they were swapped', async () => {
+  it('are rejected if they were swapped', async () => {
     const plans = plansOf(2, 7001);
-    await prepareDirectories(folder(), plans);
+    await prepareDirectories(directory(), plans);
     await rename(path('node-7001'), path('aside'));
     await rename(path('node-7002'), path('node-7001'));
     await rename(path('aside'), path('node-7002'));
-    const error = await failureOf(prepareDirectories(folder(), plans));
+    const error = await failureOf(prepareDirectories(directory(), plans));
     expect(error).to.be.instanceOf(OptionError);
     expect(error.message).to.include(`${path('node-7001')} is the data directory of node 127.0.0.1:7002`);
   });
 
-  it('are refused for the first that does not fit, though another takes less time to refuse', async () => {
+  it('are reported in order, even if a later one fails sooner', async () => {
     const plans = plansOf(2, 7001);
-    await prepareDirectories(folder(), plans);
+    await prepareDirectories(directory(), plans);
     await writeFile(path('node-7001', 'identity.json'), 'x'.repeat(1 << 20));
     await rm(path('node-7002', 'identity.json'));
-    const error = await failureOf(prepareDirectories(folder(), plans));
+    const error = await failureOf(prepareDirectories(directory(), plans));
     expect(error.message).to.include(path('node-7001')).and.not.include(path('node-7002'));
   });
 
-  it('are refused if their nodes belong to a cluster that only "start" can run', async () => {
+  it('are rejected if they belong to a cluster that spans several addresses', async () => {
     const self = { address: '127.0.0.1', port: '7001' };
     const agents = [self, { address: '127.0.0.2', port: '7001' }];
     await initialise(path('node-7001'), { self, agents });
-    const error = await failureOf(prepareDirectories(folder(), plansOf(1, 7001)));
+    const error = await failureOf(prepareDirectories(directory(), plansOf(1, 7001)));
     expect(error.message).to.include('cluster of 2').and.include('one by one with "paxosd start"');
   });
 
-  it('are refused without an identity', async () => {
+  it('are rejected without identity.json', async () => {
     await mkdir(path('node-7001'));
-    const error = await failureOf(prepareDirectories(folder(), plansOf(1, 7001)));
+    const error = await failureOf(prepareDirectories(directory(), plansOf(1, 7001)));
     expect(error).to.be.instanceOf(JournalError);
     expect(error.message).to.include('identity.json is missing');
   });
 });
 
-describe('the command as it can be typed', () => {
-  const { path } = useWorkshop();
+describe('the spelling of paxosd in suggested commands', () => {
+  const { path } = useSandbox();
 
-  /** Of `paxosd` in this folder, with the folder in front of PATH. */
-  async function typed(folder: string): Promise<string[]> {
-    await mkdir(path(folder), { recursive: true });
-    await writeFile(path(folder, 'paxosd'), '');
+  /** Returns `ownCommand()` for a `paxosd` in this directory, which is prepended to PATH. */
+  async function commandIn(directory: string): Promise<string[]> {
+    await mkdir(path(directory), { recursive: true });
+    await writeFile(path(directory, 'paxosd'), '');
     const { argv, env } = process;
     const before = { script: argv[1] ?? '', path: env['PATH'] };
-    argv[1] = path(folder, 'paxosd');
-    env['PATH'] = `${path(folder)}:${before.path ?? ''}`;
+    argv[1] = path(directory, 'paxosd');
+    env['PATH'] = `${path(directory)}:${before.path ?? ''}`;
     try {
       return ownCommand();
     } finally {
@@ -161,28 +161,31 @@ describe('the command as it can be typed', () => {
     }
   }
 
-  it('is its name where it is installed', async () => {
-    expect(await typed('bin')).to.deep.equal(['paxosd']);
+  it('is "paxosd" when it is installed on PATH', async () => {
+    expect(await commandIn('bin')).to.deep.equal(['paxosd']);
   });
 
-  it('is npx in a checkout', async () => {
-    expect(await typed(join('_npx', '4366651c', 'node_modules', '.bin'))).to.deep.equal(['npx', 'paxosd']);
+  it('is "npx paxosd" when it runs from the npx cache', async () => {
+    expect(await commandIn(join('_npx', '4366651c', 'node_modules', '.bin'))).to.deep.equal([
+      'npx',
+      'paxosd',
+    ]);
   });
 
-  it('is its path where npx has found it, which a terminal does not search', async () => {
-    const folder = join('node_modules', '.bin');
-    expect(await typed(folder)).to.deep.equal([path(folder, 'paxosd')]);
+  it("is the full path when it is in node_modules/.bin, which is not on the user's PATH", async () => {
+    const directory = join('node_modules', '.bin');
+    expect(await commandIn(directory)).to.deep.equal([path(directory, 'paxosd')]);
   });
 });
 
-describe('words of the cluster command', () => {
-  it('quote what a shell would take apart', async () => {
-    const words = ['a b', "it's", '$HOME', '', '*', 'plain-1:2/3.4', 'ü', '"'];
-    const { stdout } = await runToEnd(['sh', '-c', `printf '%s\\n' ${commandLine(words)}`]);
-    expect(stdout.split('\n').slice(0, -1)).to.deep.equal(words);
+describe('output of the cluster command', () => {
+  it('quotes shell metacharacters in arguments', async () => {
+    const args = ['a b', "it's", '$HOME', '', '*', 'plain-1:2/3.4', 'ü', '"'];
+    const { stdout } = await runToEnd(['sh', '-c', `printf '%s\\n' ${commandLine(args)}`]);
+    expect(stdout.split('\n').slice(0, -1)).to.deep.equal(args);
   });
 
-  it('say how a node ended', () => {
+  it('describes each kind of node exit', () => {
     const end = { code: null, signal: null, had_started: true, uptime_ms: 1, pid: 1 };
     expect(describeExit({ ...end, signal: 'SIGKILL' })).to.equal('was killed by SIGKILL');
     expect(describeExit({ ...end, code: 0 })).to.equal('stopped');
@@ -193,11 +196,11 @@ describe('words of the cluster command', () => {
     );
   });
 
-  it('give the command that starts a node by hand', () => {
+  it('includes the command that starts a node manually', () => {
     expect(manualStartCommand(['--app', 'python3 kvapp.py'])).to.match(/ start --app 'python3 kvapp\.py'$/);
   });
 
-  it('say what to type with real numbers: kvclient for a key-value application, nc for others', () => {
+  it('suggests kvclient for a key-value application and nc otherwise, with the actual ports and pid', () => {
     const plans = planNodes({ nodes: 3, basePort: 7001, dataDir: 'data' });
     const leader = { address: '127.0.0.1:7002', pid: 42 };
     for (const app of ['kvapp', './kvapp', 'python3 clients/python/kvapp.py', '/opt/kvapp --x']) {
@@ -212,7 +215,7 @@ describe('words of the cluster command', () => {
     expect(nextSteps(plans.slice(0, 1), leader).join('\n')).not.to.include('kill');
   });
 
-  it('say where a kept program is, and nothing of values for the log', () => {
+  it('lists the proxy addresses of a replicated program and does not suggest nc', () => {
     const plans = planNodes({ nodes: 3, basePort: 7001, dataDir: 'data' });
     const fronts = ['127.0.0.1:8090', '127.0.0.1:8091', '127.0.0.1:8092'];
     const text = nextSteps(plans, { address: '127.0.0.1:7002', pid: 42 }, { fronts }).join('\n');

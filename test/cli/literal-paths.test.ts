@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { createProgram } from '../../src/cli/program.js';
 import { OptionError } from '../../src/index.js';
 import { paxosd, runToEnd } from '../support/process.js';
-import { useWorkshop } from './support.js';
+import { useSandbox } from './support.js';
 
 /** Parses a command line without running the command, and returns the error message, if any. */
 function refusal(...words: string[]): Promise<string | undefined> {
@@ -20,7 +20,7 @@ function refusal(...words: string[]): Promise<string | undefined> {
 }
 
 describe('a path that was not meant literally', () => {
-  const { path } = useWorkshop();
+  const { path } = useSandbox();
   const backupTo = (value: string): Promise<string | undefined> =>
     refusal('start', '--data-dir', 'a', '--backup-to', value);
 

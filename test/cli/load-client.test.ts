@@ -3,8 +3,8 @@ import { LoadClient } from '../../tools/load/client.js';
 import { putTemplate } from '../../tools/load/lines.js';
 import { FakeNode } from '../clients/fake-node.js';
 
-describe('a client of a load', () => {
-  it('goes on in a new session when others have pushed out its own', async () => {
+describe('a load generator client', () => {
+  it('opens a new session when its session has expired', async () => {
     const node = await FakeNode.start();
     const refused: string[] = [];
     const client = new LoadClient({
@@ -23,11 +23,11 @@ describe('a client of a load', () => {
     try {
       client.start();
       const first = await node.accept();
-      expect(await first.hear()).to.deep.equal({ type: 11 });
-      first.say({ type: 10, request: { id: 65_537, no: 1 } });
-      expect(await first.hear()).to.deep.include({ type: 7 });
-      first.say({ type: 16, request: { id: 65_537, no: 1 }, error: 'session-expired: forgotten' });
-      expect(await (await node.accept()).hear()).to.deep.equal({ type: 11 });
+      expect(await first.receive()).to.deep.equal({ type: 11 });
+      first.send({ type: 10, request: { id: 65_537, no: 1 } });
+      expect(await first.receive()).to.deep.include({ type: 7 });
+      first.send({ type: 16, request: { id: 65_537, no: 1 }, error: 'session-expired: forgotten' });
+      expect(await (await node.accept()).receive()).to.deep.equal({ type: 11 });
       expect(refused).to.deep.equal(['session-expired']);
     } finally {
       client.close();

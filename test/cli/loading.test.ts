@@ -1,9 +1,9 @@
 import { writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import { freePorts } from '../support/cluster-ports.js';
-import { run, runWith, useWorkshop } from './support.js';
+import { run, runWith, useSandbox } from './support.js';
 
-/** Says at the end which packages the process has loaded, of those that are loaded by `require`, or turned into it. */
+/** Prints at exit the packages in the CommonJS module cache. */
 const PROBE = `process.on('exit', () => {
   const packages = Object.keys(require.cache).map((file) => /.*node_modules\\/((?:@[^/]+\\/)?[^/]+)/.exec(file)?.[1]);
   require('node:fs').writeSync(2, 'loaded: ' + [...new Set(packages)].join(' ') + '\\n');
@@ -13,9 +13,9 @@ function loaded(stderr: string): string[] {
   return /^loaded: (.*)$/m.exec(stderr)?.[1]?.split(' ') ?? [];
 }
 
-describe('what a command loads', function () {
+describe('package loading', function () {
   this.timeout(60_000);
-  const { path, launch } = useWorkshop();
+  const { path, launch } = useSandbox();
   let env: NodeJS.ProcessEnv;
 
   beforeEach(async () => {
@@ -23,13 +23,13 @@ describe('what a command loads', function () {
     env = { NODE_OPTIONS: `--require=${path('probe.cjs')}` };
   });
 
-  it('is little where it is only asked for its version', async () => {
+  it('omits ajv, pino-pretty and cli-progress for --version', async () => {
     const packages = loaded((await runWith(env, '--version')).stderr);
     expect(packages).to.include('commander');
     for (const name of ['ajv', 'pino-pretty', 'cli-progress']) expect(packages).not.to.include(name);
   });
 
-  it('leaves out what compiles schemas on a node that has read messages', async () => {
+  it('omits ajv in a node that has decoded messages', async () => {
     const [port = 0] = await freePorts(1);
     await run('init', '--listen', `127.0.0.1:${port}`, '--data-dir', path('node'));
     const node = launch(['start', '--data-dir', path('node'), '--log-format', 'json'], env);

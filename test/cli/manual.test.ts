@@ -17,28 +17,28 @@ const COMMANDS = 'docs/reference/commands.md';
 const KVCLIENT = 'dist/clients/typescript/kvclient.js';
 
 describe('the manual page', () => {
-  itWith('man')('has every command and flag, and nothing that man warns of', async () => {
+  itWith('man')('lists every command and flag, and renders without warnings', async () => {
     const env = { ...process.env, MANWIDTH: '200', LC_ALL: 'C.UTF-8' };
     const { stdout, stderr } = await run('man', ['--warnings', '--local-file', PAGE], { env });
     expect(stderr).to.equal('');
-    const words = stdout.replaceAll(/\s+/g, ' ');
+    const text = stdout.replaceAll(/\s+/g, ' ');
     const commands = allOf(outlineOf(createProgram())).filter(({ path }) => path.at(-1) !== 'help');
     expect(commands.length).to.be.above(20);
     for (const { usage, flags } of commands.slice(1)) {
-      expect(words).to.include(usage);
+      expect(text).to.include(usage);
       for (const { names, value } of flags)
-        expect(words).to.include([names.join(', '), value].join(' ').trimEnd());
+        expect(text).to.include([names.join(', '), value].join(' ').trimEnd());
     }
-    expect(words).to.include('--tiebreaker [url]');
-    // Of the examples too, as they can be pasted.
-    expect(words).to.include('paxosd key new cluster.key once per cluster');
+    expect(text).to.include('--tiebreaker [url]');
+    // The examples are included too, in a form that can be pasted.
+    expect(text).to.include('paxosd key new cluster.key once per cluster');
   });
 
-  itWith('mandoc')('is one that mandoc takes without a warning', async () => {
+  itWith('mandoc')('passes the mandoc lint without warnings', async () => {
     const { stdout } = await run('mandoc', ['-T', 'lint', '-W', 'warning', PAGE]).catch(
       (error: unknown) => error as { stdout: string },
     );
-    // The page of a release is the same whenever it is built.
+    // The page has no date, so that builds are reproducible.
     const warnings = stdout.split('\n').filter((line) => line !== '' && !line.includes('missing date'));
     expect(warnings).to.deep.equal([]);
   });
@@ -54,7 +54,7 @@ describe(COMMANDS, () => {
       .and.include('| `--config <file>` |');
   });
 
-  it('says what the commands say', async () => {
+  it('matches the help of the commands', async () => {
     const program = createProgram();
     const { stdout: kvclient } = await run(process.execPath, [KVCLIENT, '--help']);
     const page = commandsPage(outlineOf(program), (path) => epilogueOf(program, path), { kvclient });

@@ -2,11 +2,13 @@ import { expect } from 'chai';
 import { membersText } from '../../src/cli/terminal/members-table.js';
 import type { MemberList, MemberStatus } from '../../src/cluster/members/member-list.js';
 
-/** What is said below the table of a cluster whose members run these versions; undefined: one that says none. */
-function below(versions: readonly (string | undefined)[], silent?: number): string[] {
+/**
+ * Returns the notes below the table for members with these application versions (undefined if not reported).
+ */
+function below(versions: readonly (string | undefined)[], unreachable?: number): string[] {
   const members = versions.map((version, i): MemberStatus => {
     const place = { id: i + 1, address: `10.0.0.${i + 1}:7001`, role: 'voter' } as const;
-    const presence = silent === i + 1 ? 'silent' : 'here';
+    const presence = unreachable === i + 1 ? 'silent' : 'here';
     const status = { presence, state: 'follows', behind: 0, last_heard_ms_ago: 0, release: '0.3.0' } as const;
     return { ...place, ...status, ...(version !== undefined && { version }) };
   });
@@ -17,8 +19,8 @@ function below(versions: readonly (string | undefined)[], silent?: number): stri
   return lines.slice(versions.length + 2, -1);
 }
 
-describe('the list of members', () => {
-  it('says which members run which version of the application, if they differ', () => {
+describe('the members table', () => {
+  it('lists the application version of each member if they differ', () => {
     expect(below(['3f2a91c0', '3f2a91c0', '77ab03c1'])).to.deep.equal([
       'Members 1 and 2 run version 3f2a91c0 of the application and member 3 runs 77ab03c1. ' +
         'If these are the same program, start their nodes with the same --app-version.',
@@ -30,7 +32,7 @@ describe('the list of members', () => {
     expect(below(['a', 'a', '\u001b[2J'])[0]).to.include('runs \\u{1b}[2J.');
   });
 
-  it('stays narrow where a member says much of itself', () => {
+  it('moves a long member state below the table', () => {
     const state = 'follows; its application crashes repeatedly at entry 7: it exited with code 1';
     const member = { id: 2, address: '10.0.0.2:7001', role: 'voter', presence: 'here', state } as const;
     const list = { self: 1, leader: 1, answering: 1, may_fail: 0, change: null, waits_for: null };
@@ -46,14 +48,14 @@ describe('the list of members', () => {
     ]);
   });
 
-  it('says nothing of versions where all agree that say one, or none does', () => {
+  it('omits the version note if all reported versions are equal or none is reported', () => {
     for (const versions of [
       ['a', 'a', 'a'],
       [undefined, undefined, undefined],
       ['a', undefined, 'a'],
     ])
       expect(below(versions), String(versions)).to.deep.equal([]);
-    // What it ran before it fell silent says nothing about today.
+    // The last version that an unreachable member reported may be stale.
     expect(below(['a', 'a', 'b'], 3)).to.deep.equal([]);
   });
 });

@@ -4,13 +4,13 @@ import { expect } from 'chai';
 import { checkPlatform } from '../../src/cli/platform.js';
 import { PROJECT, runToEnd } from '../support/process.js';
 import { freePorts } from '../support/cluster-ports.js';
-import { run, runWith, useWorkshop } from './support.js';
+import { run, runWith, useSandbox } from './support.js';
 
-describe('platforms', function () {
+describe('the platform check', function () {
   this.timeout(60_000);
-  const { path, launch } = useWorkshop();
+  const { path, launch } = useSandbox();
 
-  it('are taken if everything is there that is needed, and refused in one line otherwise', async () => {
+  it('accepts supported Node.js versions and rejects others with a one-line error', async () => {
     for (const version of ['20.19.0', '20.20.2', '22.12.0', '23.0.0', '24.1.0', '26.0.0'])
       expect(checkPlatform(version), version).to.equal(undefined);
     for (const version of ['18.20.8', '20.18.3', '21.7.3', '22.0.0', '22.11.0'])
@@ -21,11 +21,11 @@ describe('platforms', function () {
     expect(engines).to.eql({ node: '^20.19 || >=22.12' });
   });
 
-  it('may have the C library of Alpine, for which the lock has no part of its own', async () => {
-    const pretence = `const fs = require('node:fs');
+  it('allows Alpine Linux, where the data directory lock works too', async () => {
+    const mock = `const fs = require('node:fs');
       const { existsSync } = fs;
       fs.existsSync = (path) => path === '/etc/alpine-release' || existsSync(path);`;
-    await writeFile(path('alpine.cjs'), pretence);
+    await writeFile(path('alpine.cjs'), mock);
     const env = { NODE_OPTIONS: `--require=${path('alpine.cjs')}` };
     const [port = 0] = await freePorts(1);
     await run('init', '--listen', `127.0.0.1:${port}`, '--data-dir', path('a'));
@@ -35,7 +35,7 @@ describe('platforms', function () {
     expect(second.stderr).to.include('is in use by process');
   });
 
-  it('are refused in one line where nodes do not run, and not for other commands', async () => {
+  it('rejects start on a system other than Linux, but allows init', async () => {
     await writeFile(path('mac.cjs'), "Object.defineProperty(process, 'platform', { value: 'darwin' });");
     const env = { NODE_OPTIONS: `--require=${path('mac.cjs')}` };
     expect((await runWith(env, 'init', '--listen', '127.0.0.1:7001', '--data-dir', path('a'))).code).to.equal(
@@ -46,8 +46,8 @@ describe('platforms', function () {
     expect(stderr).to.match(/^paxosd: Nodes run on Linux, and this is darwin\. [^\n]*\n$/);
   });
 
-  it('hand on words that are no text, which are refused', async () => {
-    // The shell makes the byte; the platform here would make UTF-8 of it.
+  it('rejects an argument that is not valid UTF-8', async () => {
+    // The shell produces the invalid byte, because Node.js would encode it as UTF-8.
     const script = `exec "$0" "$1" init --listen 127.0.0.1:7001 --data-dir "$2/$(printf 'caf\\351')"`;
     const outcome = await runToEnd([
       'sh',
@@ -59,23 +59,23 @@ describe('platforms', function () {
     ]);
     expect(outcome.code).to.equal(2);
     expect(outcome.stderr).to.match(/^paxosd: "[^"]*\/café" on the command line is not UTF-8[^\n]*\n$/);
-    const whole = await run('journal', path('\uFFFD'));
-    expect(whole.stderr, 'the sign itself is text').to.include('\uFFFD').and.not.include('UTF-8');
+    const valid = await run('journal', path('\uFFFD'));
+    expect(valid.stderr, 'a literal U+FFFD is valid').to.include('\uFFFD').and.not.include('UTF-8');
   });
 });
 
 describe('a build from the sources without a compiler', () => {
-  const { path } = useWorkshop();
+  const { path } = useSandbox();
 
-  /** Runs what npm runs after an install, with an npm that notes what it was asked for. */
-  async function build(status = 0): Promise<{ code: number | null; stderr: string; asked: string[] }> {
-    await writeFile(path('asked'), '');
-    await writeFile(path('npm'), `#!/bin/sh\necho "$@" >> asked\nexit ${status}\n`, { mode: 0o755 });
+  /** Runs the post-install build with a mock npm that records its arguments. */
+  async function build(status = 0): Promise<{ code: number | null; stderr: string; calls: string[] }> {
+    await writeFile(path('calls'), '');
+    await writeFile(path('npm'), `#!/bin/sh\necho "$@" >> calls\nexit ${status}\n`, { mode: 0o755 });
     const PATH = `${path()}:${process.env['PATH'] ?? ''}`;
     const env = { PATH, npm_command: 'ci', npm_lifecycle_event: 'postprepare' };
     const outcome = await runToEnd([process.execPath, 'scripts/build.js'], { cwd: path(), env });
-    const asked = (await readFile(path('asked'), 'utf8')).split('\n').slice(0, -1);
-    return { ...outcome, asked };
+    const calls = (await readFile(path('calls'), 'utf8')).split('\n').slice(0, -1);
+    return { ...outcome, calls };
   }
 
   beforeEach(async () => {
@@ -89,13 +89,13 @@ describe('a build from the sources without a compiler', () => {
       'scripts/make-pages.js',
     ])
       await copyFile(`${PROJECT}${file}`, path(file));
-    // Made of the commands, which nobody has built here.
+    // The real script needs the built commands, which the mock does not produce.
     await writeFile(
       path('scripts/make-manual.js'),
       `import fs from 'node:fs'; fs.writeFileSync('dist/paxosd.1', '');`,
     );
     await mkdir(path('node_modules'));
-    for (const folder of [
+    for (const directory of [
       'schema',
       'src',
       'tools',
@@ -105,7 +105,7 @@ describe('a build from the sources without a compiler', () => {
       'tsconfig.json',
       'node_modules/ajv',
     ])
-      await symlink(`${PROJECT}${folder}`, path(folder));
+      await symlink(`${PROJECT}${directory}`, path(directory));
     const bins = Object.values(binsOf(await readFile(path('package.json'), 'utf8')));
     for (const file of [...bins, 'dist/main.js', 'dist/native/LICENSE.txt', 'dist/pages/lab.html']) {
       await mkdir(path(file, '..'), { recursive: true });
@@ -113,10 +113,10 @@ describe('a build from the sources without a compiler', () => {
     }
   });
 
-  it('fetches the one of the lock file for this once', async () => {
-    const { code, stderr, asked } = await build();
+  it('temporarily fetches the tool versions in the lock file', async () => {
+    const { code, stderr, calls } = await build();
     expect({ code, stderr }).to.eql({ code: 0, stderr: '' });
-    const [files, native, ...scripts] = asked;
+    const [files, native, ...scripts] = calls;
     expect(native).to.match(
       /^exec --yes --package=esbuild@\S+ --package=koffi@\S+ -- sh -c NODE_PATH=.* npm run --silent native$/,
     );
@@ -131,16 +131,16 @@ describe('a build from the sources without a compiler', () => {
     expect(await readFile(path('dist/paxosd.1'), 'utf8')).to.equal('');
   });
 
-  it('builds nothing again but what is made of something that has changed, or is gone', async () => {
+  it('repeats only the steps whose inputs changed or whose output is missing', async () => {
     await build();
-    expect((await build()).asked).to.deep.equal([]);
+    expect((await build()).calls).to.deep.equal([]);
     await appendFile(path('scripts/make-pages.js'), '// Other pages.\n');
-    expect((await build()).asked.join()).to.match(/^exec [^,]* pages$/);
+    expect((await build()).calls.join()).to.match(/^exec [^,]* pages$/);
     await rm(path('dist/main.js'));
-    expect((await build()).asked.join()).to.match(/^exec [^,]* bundle$/);
+    expect((await build()).calls.join()).to.match(/^exec [^,]* bundle$/);
   });
 
-  it('does not fail an install where there is none to be had, and says so', async () => {
+  it('warns without failing the install if no compiler can be fetched', async () => {
     const { code, stderr } = await build(1);
     expect(code).to.equal(0);
     expect(stderr).to.match(/^paxosd: the build failed because no compiler is available\. [^\n]*\n$/);

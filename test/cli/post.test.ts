@@ -9,14 +9,14 @@ import { authorityCertificate, nodeCertificate } from '../../src/keys/certificat
 import { joinWords } from '../../src/process/shell-words.js';
 import { newKey } from '../keys/support.js';
 import { paxosd, runToEnd } from '../support/process.js';
-import { run, runWith, useWorkshop, type Outcome } from './support.js';
+import { run, runWith, useSandbox, type Outcome } from './support.js';
 
 describe('paxosd post', () => {
-  const { path } = useWorkshop();
+  const { path } = useSandbox();
   let server: Server;
   let url: string;
 
-  /** Tells what it got, under the status that the path names. */
+  /** The server echoes the request, with the status code given in the path. */
   before(async () => {
     server = createServer((request, response) => {
       void text(request).then((body) => {
@@ -30,12 +30,12 @@ describe('paxosd post', () => {
 
   after(() => server.close());
 
-  function send(value: string, ...words: string[]): Promise<Outcome> {
-    const line = `printf %s ${joinWords([value])} | ${joinWords(paxosd('post', ...words))}`;
+  function send(value: string, ...args: string[]): Promise<Outcome> {
+    const line = `printf %s ${joinWords([value])} | ${joinWords(paxosd('post', ...args))}`;
     return runToEnd(['sh', '-c', line], { env: { PAXOS_CALL: '5.2.3af4868b88fae430' } });
   }
 
-  it('sends standard input, prints the answer, and tells by its code what came of it', async () => {
+  it('posts standard input, prints the response and maps the status to an exit code', async () => {
     await writeFile(path('pay.headers'), 'Authorization: ann\n');
     const [done, refused, again] = await Promise.all([
       send('17', `${url}/201`, '--headers', path('pay.headers')),
@@ -48,7 +48,7 @@ describe('paxosd post', () => {
     expect(again).to.include({ code: 1, stdout: '', stderr: 'paxosd: 503 Service Unavailable\n' });
   });
 
-  it('goes only where somebody known vouches for the server, whatever the environment says', async () => {
+  it('verifies the server certificate even with NODE_TLS_REJECT_UNAUTHORIZED=0', async () => {
     const key = newKey();
     const secure = createTlsServer(nodeCertificate(key, ['127.0.0.1'], Date.now()), (_, response) =>
       response.end(),
@@ -56,16 +56,18 @@ describe('paxosd post', () => {
     await once(secure, 'listening');
     const to = `https://127.0.0.1:${(secure.address() as AddressInfo).port}/`;
     await writeFile(path('authority.pem'), authorityCertificate(key));
-    const [blind, known] = await Promise.all([
+    const [untrusted, trusted] = await Promise.all([
       runWith({ NODE_TLS_REJECT_UNAUTHORIZED: '0' }, 'post', to),
       runWith({ NODE_EXTRA_CA_CERTS: path('authority.pem') }, 'post', to),
     ]);
-    expect(blind.stderr).to.match(/^paxosd: .*certificate.*NODE_EXTRA_CA_CERTS to its certificate file$/m);
-    expect([blind.code, known.code]).to.eql([1, 0]);
+    expect(untrusted.stderr).to.match(
+      /^paxosd: .*certificate.*NODE_EXTRA_CA_CERTS to its certificate file$/m,
+    );
+    expect([untrusted.code, trusted.code]).to.eql([1, 0]);
     secure.close();
   });
 
-  it('says what is wrong with what it is given', async () => {
+  it('rejects an invalid URL and a URL with credentials', async () => {
     const refusals = {
       'pay.example/charges':
         '"pay.example/charges" is not an HTTP or HTTPS URL, such as https://pay.example/charges',

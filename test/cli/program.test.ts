@@ -9,8 +9,8 @@ interface Parsed {
   readonly stderr: string;
 }
 
-/** What the argument library makes of words that reach no action. */
-async function parse(...words: readonly string[]): Promise<Parsed> {
+/** Parses arguments that reach no action, and returns the error and the output. */
+async function parse(...args: readonly string[]): Promise<Parsed> {
   const program = createProgram();
   let stdout = '';
   let stderr = '';
@@ -22,31 +22,31 @@ async function parse(...words: readonly string[]): Promise<Parsed> {
     command.commands.forEach(capture);
   };
   capture(program);
-  const error = await program.parseAsync(words, { from: 'user' }).then(
+  const error = await program.parseAsync(args, { from: 'user' }).then(
     () => undefined,
     (reason: unknown) => reason,
   );
   return { error, stdout, stderr };
 }
 
-async function expectUsage(words: readonly string[], ...parts: readonly string[]): Promise<void> {
-  const { error, stdout, stderr } = await parse(...words);
-  expect(error, words.join(' ')).to.be.instanceOf(CommanderError);
+async function expectUsage(args: readonly string[], ...parts: readonly string[]): Promise<void> {
+  const { error, stdout, stderr } = await parse(...args);
+  expect(error, args.join(' ')).to.be.instanceOf(CommanderError);
   expect((error as CommanderError).exitCode).not.to.equal(0);
   expect(stdout).to.equal('');
   expect(stderr).to.match(/^paxosd: /);
   for (const part of [...parts, 'run "paxosd --help"']) expect(stderr).to.include(part);
 }
 
-async function expectOptionError(words: readonly string[], ...parts: readonly string[]): Promise<void> {
-  const { error } = await parse(...words);
+async function expectOptionError(args: readonly string[], ...parts: readonly string[]): Promise<void> {
+  const { error } = await parse(...args);
   expect(error).to.be.instanceOf(Error);
   expect((error as Error).name).to.equal('OptionError');
   for (const part of parts) expect((error as Error).message).to.include(part);
 }
 
 describe('the command line', () => {
-  it('explains itself, and every command and flag, with examples', async () => {
+  it('has help for every command and flag, with examples', async () => {
     const { stdout } = await parse('--help');
     const names = createProgram().commands.map((command) => command.name());
     expect(names).to.include.members(['init', 'start', 'cluster', 'status', 'done', 'journal']);
@@ -64,11 +64,11 @@ describe('the command line', () => {
     }
   });
 
-  it('tells the version', async () => {
+  it('prints the version', async () => {
     expect((await parse('--version')).stdout).to.equal(`${VERSION}\n`);
   });
 
-  it('refuses commands and flags that it does not know, and names the nearest', async () => {
+  it('rejects an unknown command or flag and suggests the closest one', async () => {
     await expectUsage(['strat'], "unknown command 'strat'", 'Did you mean start?');
     await expectUsage(
       ['start', '--data-dir', 'x', '--htp', 'y'],
@@ -85,7 +85,7 @@ describe('the command line', () => {
     await expectUsage(['journal', 'a', 'b'], 'too many arguments');
   });
 
-  it('refuses commands without what they need', async () => {
+  it('rejects a command without its required arguments', async () => {
     await expectUsage(['init', '--data-dir', 'x'], "'--listen <host:port>' not specified");
     await expectUsage(['start'], "'--data-dir <dir>' not specified");
     await expectUsage(['start', '--data-dir'], 'argument missing');
@@ -94,7 +94,7 @@ describe('the command line', () => {
       await expectUsage([command], 'missing required argument');
   });
 
-  it('refuses numbers that are none, or out of bounds', async () => {
+  it('rejects numbers that are malformed or out of range', async () => {
     const cluster = (nodes: string, port: string) => [
       'cluster',
       '--nodes',

@@ -10,10 +10,10 @@ const transfer = (done: number): Task => {
   return { what: 'gets a snapshot', unit: 'bytes', done: done * MIB, total: 100 * MIB };
 };
 
-/** 30 of 100 MiB after ten seconds; ten were there at its beginning. */
+/** 30 of 100 MiB after ten seconds, starting from 10 MiB. */
 const PROGRESS: Progress = { task: transfer(30), from: 10 * MIB, elapsed_ms: 10_000 };
 
-/** A watch whose clock is played, and what it shows. */
+/** Creates a `ProgressWatch` with a manual clock and records its output. */
 function watch(displayOn: (shown: string[]) => Display) {
   const shown: string[] = [];
   const clock = { ms: 0 };
@@ -31,8 +31,8 @@ const bottomOf = (shown: string[]) => ({
   },
 });
 
-describe('how far a node is with what takes its time', () => {
-  it('is one line that fits, however narrow the terminal is', () => {
+describe('the progress display', () => {
+  it('fits on one line at any terminal width', () => {
     expect(progressLine(PROGRESS, 80)).to.equal(
       `gets a snapshot ${'█'.repeat(10)}${'░'.repeat(24)} 30 MiB of 100 MiB, 35 s left`,
     );
@@ -43,21 +43,21 @@ describe('how far a node is with what takes its time', () => {
       expect(progressLine(PROGRESS, columns).length, `${columns} columns`).to.be.below(columns);
   });
 
-  it('says how long it has taken where nobody can tell how much is done', () => {
+  it('shows the elapsed time if the completed amount is unknown', () => {
     const task: Task = { what: 'has its application load its state', unit: 'bytes', total: 1.5 * 1024 * MIB };
     expect(progressLine({ task, from: 0, elapsed_ms: 150_000 }, 80)).to.equal(
       'has its application load its state: 1.5 GiB, 3 min so far',
     );
   });
 
-  it('is a bar at the bottom of a terminal once it lasts, and goes away', () => {
+  it('shows a bar at the bottom of the terminal after a delay, and clears it at the end', () => {
     const { shown, watch: progress, after } = watch((texts) => barOn(bottomOf(texts), () => 80));
     after(0, transfer(0));
     after(400, transfer(10));
     expect(shown).to.be.empty;
     after(200, transfer(20));
     after(50, transfer(21));
-    expect(shown, 'not more than one can read').to.have.length(1);
+    expect(shown, 'updates are throttled').to.have.length(1);
     expect(shown[0]).to.match(/^gets a snapshot █+░+ 20 MiB of 100 MiB, 3 s left$/);
     after(200, { what: 'gets the log', unit: 'entries', done: 5_000, total: 100_000 });
     expect(shown[1]).to.equal('');
@@ -69,7 +69,7 @@ describe('how far a node is with what takes its time', () => {
     expect(shown.join('')).not.to.match(/\p{Cc}/u);
   });
 
-  it('shows nothing of what is soon over', () => {
+  it('shows nothing for a short task', () => {
     const both: ((shown: string[]) => Display)[] = [
       (shown) => barOn(bottomOf(shown), () => 80),
       (shown) => linesIn((_level, _code, text) => shown.push(text)),
@@ -83,7 +83,7 @@ describe('how far a node is with what takes its time', () => {
     }
   });
 
-  it('is a line of the log when it lasts, every ten seconds, and at its end', () => {
+  it('logs a long task after a delay, every ten seconds and on completion', () => {
     const { shown, after } = watch((texts) =>
       linesIn((_level, code, text) => texts.push(`${code}: ${text}`)),
     );
@@ -98,7 +98,7 @@ describe('how far a node is with what takes its time', () => {
     ]);
   });
 
-  it('has one line for all nodes of a cluster, which makes way for what is said', () => {
+  it('shares one line among the nodes of a cluster and clears it for other output', () => {
     const shown: string[] = [];
     const bar = new ClusterBar(bottomOf(shown), () => 80);
     bar.set('7001', PROGRESS);
@@ -107,8 +107,8 @@ describe('how far a node is with what takes its time', () => {
       /^7001 \| gets a snapshot █+░+ 30 MiB of 100 MiB, 35 s left \(and 1 more\)$/,
     );
     expect(shown.at(-1)!.length).to.be.below(80);
-    bar.aside(() => shown.push('said'));
-    expect(shown.slice(-3, -1)).to.deep.equal(['', 'said']);
+    bar.aside(() => shown.push('output'));
+    expect(shown.slice(-3, -1)).to.deep.equal(['', 'output']);
     bar.set('7001', undefined);
     expect(shown.at(-1)).to.match(/^7002 \| /);
     bar.set('7002', undefined);

@@ -18,9 +18,9 @@ import { expect } from 'chai';
 import { initialise } from '../../src/index.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { paxosd, runToEnd } from '../support/process.js';
-import { run, runWith, useWorkshop, type Outcome } from './support.js';
+import { run, runWith, useSandbox, type Outcome } from './support.js';
 
-/** One line on standard error with every part in it, nothing else there or on standard output. */
+/** Asserts the exit code, empty standard output, and one line on standard error that contains every part. */
 function expectRefusal(outcome: Outcome, code: number, ...parts: readonly string[]): void {
   const { stdout, stderr } = outcome;
   expect(outcome.code, stderr).to.equal(code);
@@ -30,11 +30,11 @@ function expectRefusal(outcome: Outcome, code: number, ...parts: readonly string
   for (const part of parts) expect(stderr).to.include(part);
 }
 
-describe('paxosd refuses what was typed', function () {
+describe('paxosd rejects', function () {
   this.timeout(60_000);
-  const { path } = useWorkshop();
+  const { path } = useSandbox();
 
-  it('commands and flags that it does not know, with a hint in further lines', async () => {
+  it('unknown commands and invalid flags, with a suggestion', async () => {
     const outcome = await run('strat');
     expect(outcome.code).to.equal(2);
     expect(outcome.stdout).to.equal('');
@@ -43,12 +43,12 @@ describe('paxosd refuses what was typed', function () {
     expect((await run()).code).to.equal(2);
   });
 
-  it('ports of a cluster past the last one', async () => {
-    const words = ['cluster', '--nodes', '3', '--base-port', '65535', '--data-dir', path('c')];
-    expectRefusal(await run(...words), 2, '--base-port: 3 ports starting at 65535 exceed 65535');
+  it('cluster ports above 65535', async () => {
+    const args = ['cluster', '--nodes', '3', '--base-port', '65535', '--data-dir', path('c')];
+    expectRefusal(await run(...args), 2, '--base-port: 3 ports starting at 65535 exceed 65535');
   });
 
-  it('backups and directories that are not there, with no word about votes', async () => {
+  it('a missing backup or data directory, with the remedy', async () => {
     const flags = ['--listen', '127.0.0.1:7001', '--data-dir', path('x')];
     expectRefusal(
       await run('restore', path('nope'), ...flags),
@@ -61,14 +61,14 @@ describe('paxosd refuses what was typed', function () {
     expectRefusal(await run('recover', path(), ...flags), 1, 'is not a data directory; pass the --data-dir');
   });
 
-  it('a level of logging that there is not', async () => {
+  it('an unknown log level', async () => {
     const outcome = await runWith({ LOG_LEVEL: 'loud' }, 'start', '--data-dir', path('x'));
     expectRefusal(outcome, 2, 'LOG_LEVEL: "loud" is not a log level', 'trace, debug, info');
-    const words = ['cluster', '--nodes', '1', '--base-port', '7001', '--data-dir', path('x')];
-    expectRefusal(await runWith({ LOG_LEVEL: 'loud' }, ...words), 2, 'LOG_LEVEL: "loud" is not a log level');
+    const args = ['cluster', '--nodes', '1', '--base-port', '7001', '--data-dir', path('x')];
+    expectRefusal(await runWith({ LOG_LEVEL: 'loud' }, ...args), 2, 'LOG_LEVEL: "loud" is not a log level');
   });
 
-  it('addresses that are not HOST:PORT, or where nobody is reached', async () => {
+  it('addresses that are not HOST:PORT or that other nodes cannot connect to', async () => {
     const init = (listen: string, ...peers: string[]) =>
       run('init', '--listen', listen, ...peers, '--data-dir', path('x'));
     const good = '127.0.0.1:7001';
@@ -88,7 +88,7 @@ describe('paxosd refuses what was typed', function () {
     expectRefusal(start, 2, '--http: "8001" is not HOST:PORT');
   });
 
-  it('peers that hold the node itself, or one twice, or too many, or that it could not reach', async () => {
+  it('a peer list with the node itself, a duplicate, too many peers or an unreachable peer', async () => {
     const init = (peers: string) =>
       run('init', '--listen', '127.0.0.1:7001', '--peers', peers, '--data-dir', path('x'));
     const many = Array.from({ length: 31 }, (_, i) => `127.0.0.1:${8001 + i}`).join(',');
@@ -102,7 +102,7 @@ describe('paxosd refuses what was typed', function () {
     expectRefusal(await init('10.0.0.1:7001'), 2, 'loopback');
   });
 
-  it('timers with which no leader could last', async () => {
+  it('a leader timeout that does not exceed the heartbeat interval', async () => {
     const self = { address: LOOPBACK, port: '7001' };
     await initialise(path('a'), { self, agents: [self], segment_bytes: 64 * 1024 });
     const outcome = await run('start', '--data-dir', path('a'), '--heartbeat-ms', '400');
@@ -112,7 +112,7 @@ describe('paxosd refuses what was typed', function () {
 
 describe('paxosd start refuses', function () {
   this.timeout(60_000);
-  const { path, launch } = useWorkshop();
+  const { path, launch } = useSandbox();
   let port = 0;
   const start = (...flags: string[]) => run('start', '--data-dir', path('a'), ...flags);
 
@@ -122,7 +122,7 @@ describe('paxosd start refuses', function () {
     await initialise(path('a'), { self, agents: [self], segment_bytes: 64 * 1024 });
   });
 
-  it('a data directory that is not there, or was never initialised', async () => {
+  it('a data directory that is missing or was never initialised', async () => {
     const absent = await run('start', '--data-dir', path('b'));
     expectRefusal(absent, 1, `${path('b')} doesn't exist`, 'paxosd init');
     await mkdir(path('b'));
@@ -152,7 +152,7 @@ describe('paxosd start refuses', function () {
     );
   });
 
-  it('an identity that was damaged, or edited into another cluster', async () => {
+  it('an identity file that was edited or emptied', async () => {
     const file = path('a', 'identity.json');
     const text = await readFile(file, 'utf8');
     await writeFile(file, text.replaceAll(String(port), '1'));
@@ -161,28 +161,28 @@ describe('paxosd start refuses', function () {
     expectRefusal(await start(), 1, `${file} is damaged`);
   });
 
-  it('a journal that is gone, emptied or damaged, with file and offset', async () => {
+  it('a journal that is missing, empty or corrupt, and names the file and offset', async () => {
     const [segment = ''] = await segmentsOf(path('a'));
     const file = path('a', 'journal', segment);
-    const whole = await readFile(file);
+    const original = await readFile(file);
     const handle = await open(file, 'r+');
     await handle.write(Buffer.from('!'), 0, 1, 3);
     await handle.close();
     expectRefusal(await start(), 1, file, 'offset 0');
-    await writeFile(file, whole);
+    await writeFile(file, original);
     await truncate(file);
     expectRefusal(await start(), 1, file);
     await rm(path('a', 'journal'), { recursive: true });
     expectRefusal(await start(), 1, path('a', 'journal'), 'backup');
   });
 
-  it('a data directory that another process has, by its number', async () => {
+  it('a data directory that is in use, and names the process', async () => {
     const first = launch(['start', '--data-dir', path('a')]);
     await first.logged('started');
     expectRefusal(await start(), 1, `${path('a')} is in use by process ${first.pid}`, 'stop the other one');
   });
 
-  it('a port that is taken, over TCP and over UDP', async () => {
+  it('a TCP or UDP port that is in use', async () => {
     const server = createServer().listen(port, LOOPBACK);
     await once(server, 'listening');
     const tcp = await start();
@@ -195,18 +195,18 @@ describe('paxosd start refuses', function () {
     expectRefusal(udp, 1, `UDP 127.0.0.1:${port}`, 'EADDRINUSE', 'free the port');
   });
 
-  it('a port for status that is taken', async () => {
+  it('an HTTP port that is in use', async () => {
     const server = createServer().listen(0, LOOPBACK);
     await once(server, 'listening');
     const address = server.address();
     const http = typeof address === 'object' ? `127.0.0.1:${address?.port ?? 0}` : '';
     const outcome = await start('--http', http);
     server.close();
-    expect(outcome.code, 'trying again may help').to.equal(1);
+    expect(outcome.code, 'the error is retryable').to.equal(1);
     expect(outcome.stderr).to.include(`paxosd: --http: cannot listen on ${http}`).and.include('EADDRINUSE');
   });
 
-  it('an application that is not there or cannot be run', async () => {
+  it('an --app or --run command that is missing, not executable or invalid', async () => {
     expectRefusal(
       await start('--app', 'no-such-app'),
       2,
@@ -242,7 +242,7 @@ describe('paxosd start refuses', function () {
     );
   });
 
-  it('to make a member of a directory that holds anything', async () => {
+  it('to initialise a directory that is not empty', async () => {
     const init = (directory: string) => run('init', '--listen', '127.0.0.1:7001', '--data-dir', directory);
     expectRefusal(await init(path('a')), 1, `${path('a')} is not empty`, 'paxosd start');
     await mkdir(path('b'));
@@ -251,7 +251,7 @@ describe('paxosd start refuses', function () {
     expectRefusal(await init(path('b', 'notes.txt')), 1, 'is not a directory');
   });
 
-  it('says where in the program only with LOG_LEVEL=debug', async () => {
+  it('with a stack trace if LOG_LEVEL is debug', async () => {
     const { stderr } = await runWith({ LOG_LEVEL: 'debug' }, 'start', '--data-dir', path('absent'));
     expect(stderr)
       .to.match(/^paxosd: JournalError: .*doesn't exist/m)
@@ -263,18 +263,18 @@ async function segmentsOf(directory: string): Promise<string[]> {
   return (await readdir(join(directory, 'journal'))).sort();
 }
 
-describe('paxosd after a first attempt that failed', function () {
+describe('paxosd on a full disk', function () {
   this.timeout(60_000);
-  const { path } = useWorkshop();
+  const { path } = useSandbox();
 
-  /** Files may have some KiB, as if the disk were full. */
-  const cramped = (...words: string[]): Promise<Outcome> =>
-    runToEnd(['sh', '-c', 'ulimit -f 64; exec "$@"', 'sh', ...paxosd(...words)]);
+  /** Runs a command with a small file size limit, which simulates a full disk. */
+  const runWithSizeLimit = (...args: string[]): Promise<Outcome> =>
+    runToEnd(['sh', '-c', 'ulimit -f 64; exec "$@"', 'sh', ...paxosd(...args)]);
 
-  it('makes a member where nothing is left of it', async () => {
+  it('init removes the partial data directory and succeeds when retried', async () => {
     const init = ['init', '--listen', '127.0.0.1:7001', '--data-dir', path('a')];
     expectRefusal(
-      await cramped(...init),
+      await runWithSizeLimit(...init),
       1,
       `${path('a')} could not be initialised as a data directory: short write`,
       'try again',
@@ -283,10 +283,14 @@ describe('paxosd after a first attempt that failed', function () {
     expect((await run(...init)).code).to.equal(0);
   });
 
-  it('makes a cluster where nothing is left of it', async () => {
+  it('cluster removes the partial data directories', async () => {
     const [port = 0] = await freePorts(1);
     const cluster = ['cluster', '--nodes', '2', '--base-port', `${port}`, '--data-dir', path('c')];
-    expectRefusal(await cramped(...cluster), 1, 'could not be initialised as a data directory: short write');
+    expectRefusal(
+      await runWithSizeLimit(...cluster),
+      1,
+      'could not be initialised as a data directory: short write',
+    );
     expect(await readdir(path())).to.not.include('c');
   });
 });

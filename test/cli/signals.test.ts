@@ -11,7 +11,7 @@ import { isOnPath, paxosd, Program, PROJECT } from '../support/process.js';
 
 const run = promisify(execFile);
 
-/** Replaces a small file, as a node does with its identity and its marks, and then gets the signal of a full limit. */
+/** Returns a program that replaces a file atomically, as a node does, and then receives SIGXFSZ. */
 function program(file: string, first: string): string {
   return `
     import writeFileAtomic from 'write-file-atomic';
@@ -40,31 +40,31 @@ describe('cli: signals', function () {
     );
   }
 
-  it('survive the signal of a file size limit, also after a file was replaced', async () => {
+  it('ignoreFileSizeSignal survives SIGXFSZ after an atomic file replacement', async () => {
     expect((await end('ignoreFileSizeSignal();')).stdout).to.equal('lives\n');
   });
 
-  it('would not, if nobody listened to it', async () => {
+  it('SIGXFSZ kills the process without ignoreFileSizeSignal', async () => {
     const { stdout, signal } = await end('');
     expect({ stdout, signal }).to.eql({ stdout: '', signal: 'SIGXFSZ' });
   });
 
-  it('end a command also where it is process 1', async function () {
+  it('SIGINT terminates a command that runs as process 1', async function () {
     if (process.getuid?.() !== 0 || !isOnPath('unshare')) return this.skip();
-    const silent = createServer().listen(0, '127.0.0.1');
-    await once(silent, 'listening');
-    const { port } = silent.address() as AddressInfo;
+    const unresponsive = createServer().listen(0, '127.0.0.1');
+    await once(unresponsive, 'listening');
+    const { port } = unresponsive.address() as AddressInfo;
     const inside = ['unshare', '--pid', '--fork', '--kill-child', ...paxosd('done', `${port}`)];
     const command = new Program('done', inside);
-    const [socket] = (await once(silent, 'connection')) as [Socket];
+    const [socket] = (await once(unresponsive, 'connection')) as [Socket];
     const children = await readFile(`/proc/${command.pid}/task/${command.pid}/children`, 'latin1');
     process.kill(Number(children), 'SIGINT');
     expect(await command.ended).to.eql({ code: 130, signal: null });
     socket.destroy();
-    silent.close();
+    unresponsive.close();
   });
 
-  it('tell one wish to stop, which may arrive twice, from a second one', () => {
+  it('a second stop signal forces the exit only after 500 ms', () => {
     let now_ms = 0;
     const handlers: ((signal: string) => void)[] = [];
     const seen: string[] = [];
@@ -83,8 +83,8 @@ describe('cli: signals', function () {
     expect(seen).to.eql(['SIGINT', 'force']);
   });
 
-  it('take SIGHUP for the end of the terminal where there was one, and go on elsewhere', () => {
-    const heard = (has_terminal: boolean): string[] => {
+  it('SIGHUP stops a process that has a terminal and is otherwise ignored', () => {
+    const eventsOnHangup = (has_terminal: boolean): string[] => {
       const seen: string[] = [];
       const source = {
         on: (signal: string, handle: (signal: string) => void) => signal === 'SIGHUP' && handle(signal),
@@ -94,7 +94,7 @@ describe('cli: signals', function () {
       ignoreOtherSignals((text) => seen.push(text.slice(0, 15)), source, has_terminal);
       return seen;
     };
-    expect(heard(true)).to.eql(['stops at SIGHUP']);
-    expect(heard(false)).to.eql(['SIGHUP: ignored']);
+    expect(eventsOnHangup(true)).to.eql(['stops at SIGHUP']);
+    expect(eventsOnHangup(false)).to.eql(['SIGHUP: ignored']);
   });
 });

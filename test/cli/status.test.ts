@@ -44,7 +44,7 @@ const STATUS: AgentStatus = {
   version: '0.1.0',
 };
 
-describe('tables of status', () => {
+describe('the status tables', () => {
   const follower: AgentStatus = {
     ...STATUS,
     address: '127.0.0.1:7002',
@@ -60,7 +60,7 @@ describe('tables of status', () => {
     app: { state: 'none' },
   };
 
-  it('say below what is wrong, and nothing of nodes of an earlier version', () => {
+  it('list problems below the table, and omit the reason for a node of an earlier release', () => {
     const peer = { ...STATUS.peers[0]!, refused: '127.0.0.1:7002 has a different journal' };
     const [first, second] = statusText([{ ...STATUS, peers: [peer] }, follower])
       .trimEnd()
@@ -72,7 +72,7 @@ describe('tables of status', () => {
     expect(statusText([earlier])).to.not.contain('not ready');
   });
 
-  it('say when the next alarm rings, as the leader knows it', () => {
+  it('show the next alarm as reported by the leader', () => {
     const next_ms = Date.now() + 60_000;
     const alarms = { open: 1, next_ms, late_ms: 0, is_heard: true };
     const text = statusText([
@@ -83,7 +83,7 @@ describe('tables of status', () => {
     expect(text.trimEnd().split('\n').at(-1)).to.equal(`1 alarm, next at ${time} UTC`);
   });
 
-  it('show a kept program as each node sees it', () => {
+  it('show the replicated program as reported by each node', () => {
     const kept = {
       ...{ program: 'notes.py', file: 'notes/data.db', bytes: 1.2 * 2 ** 20, epoch: 2, starts: 1 },
       ...{ ports: ['8090'], problem: null, unkept: [] },
@@ -131,7 +131,7 @@ describe('tables of status', () => {
     expect(statusText([STATUS])).to.not.include('KEPT');
   });
 
-  it('show each node, and how far it is behind what any of them knows', () => {
+  it('show each node and its lag behind the highest known commit index', () => {
     const rows = statusText([STATUS, follower]).split('\n');
     expect(rows[0]!.split(/ {2,}/)).to.include.members(['NODE', 'ROLE', 'BEHIND', 'JOURNAL']);
     expect(rows[1]!.split(/ {2,}/)).to.deep.equal([
@@ -169,42 +169,42 @@ describe('tables of status', () => {
     expect(rows).to.include('127.0.0.1:7002  127.0.0.1:7001  never      -');
   });
 
-  it('let nothing through that a terminal would act upon', () => {
+  it('escape terminal control sequences', () => {
     expect(statusText([{ ...STATUS, address: '\u001b[2Jx' }])).not.to.include('\u001b');
   });
 });
 
-describe('asking for status', () => {
+describe('fetchStatus', () => {
   let servers: Server[] = [];
   afterEach(() => {
     for (const server of servers) server.close();
     servers = [];
   });
 
-  async function ask(listening: Server, timeout_ms = 5_000): Promise<StatusResponse> {
+  async function fetchFrom(listening: Server, timeout_ms = 5_000): Promise<StatusResponse> {
     servers.push(listening.listen(0, '127.0.0.1'));
     await once(listening, 'listening');
     const { port } = listening.address() as AddressInfo;
     return fetchStatus({ address: '127.0.0.1', port: String(port) }, timeout_ms);
   }
 
-  const answering =
+  const respondWith =
     (body: string): RequestListener =>
     (_request, response) =>
       response.end(body);
-  const saying = (text: string): Server =>
+  const serverSending = (text: string): Server =>
     createServer((socket) => {
       socket.on('error', () => undefined).resume();
       socket.end(text);
     });
-  const errorOf = (answer: StatusResponse): string => (answer.ok ? 'none' : answer.error);
+  const errorOf = (response: StatusResponse): string => (response.ok ? 'none' : response.error);
 
-  it('gives what a node says', async () => {
-    const answer = await ask(createHttpServer(answering(JSON.stringify(STATUS))));
-    expect(answer).to.deep.equal({ ok: true, status: STATUS });
+  it('returns the status of a node', async () => {
+    const response = await fetchFrom(createHttpServer(respondWith(JSON.stringify(STATUS))));
+    expect(response).to.deep.equal({ ok: true, status: STATUS });
   });
 
-  it('tells other servers from nodes', async () => {
+  it('rejects the response of a server that is not a node', async () => {
     const bodies = [
       '<html>',
       '[]',
@@ -214,22 +214,24 @@ describe('asking for status', () => {
       'x'.repeat(2 ** 21),
     ];
     for (const body of bodies) {
-      const error = errorOf(await ask(createHttpServer(answering(body))));
+      const error = errorOf(await fetchFrom(createHttpServer(respondWith(body))));
       expect(error, body.slice(0, 20)).to.include('not a paxosd node');
     }
-    expect(errorOf(await ask(saying('SSH-2.0-x\r\n')))).to.include('not a paxosd node');
+    expect(errorOf(await fetchFrom(serverSending('SSH-2.0-x\r\n')))).to.include('not a paxosd node');
   });
 
-  it("knows a node's client port", async () => {
-    expect(errorOf(await ask(saying('{"type":16,"error":"malformed: x"}\n')))).to.include('client port');
+  it("recognizes a node's client port", async () => {
+    expect(errorOf(await fetchFrom(serverSending('{"type":16,"error":"malformed: x"}\n')))).to.include(
+      'client port',
+    );
   });
 
-  it('does not wait for ever, and says so if nobody is there', async () => {
-    const silent = createServer((socket) => socket.on('error', () => undefined).resume());
-    expect(errorOf(await ask(silent, 50))).to.include('no response within 50 ms');
-    const { port } = silent.address() as AddressInfo;
-    silent.close();
-    await once(silent, 'close');
+  it('reports a timeout and a refused connection', async () => {
+    const unresponsive = createServer((socket) => socket.on('error', () => undefined).resume());
+    expect(errorOf(await fetchFrom(unresponsive, 50))).to.include('no response within 50 ms');
+    const { port } = unresponsive.address() as AddressInfo;
+    unresponsive.close();
+    await once(unresponsive, 'close');
     const gone = await fetchStatus({ address: '127.0.0.1', port: String(port) }, 1_000);
     expect(errorOf(gone)).to.include('cannot connect').and.include('ECONNREFUSED');
   });

@@ -10,11 +10,11 @@ import {
 
 const PROGRAM = { run: 'notes', front: [{ listen: { address: '0.0.0.0', port: '8090' }, port: 8000 }] };
 
-function parse(...words: string[]): SupervisionFlags & typeof PROGRAM {
+function parse(...args: string[]): SupervisionFlags & typeof PROGRAM {
   const command = new Command().exitOverride().configureOutput({ writeErr: () => undefined });
   const flags = {
     ...PROGRAM,
-    ...addSupervisionFlags(command).parse(words, { from: 'user' }).opts<SupervisionFlags>(),
+    ...addSupervisionFlags(command).parse(args, { from: 'user' }).opts<SupervisionFlags>(),
   };
   checkSupervisionFlags(flags);
   return flags;
@@ -38,7 +38,7 @@ describe('cli, the supervision flags', () => {
     expect(parse(...supervisionArguments(flags))).to.deep.equal(flags);
   });
 
-  for (const [words, message] of [
+  for (const [args, message] of [
     ['--health-url healthz', /is not a path or URL/],
     ['--health-url https://notes.example.com/up', /on this machine.*Use the path \/up/],
     ['--health-url http://127.0.0.1:8090/', /port 8090 is the proxy.*8000/],
@@ -48,7 +48,7 @@ describe('cli, the supervision flags', () => {
     ['--stop-timeout-ms 30', /from 100/],
     ['--public-url javascript:void(0)', /is not a URL/],
   ] as const)
-    it(`rejects ${words}`, () => expect(() => parse(...words.split(' '))).to.throw(message));
+    it(`rejects ${args}`, () => expect(() => parse(...args.split(' '))).to.throw(message));
 
   it('rejects them without a program', () => {
     expect(() => checkSupervisionFlags({ preStart: 'true' })).to.throw('--pre-start: requires --run');

@@ -3,46 +3,46 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { paxosd, Program, runToEnd, type End } from '../support/process.js';
 
-/** What each suite has started: whatever ends the tests ends that, too. */
+/** The processes of each suite, which are killed when the test process exits. */
 const started: (() => readonly Program[])[] = [];
 
 process.once('exit', () => {
   for (const program of started.flatMap((programs) => programs())) program.signal('SIGKILL');
 });
 
-/** What a command that ended by itself left behind. */
+/** The exit status and output of a command. */
 export type Outcome = End & { readonly stdout: string; readonly stderr: string };
 
-export function run(...words: readonly string[]): Promise<Outcome> {
-  return runToEnd(paxosd(...words));
+export function run(...args: readonly string[]): Promise<Outcome> {
+  return runToEnd(paxosd(...args));
 }
 
-export function runWith(env: NodeJS.ProcessEnv, ...words: readonly string[]): Promise<Outcome> {
-  return runToEnd(paxosd(...words), { env });
+export function runWith(env: NodeJS.ProcessEnv, ...args: readonly string[]): Promise<Outcome> {
+  return runToEnd(paxosd(...args), { env });
 }
 
-/** A folder and processes for each test of a suite; both are gone after it. */
-export function useWorkshop(): {
-  readonly folder: () => string;
+/** Gives each test of a suite a temporary directory and a process launcher, and cleans up after it. */
+export function useSandbox(): {
+  readonly directory: () => string;
   readonly path: (...parts: string[]) => string;
-  readonly launch: (words: readonly string[], env?: NodeJS.ProcessEnv) => Program;
+  readonly launch: (args: readonly string[], env?: NodeJS.ProcessEnv) => Program;
 } {
-  let folder = '';
+  let directory = '';
   let programs: Program[] = [];
   started.push(() => programs);
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-cli-'));
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-cli-'));
   });
   afterEach(async () => {
     await Promise.all(programs.map((program) => program.end('SIGTERM')));
     programs = [];
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
   return {
-    folder: () => folder,
-    path: (...parts) => join(folder, ...parts),
-    launch: (words, env = {}) => {
-      const program = new Program(words.join(' '), paxosd(...words), { env });
+    directory: () => directory,
+    path: (...parts) => join(directory, ...parts),
+    launch: (args, env = {}) => {
+      const program = new Program(args.join(' '), paxosd(...args), { env });
       programs.push(program);
       return program;
     },

@@ -28,8 +28,8 @@ import { formatAddress, JournalError, OptionError, parseAddress, type Address } 
 
 const at = (text: string): Address => parseAddress(text, 'test');
 
-describe('values of the command line', () => {
-  it('reads whole numbers within their bounds, bounds included', () => {
+describe('command-line argument parsing', () => {
+  it('accepts integers within inclusive bounds and rejects anything else', () => {
     const read = wholeNumber(1, 65_535);
     expect(read('1')).to.equal(1);
     expect(read('65535')).to.equal(65_535);
@@ -38,7 +38,7 @@ describe('values of the command line', () => {
     }
   });
 
-  it('reads members by their ids and addresses, and says which command was given something else', () => {
+  it('accepts a member id or address, and names the command in the error', () => {
     expect(memberOf('remove')('3')).to.equal(3);
     expect(memberOf('remove')('7002')).to.deep.equal(at('127.0.0.1:7002'));
     expect(() => memberOf('remove')('10.0.0.5')).to.throw(
@@ -47,7 +47,7 @@ describe('values of the command line', () => {
     );
   });
 
-  it('looks for a node of this machine, at the usual port of each of its addresses', () => {
+  it('defaults to port 7001 on each local address that is not link-local', () => {
     const one = { netmask: '', mac: '', cidr: null, internal: false };
     const found = defaultNodes({
       lo: [{ ...one, address: '127.0.0.1', family: 'IPv4', internal: true }],
@@ -60,10 +60,10 @@ describe('values of the command line', () => {
     expect(found.map(formatAddress)).to.eql(['127.0.0.1:7001', '10.0.0.1:7001', '[fd00::2]:7001']);
   });
 
-  it('writes commands of nodes as they can be typed here', () => {
-    const said = 'run "paxosd remove 4 --ask 10.0.0.1:7001 --as FILE" first';
+  it('rewrites a command suggested by a node with the local credentials flag', () => {
+    const text = 'run "paxosd remove 4 --ask 10.0.0.1:7001 --as FILE" first';
     const typed = (as: string | undefined, env: NodeJS.ProcessEnv): string =>
-      asTyped(said, as, env).replace(/"\S.* remove/, '"… remove');
+      asTyped(text, as, env).replace(/"\S.* remove/, '"… remove');
     expect(typed('my ops.client', {})).to.equal(
       `run "… remove 4 --ask 10.0.0.1:7001 --as 'my ops.client'" first`,
     );
@@ -71,7 +71,7 @@ describe('values of the command line', () => {
     expect(typed(undefined, {})).to.include('--as FILE');
   });
 
-  it('are explained with the defaults that a node has', () => {
+  it('documents the actual defaults of a node in the help', () => {
     const help = addNodeFlags(new Command()).helpInformation().replaceAll(/\s+/g, ' ');
     const { max_connections, max_line_bytes, idle_ms, max_buffered_bytes } = DEFAULT_LISTENER_LIMITS;
     const { heartbeat_ms, leader_timeout_ms, request_timeout_ms } = DEFAULT_TIMES;
@@ -82,13 +82,13 @@ describe('values of the command line', () => {
       max_pending_bytes: MAX_PENDING_BYTES,
     };
     for (const [name, value] of Object.entries(defaults)) {
-      const [, said] =
+      const [, text] =
         new RegExp(`--${name.replaceAll('_', '-')} <\\w+> .*?\\(default: (\\d+)\\)`).exec(help) ?? [];
-      expect(said, name).to.equal(String(value));
+      expect(text, name).to.equal(String(value));
     }
   });
 
-  it('reads lists of addresses and names the flag and the part that is wrong', () => {
+  it('parses an address list, and names the flag and the invalid item in the error', () => {
     const read = addressesOf('--peers');
     expect(read('10.0.0.1:7000, 10.0.0.2:7000').map(formatAddress)).to.deep.equal([
       '10.0.0.1:7000',
@@ -103,7 +103,7 @@ describe('values of the command line', () => {
     }
   });
 
-  it('takes a bare port for one of this machine, and gathers several', () => {
+  it('treats a bare port as a loopback address and accumulates repeated arguments', () => {
     const read = targetOf('status');
     expect(read('10.0.0.1:9', read('8001')).map(formatAddress)).to.deep.equal([
       '127.0.0.1:8001',
@@ -112,7 +112,7 @@ describe('values of the command line', () => {
     expect(() => read('80001')).to.throw(OptionError, 'status: "127.0.0.1:80001"');
   });
 
-  it('takes a name, and an IPv6 address in brackets', () => {
+  it('accepts a host name or a bracketed IPv6 address', () => {
     const read = targetOf('status');
     for (const name of ['db-1.example.org:7001', 'paxos_1:7001', '[2001:db8::1]:7001'])
       expect(formatAddress(read(name)[0]!)).to.equal(name);
@@ -130,7 +130,7 @@ describe('values of the command line', () => {
       expect(() => read(bad), bad).to.throw(OptionError, `status: "${bad}" is not HOST:PORT`);
   });
 
-  it('refuses members that could not reach each other', () => {
+  it('rejects member addresses that could not reach each other', () => {
     expect(reachableMembers(at('10.0.0.2:1'), [at('10.0.0.1:1')]).map(formatAddress)).to.deep.equal([
       '10.0.0.1:1',
       '10.0.0.2:1',
@@ -175,12 +175,12 @@ describe('flags of a node', () => {
     ...'--insecure --allow-remote-done --allow-remote-members'.split(' '),
   ];
 
-  function parse(words: readonly string[]): NodeFlags {
+  function parse(args: readonly string[]): NodeFlags {
     const command = addNodeFlags(new Command('start').exitOverride());
-    return command.parse(words, { from: 'user' }).opts<NodeFlags>();
+    return command.parse(args, { from: 'user' }).opts<NodeFlags>();
   }
 
-  it('reach the agent, each under its own name', () => {
+  it('map to the corresponding agent options', () => {
     expect(agentOptionsFrom(parse(ALL))).to.deep.equal({
       app: 'python3 "k v.py"',
       app_on: 'leader',
@@ -212,7 +212,7 @@ describe('flags of a node', () => {
     expect(ALL).to.include.members(flags);
   });
 
-  it('are handed on to the nodes of a cluster as they were given, and no others', () => {
+  it('are forwarded unchanged to the nodes of a local cluster', () => {
     expect(parse(nodeArguments(parse(ALL)))).to.deep.equal(parse(ALL));
     expect(nodeArguments(parse([]))).to.deep.equal([]);
     expect(agentOptionsFrom(parse([]))).to.deep.equal({ limits: {} });
@@ -220,13 +220,13 @@ describe('flags of a node', () => {
 });
 
 describe('failures', () => {
-  it('are told in one line, with the place in the program only for those who ask', () => {
+  it('are printed in one line, with a stack trace only if LOG_LEVEL is debug', () => {
     const error = new JournalError('missing', 'data is gone');
     expect(describeFailure(error, {})).to.equal('paxosd: data is gone');
     expect(describeFailure(error, { LOG_LEVEL: 'debug' })).to.match(/^paxosd: .*data is gone\n +at /);
   });
 
-  it('have a code that says whether to type something else, to call a person, or to try again', () => {
+  it('have distinct exit codes for usage errors, failures and refusals', () => {
     expect(exitCodeOf(new OptionError('x'))).to.equal(Exit.Usage);
     expect(exitCodeOf(new RangeError('x'))).to.equal(Exit.Usage);
     expect(exitCodeOf(new JournalError('missing', 'x'))).to.equal(Exit.Failed);
@@ -236,8 +236,8 @@ describe('failures', () => {
   });
 });
 
-describe('signals to stop', () => {
-  it('stop properly at first, and at once when the wish is repeated, which is not the same Ctrl-C twice', () => {
+describe('stop signals', () => {
+  it('stop gracefully first and force the exit when repeated, ignoring an immediate duplicate', () => {
     const handlers = new Map<string, (signal: string) => void>();
     const happened: string[] = [];
     let now_ms = 1000;
@@ -258,8 +258,8 @@ describe('signals to stop', () => {
   });
 });
 
-describe('reports of a node to its cluster', () => {
-  it('are taken if they make sense', () => {
+describe('reports from a node to the cluster command', () => {
+  it('are accepted only if well formed', () => {
     expect(asReport({ report: 'started' })).to.deep.equal({ report: 'started' });
     expect(asReport({ report: 'leader', leader: null })).to.deep.equal({ report: 'leader', leader: null });
     expect(asReport({ report: 'leader', leader: 'a:1' })).to.deep.equal({ report: 'leader', leader: 'a:1' });

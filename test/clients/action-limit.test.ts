@@ -23,10 +23,10 @@ async function run(
   });
   try {
     const connection = await node.accept();
-    for (let hellos = 0; hellos < 2; hellos++) await connection.hear();
+    for (let hellos = 0; hellos < 2; hellos++) await connection.receive();
     const lines: string[] = [];
     for (const value of values) {
-      connection.say({ type: 12, request: { id: 1, no: 1 }, entry: 5, value, time_ms: 1000 });
+      connection.send({ type: 12, request: { id: 1, no: 1 }, entry: 5, value, time_ms: 1000 });
       lines.push(await connection.nextLine());
     }
     connection.end();

@@ -10,11 +10,11 @@ import { BUILD_TIMEOUT_MS, buildExample, GO } from './native.js';
 import { RunningProgram } from './programs.js';
 
 /**
- * Programs that users have written for earlier releases. They use the types of the kits in all ways that their language allows, so
- * that another field, or a class in the place of a record, would break them.
+ * Applications written for earlier releases. They use the SDK types in every way that the language allows, so
+ * adding a field or replacing a record with a class would break them.
  */
 
-/** Values without names of fields, comparisons, keys of maps, conversions. */
+/** Uses unkeyed struct literals, comparisons, map keys and conversions. */
 const IN_GO = `
 package main
 
@@ -47,7 +47,7 @@ func main() {
 }
 `;
 
-/** What a record has and a class hasn't: components, which patterns take apart from Java 21 on. */
+/** Uses record components, which a class lacks and which record patterns need from Java 21 on. */
 const IN_JAVA = `
 import java.util.Map;
 import java.util.StringJoiner;
@@ -77,21 +77,21 @@ public class Older {
 }
 `;
 
-interface Kit {
+interface Sdk {
   readonly language: Language;
   /** An application for an earlier release. */
   readonly older: string;
-  /** The lock of the language's own page, which frees itself. */
+  /** The example of an expiring lock from the language's README. */
   readonly lock: string;
-  readonly build: (source: string, folder: string) => [string, ...string[]];
+  readonly build: (source: string, directory: string) => [string, ...string[]];
 }
 
-const KITS: readonly Kit[] = [
+const SDKS: readonly Sdk[] = [
   {
     language: LANGUAGES.find(({ name }) => name === GO.name)!,
     older: IN_GO,
     lock: codeBlocks(readText('clients/go/README.md'), 'go')[2]!,
-    build: (source, folder) => [buildExample(GO, source, folder)],
+    build: (source, directory) => [buildExample(GO, source, directory)],
   },
   {
     language: JAVA,
@@ -101,38 +101,42 @@ const KITS: readonly Kit[] = [
   },
 ];
 
-describe('applications that are told no time, and those that are', () => {
-  for (const { language, older, lock, build } of KITS) {
+describe('compatibility of the application SDK types', () => {
+  for (const { language, older, lock, build } of SDKS) {
     describeLanguage(language, () => {
-      let folder: string;
+      let directory: string;
       let node: FakeNode;
 
       beforeEach(async () => {
-        folder = mkdtempSync(join(tmpdir(), 'paxosd-app-'));
+        directory = mkdtempSync(join(tmpdir(), 'paxosd-app-'));
         node = await FakeNode.start();
       });
       afterEach(async () => {
         await node.stop();
-        rmSync(folder, { recursive: true });
+        rmSync(directory, { recursive: true });
       });
 
-      /** Has the program say its hello, and answer what it is told. */
-      const play = async (source: string, hello: object, talk: [told: object, answer: object][]) => {
-        const command = build(source, folder);
-        const place = ['-paxos_addr=127.0.0.1', `-paxos_port=${node.port}`];
-        const program = new RunningProgram({ ...language, command: () => command }, 'driver', place);
+      /** Builds and runs the application, and checks its ClientApp message and its response to each entry. */
+      const play = async (source: string, hello: object, exchanges: [entry: object, response: object][]) => {
+        const command = build(source, directory);
+        const flags = ['-paxos_addr=127.0.0.1', `-paxos_port=${node.port}`];
+        const program = new RunningProgram({ ...language, command: () => command }, 'driver', flags);
         const connection = await node.accept();
-        expect(await connection.hear()).to.deep.equal({ type: 11 });
-        expect(await connection.hear()).to.deep.equal({ type: 13, ...hello });
-        for (const [told, answer] of talk) {
-          connection.say({ type: 12, request: { id: 1, no: 2 }, ...told });
-          expect(await connection.hear()).to.deep.equal({ type: 14, request: { id: 1, no: 2 }, ...answer });
+        expect(await connection.receive()).to.deep.equal({ type: 11 });
+        expect(await connection.receive()).to.deep.equal({ type: 13, ...hello });
+        for (const [entry, response] of exchanges) {
+          connection.send({ type: 12, request: { id: 1, no: 2 }, ...entry });
+          expect(await connection.receive()).to.deep.equal({
+            type: 14,
+            request: { id: 1, no: 2 },
+            ...response,
+          });
         }
         connection.drop();
         expect(await program.ended()).to.deep.equal({ code: 0, stdout: '', stderr: '' });
       };
 
-      it('one for an earlier release compiles as it is, and runs', async function () {
+      it('an application written for an earlier release compiles and runs unchanged', async function () {
         this.timeout(BUILD_TIMEOUT_MS);
         await play(older, { entry: 3, reads: true }, [
           [
@@ -146,7 +150,7 @@ describe('applications that are told no time, and those that are', () => {
         ]);
       });
 
-      it('the lock of its README.md frees itself', async function () {
+      it('the lock example in the README expires through an alarm', async function () {
         this.timeout(BUILD_TIMEOUT_MS);
         const alarm = [{ value: 'free', at_ms: 11_000 }];
         await play(lock, { later: true }, [

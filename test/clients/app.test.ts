@@ -10,49 +10,50 @@ import {
 } from '../../clients/typescript/app.js';
 import { MAX_LINE_LENGTH } from '../../clients/typescript/messages.js';
 import type { TimedRequest } from '../../clients/typescript/requests.js';
-import { PATIENCE_MS } from './fake-node.js';
+import { STEP_TIMEOUT_MS } from './fake-node.js';
 
 const line = (entry: number, value: string, more = {}): string =>
   `${JSON.stringify({ type: 12, request: { id: 65537, no: entry + 1 }, entry, value, ...more })}\n`;
 
-interface Answer {
+interface AppResponse {
   readonly entry: number;
   readonly value: string;
   readonly later?: readonly object[];
   readonly call?: readonly object[];
 }
 
-/** A node as the application sees it: what it says is up to the test, the answers that it hears are kept. */
+/** A mock node. The test writes to its socket, and it records the application's responses. */
 class Node {
-  readonly answers: Answer[] = [];
+  readonly responses: AppResponse[] = [];
   #rest = '';
 
   constructor(
     readonly socket: Socket,
-    /** How the application ended: undefined, or what it failed with. */
+    /** Resolves when the application exits, with its error or undefined. */
     readonly ended: Promise<unknown>,
   ) {
-    socket.on('error', () => socket.destroy()); // the application may end it with something unread
-    socket.setEncoding('utf8').on('data', (chunk: string) => this.#hear(chunk));
+    socket.on('error', () => socket.destroy()); // The application may close with unread input.
+    socket.setEncoding('utf8').on('data', (chunk: string) => this.#receive(chunk));
   }
 
-  #hear(chunk: string): void {
+  #receive(chunk: string): void {
     const lines = (this.#rest + chunk).split('\n');
     this.#rest = lines.pop() ?? '';
     for (const text of lines) {
-      const { type, request, ...answer } = JSON.parse(text) as Partial<Answer> & Record<string, unknown>;
-      if (type === 14 && request !== undefined) this.answers.push({ entry: 0, value: '', ...answer });
+      const { type, request, ...response } = JSON.parse(text) as Partial<AppResponse> &
+        Record<string, unknown>;
+      if (type === 14 && request !== undefined) this.responses.push({ entry: 0, value: '', ...response });
     }
   }
 
-  /** Waits until so many answers have come. */
-  async answered(count: number): Promise<void> {
-    const signal = AbortSignal.timeout(PATIENCE_MS);
-    while (this.answers.length < count) await once(this.socket, 'data', { signal });
+  /** Waits for `count` responses. */
+  async waitForResponses(count: number): Promise<void> {
+    const signal = AbortSignal.timeout(STEP_TIMEOUT_MS);
+    while (this.responses.length < count) await once(this.socket, 'data', { signal });
   }
 }
 
-describe('the application kit, on a connection (clients/README.md)', () => {
+describe('the application SDK on a connection (clients/README.md)', () => {
   const servers: { close(): void }[] = [];
   const sockets: Socket[] = [];
 
@@ -77,7 +78,7 @@ describe('the application kit, on a connection (clients/README.md)', () => {
     return new Node(socket, ended);
   }
 
-  it('reads lines wherever they are cut, characters among them, and answers in order', async () => {
+  it('reassembles lines split at any byte and responds in order', async () => {
     const node = await serve((value) => value.toUpperCase());
     const bytes = Buffer.from(line(0, 'é') + line(1, 'two') + line(2, '漢字') + line(3, 'four'));
     node.socket.setNoDelay(true);
@@ -85,41 +86,43 @@ describe('the application kit, on a connection (clients/README.md)', () => {
       node.socket.write(bytes.subarray(at, at + 7));
       await new Promise((resolve) => setImmediate(resolve));
     }
-    await node.answered(4);
-    expect(node.answers.map(({ value }) => value)).to.eql(['É', 'TWO', '漢字', 'FOUR']);
+    await node.waitForResponses(4);
+    expect(node.responses.map(({ value }) => value)).to.eql(['É', 'TWO', '漢字', 'FOUR']);
     node.socket.end();
     expect(await node.ended).to.equal(undefined);
   });
 
-  it('answers thousands of values that came at once, and a last one without its newline', async () => {
+  it('handles a burst of thousands of values and a final line without a newline', async () => {
     const node = await serve((value) => value);
     const count = 5_000;
     const lines = Array.from({ length: count }, (_, i) => line(i, `value ${i}`)).join('');
     node.socket.end(lines.slice(0, -1));
     expect(await node.ended).to.equal(undefined);
-    await node.answered(count - 1); // the last answer may find the connection closed
-    expect(node.answers.slice(0, 3).map(({ entry }) => entry)).to.eql([0, 1, 2]);
-    expect(node.answers.every(({ entry, value }, i) => entry === i && value === `value ${i}`)).to.equal(true);
+    await node.waitForResponses(count - 1); // The connection may close before the last response.
+    expect(node.responses.slice(0, 3).map(({ entry }) => entry)).to.eql([0, 1, 2]);
+    expect(node.responses.every(({ entry, value }, i) => entry === i && value === `value ${i}`)).to.equal(
+      true,
+    );
   });
 
-  it('lets answers leave that are there while a handler takes its time', async () => {
-    let finish = (_answer: string): void => undefined;
+  it('flushes completed responses while a slow handler is running', async () => {
+    let finish = (_response: string): void => undefined;
     const later = new Promise<string>((resolve) => (finish = resolve));
     const node = await serve((value) => (value === 'slow' ? later : value));
     node.socket.write(line(0, 'a') + line(1, 'slow') + line(2, 'b'));
-    await node.answered(1);
-    expect(node.answers.map(({ value }) => value)).to.eql(['a']);
+    await node.waitForResponses(1);
+    expect(node.responses.map(({ value }) => value)).to.eql(['a']);
     finish('at last');
-    await node.answered(3);
-    expect(node.answers.map(({ value }) => value)).to.eql(['a', 'at last', 'b']);
+    await node.waitForResponses(3);
+    expect(node.responses.map(({ value }) => value)).to.eql(['a', 'at last', 'b']);
   });
 
-  it('waits for a node that takes no answers, and loses none', async () => {
+  it('applies backpressure when the node does not read, and loses no response', async () => {
     let handled = 0;
     let most_ahead = 0;
     const node = await serve((value) => {
       handled++;
-      most_ahead = Math.max(most_ahead, handled - node.answers.length);
+      most_ahead = Math.max(most_ahead, handled - node.responses.length);
       return value.repeat(2_000);
     });
     node.socket.pause();
@@ -127,9 +130,9 @@ describe('the application kit, on a connection (clients/README.md)', () => {
     const lines = Array.from({ length: count }, (_, i) => line(i, 'x'.repeat(30))).join('');
     await new Promise<void>((resolve) => node.socket.write(lines, () => resolve()));
     node.socket.resume();
-    await node.answered(count);
-    expect(node.answers.map(({ entry }) => entry)).to.eql(Array.from({ length: count }, (_, i) => i));
-    // All came at once; the answers to a third of them are more than the system takes for both ends of a connection.
+    await node.waitForResponses(count);
+    expect(node.responses.map(({ entry }) => entry)).to.eql(Array.from({ length: count }, (_, i) => i));
+    // All values arrived together. The responses to a third of them exceed both kernel socket buffers.
     expect(most_ahead).to.be.below((2 * count) / 3);
   });
 
@@ -142,39 +145,39 @@ describe('the application kit, on a connection (clients/README.md)', () => {
     ],
     ['rejects', () => Promise.reject(new Error('broken'))],
   ] as const)
-    it(`fails with a handler that ${kind}, naming the entry, when what it answered before has left`, async () => {
+    it(`sends the earlier responses, then fails with the entry number when a handler ${kind}`, async () => {
       const node = await serve((value) => (value === 'bad' ? fail() : value));
       node.socket.write(line(0, 'good') + line(1, 'bad') + line(2, 'good'));
       expect(await node.ended)
         .to.be.an('error')
         .with.property('message', 'the handler failed at entry 1');
-      await node.answered(1);
-      expect(node.answers).to.eql([{ entry: 0, value: 'good' }]);
+      await node.waitForResponses(1);
+      expect(node.responses).to.eql([{ entry: 0, value: 'good' }]);
     });
 
-  it('answers with the excuse of a handler that refuses, at once or later', async () => {
+  it('responds with the message of an AppError that is thrown or rejected', async () => {
     const node = await serve((value) => {
       const refusal = new AppError(`no ${value}`);
       if (value === 'later') return Promise.reject(refusal);
       throw refusal;
     });
     node.socket.write(line(0, 'now') + line(1, 'later'));
-    await node.answered(2);
-    expect(node.answers.map(({ value }) => value)).to.eql(['error: no now', 'error: no later']);
+    await node.waitForResponses(2);
+    expect(node.responses.map(({ value }) => value)).to.eql(['error: no now', 'error: no later']);
   });
 
-  describe('for a program that says things to itself', () => {
+  describe('with alarms and calls', () => {
     const at = { time_ms: 1000 };
     const nothing = { later: () => undefined };
 
-    it('rounds times up, and tells a time long ago from none', async () => {
+    it('rounds times up, and distinguishes a time in the past from no time', async () => {
       const node = await serve((value, { time_ms, later, call }) => {
         for (const ms of [time_ms + 0.1, 0, -5, Infinity, undefined]) later(value, ms);
         call('pay', value, 0.5);
         return '';
       }, nothing);
       node.socket.write(line(1, 'a', at));
-      await node.answered(1);
+      await node.waitForResponses(1);
       const later = [
         { value: 'a', at_ms: 1001 },
         { value: 'a', at_ms: 1 },
@@ -183,27 +186,27 @@ describe('the application kit, on a connection (clients/README.md)', () => {
         { value: 'a' },
       ];
       const call = [{ name: 'pay', value: 'a', until_ms: 1 }];
-      expect(node.answers).to.eql([{ entry: 1, value: '', later, call }]);
+      expect(node.responses).to.eql([{ entry: 1, value: '', later, call }]);
     });
 
-    it('waits for what it does with what it hears, and answers that by what it asks for alone', async () => {
+    it('awaits the alarm handler and sends only its actions, not its return value', async () => {
       const node = await serve((value) => value, {
         later: async (value, request) => {
           await new Promise((resolve) => setImmediate(resolve));
           request.later(`${value} again`, request.time_ms + 1);
-          return 'nobody hears this';
+          return 'discarded return value';
         },
       });
       node.socket.write(line(1, 'a', { ...at, later: true }) + line(2, 'b', at));
-      await node.answered(2);
+      await node.waitForResponses(2);
       const later = [{ value: 'a again', at_ms: 1001 }];
-      expect(node.answers).to.eql([
+      expect(node.responses).to.eql([
         { entry: 1, value: '', later },
         { entry: 2, value: 'b' },
       ]);
     });
 
-    it('takes nothing that would be lost: in a read, and when the answer has left', async () => {
+    it('rejects an alarm that is set in a read or after the response', async () => {
       const requests: TimedRequest[] = [];
       const node = await serve(
         (value, request) => {
@@ -219,21 +222,21 @@ describe('the application kit, on a connection (clients/README.md)', () => {
         },
       );
       node.socket.write(line(1, 'a', at));
-      await node.answered(1);
+      await node.waitForResponses(1);
       expect(() => requests[0]!.later('a')).to.throw('not in a read or afterwards');
       node.socket.write(line(2, 'a', { read: true, ...at }));
-      await node.answered(2);
-      expect(node.answers[1]).to.eql({ entry: 2, value: 'error: the read handler failed', read: true });
+      await node.waitForResponses(2);
+      expect(node.responses[1]).to.eql({ entry: 2, value: 'error: the read handler failed', read: true });
     });
 
-    it('refuses what is no text and no time, and a beginning in the middle of the log', async () => {
+    it('rejects a non-string value, an invalid time and a first entry other than the start of the log', async () => {
       const wrong: ((request: TimedRequest) => void)[] = [
         (request) => request.later('a', Number.NaN),
         (request) => request.call('pay', 5 as unknown as string),
       ];
-      for (const wish of wrong) {
+      for (const action of wrong) {
         const node = await serve((value, request) => {
-          wish(request);
+          action(request);
           return value;
         }, nothing);
         node.socket.write(line(1, 'a', at));
@@ -242,12 +245,12 @@ describe('the application kit, on a connection (clients/README.md)', () => {
           .that.matches(/milliseconds/);
       }
       const options = { ...nothing, first: 5 } as TimedOptions;
-      const begun = serveApp({ host: '127.0.0.1', port: 1 }, (value) => value, options).catch(String);
-      expect(await begun).to.include('remove `first`');
+      const failure = serveApp({ host: '127.0.0.1', port: 1 }, (value) => value, options).catch(String);
+      expect(await failure).to.include('remove `first`');
     });
   });
 
-  it('gives up on a line without an end, and carries out nothing of it', async () => {
+  it('fails on an overlong line without executing any of it', async () => {
     let handled = 0;
     const node = await serve((value) => {
       handled++;

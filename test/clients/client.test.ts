@@ -31,11 +31,11 @@ const HAS_IPV6 = Object.values(networkInterfaces()).some((all) =>
   all?.some(({ family }) => family === 'IPv6'),
 );
 
-/** In the place of `itOf`, where this machine lacks something. */
+/** Replaces `itOf` when the machine lacks a prerequisite. */
 const skipped: typeof itOf = (_language, title, body) => void it.skip(title, body);
 
-describe('the servers’ names', () => {
-  it('are ports, hosts and ports, lists, or both', () => {
+describe('server addresses', () => {
+  it('are parsed from ports, HOST:PORT pairs and lists', () => {
     expect(parseServers('7001')).to.deep.equal([{ host: '127.0.0.1', port: 7001 }]);
     expect(parseServers(['10.0.0.1:1, 2', 'localhost:65535'])).to.deep.equal([
       { host: '10.0.0.1', port: 1 },
@@ -47,7 +47,7 @@ describe('the servers’ names', () => {
     expect(six.map(formatServer)).to.deep.equal(['[::1]:7001', '[::1]:7002']);
   });
 
-  it('are refused by name when they can’t be read', () => {
+  it('are rejected with the invalid item in the error', () => {
     for (const server of ['0', '65536', 'a', ':1', 'a:', '1:2:x', '-1', '1.5']) {
       expect(() => parseServers(`7001,${server}`), server).to.throw(RangeError, `"${server}"`);
     }
@@ -55,24 +55,24 @@ describe('the servers’ names', () => {
   });
 });
 
-describe('a look-up in a process of its own', () => {
-  const look = (name: string, all: boolean): Promise<unknown[]> =>
+describe('a DNS lookup in a child process', () => {
+  const resolveName = (name: string, all: boolean): Promise<unknown[]> =>
     new Promise((resolve) => lookupApart(name, { all }, (...result) => resolve(result)));
 
-  it('finds what the system finds', async () => {
+  it('returns the same addresses as dns.lookup', async () => {
     const name = hostname();
     const here = await lookup(name, { all: true });
-    expect(await look(name, true)).to.deep.equal([null, here]);
-    expect(await look(name, false)).to.deep.equal([null, here[0]!.address, here[0]!.family]);
+    expect(await resolveName(name, true)).to.deep.equal([null, here]);
+    expect(await resolveName(name, false)).to.deep.equal([null, here[0]!.address, here[0]!.family]);
   });
 
-  it('says why it finds nothing', async () => {
-    const [error] = await look('no name', true);
+  it('reports the resolver error', async () => {
+    const [error] = await resolveName('no name', true);
     expect(error).to.be.an('error').with.property('message').that.includes('getaddrinfo');
   });
 });
 
-describe('a line from a node', () => {
+describe('decoding a line from a node', () => {
   let node: FakeNode | undefined;
 
   after(() => node?.stop());
@@ -101,13 +101,13 @@ describe('a line from a node', () => {
     answer: '',
   };
 
-  it('has its zero values filled in', () => {
+  it('fills in omitted zero values', () => {
     expect(decodeLine('{}')).to.deep.equal([zero]);
     expect(decodeLine(' \r')).to.deep.equal([]);
     expect(decodeLine('{"type":8,"request":{"entry":3}}')).to.deep.equal([{ ...zero, type: 8, entry: 3 }]);
   });
 
-  it('says the same of the log whether it is as nodes write it or in any other way', () => {
+  it('gives the same LogResponse on the fast path and the general path', () => {
     const number = fc.oneof(fc.constantFrom(0, 1, 2 ** 53 - 1), fc.nat());
     const value = fc.oneof(
       fc.string(),
@@ -141,7 +141,7 @@ describe('a line from a node', () => {
     expect(() => decodeLine(`${usual}x}`)).to.throw(ProtocolError);
   });
 
-  it('is known by its shape if it is a LogResponse as a node writes it', () => {
+  it('uses the fast path for a LogResponse encoded by a node', () => {
     for (const more of [{}, { time_ms: 1_797_935_467_120 }, { read: true }, { read: true, time_ms: 5 }]) {
       const noset = !('time_ms' in more);
       const request = { id: clientId(131_074), no: requestNumber(2), noset };
@@ -153,7 +153,7 @@ describe('a line from a node', () => {
     }
   });
 
-  it('may hold several objects', () => {
+  it('accepts several objects on one line', () => {
     const value = '}{"\\[ü';
     const line =
       `${encodeLine({ type: 8, value })} ${encodeLine({ type: 8, request: { id: 1 } })}`.replaceAll('\n', '');
@@ -163,7 +163,7 @@ describe('a line from a node', () => {
     ]);
   });
 
-  it('is refused when it isn’t made of messages', () => {
+  it('rejects anything that is not a valid message', () => {
     const lines = [
       'x',
       '{',
@@ -185,21 +185,21 @@ describe('a line from a node', () => {
     expect(decodeLine('{"__proto__":{"type":8},"constructor":1}')).to.deep.equal([zero]);
   });
 
-  it('comes out whole however the stream is cut', async () => {
+  it('reassembles messages that are split at any byte', async () => {
     node = await FakeNode.start();
     const values = ['', 'a', '\u0000\u2028é😀', '"\\'];
     const bytes = Buffer.from(values.map((value) => encodeLine({ type: 12, value })).join(''));
     for (let cut = 0; cut <= bytes.length; cut += 1) {
-      const heard: Received[] = [];
+      const received: Received[] = [];
       await new Promise<void>((resolve, reject) => {
         const connection = new Connection(
           { host: '127.0.0.1', port: node!.port },
-          (message) => heard.push(message),
+          (message) => received.push(message),
           () => resolve(),
         );
         connection.send({ type: 11 });
         node!.accept().then(async (other) => {
-          await other.hear();
+          await other.receive();
           other.write(bytes.subarray(0, cut));
           setImmediate(() => {
             other.write(bytes.subarray(cut));
@@ -208,15 +208,15 @@ describe('a line from a node', () => {
         }, reject);
       });
       expect(
-        heard.map(({ value }) => value),
+        received.map(({ value }) => value),
         `cut at ${cut}`,
       ).to.deep.equal(values);
     }
   });
 });
 
-describe('a client of nodes that fail', () => {
-  /** What a test has opened, closed whether it passes or not. */
+describe('a client of unreliable nodes', () => {
+  /** Cleanup functions, which run whether or not the test passes. */
   const opened: (() => unknown)[] = [];
 
   afterEach(async () => {
@@ -245,10 +245,10 @@ describe('a client of nodes that fail', () => {
       });
       after(() => driver.end());
 
-      // A shell asks one after the other.
+      // The shell client sends one request at a time.
       const most = language === SHELL ? 12 : 200;
 
-      it('has each request executed once and answered with its own answer', async function () {
+      it('executes each request exactly once and returns the matching response', async function () {
         this.timeout(60_000);
         await fc.assert(
           fc.asyncProperty(fc.integer(), fc.integer({ min: 1, max: most }), async (seed, count) => {
@@ -277,23 +277,23 @@ describe('a client of nodes that fail', () => {
 
       (HAS_IPV6 ? itOf : skipped)(
         language,
-        'finds servers by name, and by IPv6 address as nodes write them',
+        'connects to servers by host name and by the IPv6 addresses that nodes report',
         async () => {
           const [known, leader] = [await startNode(), await startNode('::1')];
           const client = `${++runs}`;
           const serve = async (value: string): Promise<void> => {
             const connection = await leader.accept();
-            await connection.hear();
-            connection.say({ type: 10, request: { id: 7, no: 1 }, members: `[::1]:${leader.port}` });
-            const { request } = (await connection.hear()) as { request: object };
-            connection.say({ type: 8, request, value: 'done' });
+            await connection.receive();
+            connection.send({ type: 10, request: { id: 7, no: 1 }, members: `[::1]:${leader.port}` });
+            const { request } = (await connection.receive()) as { request: object };
+            connection.send({ type: 8, request, value: 'done' });
             expect((await driver.result(`${client} ${value}`))['answer']).to.equal('done');
             connection.drop();
           };
           driver.send({ do: 'open', client, servers: `localhost:${known.port}` });
           driver.send({ do: 'request', client, call: `${client} one`, value: 'one' });
           const redirect = { type: 9, leaderaddress: '::1', leaderport: `${leader.port}` };
-          (await known.accept()).say(redirect);
+          (await known.accept()).send(redirect);
           await serve('one');
           await known.stop();
           driver.send({ do: 'request', client, call: `${client} two`, value: 'two' });
@@ -303,43 +303,46 @@ describe('a client of nodes that fail', () => {
         },
       );
 
-      itOf(language, 'keeps 64 on their way, and no number 128 above the oldest unanswered', async () => {
+      itOf(language, 'limits requests in flight to 64, and their numbers to a window of 128', async () => {
         const node = await startNode();
         const client = `${++runs}`;
         const calls = Array.from({ length: 300 }, (_, i) => `${client} ${i + 1}`);
         driver.send({ do: 'open', client, servers: `127.0.0.1:${node.port}` });
         for (const call of calls) driver.send({ do: 'request', client, call, value: call });
         const connection = await node.accept();
-        await connection.hear();
-        connection.say({ type: 10, request: { id: 65_537, no: 1 } });
-        const heard: number[] = [];
-        const hear = async (): Promise<number> => {
-          const { request } = (await connection.hear()) as { request: { no: number } };
-          heard.push(request.no);
+        await connection.receive();
+        connection.send({ type: 10, request: { id: 65_537, no: 1 } });
+        const received: number[] = [];
+        const receive = async (): Promise<number> => {
+          const { request } = (await connection.receive()) as { request: { no: number } };
+          received.push(request.no);
           return request.no;
         };
-        const answer = (no: number): void => connection.say({ type: 8, request: { id: 65_537, no } });
-        /** Asked again, the first comes behind anything that was sent before: so nothing else was. */
-        const hearNoMore = async (): Promise<void> => {
-          connection.say({ type: 16, error: 'overloaded: for a moment', request: { id: 65_537, no: 1 } });
-          expect(await hear()).to.equal(1);
-          heard.pop();
+        const response = (no: number): void => connection.send({ type: 8, request: { id: 65_537, no } });
+        /**
+         * Forces a retry of request 1. It follows everything sent earlier, so if it arrives next, nothing
+         * else was sent.
+         */
+        const expectNothingElse = async (): Promise<void> => {
+          connection.send({ type: 16, error: 'overloaded: for a moment', request: { id: 65_537, no: 1 } });
+          expect(await receive()).to.equal(1);
+          received.pop();
         };
 
-        while (heard.length < 64) await hear();
-        await hearNoMore();
-        for (let no = 2; no <= 64; no++) answer(no);
-        while (heard.length < 128) {
-          const no = await hear();
-          if (no < 128) answer(no);
+        while (received.length < 64) await receive();
+        await expectNothingElse();
+        for (let no = 2; no <= 64; no++) response(no);
+        while (received.length < 128) {
+          const no = await receive();
+          if (no < 128) response(no);
         }
-        // Once this is answered, the client has seen every answer but the first.
-        answer(128);
+        // Once this completes, the client has seen every response except the first.
+        response(128);
         await driver.result(calls[127]!);
-        await hearNoMore();
-        answer(1);
-        while (heard.length < 300) answer(await hear());
-        expect(heard).to.deep.equal(calls.map((_, i) => i + 1));
+        await expectNothingElse();
+        response(1);
+        while (received.length < 300) response(await receive());
+        expect(received).to.deep.equal(calls.map((_, i) => i + 1));
         expect((await driver.result(calls[299]!))['no']).to.equal(300);
         driver.send({ do: 'close', client, call: `end of ${client}` });
         await driver.result(`end of ${client}`);
@@ -347,14 +350,14 @@ describe('a client of nodes that fail', () => {
     });
   }
 
-  it('says of a request that waited behind others that it did not happen', async () => {
+  it('reports a definite failure for a request that timed out in the queue', async () => {
     const node = await startNode();
     const client = newClient({ servers: [`${node.port}`], max_in_flight: 1 });
     const first = client.request('1', { timeout_ms: 300 }).catch((error: unknown) => error);
     const second = client.request('2', { timeout_ms: 200 }).catch((error: unknown) => error);
     const connection = await node.accept();
-    await connection.hear();
-    connection.say({ type: 10, request: { id: 65_537, no: 1 } });
+    await connection.receive();
+    connection.send({ type: 10, request: { id: 65_537, no: 1 } });
     expect(await second)
       .to.be.instanceOf(DefiniteError)
       .and.have.property('code', 'overloaded');
@@ -364,35 +367,36 @@ describe('a client of nodes that fail', () => {
   });
 
   for (const timeout_ms of [Infinity, 2 ** 31, 90 * 24 * 3600 * 1000]) {
-    it(`waits for ${timeout_ms} ms if it is told to, for a request, a greeting and an answer`, async () => {
+    it(`does not expire early with timeouts of ${timeout_ms} ms`, async () => {
       const node = await startNode();
       const limits = { timeout_ms, greeting_ms: timeout_ms, silence_ms: timeout_ms, beside_ms: timeout_ms };
       const client = newClient({ servers: [`${node.port}`], ...limits });
-      const answer = client.request('1');
+      const response = client.request('1');
       const connection = await node.accept();
-      await connection.hear();
+      await connection.receive();
       await later();
-      connection.say({ type: 10, request: { id: 65_537, no: 1 } });
-      await connection.hear();
+      connection.send({ type: 10, request: { id: 65_537, no: 1 } });
+      await connection.receive();
       await later();
-      connection.say({ type: 8, request: { id: 65_537, no: 1 }, value: 'a' });
-      expect(await answer).to.include({ value: 'a', no: 1 });
+      connection.send({ type: 8, request: { id: 65_537, no: 1 }, value: 'a' });
+      expect(await response).to.include({ value: 'a', no: 1 });
       expect(node.accepted).to.equal(1);
     });
   }
 
-  it('lets go of a request that its caller gives up, and sends the next in its place', async () => {
+  it('drops an aborted request and sends the next one in its slot', async () => {
     const node = await startNode();
     const client = newClient({ servers: [`${node.port}`], max_in_flight: 1 });
     const [sent, waiting] = [new AbortController(), new AbortController()];
-    const failure = (answer: Promise<unknown>): Promise<unknown> => answer.catch((error: unknown) => error);
+    const failure = (response: Promise<unknown>): Promise<unknown> =>
+      response.catch((error: unknown) => error);
     const first = failure(client.request('1', { signal: sent.signal }));
     const second = failure(client.request('2', { signal: waiting.signal }));
     const third = client.request('3');
     const connection = await node.accept();
-    await connection.hear();
-    connection.say({ type: 10, request: { id: 65_537, no: 1 } });
-    await connection.hear();
+    await connection.receive();
+    connection.send({ type: 10, request: { id: 65_537, no: 1 } });
+    await connection.receive();
     waiting.abort();
     expect(await second)
       .to.be.instanceOf(DefiniteError)
@@ -401,26 +405,30 @@ describe('a client of nodes that fail', () => {
     expect(await first)
       .to.be.instanceOf(UnknownOutcomeError)
       .and.have.property('code', 'cancelled');
-    expect(await connection.hear()).to.deep.equal({ type: 7, request: { id: 65_537, no: 2, value: '3' } });
-    connection.say({ type: 8, request: { id: 65_537, no: 2 }, value: 'c' });
+    expect(await connection.receive()).to.deep.equal({ type: 7, request: { id: 65_537, no: 2, value: '3' } });
+    connection.send({ type: 8, request: { id: 65_537, no: 2 }, value: 'c' });
     expect(await third).to.include({ value: 'c' });
     const never = await failure(client.request('4', { signal: AbortSignal.abort() }));
     expect(never).to.be.instanceOf(DefiniteError).and.have.property('code', 'cancelled');
   });
 
-  it('says what a node said of itself, and not that nobody could be reached', async () => {
-    const [node, dark] = [await startNode(), await startNode()];
+  it('reports the error of a reachable node in preference to an unresponsive one', async () => {
+    const [node, unresponsive] = [await startNode(), await startNode()];
     node.onConnection = (connection): void => {
-      connection.say({ type: 16, error: 'no-leader: 1 of 3 nodes is up' });
+      connection.send({ type: 16, error: 'no-leader: 1 of 3 nodes is up' });
     };
-    dark.onConnection = (connection): boolean => (connection.lives = false);
-    const client = newClient({ servers: [`${dark.port}`, `${node.port}`], beside_ms: 20, greeting_ms: 60 });
+    unresponsive.onConnection = (connection): boolean => (connection.isResponsive = false);
+    const client = newClient({
+      servers: [`${unresponsive.port}`, `${node.port}`],
+      beside_ms: 20,
+      greeting_ms: 60,
+    });
     const error = await client.request('1', { timeout_ms: 300 }).catch((reason: unknown) => reason);
     expect(error).to.be.instanceOf(DefiniteError).and.include({ code: 'no-leader' });
     expect((error as Error).message).to.match(/^no-leader: 127\.0\.0\.1:\d+: 1 of 3 nodes is up; /);
   });
 
-  it('refuses what is asked after it was closed, and ends twice without harm', async () => {
+  it('rejects requests after close, which is idempotent', async () => {
     const client = newClient({ servers: '1' });
     client.close();
     client.close();
@@ -430,7 +438,7 @@ describe('a client of nodes that fail', () => {
     expect(again).to.be.instanceOf(UnknownOutcomeError).and.have.property('code', 'closed');
   });
 
-  it('gives the session on to another client', async () => {
+  it('lets another client resume its session', async () => {
     const leader = await FakeLeader.start(0, 0);
     opened.push(() => leader.stop());
     const first = newClient({ servers: leader.servers });
@@ -444,7 +452,7 @@ describe('a client of nodes that fail', () => {
   });
 });
 
-/** A timer that is set to more than it can take is over after 1 ms. */
+/** Outlasts a timer whose delay overflows, which Node.js fires after 1 ms. */
 function later(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, 20));
 }

@@ -6,65 +6,68 @@ import { newKeyLine } from '../../src/keys/cluster-key.js';
 import { itIfEvery, some } from '../faults/support/mode.js';
 import { Lock } from '../support/lock.js';
 import { FakeLeader } from './fake-leader.js';
-import { FakeNode, PATIENCE_MS } from './fake-node.js';
+import { FakeNode, STEP_TIMEOUT_MS } from './fake-node.js';
 import { describeLanguage, itOf, JAVA, LANGUAGES, TYPESCRIPT } from './languages.js';
-import { languageSeeing } from './own-files.js';
+import { languageWithBindMount } from './bind-mount.js';
 import { Driver, RunningProgram } from './programs.js';
 
 const PUT = { type: 7, request: { id: 65_537, no: 1, value: '{"op":"put","key":"k","value":"v"}' } };
 const GET = { type: 7, request: { no: 1, value: '{"op":"get","key":"k"}' }, read: true };
-const ANSWER = '{"ok":true,"value":"v"}';
+const RESPONSE = '{"ok":true,"value":"v"}';
 
-/** As nodes with a key say it to whom they don't know. */
-const WHO =
+/** The error that a node with a cluster key returns to an unauthenticated client. */
+const TOKEN_REQUIRED =
   'not-allowed: this node requires a token: {"type":11,"token":"pxt1…"}; "paxosd key client" creates one';
 
-/** Where Debian keeps the certificates that a machine trusts. */
+/** The system CA bundle on Debian. */
 const BUNDLE = '/etc/ssl/certs/ca-certificates.crt';
 
-describe('clients at a cluster with a key', () => {
+describe('clients of a cluster with a key', () => {
   for (const language of some(3, LANGUAGES)) {
     describeLanguage(language, () => {
       const { warm_up = 1 } = language;
       const itIfFirst = language === TYPESCRIPT ? it : itIfEvery;
       let lock: Lock;
-      let ends: (() => unknown)[] = [];
+      let cleanups: (() => unknown)[] = [];
 
       before(() => {
         lock = new Lock();
       });
       afterEach(async () => {
-        for (const end of ends.reverse()) await end();
-        ends = [];
+        for (const end of cleanups.reverse()) await end();
+        cleanups = [];
       });
       after(() => lock.remove());
 
       const start = async (key?: Lock): Promise<FakeNode> => {
         const node = await FakeNode.start(key);
-        ends.push(() => node.stop());
+        cleanups.push(() => node.stop());
         return node;
       };
-      const run = (...words: readonly (string | number)[]): RunningProgram => {
-        const program = new RunningProgram(language, 'kvclient', words.map(String));
-        ends.push(() => program.kill());
+      const run = (...args: readonly (string | number)[]): RunningProgram => {
+        const program = new RunningProgram(language, 'kvclient', args.map(String));
+        cleanups.push(() => program.kill());
         return program;
       };
-      /** The end of a kvclient that is to fail: its code, and what it says. */
-      const fail = async (...words: readonly (string | number)[]): Promise<string> => {
-        const { code, stdout, stderr } = await run(...words).ended();
+      /** Runs a kvclient that must fail, and returns its exit code and error output. */
+      const fail = async (...args: readonly (string | number)[]): Promise<string> => {
+        const { code, stdout, stderr } = await run(...args).ended();
         expect(stdout).to.equal('');
         expect(stderr).to.not.match(/px[kt]1\.[a-z0-9]/);
         return `${code}: ${stderr}`;
       };
-      /** The same for one that tries until its time is up: a busy machine gets more of it, until it has come to the reason. */
-      const failInTime = async (reason: RegExp, ...words: readonly (string | number)[]): Promise<void> => {
+      /**
+       * Like `fail`, for a client that retries until its timeout. The timeout grows until `reason` is
+       * reported.
+       */
+      const failInTime = async (reason: RegExp, ...args: readonly (string | number)[]): Promise<void> => {
         let end = '';
-        for (let time_ms = 400 * warm_up; time_ms < PATIENCE_MS && !reason.test(end); time_ms *= 4)
-          end = await fail('--timeout-ms', time_ms, ...words);
+        for (let time_ms = 400 * warm_up; time_ms < STEP_TIMEOUT_MS && !reason.test(end); time_ms *= 4)
+          end = await fail('--timeout-ms', time_ms, ...args);
         expect(end).to.match(reason);
       };
 
-      itIfFirst('refuse files that are of no use, and say what to do', async () => {
+      itIfFirst('reject an unusable credentials file with the remedy', async () => {
         const good = lock.file('write');
         const { port } = await start();
         const text = `token ${lock.token('write')}\n`;
@@ -88,22 +91,22 @@ describe('clients at a cluster with a key', () => {
         expect(await fail('--as', good, lock.token('write'), 'get', 'k')).to.match(/^2: .*is not a server/s);
       });
 
-      it('show nothing to a node of another cluster', async () => {
+      it('send nothing to a node of another cluster', async () => {
         const other = new Lock();
-        ends.push(() => other.remove());
+        cleanups.push(() => other.remove());
         const node = await start(other);
-        const heard: unknown[] = [];
+        const received: unknown[] = [];
         node.onConnection = (connection) =>
-          void connection.hear().then(
-            (line) => heard.push(line),
+          void connection.receive().then(
+            (line) => received.push(line),
             () => 0,
           );
         const reason = /^5: .*certificate does not match.* another cluster/s;
         await failInTime(reason, '--as', lock.file('write'), node.port, 'put', 'k', 'v');
-        expect(heard).to.deep.equal([]);
+        expect(received).to.deep.equal([]);
       });
 
-      it('say that a node has no key, and send it nothing in plain text', async () => {
+      it('report a node without a key, and send it no plaintext', async () => {
         const bytes: Buffer[] = [];
         const server = createServer((socket) => {
           socket.on('error', () => undefined).on('data', (chunk: Buffer) => bytes.push(chunk));
@@ -114,49 +117,49 @@ describe('clients at a cluster with a key', () => {
         });
         server.listen(0, '127.0.0.1');
         await once(server, 'listening');
-        ends.push(() => server.close());
+        cleanups.push(() => server.close());
         const { port } = server.address() as AddressInfo;
         const file = lock.file('write');
         await failInTime(/^5: .*the node has no key/s, '--as', file, port, 'put', 'k', 'v');
-        // Nor wherever a redirect points.
+        // The same applies to the target of a redirect.
         const node = await start(lock);
         node.onConnection = (connection) =>
-          connection.say({ type: 9, leaderaddress: '127.0.0.1', leaderport: `${port}` });
+          connection.send({ type: 9, leaderaddress: '127.0.0.1', leaderport: `${port}` });
         bytes.length = 0;
         const program = run('--as', file, node.port, 'put', 'k', 'v');
-        // It comes again, until it is ended.
+        // The client reconnects until it is killed.
         for (let visits = 0; visits < 2; visits++) await once(server, 'visited');
         program.kill();
         expect(bytes[0]![0]).to.equal(0x16);
         expect(Buffer.concat(bytes).toString('latin1')).to.not.include('pxt1');
       });
 
-      it('say at once what is missing where a node wants a token, or takes this one no more', async () => {
+      it('fail immediately when a token is required or has been revoked', async () => {
         const plain = await start();
-        plain.onConnection = (connection) => connection.say({ type: 16, error: WHO });
+        plain.onConnection = (connection) => connection.send({ type: 16, error: TOKEN_REQUIRED });
         expect(await fail(plain.port, 'put', 'k', 'v'))
           .to.match(/^3: /)
           .and.include('specify a client file');
         const node = await start(lock);
         const error = 'not-allowed: the token of "write" was revoked';
-        node.onConnection = (connection) => connection.say({ type: 16, error });
+        node.onConnection = (connection) => connection.send({ type: 16, error });
         const end = await fail('--as', lock.file('write'), node.port, 'put', 'k', 'v');
         expect(end).to.match(/^3: /).and.include('was revoked').and.not.include('specify a client file');
       });
 
       itIfFirst(
-        'know nodes by another authority and name, if their file says so, or by those that their machine trusts',
+        'verify nodes against the CA and name in the credentials file, or the system CAs',
         async () => {
           const company = new Lock();
-          ends.push(() => company.remove());
+          cleanups.push(() => company.remove());
           const node = await start(company);
           const [, ca = ''] = /^token .*\n([^]*)/.exec(readFileSync(company.file('read'), 'utf8')) ?? [];
           const trusted = { SSL_CERT_FILE: company.write('ca', ca) };
           const token = `token ${company.token('read')}\n`;
           const named = company.write('named', `${token}name localhost\n${ca}`);
           const any = company.write('any', `${token}name localhost\n`);
-          // As if the authority were installed in the machine. These platforms don't look there by themselves.
-          const installed = languageSeeing(company.path('ca'), BUNDLE, language);
+          // Simulates a CA installed in the system bundle, which these runtimes do not read by default.
+          const installed = languageWithBindMount(company.path('ca'), BUNDLE, language);
           const canInstall = installed.missing === undefined && [TYPESCRIPT, JAVA].includes(language);
           for (const [file, env, own] of [
             [named, {}, language],
@@ -169,10 +172,10 @@ describe('clients at a cluster with a key', () => {
               ['--as', file, `${node.port}`, 'get', 'k'],
               env,
             );
-            ends.push(() => program.kill());
+            cleanups.push(() => program.kill());
             const connection = await node.accept();
-            const { request } = (await connection.hear()) as typeof GET;
-            connection.say({ type: 8, request: { no: request.no }, value: ANSWER, read: true });
+            const { request } = (await connection.receive()) as typeof GET;
+            connection.send({ type: 8, request: { no: request.no }, value: RESPONSE, read: true });
             expect(await program.ended()).to.deep.equal({ code: 0, stdout: 'v\n', stderr: '' });
           }
           const other = company.write('other', `${token}name db.example\n${ca}`);
@@ -182,59 +185,59 @@ describe('clients at a cluster with a key', () => {
         },
       );
 
-      it('with the role read get answers without a session, from whoever gives them', async () => {
+      it('with the read role read without a session from the first node that responds', async () => {
         const [first, second] = [await start(lock), await start(lock)];
-        first.onConnection = (connection) => connection.say({ type: 16, error: 'no-leader: for now' });
+        first.onConnection = (connection) => connection.send({ type: 16, error: 'no-leader: for now' });
         const program = run('--as', lock.file('read'), `${first.port},${second.port}`, 'get', 'k');
         const connection = await second.accept();
-        const { request, ...rest } = (await connection.hear()) as typeof GET;
+        const { request, ...rest } = (await connection.receive()) as typeof GET;
         expect({ ...rest, request: { ...request, no: 1 } }).to.deep.equal(GET);
         expect(connection.token).to.equal(lock.token('read'));
-        connection.say({ type: 8, request: { no: request.no }, value: ANSWER, read: true });
+        connection.send({ type: 8, request: { no: request.no }, value: RESPONSE, read: true });
         expect(await program.ended()).to.deep.equal({ code: 0, stdout: 'v\n', stderr: '' });
       });
 
-      it('with the role read hear what a node has said, though it is silent when their time is up', async () => {
+      it('with the read role report the last error of a node that is unresponsive at the timeout', async () => {
         const node = await start(lock);
         let visits = 0;
         node.onConnection = (connection) => {
-          if (visits++ === 0) connection.say({ type: 16, error: 'no-leader: for now' });
+          if (visits++ === 0) connection.send({ type: 16, error: 'no-leader: for now' });
         };
         let end = '';
-        // On a busy machine the time may be up before it has come twice.
-        for (let time_ms = 1000; time_ms < PATIENCE_MS && visits < 2; time_ms *= 2) {
+        // On a busy machine, the timeout may expire before the second connection.
+        for (let time_ms = 1000; time_ms < STEP_TIMEOUT_MS && visits < 2; time_ms *= 2) {
           visits = 0;
           end = await fail('--timeout-ms', time_ms, '--as', lock.file('read'), node.port, 'get', 'k');
         }
         expect(end).to.include('no-leader').and.include('for now').and.not.include('no response');
       });
 
-      it('with the role read are told when nobody takes their token', async () => {
+      it('with the read role report a revoked token', async () => {
         const node = await start(lock);
         node.onConnection = (connection) =>
-          connection.say({ type: 16, error: 'not-allowed: the token of "read" was revoked' });
+          connection.send({ type: 16, error: 'not-allowed: the token of "read" was revoked' });
         const end = await fail('--as', lock.file('read'), node.port, 'get', 'k');
         expect(end).to.match(/^3: /).and.include('was revoked');
       });
 
-      it('as applications on the client port show their token, and ask for no session', async () => {
+      it('send the token in ClientApp when they connect as an application, without opening a session', async () => {
         const node = await start(lock);
         const args = ['-paxos_addr=127.0.0.1', `-paxos_port=${node.port}`];
         const program = new RunningProgram(language, 'kvapp', args, { PAXOSD_CLIENT: lock.file('app') });
-        ends.push(() => program.kill());
+        cleanups.push(() => program.kill());
         const connection = await node.accept();
-        await connection.hear();
-        expect(await connection.hear()).to.deep.equal({ type: 13, reads: true, saves: true });
+        await connection.receive();
+        expect(await connection.receive()).to.deep.equal({ type: 13, reads: true, saves: true });
         expect(connection.first).to.equal(13);
         expect(connection.token).to.equal(lock.token('app'));
-        connection.say({ type: 12, request: { id: 1, no: 1 }, entry: 1, value: PUT.request.value });
+        connection.send({ type: 12, request: { id: 1, no: 1 }, entry: 1, value: PUT.request.value });
         const request = { id: 1, no: 1 };
-        expect(await connection.hear()).to.deep.equal({ type: 14, request, entry: 1, value: ANSWER });
+        expect(await connection.receive()).to.deep.equal({ type: 14, request, entry: 1, value: RESPONSE });
         connection.drop();
         expect(await program.ended()).to.deep.equal({ code: 0, stdout: '', stderr: '' });
       });
 
-      describe('for long', () => {
+      describe('that are long-lived', () => {
         let driver: Driver;
         let file: string;
 
@@ -244,26 +247,26 @@ describe('clients at a cluster with a key', () => {
         });
         after(async () => {
           expect(await driver.end()).to.equal(0);
-          expect(driver.said).to.not.include('pxt1');
+          expect(driver.output).to.not.include('pxt1');
         });
 
-        const ask = (client: string, value: string): Promise<Record<string, unknown>> => {
+        const send = (client: string, value: string): Promise<Record<string, unknown>> => {
           driver.send({ do: 'request', client, call: `${client} ${value}`, value });
           return driver.result(`${client} ${value}`);
         };
 
-        itOf(language, 'go on together when the leader dies', async () => {
+        itOf(language, 'all fail over when the leader dies', async () => {
           const leader = await FakeLeader.start(1, 0, lock);
-          ends.push(() => leader.stop());
+          cleanups.push(() => leader.stop());
           const clients = Array.from({ length: 50 / warm_up }, (_, i) => `client ${i}`);
           for (const client of clients)
             driver.send({ do: 'open', client, servers: leader.servers.join(',') });
           const all = (value: string): Promise<unknown[]> =>
-            Promise.all(clients.map(async (client) => (await ask(client, `${value} ${client}`))['answer']));
+            Promise.all(clients.map(async (client) => (await send(client, `${value} ${client}`))['answer']));
           const expected = (value: string): string[] =>
             clients.map((client) => `answer to ${value} ${client}`);
           expect(await all('one')).to.deep.equal(expected('one'));
-          await leader.die();
+          await leader.killLeader();
           expect(await all('two')).to.deep.equal(expected('two'));
           expect(new Set(leader.log).size)
             .to.equal(leader.log.length)
@@ -272,21 +275,21 @@ describe('clients at a cluster with a key', () => {
           await Promise.all(clients.map((client) => driver.result(`end of ${client}`)));
         });
 
-        it('take a new client file without a restart, and keep the old one while there is none', async () => {
+        it('reload a changed credentials file, and keep the previous token while the file is invalid', async () => {
           const node = await start(lock);
           const client = 'renewed';
           driver.send({ do: 'open', client, servers: `127.0.0.1:${node.port}` });
           const tokens: unknown[] = [];
           const first = lock.token('long');
           const serve = async (value: string): Promise<void> => {
-            const answer = ask(client, value);
+            const response = send(client, value);
             const connection = await node.accept();
-            await connection.hear();
+            await connection.receive();
             tokens.push(connection.token);
-            connection.say({ type: 10, request: { id: 65_537, no: 1 } });
-            const { request } = (await connection.hear()) as typeof PUT;
-            connection.say({ type: 8, request, value: 'done' });
-            expect((await answer)['answer']).to.equal('done');
+            connection.send({ type: 10, request: { id: 65_537, no: 1 } });
+            const { request } = (await connection.receive()) as typeof PUT;
+            connection.send({ type: 8, request, value: 'done' });
+            expect((await response)['answer']).to.equal('done');
             connection.drop();
           };
           await serve('one');

@@ -7,41 +7,41 @@ interface ClientMessage {
 }
 
 /**
- * Two nodes over one exactly-once log, of which the first or the second leads. They redirect, drop connections before and
- * after executing, change leaders, answer out of order and refuse for a moment, as a seed has it.
+ * Two mock nodes that share an exactly-once log. Depending on the seed, they redirect, drop connections
+ * before or after execution, change the leader, reorder responses and return transient errors.
  */
 export class FakeLeader {
   /** Values in the order of their execution. */
   readonly log: string[] = [];
   readonly #entries = new Map<string, number>();
   readonly #nodes: readonly [FakeNode, FakeNode];
-  readonly #mischief: number;
+  readonly #fault_rate: number;
   #random: number;
   #leader = 0;
   #sessions = 0;
 
-  private constructor(nodes: readonly [FakeNode, FakeNode], seed: number, mischief: number) {
+  private constructor(nodes: readonly [FakeNode, FakeNode], seed: number, fault_rate: number) {
     this.#nodes = nodes;
     this.#random = seed >>> 0;
-    this.#mischief = mischief;
+    this.#fault_rate = fault_rate;
     for (const [i, node] of nodes.entries()) {
       node.onConnection = (connection): void => {
-        this.#converse(i, connection).catch(() => connection.drop());
+        this.#serve(i, connection).catch(() => connection.drop());
       };
     }
   }
 
-  /** `mischief`: how often, of one, something goes wrong with a message. */
-  static async start(seed: number, mischief = 0.05, lock?: Lock): Promise<FakeLeader> {
-    return new FakeLeader([await FakeNode.start(lock), await FakeNode.start(lock)], seed, mischief);
+  /** `fault_rate` is the probability of each fault per message. */
+  static async start(seed: number, fault_rate = 0.05, lock?: Lock): Promise<FakeLeader> {
+    return new FakeLeader([await FakeNode.start(lock), await FakeNode.start(lock)], seed, fault_rate);
   }
 
   get servers(): string[] {
     return this.#nodes.map((node) => `127.0.0.1:${node.port}`);
   }
 
-  /** Whoever leads is gone, and the other one leads. */
-  async die(): Promise<void> {
+  /** Stops the leader and promotes the other node. */
+  async killLeader(): Promise<void> {
     const dead = this.#nodes[this.#leader]!;
     this.#leader = 1 - this.#leader;
     await dead.stop();
@@ -51,38 +51,38 @@ export class FakeLeader {
     for (const node of this.#nodes) await node.stop();
   }
 
-  async #converse(i: number, connection: FakeConnection): Promise<void> {
+  async #serve(i: number, connection: FakeConnection): Promise<void> {
     let session = 0;
     for (;;) {
-      const message = (await connection.hear()) as ClientMessage;
+      const message = (await connection.receive()) as ClientMessage;
       if (i !== this.#leader) {
         const leaderport = `${this.#nodes[this.#leader]!.port}`;
-        connection.say({ type: 9, leaderaddress: '127.0.0.1', leaderport });
+        connection.send({ type: 9, leaderaddress: '127.0.0.1', leaderport });
         continue;
       }
       if (message.type === 11) {
         session = message.request?.id ?? 65_536 + ++this.#sessions;
-        connection.say({ type: 10, request: { id: session, no: 1 } });
+        connection.send({ type: 10, request: { id: session, no: 1 } });
         continue;
       }
       const { id = session, no = 0, value = '' } = message.request ?? {};
-      if (this.#happens()) this.#leader = 1 - this.#leader;
-      if (this.#happens()) {
+      if (this.#injectsFault()) this.#leader = 1 - this.#leader;
+      if (this.#injectsFault()) {
         connection.drop();
         return;
       }
-      if (this.#happens()) {
-        connection.say({ type: 16, error: 'overloaded: for a moment', request: { id, no } });
+      if (this.#injectsFault()) {
+        connection.send({ type: 16, error: 'overloaded: for a moment', request: { id, no } });
         continue;
       }
       const response = this.#execute(id, no, value);
-      if (this.#happens()) {
+      if (this.#injectsFault()) {
         connection.drop();
         return;
       }
-      // An answer that is held back is overtaken by others.
-      if (this.#happens()) setImmediate(() => connection.say(response));
-      else connection.say(response);
+      // Delaying a response reorders it.
+      if (this.#injectsFault()) setImmediate(() => connection.send(response));
+      else connection.send(response);
     }
   }
 
@@ -96,9 +96,9 @@ export class FakeLeader {
     return { type: 8, request: { id, no }, entry, value: `answer to ${this.log[entry] ?? ''}` };
   }
 
-  #happens(): boolean {
-    // A linear congruential generator: the seed alone decides.
+  #injectsFault(): boolean {
+    // A linear congruential generator, so that the seed determines the run.
     this.#random = (Math.imul(this.#random, 1_664_525) + 1_013_904_223) >>> 0;
-    return this.#random / 2 ** 32 < this.#mischief;
+    return this.#random / 2 ** 32 < this.#fault_rate;
   }
 }

@@ -2,10 +2,10 @@ import { createServer, type AddressInfo, type Server, type Socket } from 'node:n
 import { once } from 'node:events';
 import type { Lock } from '../support/lock.js';
 
-/** No step of a play takes longer, however busy the machine is that starts processes for it; only what fails waits for so long. */
-export const PATIENCE_MS = 30_000;
+/** The timeout of one step. It is generous for busy machines, because only a failing test waits this long. */
+export const STEP_TIMEOUT_MS = 30_000;
 
-/** Things that come one after another, and those who wait for them. */
+/** An asynchronous FIFO queue. */
 export class Inbox<T> {
   readonly #items: T[] = [];
   readonly #takers: ((item: T) => void)[] = [];
@@ -16,11 +16,11 @@ export class Inbox<T> {
     else taker(item);
   }
 
-  /** The next one; rejects when it doesn't come. */
-  async take(what: string, patience_ms = PATIENCE_MS): Promise<T> {
+  /** Returns the next item, or rejects after the timeout. */
+  async take(description: string, timeout_ms = STEP_TIMEOUT_MS): Promise<T> {
     if (this.#items.length > 0) return this.#items.shift() as T;
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Error(`waited in vain for ${what}`)), patience_ms);
+      const timer = setTimeout(() => reject(new Error(`timed out waiting for ${description}`)), timeout_ms);
       this.#takers.push((item) => {
         clearTimeout(timer);
         resolve(item);
@@ -29,9 +29,9 @@ export class Inbox<T> {
   }
 }
 
-/** A client's question whether a node lives: every node answers it at once, whatever else it does. */
-const LIFE_QUESTION = '{"type":7,"request":{"noset":true,"entry":9007199254740991}}';
-const SIGN_OF_LIFE = {
+/** A client's liveness probe. A node responds to it immediately, regardless of its load. */
+const LIVENESS_PROBE = '{"type":7,"request":{"noset":true,"entry":9007199254740991}}';
+const PROBE_RESPONSE = {
   type: 16,
   error: 'not-known-chosen: not that far',
   entry: 9_007_199_254_740_991,
@@ -41,21 +41,21 @@ const SIGN_OF_LIFE = {
 /** One connection that a fake node has accepted. */
 export class FakeConnection {
   readonly #socket: Socket;
-  /** Whoever connects has to show a token in his first message, and in no other. */
-  readonly #isLocked: boolean;
-  #hasShown = false;
-  /** The type of the message that did so. */
+  /** Whether the first message, and no other, must carry a token. */
+  readonly #requiresToken: boolean;
+  #isAuthenticated = false;
+  /** The type of the message that carried the token. */
   first: unknown;
-  /** What was shown. */
+  /** The token that the client sent. */
   token: string | undefined;
   readonly #lines = new Inbox<string>();
-  readonly #questions = new Inbox<true>();
-  /** Whether it says that it lives when it is asked; `hear` knows nothing of that. */
-  lives = true;
+  readonly #probes = new Inbox<true>();
+  /** Whether liveness probes get a response. `receive` never returns them. */
+  isResponsive = true;
 
-  constructor(socket: Socket, isLocked = false) {
+  constructor(socket: Socket, requiresToken = false) {
     this.#socket = socket;
-    this.#isLocked = isLocked;
+    this.#requiresToken = requiresToken;
     socket.setNoDelay(true);
     socket.on('error', () => socket.destroy());
     // Not node:readline, which would end a line at a U+2028 inside a message.
@@ -74,43 +74,46 @@ export class FakeConnection {
   }
 
   #take(line: string): void {
-    if (this.#isLocked && !this.#hasShown) return this.#meet(line);
-    if (line !== LIFE_QUESTION) return this.#lines.put(line);
-    this.#questions.put(true);
-    if (this.lives) this.say(SIGN_OF_LIFE);
+    if (this.#requiresToken && !this.#isAuthenticated) return this.#authenticate(line);
+    if (line !== LIVENESS_PROBE) return this.#lines.put(line);
+    this.#probes.put(true);
+    if (this.isResponsive) this.send(PROBE_RESPONSE);
   }
 
-  /** The first message, as it would be without a key. An application that shows its token asks for no session. */
-  #meet(line: string): void {
+  /**
+   * Strips the token from the first message. An application with a token sends no session request, so one is
+   * inserted.
+   */
+  #authenticate(line: string): void {
     const { token, ...message } = JSON.parse(line) as Record<string, unknown>;
-    this.#hasShown = true;
+    this.#isAuthenticated = true;
     this.first = message['type'];
     this.token = typeof token === 'string' ? token : undefined;
     if (message['type'] === 13) this.#take('{"type":11}');
     this.#take(JSON.stringify(message));
   }
 
-  /** Waits until it has been asked whether it lives. */
-  async questioned(): Promise<void> {
-    await this.#questions.take('a question whether it lives');
+  /** Waits for a liveness probe. */
+  async waitForProbe(): Promise<void> {
+    await this.#probes.take('a liveness probe');
   }
 
   /** Returns the next message as it was encoded. */
-  async nextLine(patience_ms?: number): Promise<string> {
-    const line = await this.#lines.take('a message', patience_ms);
-    if (line === END) throw new Error('the connection ended instead of saying something');
+  async nextLine(timeout_ms?: number): Promise<string> {
+    const line = await this.#lines.take('a message', timeout_ms);
+    if (line === END) throw new Error('the connection closed before the next message');
     return line;
   }
 
-  /** The next message, parsed; fields that clients may omit are taken away. */
-  async hear(patience_ms?: number): Promise<unknown> {
-    const message = JSON.parse(await this.nextLine(patience_ms)) as Record<string, unknown>;
+  /** Returns the next message without the optional sender fields. */
+  async receive(timeout_ms?: number): Promise<unknown> {
+    const message = JSON.parse(await this.nextLine(timeout_ms)) as Record<string, unknown>;
     delete message['fromaddress'];
     delete message['fromport'];
     return message;
   }
 
-  say(message: object): void {
+  send(message: object): void {
     this.write(`${JSON.stringify(message)}\n`);
   }
 
@@ -118,7 +121,7 @@ export class FakeConnection {
     this.#socket.write(text);
   }
 
-  /** Says no more, once what was said has left. */
+  /** Flushes the output and closes the sending side. */
   end(): void {
     this.#socket.end();
   }
@@ -127,24 +130,24 @@ export class FakeConnection {
     this.#socket.destroy();
   }
 
-  /** Waits until the other side has ended the connection; what it said before is not looked at. */
-  async seeEnd(): Promise<void> {
+  /** Waits until the peer closes the connection, discarding its messages. */
+  async waitForClose(): Promise<void> {
     while ((await this.#lines.take('the end of the connection')) !== END);
   }
 }
 
-/** Not a line that JSON could make. */
+/** Marks the end of the connection. No line can equal it. */
 const END = '\n';
 
-/** A scripted node on a free loopback port. It can stop, and start again on the same port. */
+/** A scripted node on a free loopback port. */
 export class FakeNode {
   #server: Server;
   readonly #connections = new Inbox<FakeConnection>();
   readonly #sockets = new Set<Socket>();
   readonly port: number;
-  /** How many connections it has had. */
+  /** The number of accepted connections. */
   accepted = 0;
-  /** Takes the connections instead of `accept`. */
+  /** Override this to handle connections without `accept`. */
   onConnection = (connection: FakeConnection): void => this.#connections.put(connection);
 
   private constructor(server: Server, lock: Lock | undefined) {
@@ -160,11 +163,11 @@ export class FakeNode {
     });
   }
 
-  #take(socket: Socket, isLocked: boolean): void {
-    this.onConnection(new FakeConnection(socket, isLocked));
+  #take(socket: Socket, requiresToken: boolean): void {
+    this.onConnection(new FakeConnection(socket, requiresToken));
   }
 
-  /** With the key of a cluster it speaks TLS only. */
+  /** With a cluster key, the node accepts only TLS. */
   static async start(lock?: Lock, host = '127.0.0.1'): Promise<FakeNode> {
     const server = createServer({ allowHalfOpen: false });
     server.listen(0, host);
@@ -172,11 +175,11 @@ export class FakeNode {
     return new FakeNode(server, lock);
   }
 
-  accept(patience_ms?: number): Promise<FakeConnection> {
-    return this.#connections.take('a connection', patience_ms);
+  accept(timeout_ms?: number): Promise<FakeConnection> {
+    return this.#connections.take('a connection', timeout_ms);
   }
 
-  /** Refuses connections from now on, and ends those it has. */
+  /** Stops listening and closes all connections. */
   async stop(): Promise<void> {
     if (!this.#server.listening) return;
     this.#server.close();

@@ -32,11 +32,11 @@ describe('a client file that was saved on another system', () => {
       it('is accepted with any line endings, trailing whitespace and a byte-order mark', async () => {
         const tokens = new Set<unknown>();
         node.onConnection = (connection) =>
-          void connection.hear().then(
+          void connection.receive().then(
             (message) => {
               tokens.add(connection.token);
               const { no } = (message as { request: { no: number } }).request;
-              connection.say({ type: 8, request: { no }, value: '{"ok":true,"value":"v"}', read: true });
+              connection.send({ type: 8, request: { no }, value: '{"ok":true,"value":"v"}', read: true });
             },
             // A client may abandon a slow connection and open another.
             () => undefined,

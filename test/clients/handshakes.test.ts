@@ -6,8 +6,8 @@ import {
   MAX_HANDSHAKES,
 } from '../../clients/typescript/handshake-limiter.js';
 
-describe('the handshakes of one process', () => {
-  it('wait for each other, and go on when one is over, by success, failure or time', async () => {
+describe('the TLS handshake limit of a process', () => {
+  it('queues further handshakes until one succeeds, fails or times out', async () => {
     const sockets: EventEmitter[] = [];
     const connect = (): void => {
       const socket = new EventEmitter();
@@ -17,12 +17,12 @@ describe('the handshakes of one process', () => {
     for (let i = 0; i < MAX_HANDSHAKES + 4; i++) withHandshakeSlot(connect);
     expect(sockets).to.have.length(MAX_HANDSHAKES);
     sockets[0]!.emit('secureConnect');
-    // It is counted once only.
+    // The slot is released only once.
     sockets[0]!.emit('close');
     expect(sockets).to.have.length(MAX_HANDSHAKES + 1);
     sockets[1]!.emit('close');
     expect(sockets).to.have.length(MAX_HANDSHAKES + 2);
-    // Whoever had no need to connect any more leaves his place to the next.
+    // A caller that no longer needs to connect passes its slot to the next.
     const last = new Promise<void>((resolve) => {
       withHandshakeSlot(() => undefined);
       withHandshakeSlot(resolve);

@@ -3,9 +3,9 @@ import { FakeLeader } from './fake-leader.js';
 import { describeLanguage, JAVA, javaCommand } from './languages.js';
 import { RunningProgram } from './programs.js';
 
-describe('a Java client and what its program does', () => {
+describe('the Java client in a host program', () => {
   describeLanguage(JAVA, () => {
-    it('many at once, answers that lead to requests, cancelling, interrupting, closing', async () => {
+    it('handles concurrent and chained requests, cancellation, interruption and close', async () => {
       const leader = await FakeLeader.start(0, 0);
       try {
         const command = javaCommand('paxosd.Host');

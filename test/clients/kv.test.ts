@@ -20,7 +20,7 @@ import {
 } from './languages.js';
 import { RunningProgram } from './programs.js';
 
-/** Few keys, so that they meet; and every kind of character. */
+/** Few keys, so that they collide, covering every kind of character. */
 const key = fc.constantFrom('a', 'b', '', '__proto__', 'constructor', '\u2028', '😀', '\ud83d', '\ude00');
 const word = fc.oneof(
   key,
@@ -28,7 +28,7 @@ const word = fc.oneof(
   fc.string({ unit: fc.constantFrom('"', '\\', '/', '\0', '\u001f', '\u007f', '\ud800', '\udc00') }),
 );
 
-/** Long texts are read and written in another way. */
+/** Long strings use a separate encoding and decoding path. */
 const text = fc.oneof(
   { weight: 3, arbitrary: word },
   fc.tuple(word, word).map(([before, after]) => before + 'plain'.repeat(500) + after),
@@ -79,14 +79,14 @@ const value = fc.oneof(
 );
 
 describe('the key-value application', () => {
-  it('gives what was put last, and what it says can be read', () => {
+  it('returns the last value put, in a response that can be decoded', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(key, text)), key, (puts, wanted) => {
         const store = new KvStore();
         const model = new Map<string, string>();
         for (const [name, text] of puts) {
-          const answer = store.apply(encodeKvRequest({ op: 'put', key: name, value: text }));
-          expect(decodeKvAnswer(answer)).to.deep.equal({ ok: true, value: text });
+          const response = store.apply(encodeKvRequest({ op: 'put', key: name, value: text }));
+          expect(decodeKvAnswer(response)).to.deep.equal({ ok: true, value: text });
           model.set(name, text);
         }
         const found = model.get(wanted);
@@ -98,7 +98,7 @@ describe('the key-value application', () => {
     );
   });
 
-  it('doesn’t take for an answer what isn’t one', () => {
+  it('decodes a malformed response as undefined', () => {
     for (const text of [
       '',
       'hello',
@@ -127,8 +127,8 @@ describe('the key-value application', () => {
           `-paxos_port=${node.port}`,
         ]);
         connection = await node.accept();
-        expect(await connection.hear()).to.deep.equal({ type: 11 });
-        expect(await connection.hear()).to.deep.equal({ type: 13, reads: true, saves: true });
+        expect(await connection.receive()).to.deep.equal({ type: 11 });
+        expect(await connection.receive()).to.deep.equal({ type: 13, reads: true, saves: true });
       });
 
       after(async () => {
@@ -137,18 +137,18 @@ describe('the key-value application', () => {
         await node.stop();
       });
 
-      it('answers the same bytes as every other language', async () => {
-        // The process lives through all runs, and so does the store that it is compared with.
+      it('returns byte-identical responses to the reference implementation', async () => {
+        // The process and the reference store both persist across runs.
         const store = new KvStore();
         let entry = 0;
         await fc.assert(
           fc.asyncProperty(fc.array(value, { maxLength: 30 }), async (values) => {
             const first = entry;
             for (const text of values)
-              connection.say({ type: 12, request: { id: 1, no: ++entry }, entry, value: text });
+              connection.send({ type: 12, request: { id: 1, no: ++entry }, entry, value: text });
             for (const [i, text] of values.entries()) {
               const no = first + i + 1;
-              expect(await connection.hear()).to.deep.equal({
+              expect(await connection.receive()).to.deep.equal({
                 type: 14,
                 request: { id: 1, no },
                 entry: no,
@@ -158,7 +158,7 @@ describe('the key-value application', () => {
           }),
           {
             numRuns: 100 / (language.warm_up ?? 1),
-            // Escapes that make another one are text.
+            // An escaped backslash does not start another escape.
             examples: [[['{"op":"put","key":"k","value":"\\u005cu0041\\u005Cn\\\\u0041\\u005c\\u005c"}']]],
           },
         );
@@ -168,8 +168,8 @@ describe('the key-value application', () => {
 });
 
 describe('the state of the key-value application', () => {
-  it('is handed on from language to language', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'paxosd-state-'));
+  it('can be saved in one language and loaded in the next', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'paxosd-state-'));
     const node = await FakeNode.start();
     const keys = ['a', '', '@', '*', 'x]y', '__proto__', 'é"\\ $(id) \u0000\ud800 \u2028😀'];
     const request = { id: 1, no: 1 };
@@ -181,35 +181,35 @@ describe('the state of the key-value application', () => {
           `-paxos_port=${node.port}`,
         ]);
         const connection = await node.accept();
-        for (let hellos = 0; hellos < 2; hellos++) await connection.hear();
-        const keep = async (what: 'save' | 'load', file: string): Promise<void> => {
-          connection.say({ type: 12, entry: 9, [what]: join(folder, file) });
-          const done = { type: 14, entry: 9, [what]: join(folder, file) };
-          expect(await connection.hear(), language.name).to.deep.equal(done);
+        for (let hellos = 0; hellos < 2; hellos++) await connection.receive();
+        const transfer = async (operation: 'save' | 'load', file: string): Promise<void> => {
+          connection.send({ type: 12, entry: 9, [operation]: join(directory, file) });
+          const done = { type: 14, entry: 9, [operation]: join(directory, file) };
+          expect(await connection.receive(), language.name).to.deep.equal(done);
         };
-        if (i > 0) await keep('load', `${i - 1}`);
+        if (i > 0) await transfer('load', `${i - 1}`);
         for (const key of keys) {
           const value = encodeKvRequest(i === 0 ? { op: 'put', key, value: `${key}!` } : { op: 'get', key });
-          connection.say({ type: 12, request, entry: 1, value });
-          const answer = (await connection.hear()) as { value: string };
-          expect(decodeKvAnswer(answer.value), language.name).to.deep.equal({ ok: true, value: `${key}!` });
+          connection.send({ type: 12, request, entry: 1, value });
+          const response = (await connection.receive()) as { value: string };
+          expect(decodeKvAnswer(response.value), language.name).to.deep.equal({ ok: true, value: `${key}!` });
         }
-        await keep('save', `${i}`);
+        await transfer('save', `${i}`);
         connection.drop();
         expect((await program.ended()).code).to.equal(0);
       }
     } finally {
       await node.stop();
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 });
 
-/** Python's output waits for its end, as it does for most users, whatever is set where the tests run. */
-const ask = (language: Language, words: readonly string[]): RunningProgram =>
-  new RunningProgram(language, 'kvclient', words, { PYTHONUNBUFFERED: '' });
+/** Runs kvclient with Python's default output buffering, regardless of the test environment. */
+const kvclient = (language: Language, args: readonly string[]): RunningProgram =>
+  new RunningProgram(language, 'kvclient', args, { PYTHONUNBUFFERED: '' });
 
-/** The language's programs, started by a shell: `"$0" "$@"` is the program with its words. */
+/** Wraps the language's programs in a shell script, in which `"$0" "$@"` is the command. */
 const within = (language: Language, script: string): Language => ({
   ...language,
   command: (program) => ['sh', '-c', script, ...language.command(program)],
@@ -225,18 +225,18 @@ describe('the key-value command', () => {
       });
       afterEach(() => node.stop());
 
-      /** The value that it asks for, answered with `value`. */
-      async function answer(value: string): Promise<unknown> {
+      /** Responds to the next request with `value` and returns the parsed request. */
+      async function response(value: string): Promise<unknown> {
         const connection = await node.accept();
-        await connection.hear();
-        connection.say({ type: 10, request: { id: 1, no: 1 } });
-        const { request } = (await connection.hear()) as { request: { value: string } };
-        connection.say({ type: 8, request: { id: 1, no: 1 }, entry: 5, value });
+        await connection.receive();
+        connection.send({ type: 10, request: { id: 1, no: 1 } });
+        const { request } = (await connection.receive()) as { request: { value: string } };
+        connection.send({ type: 8, request: { id: 1, no: 1 }, entry: 5, value });
         return JSON.parse(request.value);
       }
 
-      it('ends in silence when nobody reads its help', async () => {
-        const program = ask(language, ['--help']);
+      it('exits with code 0 and no error when its help goes to a closed pipe', async () => {
+        const program = kvclient(language, ['--help']);
         program.child.stdout.destroy();
         expect(await program.ended()).to.deep.equal({ code: 0, stdout: '', stderr: '' });
       });
@@ -245,18 +245,18 @@ describe('the key-value command', () => {
         { unread: 'stdout', value: '{"ok":true,"value":"b"}', code: 0 },
         { unread: 'stderr', value: 'no answer of the key-value application', code: 6 },
       ] as const) {
-        it(`says by its exit code what happened when nobody reads its ${unread}`, async () => {
-          const program = ask(language, [String(node.port), 'get', 'a']);
+        it(`reports the outcome in its exit code when its ${unread} is closed`, async () => {
+          const program = kvclient(language, [String(node.port), 'get', 'a']);
           program.child[unread].destroy();
-          await answer(value);
+          await response(value);
           expect(await program.ended()).to.deep.equal({ code, stdout: '', stderr: '' });
         });
       }
 
-      it('says that it happened when the disk for its output is full', async () => {
+      it('reports that the request was executed when standard output is on a full disk', async () => {
         const full = within(language, 'exec "$0" "$@" >/dev/full');
-        const program = ask(full, [String(node.port), 'put', 'a', 'b']);
-        await answer('{"ok":true,"value":"b"}');
+        const program = kvclient(full, [String(node.port), 'put', 'a', 'b']);
+        await response('{"ok":true,"value":"b"}');
         const { code, stderr } = await program.ended();
         expect({ code, stderr }).to.deep.equal({
           code: 6,
@@ -266,39 +266,43 @@ describe('the key-value command', () => {
         });
       });
 
-      it('says by its exit code what happened when the disk for its errors is full, or both are closed', async () => {
+      it('reports the outcome in its exit code when standard error is full or both streams are closed', async () => {
         for (const [place, value, code] of [
           ['2>/dev/full', '{"ok":false,"error":"not found"}', 1],
           ['>&- 2>&-', '{"ok":true,"value":"b"}', 0],
         ] as const) {
-          const program = ask(within(language, `exec "$0" "$@" ${place}`), [String(node.port), 'get', 'a']);
-          await answer(value);
+          const program = kvclient(within(language, `exec "$0" "$@" ${place}`), [
+            String(node.port),
+            'get',
+            'a',
+          ]);
+          await response(value);
           expect(await program.ended()).to.deep.equal({ code, stdout: '', stderr: '' });
         }
       });
 
-      it('refuses bytes that aren’t UTF-8, and takes the character that stands for them', async () => {
+      it('rejects an argument that is not UTF-8, but accepts a literal U+FFFD', async () => {
         const latin = within(language, `exec "$0" "$@" "$(printf 'caf\\351')"`);
-        const refused = await ask(latin, [String(node.port), 'put', 'a']).ended();
+        const refused = await kvclient(latin, [String(node.port), 'put', 'a']).ended();
         expect(refused).to.include({ code: 2, stdout: '' });
         expect(refused.stderr).to.include('"café" is not valid UTF-8');
         expect(node.accepted).to.equal(0);
-        const program = ask(language, [String(node.port), 'put', 'a', '\ufffd']);
-        expect(await answer('{"ok":true,"value":"\ufffd"}')).to.deep.include({ value: '\ufffd' });
+        const program = kvclient(language, [String(node.port), 'put', 'a', '\ufffd']);
+        expect(await response('{"ok":true,"value":"\ufffd"}')).to.deep.include({ value: '\ufffd' });
         expect(await program.ended()).to.include({ code: 0, stdout: '\ufffd\n' });
       });
 
-      it('takes options behind the words, and prints a command that takes none', async () => {
-        const words = ['--', `127.0.0.1:${node.port}`, 'put', 'k', '--timeout-ms', '1'];
-        const silent = ask(language, ['--timeout-ms', '300', ...words]);
+      it('accepts trailing options, and prints a retry command that preserves the arguments', async () => {
+        const args = ['--', `127.0.0.1:${node.port}`, 'put', 'k', '--timeout-ms', '1'];
+        const unresponsive = kvclient(language, ['--timeout-ms', '300', ...args]);
         const first = await node.accept();
-        await first.hear();
-        first.say({ type: 10, request: { id: 65_537, no: 1 } });
-        const { code, stderr } = await silent.ended();
+        await first.receive();
+        first.send({ type: 10, request: { id: 65_537, no: 1 } });
+        const { code, stderr } = await unresponsive.ended();
         expect(code).to.equal(4);
-        expect(stderr).to.include(` --ask 65537:1 ${words.join(' ')}\n`);
-        const again = ask(language, [String(node.port), 'put', 'k', 'v', '--ask', '65537:1']);
-        expect(await (await node.accept()).hear()).to.deep.equal({
+        expect(stderr).to.include(` --ask 65537:1 ${args.join(' ')}\n`);
+        const again = kvclient(language, [String(node.port), 'put', 'k', 'v', '--ask', '65537:1']);
+        expect(await (await node.accept()).receive()).to.deep.equal({
           type: 11,
           request: { id: 65_537 },
           watch: true,
@@ -307,17 +311,17 @@ describe('the key-value command', () => {
         await again.ended();
       });
 
-      it('tells somebody at a terminal soon what keeps him waiting', async function () {
+      it('prints the cause of a delay early when it runs in a terminal', async function () {
         if (PYTHON.missing !== undefined) this.skip();
         node.onConnection = (connection): void => {
-          connection.say({ type: 16, error: 'no-leader: 1 of 3 nodes is up' });
+          connection.send({ type: 16, error: 'no-leader: 1 of 3 nodes is up' });
         };
         const terminal = 'import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))';
         const atTerminal: Language = {
           ...language,
           command: (program) => ['python3', '-c', terminal, ...language.command(program)],
         };
-        const program = ask(atTerminal, ['--timeout-ms', '2500', String(node.port), 'get', 'a']);
+        const program = kvclient(atTerminal, ['--timeout-ms', '2500', String(node.port), 'get', 'a']);
         const { code, stdout } = await program.ended();
         expect(stdout).to.match(
           /no-leader: .*1 of 3 nodes is up\r\nRetrying for up to 2500 ms in total\.\r\n.*no-leader/,
@@ -325,15 +329,15 @@ describe('the key-value command', () => {
         expect(code).to.equal(3);
       });
 
-      it('tells its version, as the application does', async () => {
+      it('prints the package version, as kvapp does', async () => {
         const { version } = JSON.parse(readFileSync(`${PROJECT}package.json`, 'utf8')) as { version: string };
-        const say = async (program: Program, word: string): Promise<string> => {
+        const outputOf = async (program: Program, word: string): Promise<string> => {
           const { code, stdout, stderr } = await new RunningProgram(language, program, [word]).ended();
           expect({ code, stderr }).to.deep.equal({ code: 0, stderr: '' });
           return stdout;
         };
-        const [client, app] = [await say('kvclient', '--version'), await say('kvapp', '--version')];
-        const help = await say('kvapp', '--help');
+        const [client, app] = [await outputOf('kvclient', '--version'), await outputOf('kvapp', '--version')];
+        const help = await outputOf('kvapp', '--help');
         expect([client, app]).to.deep.equal([`${version}\n`, `${version}\n`]);
         expect(help).to.match(/^usage: kvapp/i);
       });
@@ -344,7 +348,7 @@ describe('the key-value command', () => {
 describe('the printing application', () => {
   for (const language of LANGUAGES) {
     describeLanguage(language, () => {
-      itOf(language, 'has shown what it answered, however slow its reader is', async () => {
+      itOf(language, 'has printed every value that it responded to, even with a slow reader', async () => {
         const node = await FakeNode.start();
         try {
           const program = new RunningProgram(language, 'printapp', [], {
@@ -353,17 +357,17 @@ describe('the printing application', () => {
           });
           program.child.stdout.pause();
           const connection = await node.accept();
-          for (let i = 0; i < 2; i++) await connection.hear();
+          for (let i = 0; i < 2; i++) await connection.receive();
           // Far more than a pipe and its reader's buffer hold.
           const count = 40;
           const value = 'x'.repeat(20_000);
           for (let entry = 1; entry <= count; entry++)
-            connection.say({ type: 12, request: { id: 1, no: entry }, entry, value });
-          await connection.hear();
+            connection.send({ type: 12, request: { id: 1, no: entry }, entry, value });
+          await connection.receive();
           connection.end();
           program.child.stdout.resume();
           let answered = 1;
-          while (await connection.hear().catch(() => undefined)) answered++;
+          while (await connection.receive().catch(() => undefined)) answered++;
           const { code, stdout } = await program.ended();
           expect(code).to.equal(0);
           expect(stdout.split('\n').length - 1).to.be.within(answered, count);
@@ -376,7 +380,7 @@ describe('the printing application', () => {
   }
 });
 
-/** What stands behind the servers; the words that are left, and the options. */
+/** Each row has the arguments after the servers, then the expected operands and options. */
 const LINES = [
   ['put k v --timeout-ms 100', 'put k v', '--timeout-ms 100'],
   ['put --ask 1:2 k v --help -V', 'put k v --help -V', '--ask 1:2'],
@@ -390,17 +394,17 @@ const LINES = [
   ['put __proto__ x', 'put __proto__ x', ''],
 ].map((line) => line.map((text) => text.split(' ').filter((word) => word !== '')));
 
-describe('the key-value command’s options behind its words', () => {
-  const expected = LINES.map(([, words, options]) => [words, options]);
+describe('trailing options of the key-value command', () => {
+  const expected = LINES.map(([, args, options]) => [args, options]);
 
-  it('TypeScript', () => {
+  it('are separated from the operands in TypeScript', () => {
     const found = LINES.map(([given = []]) => splitWords(given));
     expect(found.map(({ words, options }) => [words, options])).to.deep.equal(expected);
     expect(splitWords(['put', 'k', '--timeout-ms 100']).options, 'a single word').to.deep.equal([]);
   });
 
   describeLanguage(PYTHON, () => {
-    it('the same', () => {
+    it('are separated from the operands', () => {
       const program = `import json, sys, kvclient; print(json.dumps([kvclient.split_words(w) for w in json.load(sys.stdin)]))`;
       const output = execFileSync('python3', ['-B', '-c', program], {
         input: JSON.stringify(LINES.map(([given]) => given)),

@@ -3,29 +3,29 @@ import { PROJECT } from '../support/project.js';
 import { javaClasses } from './java.js';
 import { BUILD_TIMEOUT_MS, NATIVE } from './native.js';
 
-/** The project's folder: programs of every language are started from there. */
+/** The project directory, which is the working directory of all client programs. */
 export { PROJECT };
 
 export type Program = 'driver' | 'kvapp' | 'kvclient' | 'printapp';
 
-/** A language that has a client: how its four programs are started. */
+/** A client language and the commands of its four programs. */
 export interface Language {
   readonly name: string;
   readonly command: (program: Program) => readonly [string, ...string[]];
-  /** Why it can't be tested on this machine; undefined if it can. */
+  /** The reason why it cannot be tested on this machine, if any. */
   readonly missing: string | undefined;
-  /** Makes what its programs are started from. */
+  /** Builds its programs. */
   readonly prepare?: () => unknown;
-  /** How many times as long as others its programs take until they run at full speed; 1 if absent. */
+  /** The slowdown factor during startup. The default is 1. */
   readonly warm_up?: number;
-  /** The same of everything that it does, ever. */
+  /** The slowdown factor after startup. */
   readonly pace?: number;
-  /** Titles of tests for which it has no feature, and what it is that it hasn't. */
+  /** Maps the titles of unsupported tests to the reason. */
   readonly lacks?: Readonly<Record<string, string>>;
 }
 
-function whatIsMissing(program: string, word = '--version'): string | undefined {
-  return spawnSync(program, [word]).status === 0 ? undefined : `${program} is missing`;
+function missingTool(program: string, flag = '--version'): string | undefined {
+  return spawnSync(program, [flag]).status === 0 ? undefined : `${program} is missing`;
 }
 
 export const TYPESCRIPT: Language = {
@@ -37,7 +37,7 @@ export const TYPESCRIPT: Language = {
 export const PYTHON: Language = {
   name: 'Python',
   command: (program) => ['python3', '-B', `clients/python/${program}.py`],
-  missing: whatIsMissing('python3'),
+  missing: missingTool('python3'),
 };
 
 const JAVA_PROGRAMS: Readonly<Record<Program, string>> = {
@@ -47,7 +47,7 @@ const JAVA_PROGRAMS: Readonly<Record<Program, string>> = {
   printapp: 'paxosd.programs.PrintApp',
 };
 
-/** Programs of tests live for a moment: what makes long ones quicker only holds them up. */
+/** JVM flags that favour startup time, because test programs are short-lived. */
 const SHORT_LIVED = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Xshare:auto'];
 
 /** Runs a class of the Java client, or of its tests. */
@@ -58,24 +58,24 @@ export function javaCommand(name: string): [string, ...string[]] {
 export const JAVA: Language = {
   name: 'Java',
   command: (program) => javaCommand(JAVA_PROGRAMS[program]),
-  missing: whatIsMissing('javac'),
+  missing: missingTool('javac'),
   prepare: javaClasses,
   warm_up: 4,
   lacks: {
     'Each caller that resolves the same outcome has its own timeout':
-      'an outcome has the time of the client’s other requests',
+      'an outcome uses the timeout of the client',
   },
 };
 
-const ONE_BY_ONE = 'a shell waits for each answer';
-const BYTE_BY_BYTE = 'a shell reads byte by byte, and takes seconds over a megabyte';
-const BETWEEN_REQUESTS = 'between its requests a shell hears nothing';
-const LEADER_ONLY = 'the leader answers its reads';
+const ONE_BY_ONE = 'the shell client waits for each response';
+const BYTE_BY_BYTE = 'the shell client reads byte by byte and needs seconds per megabyte';
+const BETWEEN_REQUESTS = 'the shell client does not read between requests';
+const LEADER_ONLY = 'the shell client sends all reads to the leader';
 
 export const SHELL: Language = {
   name: 'Shell',
   command: (program) => ['bash', `clients/shell/${program}.sh`],
-  missing: whatIsMissing('bash') ?? whatIsMissing('openssl', 'version'),
+  missing: missingTool('bash') ?? missingTool('openssl', 'version'),
   warm_up: 4,
   pace: 4,
   lacks: {
@@ -88,9 +88,9 @@ export const SHELL: Language = {
     'Large values are sent one at a time': ONE_BY_ONE,
     'Leader failure: the session is resumed and pending requests are retried with the same numbers':
       ONE_BY_ONE,
-    'has shown what it answered, however slow its reader is': BYTE_BY_BYTE,
-    'keeps 64 on their way, and no number 128 above the oldest unanswered': ONE_BY_ONE,
-    'go on together when the leader dies': ONE_BY_ONE,
+    'has printed every value that it responded to, even with a slow reader': BYTE_BY_BYTE,
+    'limits requests in flight to 64, and their numbers to a window of 128': ONE_BY_ONE,
+    'all fail over when the leader dies': ONE_BY_ONE,
     'A query of an entry': ONE_BY_ONE,
     'Closing: sent requests are unknown, and unsent ones were not executed': ONE_BY_ONE,
     '… including a retry in another session': ONE_BY_ONE,
@@ -105,7 +105,7 @@ export const SHELL: Language = {
 
 export const LANGUAGES: readonly Language[] = [TYPESCRIPT, PYTHON, ...NATIVE, JAVA, SHELL];
 
-/** `describe` for one language, or a skipped one that names what is missing. */
+/** `describe` for one language, skipped with the reason if its tools are missing. */
 export function describeLanguage(language: Language, body: () => void): void {
   const { name, missing, prepare } = language;
   if (missing !== undefined) describe.skip(`${name} (${missing})`, body);
@@ -122,7 +122,7 @@ export function describeLanguage(language: Language, body: () => void): void {
   }
 }
 
-/** `it`, where the language has what the test is about. */
+/** `it`, omitted if the language lacks the tested feature. */
 export function itOf({ lacks = {} }: Language, title: string, body: () => Promise<void>): void {
   if (!Object.hasOwn(lacks, title.replaceAll("'", '’'))) it(title, body);
 }

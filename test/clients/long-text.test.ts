@@ -7,20 +7,20 @@ const special = fc.string({
 });
 const text = fc.tuple(special, fc.nat(3000), special).map(([a, length, b]) => a + 'x'.repeat(length) + b + a);
 
-describe('long texts as JSON', () => {
-  it('are written as JSON.stringify does it', () => {
+describe('the JSON codec for long strings', () => {
+  it('encodes like JSON.stringify', () => {
     fc.assert(
-      fc.property(text, (said) => {
-        expect(quote(said)).to.equal(JSON.stringify(said));
+      fc.property(text, (value) => {
+        expect(quote(value)).to.equal(JSON.stringify(value));
       }),
     );
   });
 
-  it('are read as JSON.parse does it, and refused if they are cut', () => {
+  it('decodes like JSON.parse and rejects truncated input', () => {
     fc.assert(
-      fc.property(text, fc.integer({ min: 1, max: 6 }), (said, missing) => {
-        const literal = JSON.stringify(said);
-        expect(unquote(literal)).to.equal(said);
+      fc.property(text, fc.integer({ min: 1, max: 6 }), (value, missing) => {
+        const literal = JSON.stringify(value);
+        expect(unquote(literal)).to.equal(value);
         expect(() => unquote(literal.slice(0, -missing))).to.throw(SyntaxError);
         expect(() => unquote(`${literal},"read":"${literal}`)).to.throw(SyntaxError);
       }),

@@ -9,7 +9,7 @@ import { describeLanguage, LANGUAGES, type Language } from './languages.js';
 import { BUILD_TIMEOUT_MS, buildExample, GO, runTool, RUST } from './native.js';
 import { RunningProgram } from './programs.js';
 
-/** What their own tools say of the clients in Go and Rust, and the first programs of those who use them. */
+/** Runs the linters and unit tests of the Go and Rust clients, and the examples in their READMEs. */
 
 const CLIPPY = ['clippy', '--quiet', '--locked', '--all-targets', '--', '-D', 'warnings'];
 
@@ -30,58 +30,61 @@ for (const { build, block, checks } of [
 ] as const) {
   const language = LANGUAGES.find(({ name }) => name === build.name)!;
   describeLanguage(language, () => {
-    for (const words of checks) {
-      const title = `passes ${build.tool} ${words[0]}`;
+    for (const args of checks) {
+      const title = `passes ${build.tool} ${args[0]}`;
       // rustfmt and clippy are optional components of a Rust toolchain.
-      const isOptional = words[0] === 'fmt' || words[0] === 'clippy';
-      const isMissing = isOptional && spawnSync(build.tool, [words[0], '--version']).status !== 0;
+      const isOptional = args[0] === 'fmt' || args[0] === 'clippy';
+      const isMissing = isOptional && spawnSync(build.tool, [args[0], '--version']).status !== 0;
       (isMissing ? it.skip : it)(isMissing ? `${title} (it is missing)` : title, function () {
         this.timeout(BUILD_TIMEOUT_MS);
-        runTool(build, words);
+        runTool(build, args);
       });
     }
 
     if (build === GO)
-      it('is laid out as gofmt does', () => {
+      it('is formatted with gofmt', () => {
         expect(runTool({ ...GO, tool: 'gofmt' }, ['-l', '.'])).to.equal('');
       });
 
-    describe(`the examples of clients/${build.folder}/README.md`, function () {
+    describe(`the examples of clients/${build.directory}/README.md`, function () {
       this.timeout(BUILD_TIMEOUT_MS);
-      const examples = codeBlocks(readText(`clients/${build.folder}/README.md`), block);
-      let folder: string;
+      const examples = codeBlocks(readText(`clients/${build.directory}/README.md`), block);
+      let directory: string;
       let node: FakeNode;
 
       beforeEach(async () => {
-        folder = mkdtempSync(join(tmpdir(), 'paxosd-example-'));
+        directory = mkdtempSync(join(tmpdir(), 'paxosd-example-'));
         node = await FakeNode.start();
       });
       afterEach(async () => {
         await node.stop();
-        rmSync(folder, { recursive: true });
+        rmSync(directory, { recursive: true });
       });
 
       const run = (source: string, ...args: readonly string[]): RunningProgram => {
-        const program = buildExample(build, source, folder);
+        const program = buildExample(build, source, directory);
         const example: Language = { ...language, command: () => [program] };
         return new RunningProgram(example, 'driver', args);
       };
 
-      it('a client', async () => {
+      it('the client sends a request and prints the response', async () => {
         const program = run(examples[0]!.replace('7001,7002,7003', `${node.port}`));
         const connection = await node.accept();
-        expect(await connection.hear()).to.deep.equal({ type: 11, watch: true });
-        connection.say({ type: 10, request: { id: 1, no: 1 } });
-        expect(await connection.hear()).to.deep.equal({ type: 7, request: { id: 1, no: 1, value: 'hello' } });
-        connection.say({ type: 8, request: { id: 1, no: 1 }, entry: 5, value: 'HELLO' });
+        expect(await connection.receive()).to.deep.equal({ type: 11, watch: true });
+        connection.send({ type: 10, request: { id: 1, no: 1 } });
+        expect(await connection.receive()).to.deep.equal({
+          type: 7,
+          request: { id: 1, no: 1, value: 'hello' },
+        });
+        connection.send({ type: 8, request: { id: 1, no: 1 }, entry: 5, value: 'HELLO' });
         expect(await program.ended()).to.deep.equal({ code: 0, stdout: 'HELLO 5\n', stderr: '' });
       });
 
-      it('an application', async () => {
+      it('the application responds to valid and invalid commands', async () => {
         const program = run(examples[1]!, '-paxos_addr=127.0.0.1', `-paxos_port=${node.port}`);
         const connection = await node.accept();
-        for (const type of [11, 13]) expect(await connection.hear()).to.deep.equal({ type });
-        for (const [value, answer] of [
+        for (const type of [11, 13]) expect(await connection.receive()).to.deep.equal({ type });
+        for (const [value, response] of [
           ['deposit ann 5', 'ann has 5'],
           ['withdraw ann 7', 'error: ann has only 5'],
           ['withdraw ann 2', 'ann has 3'],
@@ -89,8 +92,8 @@ for (const { build, block, checks } of [
           ['deposit', 'error: say: deposit NAME AMOUNT'],
         ]) {
           const request = { id: 1, no: 1 };
-          connection.say({ type: 12, request, entry: 1, value });
-          expect(await connection.hear()).to.deep.equal({ type: 14, request, entry: 1, value: answer });
+          connection.send({ type: 12, request, entry: 1, value });
+          expect(await connection.receive()).to.deep.equal({ type: 14, request, entry: 1, value: response });
         }
         connection.drop();
         expect(await program.ended()).to.deep.equal({ code: 0, stdout: '', stderr: '' });

@@ -15,141 +15,145 @@ import { join } from 'node:path';
 import { PROJECT } from '../support/project.js';
 import type { Language, Program } from './languages.js';
 
-/** Clients in languages that have to be compiled. Each version of their sources is built once, however many tests run it. */
+/** Builds the Go and Rust clients, once for each version of their sources. */
 
-/** Where builds are kept from one run of the tests to the next. */
+/** Builds are cached here between test runs. */
 const CACHE = `${PROJECT}node_modules/.cache/clients`;
 
 /**
- * Where cargo keeps what it has made of other people's packages, which takes half a minute: as Go does, for all checkouts on this
- * machine. Before its version 1.91 it keeps everything in the checkout.
+ * Cargo's build directory for dependencies, which take half a minute to compile. All checkouts on the machine
+ * share it. Cargo before 1.91 ignores this setting and builds in the checkout.
  */
 const PACKAGES = `${process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache')}/paxosd-cargo`;
 
-/** What begins so is being made there; whoever makes it takes it away. */
+/** The prefix of this process's temporary build directories. */
 const UNFINISHED = `${CACHE}/unfinished-${process.pid}`;
 
-/** The first build of all compiles the libraries, too. */
+/** The first build also compiles the dependencies. */
 export const BUILD_TIMEOUT_MS = 400_000;
 
 const PROGRAMS: readonly Program[] = ['driver', 'kvapp', 'kvclient', 'printapp'];
 
-/** How a language's programs are built. */
+/** The build configuration of a language. */
 export interface Build {
   readonly name: string;
-  /** Below `clients`. */
-  readonly folder: string;
-  /** What builds them, and has to be on the machine. */
+  /** Relative to `clients`. */
+  readonly directory: string;
+  /** The build tool, which must be installed. */
   readonly tool: string;
-  /** The words that build all four programs. */
-  readonly words: readonly string[];
+  /** The arguments that build all four programs. */
+  readonly args: readonly string[];
   readonly env: NodeJS.ProcessEnv;
-  /** Where they are then. */
-  readonly made: string;
+  /** The output directory. */
+  readonly output: string;
 }
 
 export const GO: Build = {
   name: 'Go',
-  folder: 'go',
+  directory: 'go',
   tool: 'go',
-  words: ['build', '-ldflags=-s -w', '-o', `${UNFINISHED}-go/`, './cmd/...'],
+  args: ['build', '-ldflags=-s -w', '-o', `${UNFINISHED}-go/`, './cmd/...'],
   // Without cgo no compiler of C is needed; without VCS stamping it doesn't matter who owns the checkout.
   env: { CGO_ENABLED: '0', GOFLAGS: '-buildvcs=false -mod=readonly' },
-  made: `${UNFINISHED}-go`,
+  output: `${UNFINISHED}-go`,
 };
 
 export const RUST: Build = {
   name: 'Rust',
-  folder: 'rust',
+  directory: 'rust',
   tool: 'cargo',
-  words: ['build', '--quiet', '--locked', '--lib', '--bins'],
+  args: ['build', '--quiet', '--locked', '--lib', '--bins'],
   env: {
     CARGO_TARGET_DIR: `${CACHE}/target`,
     CARGO_BUILD_BUILD_DIR: PACKAGES,
     CARGO_PROFILE_DEV_DEBUG: '0',
   },
-  made: `${CACHE}/target/debug`,
+  output: `${CACHE}/target/debug`,
 };
 
-/** Runs a language's tool in its folder. Throws with all that it has said if it fails. */
-export function runTool({ folder, tool, env }: Build, words: readonly string[], within = ''): string {
-  const { status, stdout, stderr, error } = spawnSync(tool, words, {
-    cwd: within || `${PROJECT}clients/${folder}`,
+/** Runs the build tool in the language's directory. Throws with its output if it fails. */
+export function runTool({ directory, tool, env }: Build, args: readonly string[], within = ''): string {
+  const { status, stdout, stderr, error } = spawnSync(tool, args, {
+    cwd: within || `${PROJECT}clients/${directory}`,
     env: { ...process.env, ...env },
     encoding: 'utf8',
     timeout: BUILD_TIMEOUT_MS,
   });
   if (status === 0) return stdout;
-  throw new Error(`${tool} ${words.join(' ')} for ${folder}: ${error?.message ?? stdout + stderr}`);
+  throw new Error(`${tool} ${args.join(' ')} for ${directory}: ${error?.message ?? stdout + stderr}`);
 }
 
-/** A name for the sources as they are. */
-function nameOf({ folder }: Build): string {
-  const root = `${PROJECT}clients/${folder}`;
+/** Returns a cache key derived from the sources. */
+function nameOf({ directory }: Build): string {
+  const root = `${PROJECT}clients/${directory}`;
   const hash = createHash('sha256');
   const files = readdirSync(root, { recursive: true, encoding: 'utf8', withFileTypes: true })
     .filter((file) => file.isFile())
     .map((file) => join(file.parentPath, file.name))
-    // What somebody has built by hand.
+    // Skip the output of manual builds.
     .filter((file) => !file.startsWith(`${root}/target/`));
   for (const file of files.sort()) hash.update(`${file}\0`).update(readFileSync(file)).update('\0');
-  return `${folder}-${hash.digest('hex').slice(0, 16)}`;
+  return `${directory}-${hash.digest('hex').slice(0, 16)}`;
 }
 
-/** Removes the programs of sources that have changed since. */
-function removeOlder(what: Build, newest: string): void {
+/** Removes the builds of earlier sources. */
+function removeOlder(config: Build, newest: string): void {
   for (const name of readdirSync(CACHE)) {
     const path = `${CACHE}/${name}`;
-    if (name.startsWith(`${what.folder}-`) && path !== newest) rmSync(path, { recursive: true, force: true });
+    if (name.startsWith(`${config.directory}-`) && path !== newest)
+      rmSync(path, { recursive: true, force: true });
   }
 }
 
-/** The folder with the language's programs, built if they aren't there. */
-function build(what: Build): string {
-  const folder = `${CACHE}/${nameOf(what)}`;
-  if (existsSync(folder)) return folder;
-  const fresh = `${UNFINISHED}-${what.folder}-programs`;
+/** Returns the directory of the language's programs, building them if necessary. */
+function build(config: Build): string {
+  const directory = `${CACHE}/${nameOf(config)}`;
+  if (existsSync(directory)) return directory;
+  const fresh = `${UNFINISHED}-${config.directory}-programs`;
   mkdirSync(fresh, { recursive: true });
   try {
-    runTool(what, what.words);
-    for (const program of PROGRAMS) copyFileSync(join(what.made, program), join(fresh, program));
-    // Another process of the tests may have been quicker.
-    if (!existsSync(folder)) renameSync(fresh, folder);
-    removeOlder(what, folder);
+    runTool(config, config.args);
+    for (const program of PROGRAMS) copyFileSync(join(config.output, program), join(fresh, program));
+    // Another test process may have finished first.
+    if (!existsSync(directory)) renameSync(fresh, directory);
+    removeOlder(config, directory);
   } finally {
     rmSync(fresh, { recursive: true, force: true });
-    // Cargo goes on from what it has made; go keeps that elsewhere.
-    if (what === GO) rmSync(what.made, { recursive: true, force: true });
+    // Cargo reuses its output directory for incremental builds. Go has a separate cache.
+    if (config === GO) rmSync(config.output, { recursive: true, force: true });
   }
-  return folder;
+  return directory;
 }
 
-/** Builds one file as somebody's own program, in an empty folder, and returns where it is. */
-export function buildExample(what: Build, source: string, into: string): string {
+/** Builds one source file as a user's program in an empty directory, and returns the executable. */
+export function buildExample(config: Build, source: string, into: string): string {
   const program = join(into, 'example');
-  if (what === GO) {
+  if (config === GO) {
     const replaced = `module example\n\ngo 1.19\n\nrequire paxosd v0.1.0\n\nreplace paxosd => ${PROJECT}clients/go\n`;
     writeFileSync(join(into, 'go.mod'), replaced);
     writeFileSync(join(into, 'main.go'), source);
-    runTool(what, ['build', '-o', program, '.'], into);
+    runTool(config, ['build', '-o', program, '.'], into);
   } else {
-    runTool(what, what.words);
+    runTool(config, config.args);
     writeFileSync(join(into, 'main.rs'), source);
-    const places = [what.made, `${PACKAGES}/debug`].flatMap((place) => ['-L', `dependency=${place}/deps`]);
-    const library = ['--extern', `paxosd=${what.made}/libpaxosd.rlib`, ...places];
-    runTool({ ...what, tool: 'rustc' }, ['--edition', '2024', 'main.rs', '-o', program, ...library], into);
+    const search_paths = [config.output, `${PACKAGES}/debug`].flatMap((place) => [
+      '-L',
+      `dependency=${place}/deps`,
+    ]);
+    const library = ['--extern', `paxosd=${config.output}/libpaxosd.rlib`, ...search_paths];
+    runTool({ ...config, tool: 'rustc' }, ['--edition', '2024', 'main.rs', '-o', program, ...library], into);
   }
   return program;
 }
 
-function compiled(what: Build): Language {
-  const isThere = spawnSync(what.tool, [what === GO ? 'version' : '--version']).status === 0;
-  let folder: string | undefined;
-  const prepare = (): string => (folder ??= build(what));
+function compiled(config: Build): Language {
+  const isAvailable = spawnSync(config.tool, [config === GO ? 'version' : '--version']).status === 0;
+  let directory: string | undefined;
+  const prepare = (): string => (directory ??= build(config));
   return {
-    name: what.name,
+    name: config.name,
     command: (program) => [`${prepare()}/${program}`],
-    missing: isThere ? undefined : `${what.tool} is missing`,
+    missing: isAvailable ? undefined : `${config.tool} is missing`,
     prepare,
   };
 }

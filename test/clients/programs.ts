@@ -1,12 +1,12 @@
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { once } from 'node:events';
-import { Inbox, PATIENCE_MS } from './fake-node.js';
+import { Inbox, STEP_TIMEOUT_MS } from './fake-node.js';
 import { PROJECT, type Language, type Program } from './languages.js';
 
-/** A program of a language's client, as a real process. */
+/** A running client program. */
 export class RunningProgram {
   readonly child: ChildProcessWithoutNullStreams;
-  /** Fulfilled at its end. */
+  /** Resolves when the process has exited. */
   readonly hasEnded: Promise<unknown>;
   #stdout = '';
   #stderr = '';
@@ -24,9 +24,9 @@ export class RunningProgram {
     this.child.stdin.on('error', () => undefined);
   }
 
-  /** Waits for its end. */
+  /** Waits for the process to exit, and kills it after the timeout. */
   async ended(): Promise<{ code: number | null; stdout: string; stderr: string }> {
-    const timer = setTimeout(() => this.child.kill('SIGKILL'), PATIENCE_MS);
+    const timer = setTimeout(() => this.child.kill('SIGKILL'), STEP_TIMEOUT_MS);
     await this.hasEnded;
     clearTimeout(timer);
     return { code: this.child.exitCode, stdout: this.#stdout, stderr: this.#stderr };
@@ -45,7 +45,7 @@ export class RunningProgram {
   }
 }
 
-/** A language's driver: calls go in, results come out (clients/README.md, "Driver"). */
+/** A language's driver, which reads calls and prints results (clients/README.md, "Driver"). */
 export class Driver {
   readonly #program: RunningProgram;
   readonly #results = new Map<string, Inbox<Record<string, unknown>>>();
@@ -64,9 +64,9 @@ export class Driver {
     this.#program.child.stdin.write(`${JSON.stringify(call)}\n`);
   }
 
-  async result(call: string, patience_ms?: number): Promise<Record<string, unknown>> {
+  async result(call: string, timeout_ms?: number): Promise<Record<string, unknown>> {
     try {
-      const result = this.#inbox(call).take(`the result of ${call}`, patience_ms);
+      const result = this.#inbox(call).take(`the result of ${call}`, timeout_ms);
       return await Promise.race([result, this.#died()]);
     } catch (error) {
       throw new Error(`${String(error)}; stderr: ${this.#program.stderr}`, { cause: error });
@@ -75,15 +75,15 @@ export class Driver {
 
   async #died(): Promise<never> {
     await this.#program.hasEnded;
-    throw new Error('the driver has ended');
+    throw new Error('the driver has exited');
   }
 
-  /** All that it has printed and complained of. */
-  get said(): string {
+  /** Its standard output and standard error. */
+  get output(): string {
     return this.#program.stdout + this.#program.stderr;
   }
 
-  /** Ends its input, and waits for its end. */
+  /** Closes its input and returns its exit code. */
   async end(): Promise<number | null> {
     this.#program.child.stdin.end();
     return (await this.#program.ended()).code;

@@ -4,7 +4,10 @@ import { FakeNode } from './fake-node.js';
 import { describeLanguage, PROJECT, PYTHON, type Language } from './languages.js';
 import { RunningProgram } from './programs.js';
 
-/** What each program begins with. Python's own `print` writes a line and its end one after the other, and threads come in between. */
+/**
+ * The start of each program. It replaces `print`, which writes the newline separately, so that threads cannot
+ * interleave.
+ */
 const PRELUDE = `import os, sys, threading, time
 from paxosd_client import *
 servers = sys.argv[1]
@@ -22,7 +25,7 @@ function python(servers: readonly string[], source: string): RunningProgram {
   });
 }
 
-describe('a client and what its program does', () => {
+describe('the Python client in a host program', () => {
   describeLanguage(PYTHON, () => {
     let leader: FakeLeader;
 
@@ -31,13 +34,13 @@ describe('a client and what its program does', () => {
     });
     afterEach(() => leader.stop());
 
-    async function says(source: string, expected: string): Promise<void> {
+    async function expectOutput(source: string, expected: string): Promise<void> {
       const end = await python(leader.servers, source).ended();
       expect(end).to.deep.equal({ code: 0, stdout: expected, stderr: '' });
     }
 
-    it('tells an application more about a value in the tuple that programs take apart', async () => {
-      await says(
+    it('keeps AppRequest a three-element tuple with additional attributes', async () => {
+      await expectOutput(
         `
 request = AppRequest(1, 2, entry=3)
 id, no, entry = request
@@ -50,7 +53,7 @@ except RuntimeError as error:
       );
     });
 
-    it('lets an application print any value', async () => {
+    it('lets an application print a value with a lone surrogate', async () => {
       const node = await FakeNode.start();
       try {
         const program = python(
@@ -60,9 +63,9 @@ os.environ.update(PAXOS_ADDR="127.0.0.1", PAXOS_PORT="${node.port}")
 run_app(lambda value, request: print(value) or value)`,
         );
         const connection = await node.accept();
-        for (let i = 0; i < 2; i++) await connection.hear();
-        connection.say({ type: 12, request: { id: 1, no: 1 }, entry: 1, value: 'a\ud800' });
-        expect(await connection.hear()).to.deep.include({ value: 'a\ud800' });
+        for (let i = 0; i < 2; i++) await connection.receive();
+        connection.send({ type: 12, request: { id: 1, no: 1 }, entry: 1, value: 'a\ud800' });
+        expect(await connection.receive()).to.deep.include({ value: 'a\ud800' });
         connection.drop();
         expect(await program.ended()).to.deep.equal({ code: 0, stdout: 'a\\ud800\n', stderr: '' });
       } finally {
@@ -70,8 +73,8 @@ run_app(lambda value, request: print(value) or value)`,
       }
     });
 
-    it('forks: both processes are answered, each in a session of its own', async () => {
-      await says(
+    it('serves the parent and the child of a fork in separate sessions', async () => {
+      await expectOutput(
         `
 client = Client(servers)
 first = client.request("before")
@@ -88,7 +91,7 @@ if not child:
       );
     });
 
-    it('forks while an answer is on its way: it comes to the parent, and nobody else waits for it', async () => {
+    it('delivers a response in flight during a fork to the parent, and cancels it in the child', async () => {
       const node = await FakeNode.start();
       try {
         const program = python(
@@ -113,12 +116,12 @@ print(answer.result().value, flush=True)
 client.close()`,
         );
         const connection = await node.accept();
-        await connection.hear();
-        connection.say({ type: 10, request: { id: 65_537, no: 1 } });
-        await connection.hear();
-        expect(await connection.hear()).to.deep.include({ request: { id: 65_537, no: 2, value: 'two' } });
-        connection.say({ type: 8, request: { id: 65_537, no: 1 }, value: 'a' });
-        await connection.seeEnd(); // so the child has let go of it
+        await connection.receive();
+        connection.send({ type: 10, request: { id: 65_537, no: 1 } });
+        await connection.receive();
+        expect(await connection.receive()).to.deep.include({ request: { id: 65_537, no: 2, value: 'two' } });
+        connection.send({ type: 8, request: { id: 65_537, no: 1 }, value: 'a' });
+        await connection.waitForClose(); // This proves that the child has closed its copy of the socket.
         const { code, stdout, stderr } = await program.ended();
         expect({ code, stderr }).to.deep.equal({ code: 0, stderr: '' });
         expect(stdout.split('\n').sort()).to.deep.equal(['', 'a', 'done', 'not here']);
@@ -127,8 +130,8 @@ client.close()`,
       }
     });
 
-    it('asks again, and closes, when an answer comes', async () => {
-      await says(
+    it('allows a request and close in a completion callback', async () => {
+      await expectOutput(
         `
 client = Client(servers)
 over = threading.Event()
@@ -142,15 +145,15 @@ print(over.wait(5))`,
       );
     });
 
-    it('waits in an event loop of its own, and gives up there', async () => {
-      await says(
+    it('returns futures that asyncio can await and cancel', async () => {
+      await expectOutput(
         `
 import asyncio
 async def main():
     with Client(servers, max_in_flight=1) as client:
         print((await asyncio.wrap_future(client.submit("one"))).value)
-    with Client("127.0.0.1:1") as nobody:
-        future = nobody.submit("two")
+    with Client("127.0.0.1:1") as unreachable:
+        future = unreachable.submit("two")
         try:
             await asyncio.wait_for(asyncio.wrap_future(future), 0.01)
         except asyncio.TimeoutError:
@@ -160,8 +163,8 @@ asyncio.run(main())`,
       );
     });
 
-    it('works in any event loop, and goes on with its session in the next one', async () => {
-      await says(
+    it('works in any event loop and continues its session in the next one', async () => {
+      await expectOutput(
         `
 import asyncio
 class Transport:
@@ -190,7 +193,7 @@ asyncio.run(last())`,
       );
     });
 
-    it('cancels requests, whose places others take at once', async () => {
+    it('frees the slot of a cancelled request immediately', async () => {
       const node = await FakeNode.start();
       try {
         const program = python(
@@ -205,18 +208,18 @@ print([future.cancel() for future in slow], next.result().value)
 client.close()`,
         );
         const connection = await node.accept();
-        await connection.hear();
-        connection.say({ type: 10, request: { id: 65_537, no: 1 } });
-        for (let no = 1; no <= 3; no++) expect(await connection.hear()).to.deep.include({ type: 7 });
-        connection.say({ type: 8, request: { id: 65_537, no: 3 }, value: 'a' });
+        await connection.receive();
+        connection.send({ type: 10, request: { id: 65_537, no: 1 } });
+        for (let no = 1; no <= 3; no++) expect(await connection.receive()).to.deep.include({ type: 7 });
+        connection.send({ type: 8, request: { id: 65_537, no: 3 }, value: 'a' });
         expect(await program.ended()).to.deep.equal({ code: 0, stdout: '[True, True] a\n', stderr: '' });
       } finally {
         await node.stop();
       }
     });
 
-    it('closes it in one thread while others ask', async () => {
-      await says(
+    it('fails the requests of other threads when one thread closes it', async () => {
+      await expectOutput(
         `
 client = Client(servers)
 ends = []
@@ -239,8 +242,8 @@ print(ends)`,
       );
     });
 
-    it('ends without closing it, or closes it at the very last', async () => {
-      await says(
+    it('lets the program exit without closing it, or close it in a finalizer', async () => {
+      await expectOutput(
         `
 class Holder:
     def __init__(self):
@@ -255,9 +258,9 @@ Client(servers).submit("two").result()`,
       );
     });
 
-    it('ends at once although a name server never answers', async () => {
+    it('lets the program exit promptly while a DNS lookup hangs', async () => {
       const started_ms = performance.now();
-      await says(
+      await expectOutput(
         `
 import socket
 ask = socket.getaddrinfo
@@ -273,8 +276,8 @@ with Client("db1.example:7001," + servers, beside_ms=20) as client:
       expect(performance.now() - started_ms).to.be.below(30_000);
     });
 
-    it('waits for as long as it likes', async () => {
-      await says(
+    it('accepts infinite and very large timeouts', async () => {
+      await expectOutput(
         `
 for ms in (float("inf"), 2**31, 90 * 24 * 3600 * 1000):
     with Client(servers, timeout_ms=ms, greeting_ms=ms, silence_ms=ms, beside_ms=ms) as client:
@@ -283,8 +286,8 @@ for ms in (float("inf"), 2**31, 90 * 24 * 3600 * 1000):
       );
     });
 
-    it('asks in its own event loop, without a thread: many at once, and in vain', async () => {
-      await says(
+    it('AsyncClient runs concurrent requests without a thread and reports their errors', async () => {
+      await expectOutput(
         `
 import asyncio
 async def main():
@@ -298,10 +301,10 @@ async def main():
             await ask
         except RequestError as error:
             print(error.certainty, error.code)
-    async with AsyncClient("127.0.0.1:1") as nobody:
+    async with AsyncClient("127.0.0.1:1") as unreachable:
         for value, ms in (("alone", 50), ("é" * 200_000, 50)):
             try:
-                await nobody.request(value, timeout_ms=ms)
+                await unreachable.request(value, timeout_ms=ms)
             except DefiniteError as error:
                 print(error.code)
 asyncio.run(main())`,
@@ -309,7 +312,7 @@ asyncio.run(main())`,
       );
     });
 
-    it('gives up in its own event loop what a task no longer awaits, and its place is free', async () => {
+    it('AsyncClient cancels the request of a cancelled task and frees its slot', async () => {
       const node = await FakeNode.start();
       try {
         const program = python(
@@ -327,10 +330,10 @@ async def main():
 asyncio.run(main())`,
         );
         const connection = await node.accept();
-        await connection.hear();
-        connection.say({ type: 10, request: { id: 65_537, no: 1 } });
-        for (let no = 1; no <= 2; no++) expect(await connection.hear()).to.deep.include({ type: 7 });
-        connection.say({ type: 8, request: { id: 65_537, no: 2 }, value: 'a' });
+        await connection.receive();
+        connection.send({ type: 10, request: { id: 65_537, no: 1 } });
+        for (let no = 1; no <= 2; no++) expect(await connection.receive()).to.deep.include({ type: 7 });
+        connection.send({ type: 8, request: { id: 65_537, no: 2 }, value: 'a' });
         expect(await program.ended()).to.deep.equal({ code: 0, stdout: 'a True\n', stderr: '' });
       } finally {
         await node.stop();

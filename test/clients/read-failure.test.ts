@@ -23,14 +23,14 @@ describeInlineApps('an exception in a read handler', SOURCES, (start, name) => {
     try {
       const program = start(node.port);
       const connection = await node.accept();
-      for (let hellos = 0; hellos < 2; hellos++) await connection.hear();
+      for (let hellos = 0; hellos < 2; hellos++) await connection.receive();
       for (const [value, read, response] of [
         ['bad', true, 'error: the read handler failed'],
         ['good', true, 'found\n'],
         ['bad', false, 'written'],
       ] as const) {
-        connection.say({ type: 12, request: { id: 1, no: 1 }, entry: 5, value, ...(read && { read }) });
-        expect(await connection.hear()).to.include({ value: response });
+        connection.send({ type: 12, request: { id: 1, no: 1 }, entry: 5, value, ...(read && { read }) });
+        expect(await connection.receive()).to.include({ value: response });
       }
       connection.end();
       const { code, stderr } = await program.ended();

@@ -9,25 +9,25 @@ import { RunningProgram } from './programs.js';
 
 const LIBRARY = 'source clients/shell/paxosd.sh';
 
-/** Names that bash gives as it goes, and the one that the library's functions answer in. */
+/** Variables that Bash sets itself, and REPLY, in which the library's functions return values. */
 const OF_BASH = 'BASH_REMATCH|FUNCNAME|PIPESTATUS|REPLY';
 
-/** Before the node that is played here would end the connection itself. */
+/** Expires before the mock node would close the connection itself. */
 const SOON_MS = 5_000;
 
-/** The processes whose environment holds a text, which they have from whoever started them. */
+/** Returns the processes whose inherited environment contains `text`. */
 function processesWith(text: string): string[] {
   return readdirSync('/proc').filter((pid) => {
     try {
       return /^\d+$/.test(pid) && readFileSync(`/proc/${pid}/environ`, 'latin1').includes(text);
     } catch {
-      // It has ended, or is another user's.
+      // The process has exited or belongs to another user.
       return false;
     }
   });
 }
 
-describe('a script that uses the shell’s client, and does other things, too', () => {
+describe('the shell client in a host script', () => {
   describeLanguage(SHELL, () => {
     let leader: FakeLeader;
 
@@ -52,7 +52,7 @@ describe('a script that uses the shell’s client, and does other things, too', 
       });
     };
 
-    it('keeps its variables: the library’s have names of their own', () =>
+    it('defines only variables and functions with the paxosd_ prefix', () =>
       expectLines(
         `before=$(bash --norc -c 'compgen -v')
         paxosd_open "$1" && paxosd_request one && paxosd_ask_again 7 1 two && paxosd_close
@@ -61,7 +61,7 @@ describe('a script that uses the shell’s client, and does other things, too', 
         ['answer to two'],
       ));
 
-    it('goes on with set -eu, and ends only where a request has failed', () =>
+    it('works with set -eu, which triggers only on a failed request', () =>
       expectLines(
         `set -eEu -o pipefail
         trap 'echo "failed: $paxosd_code"; exit 0' ERR
@@ -99,18 +99,21 @@ describe('a script that uses the shell’s client, and does other things, too', 
       const result = { type: 8, request: { no: 1 }, read: true, watch: true };
       try {
         const first = await node.accept();
-        expect(await first.hear()).to.deep.equal({ ...watch, request: { no: 1, value: 'key' } });
-        first.say({ ...result, entry: 5, value: 'old' });
+        expect(await first.receive()).to.deep.equal({ ...watch, request: { no: 1, value: 'key' } });
+        first.send({ ...result, entry: 5, value: 'old' });
         // The watch's connection has no session, and its results could be mistaken for the response.
-        expect(await first.hear().catch(() => 'closed')).to.equal('closed');
+        expect(await first.receive().catch(() => 'closed')).to.equal('closed');
         const session = await node.accept();
-        expect(await session.hear()).to.include({ type: 11 });
-        session.say({ type: 10, request: { id: 1, no: 1 } });
-        expect(await session.hear()).to.deep.equal({ type: 7, request: { id: 1, no: 1, value: 'write' } });
-        session.say({ type: 8, request: { id: 1, no: 1 }, entry: 5, value: 'written' });
+        expect(await session.receive()).to.include({ type: 11 });
+        session.send({ type: 10, request: { id: 1, no: 1 } });
+        expect(await session.receive()).to.deep.equal({ type: 7, request: { id: 1, no: 1, value: 'write' } });
+        session.send({ type: 8, request: { id: 1, no: 1 }, entry: 5, value: 'written' });
         const second = await node.accept();
-        expect(await second.hear()).to.deep.equal({ ...watch, request: { no: 1, value: 'key', entry: 5 } });
-        second.say({ ...result, entry: 6, value: 'new' });
+        expect(await second.receive()).to.deep.equal({
+          ...watch,
+          request: { no: 1, value: 'key', entry: 5 },
+        });
+        second.send({ ...result, entry: 6, value: 'new' });
         expect(await program.ended()).to.deep.equal({ code: 0, stdout: 'old\nnew\n', stderr: '' });
       } finally {
         program.kill();
@@ -118,7 +121,7 @@ describe('a script that uses the shell’s client, and does other things, too', 
       }
     });
 
-    it('keeps its traps', () =>
+    it('preserves the traps of the script', () =>
       expectLines(
         `trap 'echo "the end: $?"' EXIT
         trap 'echo pipe' PIPE
@@ -129,7 +132,7 @@ describe('a script that uses the shell’s client, and does other things, too', 
         ['pipe', 'the end: 0'],
       ));
 
-    it('has jobs in the background, which neither hold up the client nor wait for it', () =>
+    it("neither waits for the script's background jobs nor blocks its wait", () =>
       expectLines(
         `paxosd_open "$1"
         paxosd_request one
@@ -143,7 +146,7 @@ describe('a script that uses the shell’s client, and does other things, too', 
       ));
 
     for (const end of ['paxosd_close', 'exit', 'kill -9 $$']) {
-      it(`leaves no process behind when it ends by ${end}, with a key or without`, async () => {
+      it(`leaves no process behind after ${end}, with or without a key`, async () => {
         const lock = new Lock();
         const locked = await FakeLeader.start(0, 0, lock);
         try {
@@ -173,11 +176,11 @@ describe('a script that uses the shell’s client, and does other things, too', 
       });
     }
 
-    it('keeps its traps as an application, and tells at which value it has ended', async () => {
+    it('preserves the traps of an application, and reports the entry at which it exited', async () => {
       const node = await FakeNode.start();
       try {
         for (const [value, expected] of [
-          ['go on', { code: 0, stdout: 'go on\nthe end: 0\n', stderr: '' }],
+          ['continue', { code: 0, stdout: 'continue\nthe end: 0\n', stderr: '' }],
           ['leave', { code: 7, stdout: 'the end: 7\n', stderr: 'the application exited at entry 5\n' }],
         ] as const) {
           const program = run(
@@ -188,9 +191,9 @@ describe('a script that uses the shell’s client, and does other things, too', 
             '-paxos_addr=127.0.0.1',
           );
           const connection = await node.accept();
-          for (let hellos = 0; hellos < 2; hellos++) await connection.hear();
-          connection.say({ type: 12, request: { id: 1, no: 1 }, entry: 5, value });
-          if (value === 'go on') await connection.hear();
+          for (let hellos = 0; hellos < 2; hellos++) await connection.receive();
+          connection.send({ type: 12, request: { id: 1, no: 1 }, entry: 5, value });
+          if (value === 'continue') await connection.receive();
           connection.end();
           expect(await program.ended()).to.deep.equal(expected);
         }

@@ -10,7 +10,9 @@ import { MAX_LARGE_VALUE_COST as CORE_COST, valueCost as coreCost } from '../../
 import { formatServer, serversIn } from '../../clients/typescript/messages.js';
 import { describeLanguage, JAVA, javaCommand, PROJECT, PYTHON } from './languages.js';
 
-/** Runs a Python expression over the client's module, on JSON from its input, and reads back its JSON. */
+/**
+ * Evaluates a Python expression with the client module as `p` and `input` as `given`, and returns the result.
+ */
 function python(expression: string, input: unknown = null): unknown {
   const program = `import json, sys, paxosd_client as p; given = json.load(sys.stdin); print(json.dumps(${expression}))`;
   const output = execFileSync('python3', ['-B', '-c', program], {
@@ -21,21 +23,21 @@ function python(expression: string, input: unknown = null): unknown {
   return JSON.parse(output);
 }
 
-/** What the Java client takes texts for. */
-function java(what: string, texts: readonly string[]): unknown[] {
-  const [command, ...words] = javaCommand('paxosd.Tables');
+/** Applies an operation of the Java client to each text. */
+function java(operation: string, texts: readonly string[]): unknown[] {
+  const [command, ...args] = javaCommand('paxosd.Tables');
   const input = texts.map((one) => `${JSON.stringify(one)}\n`).join('');
-  const output = execFileSync(command, [...words, what], { input, encoding: 'utf8' });
+  const output = execFileSync(command, [...args, operation], { input, encoding: 'utf8' });
   return output
     .trimEnd()
     .split('\n')
     .map((line) => JSON.parse(line) as unknown);
 }
 
-/** The value of a JSON text in a list; an empty one if it isn't JSON. */
+/** Returns the parsed value in an array, or an empty array for invalid JSON. */
 function parsed(json: string): unknown[] {
   try {
-    // A whole number in Java has no -0.
+    // Java integers have no -0.
     return [JSON.parse(json, (_, value: unknown) => (value === 0 ? 0 : value))];
   } catch {
     return [];
@@ -49,28 +51,28 @@ const text = fc.string({
   ),
 });
 
-describe('what the clients repeat of the core', () => {
-  it('TypeScript has the codes of the core, with their certainties', () => {
+describe('definitions that the clients duplicate from the core', () => {
+  it('TypeScript has the same error codes and certainties', () => {
     expect(ERROR_CODES).to.deep.equal(CORE_CODES);
   });
 
-  it('takes a code that nobody knows for unknown, whatever its name', () => {
+  it('TypeScript treats any unrecognized error code as an unknown outcome', () => {
     for (const code of ['of-another-age', '', 'constructor', '__proto__', 'toString']) {
       expect(certaintyOf(code), code).to.equal('unknown');
     }
   });
 
-  it('TypeScript counts a value’s cost as the core does', () => {
+  it('TypeScript computes the same value cost', () => {
     expect(MAX_VALUE_COST).to.equal(CORE_COST);
     fc.assert(fc.property(text, (value) => valueCost(value) === coreCost(value)));
   });
 
   describeLanguage(PYTHON, () => {
-    it('has the codes of the core, with their certainties', () => {
+    it('has the same error codes and certainties', () => {
       expect(python('p.ERROR_CODES')).to.deep.equal(CORE_CODES);
     });
 
-    it('counts a value’s cost as the core does', () => {
+    it('computes the same value cost', () => {
       expect(python('p.MAX_VALUE_COST')).to.equal(CORE_COST);
       const values = fc.sample(text, 300);
       expect(python('[p.value_cost(value) for value in given]', values)).to.deep.equal(values.map(coreCost));
@@ -78,19 +80,19 @@ describe('what the clients repeat of the core', () => {
   });
 });
 
-describe('what the Java client has of its own where others have a platform', () => {
+describe('the utilities of the Java client', () => {
   describeLanguage(JAVA, () => {
-    it('the codes of the core, with their certainties', () => {
+    it('have the error codes and certainties of the core', () => {
       const codes = [...Object.keys(CORE_CODES), 'of-another-age'];
       expect(java('certainty', codes)).to.deep.equal([...Object.values(CORE_CODES), 'unknown']);
     });
 
-    it('a value’s cost', () => {
+    it('compute the same value cost as the core', () => {
       const values = fc.sample(text, 300);
       expect(java('cost', values)).to.deep.equal(values.map(coreCost));
     });
 
-    it('JSON, as JSON.parse and JSON.stringify have it', () => {
+    it('parse and serialize JSON like JavaScript', () => {
       const right = fc
         .json({ maxDepth: 5, stringUnit: 'grapheme' })
         .filter((json) => !/\d{16}|[.eE]/.test(json));
@@ -110,37 +112,37 @@ describe('what the Java client has of its own where others have a platform', () 
   });
 });
 
-describe('where servers are', () => {
+describe('server address parsing', () => {
   const members = 'db.example:7001,[::1]:7002,[fe80::1%lo]:3,10.0.0.1:4,nowhere,:5,a:0';
-  const places = [
+  const addresses = [
     ['db.example', 7001],
     ['::1', 7002],
     ['fe80::1%lo', 3],
     ['10.0.0.1', 4],
   ];
 
-  it('TypeScript takes IPv6 addresses in brackets', () => {
-    expect(serversIn(members).map(({ host, port }) => [host, port])).to.deep.equal(places);
+  it('TypeScript accepts bracketed IPv6 addresses', () => {
+    expect(serversIn(members).map(({ host, port }) => [host, port])).to.deep.equal(addresses);
     expect(formatServer({ host: '::1', port: 7002 })).to.equal('[::1]:7002');
   });
 
   describeLanguage(PYTHON, () => {
-    it('takes IPv6 addresses in brackets', () => {
+    it('accepts bracketed IPv6 addresses', () => {
       expect(python('p.parse_servers("db.example:7001,[::1]:7002,[fe80::1%lo]:3,10.0.0.1:4")')).to.deep.equal(
-        places,
+        addresses,
       );
       expect(python('p.format_server(("::1", 7002))')).to.equal('[::1]:7002');
     });
   });
 
   describeLanguage(JAVA, () => {
-    it('takes IPv6 addresses in brackets', () => {
-      expect(java('servers', [members])).to.deep.equal([places]);
+    it('accepts bracketed IPv6 addresses', () => {
+      expect(java('servers', [members])).to.deep.equal([addresses]);
     });
   });
 });
 
-/** What programs may import; a name that was ever here stays. */
+/** The public names of the Python module. None may ever be removed. */
 const PYTHON_NAMES = `
   APP_RESPONSE ASK_AGAIN Answer AppError AppHandler AppRequest Asked CLIENT_APP CLIENT_CONN CLIENT_CONNECT_REQUEST
   CLIENT_REDIRECT CLIENT_REQUEST CLIENT_RESPONSE Client DefiniteError ERROR ERROR_CODES ExecutedError FIRST_BACKOFF_MS
@@ -151,10 +153,10 @@ const PYTHON_NAMES = `
   .trim()
   .split(/\s+/);
 
-describe('what the clients need', () => {
+describe('the dependencies of the clients', () => {
   const typescript = `${PROJECT}clients/typescript/`;
   for (const file of readdirSync(typescript)) {
-    it(`typescript/${file} imports nothing but node:, split2 and its neighbours`, () => {
+    it(`typescript/${file} imports only node: modules, split2 and sibling files`, () => {
       const source = readFileSync(typescript + file, 'utf8');
       const imported = [...source.matchAll(/\bfrom '([^']+)'|\bimport\('([^']+)'\)/g)].map(
         (match) => match[1] ?? match[2],
@@ -165,14 +167,14 @@ describe('what the clients need', () => {
   }
 
   describeLanguage(PYTHON, () => {
-    it('imports the standard library and its neighbours only, without site-packages', () => {
+    it('imports only the standard library and sibling modules', () => {
       for (const module of ['paxosd_client', 'kvapp', 'kvclient', 'printapp', 'driver']) {
         const program = `import sys; sys.path.insert(0, 'clients/python'); import ${module}`;
         execFileSync('python3', ['-I', '-S', '-B', '-c', program], { cwd: PROJECT });
       }
     });
 
-    it('has types for all that it exports', () => {
+    it('has type stubs for all its exports', () => {
       const stubs = readFileSync(`${PROJECT}clients/python/paxosd_client-stubs/__init__.pyi`, 'utf8');
       const typed = [...stubs.matchAll(/^ {4}(\w+) as \1,$/gm)].map(([, name]) => name);
       const program = 'import json, paxosd_client; print(json.dumps(sorted(paxosd_client.__all__)))';
@@ -181,12 +183,12 @@ describe('what the clients need', () => {
       expect(typed.sort()).to.deep.equal(JSON.parse(exported));
     });
 
-    it('names what to copy to whoever has copied one file only', () => {
-      const folder = mkdtempSync(join(tmpdir(), 'paxosd-alone-'));
+    it('names the missing directory if only paxosd_client.py was copied', () => {
+      const directory = mkdtempSync(join(tmpdir(), 'paxosd-alone-'));
       try {
-        copyFileSync(`${PROJECT}clients/python/paxosd_client.py`, join(folder, 'paxosd_client.py'));
+        copyFileSync(`${PROJECT}clients/python/paxosd_client.py`, join(directory, 'paxosd_client.py'));
         const { stderr } = spawnSync('python3', ['-B', '-c', 'import paxosd_client'], {
-          cwd: folder,
+          cwd: directory,
           encoding: 'utf8',
           env: { ...process.env, PYTHONPATH: '' },
         });
@@ -194,11 +196,11 @@ describe('what the clients need', () => {
           /ImportError: .*paxosd_client\.py needs the directory _paxosd next to it; copy both/,
         );
       } finally {
-        rmSync(folder, { recursive: true });
+        rmSync(directory, { recursive: true });
       }
     });
 
-    it('is one module to those who use it, also when it is loaded by its path', () => {
+    it('exposes all public names as one module, even when loaded by path', () => {
       const program = `
 import importlib.util, json, pickle, sys
 spec = importlib.util.spec_from_file_location('paxosd_client', sys.argv[1])

@@ -9,10 +9,10 @@ import { urlOf } from '../support/project.js';
 /** The one transcript that the clients of all languages must pass (clients/README.md, "Transcript"). */
 const scenarios = readTranscript(urlOf('clients/transcript.txt'));
 
-/** The programs that show how a key is used, where all of them would take too long: they share what they do with one. */
+/** The only program scenarios that run with a key. The other programs share their authentication code. */
 const WITH_KEY = new Set(['An application responds to every value, in order', 'The key-value command puts']);
 
-/** A handshake takes them long as well. */
+/** Scenarios with more connections are too slow over TLS. */
 const MAX_HANDSHAKES = 5;
 
 /** TLS does not change the messages, so `npm test` plays only this many scenarios with a key. */
@@ -20,11 +20,11 @@ const SHOWN_WITH_KEY = 6;
 
 function scenariosWithKey(language: Language): readonly Scenario[] {
   if (EVERY && language === TYPESCRIPT) return scenarios;
-  const talks = scenarios.filter(({ steps }) => {
+  const eligible = scenarios.filter(({ steps }) => {
     const startsNothing = !steps.some(({ text }) => text.startsWith('run '));
     return startsNothing && steps.filter(({ text }) => text.endsWith(' connects')).length <= MAX_HANDSHAKES;
   });
-  return [...some(SHOWN_WITH_KEY, talks), ...scenarios.filter(({ title }) => WITH_KEY.has(title))];
+  return [...some(SHOWN_WITH_KEY, eligible), ...scenarios.filter(({ title }) => WITH_KEY.has(title))];
 }
 
 describe('the clients’ transcript', () => {
@@ -47,12 +47,12 @@ describe('the clients’ transcript', () => {
   }
 });
 
-describe('the clients’ transcript at a cluster with a key', () => {
+describe('the clients’ transcript with a cluster key', () => {
   for (const language of some(2, LANGUAGES)) {
     describeLanguage(language, () => {
       const lock = new Lock();
       let driver: Driver;
-      let said = '';
+      let output = '';
 
       before(() => {
         driver = new Driver(language, { PAXOSD_CLIENT: lock.file('operate') });
@@ -61,14 +61,14 @@ describe('the clients’ transcript at a cluster with a key', () => {
       after(async () => {
         expect(await driver.end(), 'the driver’s exit code').to.equal(0);
         lock.remove();
-        expect(said + driver.said, 'what the clients have printed').to.not.include('pxt1');
+        expect(output + driver.output, 'the output of the clients').to.not.include('pxt1');
       });
 
       for (const scenario of scenariosWithKey(language)) {
         itOf(language, scenario.title, async () => {
           const player = new Player(language, driver, lock);
           await player.play(scenario);
-          said += player.said;
+          output += player.output;
         });
       }
     });

@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import type { Lock } from '../support/lock.js';
-import { FakeNode, PATIENCE_MS, type FakeConnection } from './fake-node.js';
+import { FakeNode, STEP_TIMEOUT_MS, type FakeConnection } from './fake-node.js';
 import { Driver, RunningProgram } from './programs.js';
 import type { Language, Program } from './languages.js';
 
-/** One line of the transcript; the number is for whoever has to find it. */
+/** One line of the transcript, with its number for error messages. */
 export interface Step {
   readonly line: number;
   readonly text: string;
@@ -27,15 +27,15 @@ export function readTranscript(path: URL): Scenario[] {
   return scenarios;
 }
 
-/** Twice as much is more than any cluster takes. */
+/** Twice this length exceeds the maximum value size. */
 const BIG = 'x'.repeat(600_000);
 
-/** More than one record of TLS holds. */
+/** Longer than one TLS record. */
 const LONG = 'x'.repeat(17_000);
 
 let plays = 0;
 
-/** Plays one scenario: the nodes' side of it, and the calls. */
+/** Plays one scenario by acting as the nodes and issuing the calls. */
 export class Player {
   readonly #language: Language;
   readonly #driver: Driver;
@@ -44,18 +44,18 @@ export class Player {
   readonly #connections = new Map<string, FakeConnection>();
   readonly #clients = new Set<string>();
   #program: RunningProgram | undefined;
-  /** Names are a play's own: what one play leaves behind must not answer another. */
+  /** Makes names unique, so that results left over from one scenario cannot match another. */
   readonly #prefix = `${++plays}/`;
 
-  /** `lock`: the nodes have its key, and whoever connects has to show its token. */
+  /** With `lock`, the nodes use that cluster key and require a token. */
   constructor(language: Language, driver: Driver, lock?: Lock) {
     this.#language = language;
     this.#driver = driver;
     this.#lock = lock;
   }
 
-  /** All that the program has printed and complained of. */
-  get said(): string {
+  /** The program's standard output and standard error. */
+  get output(): string {
     return `${this.#program?.stdout ?? ''}${this.#program?.stderr ?? ''}`;
   }
 
@@ -65,12 +65,12 @@ export class Player {
     try {
       for (const step of scenario.steps) await this.#playStep(step);
     } finally {
-      await this.#clearAway();
+      await this.#cleanUp();
     }
   }
 
-  /** Nothing of a play stays behind, however it went: what still listens would keep the tests from ending. */
-  async #clearAway(): Promise<void> {
+  /** Releases all resources, even after a failure. An open listener would keep the test process alive. */
+  async #cleanUp(): Promise<void> {
     this.#program?.kill();
     for (const client of this.#clients) {
       this.#driver.send({ do: 'close', client, call: `end of ${client}` });
@@ -112,11 +112,11 @@ export class Player {
 
   /** `CLIENT NODE… [beside_ms=N] [silence_ms=N] [timeout_ms=N] [session=ID.NO]` */
   #open(text: string): void {
-    const [client = '', ...words] = text.split(' ');
-    const servers = words
+    const [client = '', ...args] = text.split(' ');
+    const servers = args
       .filter((word) => !word.includes('='))
       .map((name) => `127.0.0.1:${this.#node(name).port}`);
-    const options = new Map(words.filter((word) => word.includes('=')).map((word) => split(word, '=')));
+    const options = new Map(args.filter((word) => word.includes('=')).map((word) => split(word, '=')));
     const [id, no] = split(options.get('session') ?? '', '.');
     this.#clients.add(this.#prefix + client);
     this.#driver.send({
@@ -124,8 +124,8 @@ export class Player {
       client: this.#prefix + client,
       servers: servers.join(','),
       ...(id !== '' && { session: { id: Number(id), no: Number(no) } }),
-      // However slow this machine is, no other node is asked than the play says.
-      beside_ms: Number(options.get('beside_ms') ?? PATIENCE_MS),
+      // A long default keeps the client from trying other nodes in parallel on a slow machine.
+      beside_ms: Number(options.get('beside_ms') ?? STEP_TIMEOUT_MS),
       ...(options.has('silence_ms') && { silence_ms: Number(options.get('silence_ms')) }),
       ...(options.has('timeout_ms') && { timeout_ms: Number(options.get('timeout_ms')) }),
     });
@@ -134,17 +134,17 @@ export class Player {
   /** `NAME = CLIENT request JSON | read JSON | watch JSON | query ENTRY | outcome NAME | close`, and perhaps `timeout_ms=N` or `age_ms=N` */
   #call(text: string): void {
     const match = /^(\w+) = (\w+) (\w+) ?(.*?)(?: timeout_ms=(\d+))?(?: age_ms=(\d+))?$/s.exec(text)!;
-    const [, call = '', client = '', what, operand = '', timeout_ms, age_ms] = match;
-    if (what === 'close') this.#clients.delete(this.#prefix + client);
+    const [, call = '', client = '', operation, operand = '', timeout_ms, age_ms] = match;
+    if (operation === 'close') this.#clients.delete(this.#prefix + client);
     this.#driver.send({
-      do: what,
+      do: operation,
       client: this.#prefix + client,
       call: this.#prefix + call,
-      ...((what === 'request' || what === 'read' || what === 'watch') && {
+      ...((operation === 'request' || operation === 'read' || operation === 'watch') && {
         value: JSON.parse(operand) as string,
       }),
-      ...(what === 'query' && { entry: Number(operand) }),
-      ...(what === 'outcome' && { of: this.#prefix + operand }),
+      ...(operation === 'query' && { entry: Number(operand) }),
+      ...(operation === 'outcome' && { of: this.#prefix + operand }),
       ...(timeout_ms !== undefined && { timeout_ms: (this.#language.pace ?? 1) * Number(timeout_ms) }),
       ...(age_ms !== undefined && { age_ms: Number(age_ms) }),
     });
@@ -157,8 +157,8 @@ export class Player {
 
   #run(text: string): void {
     const { warm_up = 1 } = this.#language;
-    const inItsTime = text.replace(/(?<=--timeout-ms )\d+/, (ms) => `${warm_up * Number(ms)}`);
-    const [program = '', ...args] = inItsTime.split(' ');
+    const scaled = text.replace(/(?<=--timeout-ms )\d+/, (ms) => `${warm_up * Number(ms)}`);
+    const [program = '', ...args] = scaled.split(' ');
     const port = this.#nodes.get('A')!.port;
     const env = args.some((arg) => arg.includes('paxos_'))
       ? {}
@@ -184,13 +184,13 @@ export class Player {
     if (verb === 'connects') return void this.#connections.set(name, await this.#node(name).accept());
     const connection = this.#connections.get(name)!;
     if (verb === 'receives') {
-      expect(await connection.hear()).to.deep.equal(JSON.parse(operand));
+      expect(await connection.receive()).to.deep.equal(JSON.parse(operand));
       expect(connection.token).to.equal(this.#lock?.token('operate'));
     } else if (verb === 'sends') connection.write(`${operand}\n`);
     else if (verb === 'writes') connection.write(JSON.parse(operand) as string);
     else if (verb === 'ends') connection.end();
     else if (verb === 'drops') connection.drop();
-    else if (verb === 'sees') await connection.seeEnd();
+    else if (verb === 'sees') await connection.waitForClose();
     else throw new Error(`the transcript has no verb "${verb}"`);
   }
 }

@@ -30,8 +30,8 @@ describe('code base, citations', () => {
 
   it('of spec.md name existing headings', () => {
     const known = headings(read('spec.md'));
-    const files = ['src', 'tools', 'test', 'clients', 'examples'].flatMap((folder) =>
-      filesBelow(folder, '.ts', '.py', '.go', '.rs', '.txt', '.md'),
+    const files = ['src', 'tools', 'test', 'clients', 'examples'].flatMap((directory) =>
+      filesBelow(directory, '.ts', '.py', '.go', '.rs', '.txt', '.md'),
     );
     const wrong = files
       .filter((file) => file !== 'test/codebase/citations.test.ts')

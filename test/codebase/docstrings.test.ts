@@ -23,7 +23,7 @@ function parse(file: string): Source {
 function reExports({ file: from, statements }: Source): { name: string; there: string; file: string }[] {
   return statements.flatMap((statement) => {
     if (statement.type === 'ExportAllDeclaration')
-      throw new Error(`${from} exports all of a file: name what is meant`);
+      throw new Error(`${from} uses export *; list the exports by name`);
     if (statement.type !== 'ExportNamedDeclaration' || statement.source === null) return [];
     const file = join(dirname(from), statement.source.value.replace(/\.js$/, '.ts'));
     return statement.specifiers.map(({ local, exported }) => ({
@@ -104,7 +104,7 @@ describe('code base, docstrings', () => {
     });
   }
 
-  it('that are missing are found', () => {
+  it('are reported when missing', () => {
     expect(undocumented('reExports', 'test/codebase/docstrings.test.ts')).to.eql([]);
     expect(undocumented('nameOf', 'test/codebase/docstrings.test.ts')).to.have.length(1);
   });

@@ -145,7 +145,7 @@ function importEdges(files: readonly string[]): Map<string, string[]> {
 }
 
 describe('code base, imports (docs/explanation/architecture.md)', () => {
-  const sources = ['src', 'tools'].flatMap((folder) => filesBelow(folder, '.ts', '.tsx'));
+  const sources = ['src', 'tools'].flatMap((directory) => filesBelow(directory, '.ts', '.tsx'));
 
   it('are parsed in every form', () => {
     const text = `

@@ -18,7 +18,7 @@ export function retiredNames(): Set<string> {
 
 export function namedFiles(): string[] {
   const endings = ['.ts', '.tsx', '.sh', ...Object.keys(DECLARATIONS)];
-  return ['src', 'tools', 'clients'].flatMap((folder) => filesBelow(folder, ...endings));
+  return ['src', 'tools', 'clients'].flatMap((directory) => filesBelow(directory, ...endings));
 }
 
 /** Whether the file or one of its directories has a retired name, in kebab case, snake case or Pascal case. */

@@ -9,11 +9,11 @@ export const ROOT = resolve(PROJECT);
 /** Directories that contain no source. */
 const SKIPPED = new Set(['node_modules', 'dist', 'data', '__pycache__', 'corpus', 'target']);
 
-/** All files below `folder` with one of the `endings`, relative to the project directory. */
-export function filesBelow(folder: string, ...endings: string[]): string[] {
+/** All files below `directory` with one of the `endings`, relative to the project directory. */
+export function filesBelow(directory: string, ...endings: string[]): string[] {
   const found: string[] = [];
-  for (const item of readdirSync(join(ROOT, folder), { withFileTypes: true })) {
-    const path = `${folder}/${item.name}`;
+  for (const item of readdirSync(join(ROOT, directory), { withFileTypes: true })) {
+    const path = `${directory}/${item.name}`;
     if (item.isDirectory() && !SKIPPED.has(item.name)) found.push(...filesBelow(path, ...endings));
     else if (item.isFile() && endings.some((ending) => item.name.endsWith(ending))) found.push(path);
   }

@@ -11,7 +11,7 @@ const MAX_MARKERS_PER_1000_WORDS = 10;
 /** The allowance of a file that is too short for a rate to be meaningful. */
 const MIN_ALLOWANCE = 2;
 
-const FOLDERS = ['docs', 'src', 'tools', 'schema', 'clients', 'examples', 'bench', 'scripts'];
+const DIRECTORIES = ['docs', 'src', 'tools', 'schema', 'clients', 'examples', 'bench', 'scripts'];
 const ENDINGS = '.md .ts .tsx .js .py .pyi .go .rs .java .sh .json .yaml .txt .service'.split(' ');
 
 /** String literals and comments in the languages that have no parser here. */
@@ -26,7 +26,7 @@ export interface WordCount {
 /** The files whose wording is checked. Schema examples are test data. */
 export function checkedFiles(): string[] {
   const pages = readdirSync(ROOT).filter((name) => name.endsWith('.md'));
-  const below = FOLDERS.flatMap((folder) => filesBelow(folder, ...ENDINGS));
+  const below = DIRECTORIES.flatMap((directory) => filesBelow(directory, ...ENDINGS));
   return [...pages, ...below].filter((file) => !file.startsWith('schema/examples/'));
 }
 

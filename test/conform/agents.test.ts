@@ -5,10 +5,18 @@ import type { Mutant } from '../../src/core/types/mutants.js';
 import { EVERY, some } from '../faults/support/mode.js';
 import { isOnPath } from '../support/process.js';
 import { PROJECT } from '../support/project.js';
-import { expectCaught, expectKept, JOBS, PATIENCE_MS, program, SHORT_MS, type Mistake } from './support.js';
+import {
+  expectDetected,
+  expectPasses,
+  JOBS,
+  LONG_TIMEOUT_MS,
+  program,
+  SHORT_TIMEOUT_MS,
+  type MutantCase,
+} from './support.js';
 
-/** Mistakes of the core that show from outside, which its own tests turn on, too (docs/reference/mutants.md). */
-const MISTAKES: readonly (Mistake & readonly [Mutant, ...unknown[]])[] = [
+/** Mutants of the core that are externally observable (docs/reference/mutants.md). */
+const MUTANTS: readonly (MutantCase & readonly [Mutant, ...unknown[]])[] = [
   [
     'taken_taken_for_above',
     'promise-kept',
@@ -40,16 +48,16 @@ const MISTAKES: readonly (Mistake & readonly [Mutant, ...unknown[]])[] = [
   ['other_value_answered', 'number-reused', 'Exactly-once execution', 'the agent returned no Error'],
 ];
 
-/** What an agent that writes nothing down is told. */
-const FORGOTTEN = (
+/** The expected findings for an agent that persists nothing. */
+const NOT_DURABLE = (
   [
     ['flushed', 'no flush completed between the arrival of the message and its reply'],
     ['promise-survives', 'the agent promised round 3000 before the crash'],
     ['acceptance-survives', 'the agent accepted "first" before the crash, but reported round -1'],
   ] as const
-).map(([check, why]): Mistake => ['forgets', check, 'Write ordering', why]);
+).map(([check, why]): MutantCase => ['forgets', check, 'Write ordering', why]);
 
-/** The node in one file, which starts in half the time; many are started here. */
+/** A single-file bundle of the node, which halves the startup time. */
 const BUNDLE = 'node-bundle.mjs';
 
 describe('paxosd conform agent', () => {
@@ -66,20 +74,23 @@ describe('paxosd conform agent', () => {
   });
 
   it('passes all checks for a node', () => {
-    // Those that need an agent of their own take most of the time.
+    // Checks that need a dedicated agent take most of the time.
     const checks = EVERY ? AGENT_CHECKS : AGENT_CHECKS.filter(({ role }) => role !== undefined);
-    const suite = new AgentSuite({ command: program(BUNDLE), init: [], timeout_ms: PATIENCE_MS }, checks);
-    // One after the other, they share their agents.
-    return expectKept(suite, { jobs: EVERY ? JOBS : 1, untold: isOnPath('strace') ? [] : ['flushed'] });
+    const suite = new AgentSuite({ command: program(BUNDLE), init: [], timeout_ms: LONG_TIMEOUT_MS }, checks);
+    // Sequential checks share their agents.
+    return expectPasses(suite, {
+      jobs: EVERY ? JOBS : 1,
+      inconclusive: isOnPath('strace') ? [] : ['flushed'],
+    });
   });
 
-  it('names the clause that a wrong agent breaks', () =>
-    expectCaught(some(2, MISTAKES), (mistake) =>
-      agentSuite({ command: program(BUNDLE, mistake), init: [], timeout_ms: 2 * SHORT_MS }),
+  it('reports the clause that a faulty agent violates', () =>
+    expectDetected(some(2, MUTANTS), (mutant) =>
+      agentSuite({ command: program(BUNDLE, mutant), init: [], timeout_ms: 2 * SHORT_TIMEOUT_MS }),
     ));
 
   it('detects an agent that journals nothing', () =>
-    expectCaught(some(1, isOnPath('strace') ? FORGOTTEN : FORGOTTEN.slice(1)), () =>
-      agentSuite({ command: program('forgetful', '{self}'), init: [], timeout_ms: PATIENCE_MS }),
+    expectDetected(some(1, isOnPath('strace') ? NOT_DURABLE : NOT_DURABLE.slice(1)), () =>
+      agentSuite({ command: program('stateless-agent', '{self}'), init: [], timeout_ms: LONG_TIMEOUT_MS }),
     ));
 });

@@ -3,16 +3,16 @@ import { describeLanguage } from '../clients/languages.js';
 import { EVERY, some } from '../faults/support/mode.js';
 import { PROJECT } from '../support/project.js';
 import {
-  EXAMINED,
-  expectCaught,
-  expectKept,
-  PATIENCE_MS,
+  CHECKED_LANGUAGES,
+  expectDetected,
+  expectPasses,
+  LONG_TIMEOUT_MS,
   program,
-  SHORT_MS,
-  type Mistake,
+  SHORT_TIMEOUT_MS,
+  type MutantCase,
 } from './support.js';
 
-const MISTAKES: readonly Mistake[] = [
+const MUTANTS: readonly MutantCase[] = [
   ['turns-round', 'ahead', 'Application protocol', 'responded to entry 1 before entry 0'],
   ['passes-over', 'applies-noset', 'Application protocol', 'when the earlier values were sent with `noset`'],
   ['asks-nothing', 'start', 'Application protocol', 'connected but sent no ClientApp'],
@@ -28,19 +28,19 @@ const MISTAKES: readonly Mistake[] = [
   ['saves-nothing', 'saves', 'Application protocol', 'after loading its snapshot'],
 ];
 
-/** One builds on the other, also for the application that only counts them. */
+/** Each value depends on the earlier ones, even for the application that only counts them. */
 const VALUES = ['put', 'get', 'put', 'get'].map((op, i) =>
   JSON.stringify({ op, key: 'k', value: `${i >> 1}` }),
 );
 
 describe('paxosd conform app', () => {
-  for (const language of EXAMINED) {
+  for (const language of CHECKED_LANGUAGES) {
     describeLanguage(language, () => {
       it('passes all checks for the key-value application', () =>
-        expectKept(
-          appSuite({ command: language.command('kvapp'), values: VALUES, timeout_ms: PATIENCE_MS }),
-          // It has nothing to say to itself.
-          { untold: ['own-values'] },
+        expectPasses(
+          appSuite({ command: language.command('kvapp'), values: VALUES, timeout_ms: LONG_TIMEOUT_MS }),
+          // It sets no alarms.
+          { inconclusive: ['own-values'] },
         ));
     });
   }
@@ -51,11 +51,15 @@ describe('paxosd conform app', () => {
     );
     const command = [process.execPath, `${PROJECT}examples/lock/app.js`];
     const only = EVERY ? [] : ['own-values'];
-    return expectKept(appSuite({ command, values, timeout_ms: PATIENCE_MS }), { only });
+    return expectPasses(appSuite({ command, values, timeout_ms: LONG_TIMEOUT_MS }), { only });
   });
 
-  it('names the clause that a wrong application breaks', () =>
-    expectCaught(some(2, MISTAKES), (mistake) =>
-      appSuite({ command: program('app', mistake), values: ['a', 'b', 'a', 'b'], timeout_ms: SHORT_MS }),
+  it('reports the clause that a faulty application violates', () =>
+    expectDetected(some(2, MUTANTS), (mutant) =>
+      appSuite({
+        command: program('app', mutant),
+        values: ['a', 'b', 'a', 'b'],
+        timeout_ms: SHORT_TIMEOUT_MS,
+      }),
     ));
 });

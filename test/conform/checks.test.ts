@@ -6,17 +6,17 @@ import { CLAUSES } from '../../tools/conform/common/clauses.js';
 import { read } from '../codebase/source-files.js';
 
 describe('the checks of paxosd conform', () => {
-  it('name headings of spec.md', () => {
+  it('cite existing headings of spec.md', () => {
     const headings = [...read('spec.md').matchAll(/^#+ (?:\d+ )?(.+?) *$/gm)].map(([, title]) => title);
     expect(headings).to.include.members([...CLAUSES]);
   });
 
-  for (const [what, checks] of Object.entries({
+  for (const [kind, checks] of Object.entries({
     client: CLIENT_CHECKS,
     app: APP_CHECKS,
     agent: AGENT_CHECKS,
   })) {
-    it(`for ${what} have names of their own, and need earlier ones`, () => {
+    it(`for ${kind} have unique names and depend only on earlier checks`, () => {
       const names = checks.map(({ name }) => name);
       expect(new Set(names).size).to.equal(names.length);
       for (const [index, { needs, rule }] of checks.entries()) {

@@ -4,17 +4,17 @@ import { run } from '../../tools/conform/run.js';
 import { describeLanguage } from '../clients/languages.js';
 import { some } from '../faults/support/mode.js';
 import {
-  EXAMINED,
-  expectCaught,
-  expectKept,
+  CHECKED_LANGUAGES,
+  expectDetected,
+  expectPasses,
   JOBS,
-  PATIENCE_MS,
+  LONG_TIMEOUT_MS,
   program,
-  SHORT_MS,
-  type Mistake,
+  SHORT_TIMEOUT_MS,
+  type MutantCase,
 } from './support.js';
 
-const MISTAKES: readonly Mistake[] = [
+const MUTANTS: readonly MutantCase[] = [
   ['asks-anew', 'once', 'Exactly-once execution', 'a value was executed twice'],
   ['counts-on', 'resumed-numbers', 'Sessions', 'the next new request has number 2'],
   ['chunk-is-message', 'pieces', 'Streams', '"exited with 3"'],
@@ -28,48 +28,48 @@ const MISTAKES: readonly Mistake[] = [
   ['error-is-answer', 'error-overloaded', 'Errors', 'the client returned ""'],
 ];
 
-/** Of those who watch. */
-const WATCHING: readonly Mistake[] = [
+/** Mutants of the watch client. */
+const WATCH_MUTANTS: readonly MutantCase[] = [
   ['goes-back', 'watch', 'Watches', 'the client returned ["after 5","after 3"]'],
   ['stays', 'watch', 'Watches', 'the client returned ["after 5",null]'],
   ['forgets-entry', 'watch', 'Watches', 'had seen entry 5, but sent entry 0'],
 ];
 
 describe('paxosd conform client', () => {
-  for (const language of EXAMINED) {
+  for (const language of CHECKED_LANGUAGES) {
     describeLanguage(language, () => {
       it('passes all checks for the client', () =>
-        expectKept(
-          clientSuite({ command: language.command('driver'), is_driver: true, timeout_ms: PATIENCE_MS }),
+        expectPasses(
+          clientSuite({ command: language.command('driver'), is_driver: true, timeout_ms: LONG_TIMEOUT_MS }),
         ));
     });
   }
 
   it('passes a small line-based client', () =>
-    expectKept(clientSuite({ command: program('client'), is_driver: false, timeout_ms: PATIENCE_MS }), {
-      only: some(3, MISTAKES).map(([, check]) => check),
+    expectPasses(clientSuite({ command: program('client'), is_driver: false, timeout_ms: LONG_TIMEOUT_MS }), {
+      only: some(3, MUTANTS).map(([, check]) => check),
     }));
 
-  it('names the clause that a wrong client breaks', () =>
-    expectCaught(some(3, MISTAKES), (mistake) =>
-      clientSuite({ command: program('client', mistake), is_driver: false, timeout_ms: SHORT_MS }),
+  it('reports the clause that a faulty client violates', () =>
+    expectDetected(some(3, MUTANTS), (mutant) =>
+      clientSuite({ command: program('client', mutant), is_driver: false, timeout_ms: SHORT_TIMEOUT_MS }),
     ));
 
-  it('names what is wrong with a client that watches', async () => {
-    for (const [mistake, check, , why] of some(1, WATCHING)) {
-      const command = program('watcher', mistake);
-      const suite = clientSuite({ command, is_driver: true, timeout_ms: SHORT_MS });
+  it('reports the fault of a faulty watch client', async () => {
+    for (const [mutant, check, , why] of some(1, WATCH_MUTANTS)) {
+      const command = program('watcher', mutant);
+      const suite = clientSuite({ command, is_driver: true, timeout_ms: SHORT_TIMEOUT_MS });
       const [finding] = await run(suite, { only: [check], jobs: 1 });
-      expect(finding?.why, mistake).to.include(why);
+      expect(finding?.why, mutant).to.include(why);
     }
   });
 
   it('fails a program that exits immediately', async () => {
-    const suite = clientSuite({ command: ['false'], is_driver: false, timeout_ms: SHORT_MS });
+    const suite = clientSuite({ command: ['false'], is_driver: false, timeout_ms: SHORT_TIMEOUT_MS });
     const findings = await run(suite, { only: ['hello', 'error-overloaded'], jobs: JOBS });
-    const told = 'the client never connected and returned {"failed":"exited with 1"}';
-    expect(findings.map(({ why }) => why)).to.deep.equal([told, 'requires the check "hello" to pass']);
+    const reason = 'the client never connected and returned {"failed":"exited with 1"}';
+    expect(findings.map(({ why }) => why)).to.deep.equal([reason, 'requires the check "hello" to pass']);
     const [alone] = await run(suite, { only: ['error-overloaded'], jobs: 1 });
-    expect(alone).to.include({ outcome: 'broken', why: told });
+    expect(alone).to.include({ outcome: 'broken', why: reason });
   });
 });

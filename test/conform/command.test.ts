@@ -1,19 +1,19 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { expect } from 'chai';
-import { run, useWorkshop, type Outcome } from '../cli/support.js';
+import { run, useSandbox, type Outcome } from '../cli/support.js';
 import { some } from '../faults/support/mode.js';
 import { eventually, gone, isAlive } from '../support/process.js';
 import { program } from './support.js';
 
-/** `paxosd conform` with these words. */
-function conform(...words: readonly string[]): Promise<Outcome> {
-  return run('conform', ...words);
+/** Runs `paxosd conform`. */
+function conform(...args: readonly string[]): Promise<Outcome> {
+  return run('conform', ...args);
 }
 
 describe('the command paxosd conform', () => {
-  const workshop = useWorkshop();
+  const sandbox = useSandbox();
 
-  it('has a line for a rule that is kept, and ends with 0', async () => {
+  it('prints one line for a passed check and exits with 0', async () => {
     const { code, stdout } = await conform('client', '--only', 'hello', '--', ...program('client'));
     expect(stdout).to.equal(
       'ok      hello                     spec.md, "Connecting"\n\n1 of 1 checks passed\n',
@@ -37,13 +37,13 @@ describe('the command paxosd conform', () => {
   });
 
   it('reports an absent extension, which fails only with --strict, also as JSON', async () => {
-    const words = ['--only', 'reads', '--', ...program('app', 'says-little')];
-    const lenient = await conform('app', ...words);
+    const args = ['--only', 'reads', '--', ...program('app', 'says-little')];
+    const lenient = await conform('app', ...args);
     expect(lenient.stdout).to.match(/^absent {2}reads /);
     expect(lenient.code).to.equal(0);
-    const { code, stdout } = await conform('app', '--strict', '--json', ...words);
+    const { code, stdout } = await conform('app', '--strict', '--json', ...args);
     expect(code).to.equal(1);
-    // All that is known of it.
+    // The JSON output has all fields of the finding.
     const [finding] = JSON.parse(stdout) as Record<string, unknown>[];
     expect(finding).to.include({
       name: 'reads',
@@ -54,19 +54,19 @@ describe('the command paxosd conform', () => {
     expect(finding?.['transcript']).to.be.an('array').that.is.not.empty;
   });
 
-  it('lists its rules without a program, and wants one otherwise', async () => {
+  it('lists the rules without a program, and otherwise rejects missing or invalid arguments', async () => {
     expect((await conform('agent', '--list')).stdout).to.match(/^promise {2}\(must; spec\.md, "On Prepare/);
     const wrong = [['agent', '--', './nowhere'], ['app'], ['client', '--only', 'nothing', '--', 'true']];
-    for (const words of some(1, wrong)) {
-      const { code, stderr } = await conform(...words);
+    for (const args of some(1, wrong)) {
+      const { code, stderr } = await conform(...args);
       expect(stderr).to.match(/^paxosd: .+--/);
       expect(code).to.equal(2);
     }
   });
 
-  it('leaves no program behind when it is stopped', async () => {
-    const file = workshop.path('pid');
-    const kit = workshop.launch([
+  it('kills the program under test on SIGINT', async () => {
+    const file = sandbox.path('pid');
+    const command = sandbox.launch([
       'conform',
       'client',
       '--only',
@@ -80,7 +80,7 @@ describe('the command paxosd conform', () => {
       existsSync(file) ? Number(readFileSync(file, 'utf8')) || undefined : undefined,
     );
     expect(isAlive(pid)).to.equal(true);
-    expect((await kit.end('SIGINT')).code).to.equal(130);
+    expect((await command.end('SIGINT')).code).to.equal(130);
     await gone(pid);
   });
 });

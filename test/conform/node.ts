@@ -1,4 +1,4 @@
-/** A node for the kit: `node node.js [MUTANT…]` makes its data directory if there is none, and makes these mistakes. */
+/** A node for the conformance suite: `node node.js [MUTANT…]`. Creates its data directory if necessary. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { mutants, type Mutant } from '../../src/core/types/mutants.js';

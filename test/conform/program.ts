@@ -1,8 +1,8 @@
-/** What the small wrong programs here have in common: one of their mistakes is switched on by its name. */
-const mistakes = new Set(process.argv.slice(2).filter((word) => !word.startsWith('-')));
+/** Shared code of the faulty test programs. Their arguments name the mutants to enable. */
+const enabled = new Set(process.argv.slice(2).filter((word) => !word.startsWith('-')));
 
-export function wrong(mistake: string): boolean {
-  return mistakes.has(mistake);
+export function isMutant(mutant: string): boolean {
+  return enabled.has(mutant);
 }
 
 export interface Line {
@@ -24,10 +24,10 @@ export interface Line {
   readonly leaderport?: string;
 }
 
-/** Tells a program that ends for want of a whole message from one that ends for anything else. */
+/** The exit code for an incomplete message, to distinguish it from other failures. */
 const UNREADABLE = 3;
 
-function whole(chunk: Buffer): Line {
+function parseOrExit(chunk: Buffer): Line {
   try {
     return JSON.parse(chunk.toString()) as Line;
   } catch {
@@ -35,11 +35,11 @@ function whole(chunk: Buffer): Line {
   }
 }
 
-/** Cuts what comes into messages; wrong: takes whatever comes at once for one. */
+/** Splits the stream into messages. The mutant treats each chunk as one message. */
 export function messageReader(take: (message: Line) => void): (chunk: Buffer) => void {
   let rest = Buffer.alloc(0);
   return (chunk) => {
-    if (wrong('chunk-is-message')) return take(whole(chunk));
+    if (isMutant('chunk-is-message')) return take(parseOrExit(chunk));
     rest = Buffer.concat([rest, chunk]);
     for (let end = rest.indexOf(10); end >= 0; end = rest.indexOf(10)) {
       const text = rest.subarray(0, end).toString();

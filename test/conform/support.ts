@@ -7,65 +7,69 @@ import { LANGUAGES } from '../clients/languages.js';
 import { some } from '../faults/support/mode.js';
 import { PROJECT } from '../support/project.js';
 
-/** The languages whose clients and applications are examined by `npm test`; `npm run test:faults` takes all. */
-export const EXAMINED = some(1, LANGUAGES);
+/** The languages that `npm test` checks. `npm run test:faults` checks all. */
+export const CHECKED_LANGUAGES = some(1, LANGUAGES);
 
-/** Longer than anything takes on a busy machine. */
-export const PATIENCE_MS = 20_000;
+/** A generous timeout for busy machines. */
+export const LONG_TIMEOUT_MS = 20_000;
 
-/** Who has made a mistake may be silent for ever. */
-export const SHORT_MS = 2_000;
+/** A short timeout for mutants, which may never respond. */
+export const SHORT_TIMEOUT_MS = 2_000;
 
-/** Checks that go on side by side; they wait most of the time. */
+/** The number of concurrent checks, which mostly wait. */
 export const JOBS = 4;
 
-/** A built program of this folder, by its name or its file. */
-export function program(name: string, ...mistakes: readonly string[]): string[] {
+/** Returns the command of a built program in this directory, given its name or file. */
+export function program(name: string, ...mutants: readonly string[]): string[] {
   return [
     process.execPath,
     `${PROJECT}dist/test/conform/${name.includes('.') ? name : `${name}.js`}`,
-    ...mistakes,
+    ...mutants,
   ];
 }
 
-/** That every rule is kept; or those of `only`. `untold` names the checks that can't tell anything here. */
-export async function expectKept<Of extends Harness, One extends Check<Of>>(
+/** Asserts that all checks, or those in `only`, pass. The checks in `inconclusive` must be inconclusive instead. */
+export async function expectPasses<Of extends Harness, One extends Check<Of>>(
   suite: Suite<Of, One>,
   {
     only = [],
-    untold = [],
+    inconclusive = [],
     jobs = JOBS,
-  }: { readonly only?: readonly string[]; readonly untold?: readonly string[]; readonly jobs?: number } = {},
+  }: {
+    readonly only?: readonly string[];
+    readonly inconclusive?: readonly string[];
+    readonly jobs?: number;
+  } = {},
 ): Promise<void> {
   const findings = await run(suite, { only, jobs });
   const others = findings.filter(
-    ({ outcome, name }) => outcome !== (untold.includes(name) ? 'untold' : 'kept'),
+    ({ outcome, name }) => outcome !== (inconclusive.includes(name) ? 'untold' : 'kept'),
   );
   expect(others).to.deep.equal([]);
 }
 
 /**
- * A mistake, the check that finds it, the clause that this names, and a part of what it says was found: a program that does
- * nothing at all breaks the same clauses.
+ * A mutant, the check that detects it, the violated clause and part of the reported reason. The reason is
+ * needed because a program that does nothing violates the same clauses.
  */
-export type Mistake = readonly [mistake: string, check: string, clause: Clause, why: string];
+export type MutantCase = readonly [mutant: string, check: string, clause: Clause, why: string];
 
-/** That each mistake is found by its check, with the right clause, and for what it is. */
-export async function expectCaught<Of extends Harness, One extends Check<Of>>(
-  mistakes: readonly Mistake[],
-  suiteOf: (mistake: string) => Suite<Of, One>,
+/** Asserts that each mutant is detected by its check, with the expected clause and reason. */
+export async function expectDetected<Of extends Harness, One extends Check<Of>>(
+  mutants: readonly MutantCase[],
+  suiteOf: (mutant: string) => Suite<Of, One>,
 ): Promise<void> {
-  const found: Mistake[] = [];
-  const waiting = [...mistakes.entries()];
+  const found: MutantCase[] = [];
+  const waiting = [...mutants.entries()];
   const work = async (): Promise<void> => {
     for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-      const [index, [mistake, check, , part]] = next;
-      const [finding] = await run(suiteOf(mistake), { only: [check], jobs: 1 });
+      const [index, [mutant, check, , part]] = next;
+      const [finding] = await run(suiteOf(mutant), { only: [check], jobs: 1 });
       const { outcome, why = '', ...named } = finding!;
       const isCaught = outcome === 'broken' && why.includes(part);
-      found[index] = [mistake, check, named.clause, isCaught ? part : `${outcome}: ${why}`];
+      found[index] = [mutant, check, named.clause, isCaught ? part : `${outcome}: ${why}`];
     }
   };
   await Promise.all(Array.from({ length: JOBS }, work));
-  expect(found).to.deep.equal(mistakes);
+  expect(found).to.deep.equal(mutants);
 }

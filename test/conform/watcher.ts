@@ -1,7 +1,7 @@
-/** A driver that only watches, and makes a mistake: `node watcher.js [MISTAKE]`. */
+/** A faulty driver that supports only watches: `node watcher.js [MUTANT]`. */
 import { connect } from 'node:net';
 import split2 from 'split2';
-import { messageReader, wrong, type Line } from './program.js';
+import { messageReader, isMutant, type Line } from './program.js';
 
 interface Call {
   readonly do: string;
@@ -16,17 +16,17 @@ let known = 0;
 function watch(call: string): void {
   const [host = '', port = ''] = (servers[turn++ % servers.length] ?? '').split(':');
   const socket = connect({ host, port: Number(port) });
-  const entry = wrong('forgets-entry') ? 0 : known;
+  const entry = isMutant('forgets-entry') ? 0 : known;
   const request = { no: 1, value: 'look', entry };
   socket.write(`${JSON.stringify({ type: 7, request, entry, read: true, watch: true })}\n`);
-  const hear = ({ entry: rests_on = 0, value }: Line): void => {
-    if (rests_on < known && !wrong('goes-back')) return;
-    known = rests_on;
-    process.stdout.write(`${JSON.stringify({ call, news: value, entry: rests_on })}\n`);
+  const receive = ({ entry: read_index = 0, value }: Line): void => {
+    if (read_index < known && !isMutant('goes-back')) return;
+    known = read_index;
+    process.stdout.write(`${JSON.stringify({ call, news: value, entry: read_index })}\n`);
   };
-  socket.on('data', messageReader(hear));
+  socket.on('data', messageReader(receive));
   socket.on('error', () => undefined);
-  if (!wrong('stays')) socket.on('close', () => watch(call));
+  if (!isMutant('stays')) socket.on('close', () => watch(call));
 }
 
 process.stdin

@@ -7,16 +7,16 @@ import { itWith } from '../support/it-with.js';
 import { codeBlocks, readText } from './markdown.js';
 
 /** A mock SDK that lets the test call the program's functions. */
-const KIT = `
+const MOCK_SDK = `
 import os, signal, sqlite3, sys
 
 class Interrupted(sqlite3.Connection):
     """The process is killed when half of a database is copied."""
     def backup(self, target, **_):
-        def look(_, remaining, total):
+        def on_progress(_, remaining, total):
             if remaining < total / 2:
                 os.kill(os.getpid(), signal.SIGKILL)
-        super().backup(target, pages=1, progress=look)
+        super().backup(target, pages=1, progress=on_progress)
 
 class Request:
     entry = 0
@@ -25,45 +25,45 @@ def run_app(handle, save, load, first):
     def deposit(value):
         Request.entry += 1
         return handle(value, Request)
-    what = sys.argv[1]
-    Request.entry = first + 10000 * (what == "look")
-    if what == "fill":
+    mode = sys.argv[1]
+    Request.entry = first + 10000 * (mode == "balance")
+    if mode == "fill":
         for name in "abcdefgh":
             deposit(name * 9000 + " 1")
         print(deposit("ann 1"))
         save("state")
         print(deposit("ann 5"))
-    if what == "interrupted":
+    if mode == "interrupted":
         connect = sqlite3.connect
         sqlite3.connect = lambda path: connect(path, factory=Interrupted)
-    if what in ("load", "interrupted"):
+    if mode in ("load", "interrupted"):
         load("state")
-    if what == "look":
+    if mode == "balance":
         print(deposit("ann 0"))
 `;
 
 describe('docs, the database of docs/how-to/write-an-application.md', () => {
-  let folder = '';
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'paxosd-'))));
-  afterEach(() => rmSync(folder, { recursive: true }));
+  let directory = '';
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'paxosd-'))));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   itWith('python3')('stays intact when loading a snapshot is interrupted', () => {
     const program = codeBlocks(readText('docs/how-to/write-an-application.md'), 'python').find((text) =>
       text.includes('bank.db'),
     );
-    writeFileSync(join(folder, 'bank.py'), program ?? '');
-    writeFileSync(join(folder, 'paxosd_client.py'), KIT);
-    const run = (what: string): string => {
-      const { stdout, stderr, signal } = spawnSync('python3', ['-B', 'bank.py', what], {
-        cwd: folder,
+    writeFileSync(join(directory, 'bank.py'), program ?? '');
+    writeFileSync(join(directory, 'paxosd_client.py'), MOCK_SDK);
+    const run = (mode: string): string => {
+      const { stdout, stderr, signal } = spawnSync('python3', ['-B', 'bank.py', mode], {
+        cwd: directory,
         encoding: 'utf8',
       });
       return signal ?? stdout.trim() + stderr;
     };
     expect(run('fill')).to.equal('ann has 1\nann has 6');
     expect(run('interrupted')).to.equal('SIGKILL');
-    expect(run('look')).to.equal('ann has 6');
+    expect(run('balance')).to.equal('ann has 6');
     expect(run('load')).to.equal('');
-    expect(run('look')).to.equal('ann has 1');
+    expect(run('balance')).to.equal('ann has 1');
   });
 });

@@ -31,14 +31,14 @@ function examplesOf(command: Command): string[] {
 /** The commands in a file's messages, each with all combinations of sample values. */
 function commandsInMessages(file: string): string[][] {
   const source = readText(file);
-  const told = [...source.matchAll(/(["'])paxosd ([a-z][^"'`\n]*)\1/g)].map(
-    ([, , words = '']) => `paxosd ${words}`,
+  const quoted = [...source.matchAll(/(["'])paxosd ([a-z][^"'`\n]*)\1/g)].map(
+    ([, , args = '']) => `paxosd ${args}`,
   );
   const about = /^src\/(server|app|cluster)\//.test(file)
     ? [...source.matchAll(/command\(([`'])(.+?)\1\)/g)]
     : [];
-  const asked = about.map(([, , words = '']) => commandsVia('10.0.0.1:7001', true)(words));
-  return [...told, ...asked].map(fillings);
+  const suggested = about.map(([, , args = '']) => commandsVia('10.0.0.1:7001', true)(args));
+  return [...quoted, ...suggested].map(fillings);
 }
 
 function fillings(line: string): string[] {
@@ -46,8 +46,8 @@ function fillings(line: string): string[] {
   return SAMPLES.flatMap((sample) => fillings(line.replace(/\$\{[^}]*\}/, sample)));
 }
 
-async function faults(lines: readonly string[], isWhole: boolean): Promise<string[]> {
-  const found = await Promise.all([...new Set(lines)].map((line) => faultOf(line, isWhole)));
+async function faults(lines: readonly string[], isComplete: boolean): Promise<string[]> {
+  const found = await Promise.all([...new Set(lines)].map((line) => faultOf(line, isComplete)));
   return found.filter((fault) => fault !== undefined);
 }
 
@@ -75,10 +75,10 @@ describe('documented commands', () => {
   });
 
   it('in messages exist', async () => {
-    const files = ['src', 'tools'].flatMap((folder) => filesBelow(folder, '.ts'));
-    const said = files.flatMap(commandsInMessages);
-    expect(said.length).to.be.above(40);
-    for (const lines of said) {
+    const files = ['src', 'tools'].flatMap((directory) => filesBelow(directory, '.ts'));
+    const commands = files.flatMap(commandsInMessages);
+    expect(commands.length).to.be.above(40);
+    for (const lines of commands) {
       const found = await faults(lines, false);
       expect(found.length, found[0]).to.be.below(lines.length);
     }

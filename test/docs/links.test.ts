@@ -19,11 +19,11 @@ const NAMING_FILES = ['README.md', 'CONTRIBUTING.md', ...markdownFiles('docs')].
   (page) => !page.startsWith('docs/tutorials/'),
 );
 
-function filesBelow(folder: string): string[] {
-  return readdirSync(folder, { recursive: true, withFileTypes: true }).map((entry) => entry.name);
+function filesBelow(directory: string): string[] {
+  return readdirSync(directory, { recursive: true, withFileTypes: true }).map((entry) => entry.name);
 }
 
-const SOURCE_FOLDERS = ['src', 'tools', 'schema', 'clients', 'examples', 'bench', 'scripts', 'docs'];
+const SOURCE_DIRECTORIES = ['src', 'tools', 'schema', 'clients', 'examples', 'bench', 'scripts', 'docs'];
 const SOURCE_ENDINGS = '.ts .tsx .js .py .go .rs .java .sh .json .yaml .txt .service'.split(' ');
 
 /** The citations in a comment or message that name no page or no heading, as in `docs/a.md#b` or `docs/a.md, "B"`. */
@@ -44,7 +44,7 @@ describe('the documentation', () => {
   });
 
   it('has every page and heading that a comment or message cites', () => {
-    const files = SOURCE_FOLDERS.flatMap((folder) => sourcesBelow(folder, ...SOURCE_ENDINGS));
+    const files = SOURCE_DIRECTORIES.flatMap((directory) => sourcesBelow(directory, ...SOURCE_ENDINGS));
     expect(files).to.include('src/driver/driver.ts');
     const broken = files.flatMap((file) =>
       brokenCitations(readText(file)).map((fault) => file + fault.slice(1)),
@@ -57,7 +57,7 @@ describe('the documentation', () => {
     expect(markdownFiles('docs').filter((page) => !listed.includes(page))).to.eql(['docs/README.md']);
   });
 
-  it('is found', () => {
+  it('is found by markdownFiles', () => {
     expect(markdownFiles()).to.include.members([
       'README.md',
       'CHANGELOG.md',
@@ -69,7 +69,7 @@ describe('the documentation', () => {
   });
 
   for (const file of markdownFiles()) {
-    it(`${file} links to what exists`, () => {
+    it(`${file} has no broken links`, () => {
       const faults = linkTargets(readText(file)).map((target) => faultOf(file, target));
       expect(faults.filter((fault) => fault !== undefined)).to.deep.equal([]);
     });

@@ -6,9 +6,9 @@ import { join } from 'node:path';
 const OUTSIDE = new Set(['node_modules', 'dist', 'data', '.git']);
 
 /** All Markdown files, relative to the project directory. */
-export function markdownFiles(folder = '.'): string[] {
-  return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
-    const path = join(folder, entry.name);
+export function markdownFiles(directory = '.'): string[] {
+  return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
+    const path = join(directory, entry.name);
     if (entry.isDirectory()) return OUTSIDE.has(entry.name) ? [] : markdownFiles(path);
     return entry.name.endsWith('.md') ? [path] : [];
   });

@@ -20,10 +20,10 @@ const PROMPT = '$ ';
 export function stepsOf(page: string): Step[] {
   let end = 0;
   return [...page.matchAll(BLOCK)].flatMap((block): Step[] => {
-    const [whole, language = '', text = ''] = block;
+    const [source, language = '', text = ''] = block;
     const before = page.slice(end, block.index);
-    end = block.index + whole.length;
-    if (language === 'console') return talkOf(text);
+    end = block.index + source.length;
+    if (language === 'console') return consoleStepsOf(text);
     if (language === 'sh') return [{ kind: 'commands', text }];
     const name = [...before.matchAll(/`([^`\n]+)`/g)].at(-1)?.[1];
     if (name === undefined) throw new Error(`no file is named before:\n${text}`);
@@ -31,7 +31,7 @@ export function stepsOf(page: string): Step[] {
   });
 }
 
-function talkOf(text: string): Step[] {
+function consoleStepsOf(text: string): Step[] {
   const parts = text.trimEnd().split(/\n(?=\$ )/);
   return parts.map((part) => {
     const [first = '', ...rest] = part.split('\n');
@@ -42,7 +42,7 @@ function talkOf(text: string): Step[] {
 }
 
 /** Numbers that vary between runs, such as pids. An HTML comment that begins with `yours:` lists them. */
-export class OwnNumbers {
+export class VariableNumbers {
   readonly #known = new Map<string, string | undefined>();
 
   constructor(page: string) {
@@ -81,7 +81,7 @@ export class OwnNumbers {
 export function lengthOf(
   shown: readonly string[],
   lines: readonly string[],
-  own: OwnNumbers,
+  own: VariableNumbers,
 ): number | undefined {
   let at = 0;
   for (const [i, line] of shown.entries()) {

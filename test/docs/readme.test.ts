@@ -16,18 +16,18 @@ describe('README.md', () => {
   withPython(`shows an application in at most twenty lines that responds correctly${missing}`, async () => {
     const [app = ''] = codeBlocks(readme, 'python');
     expect(app.split('\n').filter((line) => line.trim() !== '')).to.have.length.within(5, 20);
-    const folder = await mkdtemp(join(tmpdir(), 'paxosd-readme-'));
+    const directory = await mkdtemp(join(tmpdir(), 'paxosd-readme-'));
     try {
-      await writeFile(join(folder, 'jobs.py'), app);
-      const ask = `
+      await writeFile(join(directory, 'jobs.py'), app);
+      const script = `
 import jobs
 def answer(value):
     try: return jobs.handle(value, None)
     except jobs.AppError as error: return "refused: %s" % error
 for value in ["add a b", "add c", "take", "take", "take", "", "add"]: print(answer(value))
 `;
-      const PYTHONPATH = `${resolve('clients/python')}:${folder}`;
-      const { stdout } = await run('python3', ['-B', '-c', ask], { env: { ...process.env, PYTHONPATH } });
+      const PYTHONPATH = `${resolve('clients/python')}:${directory}`;
+      const { stdout } = await run('python3', ['-B', '-c', script], { env: { ...process.env, PYTHONPATH } });
       const refusal = 'refused: usage: add JOB, or take';
       expect(stdout.trimEnd().split('\n')).to.deep.equal([
         '1 waiting',
@@ -39,7 +39,7 @@ for value in ["add a b", "add c", "take", "take", "take", "", "add"]: print(answ
         refusal,
       ]);
     } finally {
-      await rm(folder, { recursive: true });
+      await rm(directory, { recursive: true });
     }
   });
 

@@ -40,33 +40,33 @@ const NPM_ENV = { npm_config_prefer_offline: 'true', npm_config_loglevel: 'error
 
 describe('the tutorials', function () {
   this.timeout(PAGE_TIMEOUT_MS);
-  let folder: string;
+  let directory: string;
   let reader: PageReader | undefined;
   /** Contains the repository to install from, and the npm wrappers. */
-  let around: string;
+  let shared: string;
 
   before(async () => {
-    around = await mkdtemp(join(tmpdir(), 'paxosd-around-'));
-    await makeRepository(around);
+    shared = await mkdtemp(join(tmpdir(), 'paxosd-around-'));
+    await makeRepository(shared);
   });
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-tutorial-'));
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-tutorial-'));
   });
   afterEach(async () => {
-    await reader?.leave();
-    await rm(folder, { recursive: true });
+    await reader?.stop();
+    await rm(directory, { recursive: true });
   });
-  after(() => rm(around, { recursive: true }));
+  after(() => rm(shared, { recursive: true }));
 
   /** Executes a page, substituting only the repository address and the ports. */
   async function read(page: string, env: NodeJS.ProcessEnv = {}, more: Substitutions = []): Promise<void> {
     const [base = 0, second, third, http, , , front = 0, , , program] = await freePorts(10);
     reader = new PageReader(page, {
-      folder,
+      directory,
       env: { ...NPM_ENV, ...registryEnvironment(), ...env },
-      patience_ms: BUILD_TIMEOUT_MS,
+      timeout_ms: BUILD_TIMEOUT_MS,
       substitutions: [
-        ['git+https://HOST/paxosd.git', `git+file://${around}/package`],
+        ['git+https://HOST/paxosd.git', `git+file://${shared}/package`],
         ['--base-port 7001', `--base-port ${base} --http-base-port ${http}`],
         ['7001,7002,7003', [base, second, third].join(',')],
         ...more,
@@ -81,14 +81,14 @@ describe('the tutorials', function () {
   }
 
   for (const { name, tool, env = {}, npm } of some(1, PAGES)) {
-    const isThere = isOnPath(tool);
-    (isThere ? it : it.skip)(
-      `docs/tutorials/${name}.md, with npm ${npm}${isThere ? '' : ` (${tool} is missing)`}`,
+    const isAvailable = isOnPath(tool);
+    (isAvailable ? it : it.skip)(
+      `docs/tutorials/${name}.md, with npm ${npm}${isAvailable ? '' : ` (${tool} is missing)`}`,
       async () => {
         // Reuse the Rust build output of other tests.
         const target = env['CARGO_TARGET_DIR'];
-        if (target !== undefined) await symlink(target, join(folder, 'target'));
-        const PATH = `${await npmOf(npm, around)}:${process.env['PATH'] ?? ''}`;
+        if (target !== undefined) await symlink(target, join(directory, 'target'));
+        const PATH = `${await npmOf(npm, shared)}:${process.env['PATH'] ?? ''}`;
         await read(readText(`docs/tutorials/${name}.md`), { ...env, PATH });
       },
     );
@@ -124,26 +124,26 @@ describe('the tutorials', function () {
  * Creates a git repository `package` with the already built package. Its scripts are removed, because npm
  * would otherwise spend minutes rebuilding it.
  */
-async function makeRepository(folder: string): Promise<void> {
+async function makeRepository(directory: string): Promise<void> {
   const packed =
     'npm pack --silent --ignore-scripts --pack-destination "$0" && tar -C "$0" -xzf "$0"/paxosd-*.tgz';
-  await succeed(['sh', '-c', packed, folder]);
-  const manifest = join(folder, 'package', 'package.json');
+  await succeed(['sh', '-c', packed, directory]);
+  const manifest = join(directory, 'package', 'package.json');
   await writeFile(manifest, JSON.stringify({ ...JSON.parse(await readFile(manifest, 'utf8')), scripts: {} }));
   const git = 'git -c user.name=test -c user.email=test@localhost';
   const commit = `cd "$0" && ${git} init --quiet && ${git} add --all --force && ${git} commit --quiet --message all`;
-  await succeed(['sh', '-c', commit, join(folder, 'package')]);
+  await succeed(['sh', '-c', commit, join(directory, 'package')]);
 }
 
 /** Creates a directory for PATH with an `npm` of the given version. */
-async function npmOf(version: number, folder: string): Promise<string> {
-  const commands = join(folder, `npm-${version}`);
+async function npmOf(version: number, directory: string): Promise<string> {
+  const commands = join(directory, `npm-${version}`);
   await mkdir(commands, { recursive: true });
   await writeFile(join(commands, 'npm'), `#!/bin/sh\nexec npx --yes npm@${version} "$@"\n`, { mode: 0o755 });
   return commands;
 }
 
-async function succeed(words: readonly string[]): Promise<void> {
-  const { code, stderr } = await runToEnd(words, { timeout_ms: BUILD_TIMEOUT_MS });
-  if (code !== 0) throw new Error(`${words.join(' ')}: ${stderr}`);
+async function succeed(args: readonly string[]): Promise<void> {
+  const { code, stderr } = await runToEnd(args, { timeout_ms: BUILD_TIMEOUT_MS });
+  if (code !== 0) throw new Error(`${args.join(' ')}: ${stderr}`);
 }

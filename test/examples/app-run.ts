@@ -2,43 +2,43 @@ import { FakeNode, type FakeConnection } from '../clients/fake-node.js';
 import { RunningProgram } from '../clients/programs.js';
 import { PATIENCE_MS } from '../support/process.js';
 
-/** The session whose requests the played node hands on. */
+/** The session of all requests that the mock node delivers. */
 const SESSION = 65537;
 
-/** What an application says. */
-interface Answer {
+/** An application's response. */
+interface AppResponse {
   readonly value?: string;
   readonly later?: readonly { readonly value: string; readonly at_ms?: number }[];
   readonly call?: readonly { readonly name: string; readonly value?: string; readonly until_ms?: number }[];
 }
 
-/** What it has yet to hear: a value when its time has come; or what came of a call, by then at the latest. */
-interface Wish {
+/** A pending alarm and its time, or a pending call and its deadline. */
+interface PendingAction {
   readonly value: string;
   readonly at_ms: number;
   readonly called?: string;
 }
 
-/** What it has said of itself. */
+/** The application's ClientApp message. */
 interface Hello {
   readonly entry?: number;
   readonly later?: boolean;
 }
 
 /**
- * One life of an application, as its node sees it: values go in, one after the other, and answers come out. To one that says things
- * to itself it is a node in small: time passes when a test says so, and what has to be heard by then is heard.
+ * One run of an application against a mock node, which delivers values sequentially. The test advances the
+ * log time, and the mock delivers the alarms and call timeouts that become due.
  */
 export class AppRun {
   readonly #program: RunningProgram;
   readonly #connection: FakeConnection;
-  /** The entry from which on it wants the log. */
+  /** The first entry that the application requested. */
   readonly first: number;
-  /** The entry that comes next, unless a test says otherwise. */
+  /** The next entry to deliver. A test may change it. */
   next: number;
   readonly #hasClock: boolean;
   #now_ms = Date.UTC(2027, 0, 1);
-  #open: Wish[] = [];
+  #open: PendingAction[] = [];
 
   private constructor(
     program: RunningProgram,
@@ -52,29 +52,34 @@ export class AppRun {
     this.#hasClock = later;
   }
 
-  /** Starts it by the words that stand behind `--app`, with paths from the project's folder. */
-  static async begin(node: FakeNode, words: readonly [string, ...string[]]): Promise<AppRun> {
-    const language = { name: 'an example', command: () => words, missing: undefined };
-    const place = { PAXOS_ADDR: '127.0.0.1', PAXOS_PORT: String(node.port) };
+  /** Starts the application with an `--app` command line. Paths are relative to the project directory. */
+  static async start(node: FakeNode, args: readonly [string, ...string[]]): Promise<AppRun> {
+    const language = { name: 'an example', command: () => args, missing: undefined };
+    const address = { PAXOS_ADDR: '127.0.0.1', PAXOS_PORT: String(node.port) };
     const python = { PYTHONPATH: 'clients/python', PYTHONDONTWRITEBYTECODE: '1' };
-    const program = new RunningProgram(language, 'driver', [], { ...place, ...python });
+    const program = new RunningProgram(language, 'driver', [], { ...address, ...python });
     const connection = await Promise.race([node.accept(PATIENCE_MS), program.hasEnded.then(() => undefined)]);
-    if (connection === undefined) throw new Error(`it ended, and said: ${program.stderr}`);
-    await connection.hear(PATIENCE_MS);
-    return new AppRun(program, connection, (await connection.hear(PATIENCE_MS)) as Hello);
+    if (connection === undefined)
+      throw new Error(`the application exited before connecting: ${program.stderr}`);
+    await connection.receive(PATIENCE_MS);
+    return new AppRun(program, connection, (await connection.receive(PATIENCE_MS)) as Hello);
   }
 
-  /** What its clock shows. */
+  /** The current log time. */
   get now_ms(): number {
     return this.#now_ms;
   }
 
-  async #ask(message: object): Promise<string> {
-    this.#connection.say({ type: 12, ...message, ...(this.#hasClock && { time_ms: this.#now_ms }) });
+  async #exchange(message: object): Promise<string> {
+    this.#connection.send({ type: 12, ...message, ...(this.#hasClock && { time_ms: this.#now_ms }) });
     try {
-      const { value = '', later = [], call = [] } = (await this.#connection.hear(PATIENCE_MS)) as Answer;
+      const {
+        value = '',
+        later = [],
+        call = [],
+      } = (await this.#connection.receive(PATIENCE_MS)) as AppResponse;
       for (const { value: again, at_ms } of later) {
-        this.#open = this.#open.filter((wish) => wish.value !== again || wish.called !== undefined);
+        this.#open = this.#open.filter((action) => action.value !== again || action.called !== undefined);
         if (at_ms !== undefined) this.#open.push({ value: again, at_ms });
       }
       for (const { name: called, value: given = '', until_ms = Infinity } of call)
@@ -82,86 +87,91 @@ export class AppRun {
       return value;
     } catch (error) {
       const { stderr } = await this.#program.ended();
-      throw new Error(`it gave no answer, and said: ${stderr}`, { cause: error });
+      throw new Error(`the application did not respond: ${stderr}`, { cause: error });
     }
   }
 
-  /** Its answer to the next value of the log. */
+  /** Delivers a value as the next entry and returns the response. */
   handle(value: string | object): Promise<string> {
     const entry = this.next++;
-    return this.#ask({ request: { id: SESSION, no: entry }, entry, value: textOf(value) });
+    return this.#exchange({ request: { id: SESSION, no: entry }, entry, value: textOf(value) });
   }
 
-  /** What it has called, and with which value, as far as nothing came of that yet. */
+  /** The name and value of each pending call. */
   get calls(): (readonly [name: string, value: string])[] {
     return this.#open.flatMap(({ called, value }) => (called === undefined ? [] : [[called, value]]));
   }
 
-  /** Lets time pass. It hears what it wanted to hear by then, in the order of the times. */
+  /** Advances the log time and delivers the due actions in time order. */
   async pass(ms: number): Promise<void> {
     const until_ms = this.#now_ms + ms;
-    const isDue = ({ at_ms }: Wish): boolean => at_ms <= until_ms;
+    const isDue = ({ at_ms }: PendingAction): boolean => at_ms <= until_ms;
     while (this.#open.some(isDue)) {
       const [first] = this.#open.filter(isDue).sort((a, b) => a.at_ms - b.at_ms);
       this.#now_ms = Math.max(this.#now_ms, first!.at_ms);
-      await this.#hear(first!, 'unknown');
+      await this.#deliver(first!, 'unknown');
     }
     this.#now_ms = until_ms;
   }
 
-  /** Says what came of its first call. */
+  /** Delivers the outcome of the first pending call. */
   async called(outcome: 'done' | 'refused', answer = ''): Promise<void> {
-    await this.#hear(
+    await this.#deliver(
       this.#open.find(({ called }) => called !== undefined)!,
       outcome,
       answer,
     );
   }
 
-  /** An entry that no client has sent. */
-  async #hear(wish: Wish, outcome: string, answer?: string): Promise<void> {
-    this.#open = this.#open.filter((open) => open !== wish);
-    const { value, called } = wish;
+  /** Delivers an alarm or a call outcome as an entry without a client. */
+  async #deliver(action: PendingAction, outcome: string, answer?: string): Promise<void> {
+    this.#open = this.#open.filter((open) => open !== action);
+    const { value, called } = action;
     const entry = this.next++;
-    const heard = { request: { entry }, entry, value, later: true };
-    await this.#ask({ ...heard, ...(called !== undefined && { called, outcome, answer }) });
+    const message = { request: { entry }, entry, value, later: true };
+    await this.#exchange({ ...message, ...(called !== undefined && { called, outcome, answer }) });
   }
 
-  /** Its answer to what changes nothing. */
+  /** Sends a read and returns the response. */
   read(value: string | object): Promise<string> {
-    return this.#ask({ request: { id: SESSION, no: 1 }, entry: this.next, value: textOf(value), read: true });
+    return this.#exchange({
+      request: { id: SESSION, no: 1 },
+      entry: this.next,
+      value: textOf(value),
+      read: true,
+    });
   }
 
-  /** Has it write its state to a file; resolves with why it failed. */
+  /** Requests a snapshot. Resolves with the error, or an empty string on success. */
   save(path: string): Promise<string> {
-    return this.#ask({ entry: this.next, save: path });
+    return this.#exchange({ entry: this.next, save: path });
   }
 
   load(path: string): Promise<string> {
-    return this.#ask({ entry: this.next, load: path });
+    return this.#exchange({ entry: this.next, load: path });
   }
 
-  /** Ends the connection, as a node does that stops. */
+  /** Closes the connection, as a stopping node does. */
   async end(): Promise<{ code: number | null; stderr: string }> {
     this.#connection.drop();
     return this.#program.ended();
   }
 }
 
-/** Begins lives of applications, which end with their test. */
-export function useRuns(): (...words: [string, ...string[]]) => Promise<AppRun> {
-  const lives: AppRun[] = [];
+/** Returns a function that starts applications, which are stopped after each test. */
+export function useRuns(): (...args: [string, ...string[]]) => Promise<AppRun> {
+  const runs: AppRun[] = [];
   const nodes: FakeNode[] = [];
   afterEach(async () => {
-    await Promise.all(lives.splice(0).map((life) => life.end()));
+    await Promise.all(runs.splice(0).map((run) => run.end()));
     await Promise.all(nodes.splice(0).map((node) => node.stop()));
   });
-  return async (...words) => {
+  return async (...args) => {
     const node = await FakeNode.start();
     nodes.push(node);
-    const life = await AppRun.begin(node, words);
-    lives.push(life);
-    return life;
+    const run = await AppRun.start(node, args);
+    runs.push(run);
+    return run;
   };
 }
 

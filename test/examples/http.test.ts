@@ -9,7 +9,7 @@ import { eventually } from '../support/process.js';
 import { useRuns } from './app-run.js';
 import { Example } from './readme.js';
 
-/** A service that tells what it was asked, and how often; `/die` ends it. */
+/** A service that echoes the request with a request count, and exits on `/die`. */
 const SERVICE = `
 let asked = 0;
 require('node:http').createServer(async (request, response) => {
@@ -21,31 +21,31 @@ require('node:http').createServer(async (request, response) => {
 }).listen(process.env.PORT, '127.0.0.1');
 `;
 
-interface Answer {
+interface HttpResponse {
   readonly status: number;
   readonly headers: object;
   readonly body: string;
   readonly encoding?: string;
 }
 
-describe('examples: an HTTP service behind the log', function () {
+describe('examples: the HTTP adapter', function () {
   this.timeout(TEST_TIMEOUT_MS);
-  const begin = useRuns();
+  const start = useRuns();
 
-  it('is asked once for each key, and only what is a request', async () => {
-    const app = await begin('node', 'examples/http/adapter.js', 'node', '-e', SERVICE);
-    const ask = async (request: object): Promise<Answer> =>
-      JSON.parse(await app.handle({ method: 'POST', path: '/', ...request })) as Answer;
+  it('forwards a request once per idempotency key and rejects invalid requests', async () => {
+    const app = await start('node', 'examples/http/adapter.js', 'node', '-e', SERVICE);
+    const send = async (request: object): Promise<HttpResponse> =>
+      JSON.parse(await app.handle({ method: 'POST', path: '/', ...request })) as HttpResponse;
     const headers = { 'content-type': 'text/plain' };
-    expect(await ask({ body: 'é' })).to.deep.equal({ status: 201, headers, body: '1 POST é' });
-    const binary = await ask({ body: '/w==', encoding: 'base64' });
+    expect(await send({ body: 'é' })).to.deep.equal({ status: 201, headers, body: '1 POST é' });
+    const binary = await send({ body: '/w==', encoding: 'base64' });
     expect([binary.encoding, Buffer.from(binary.body, 'base64').at(-1)]).to.deep.equal(['base64', 255]);
     const once = {
       headers: { 'idempotency-key': 'a', connection: 'close', 'content-length': '9' },
       body: 'x',
     };
-    expect((await ask(once)).body).to.equal('3 POST x');
-    expect((await ask(once)).body).to.equal('3 POST x');
+    expect((await send(once)).body).to.equal('3 POST x');
+    expect((await send(once)).body).to.equal('3 POST x');
     expect(await app.handle({ method: 'POST', path: '/', ...once, body: 'y' })).to.match(/^error: .*another/);
     const path = '/';
     const bad = ['', 'null', { method: 'CONNECT', path }, { method: 'GET', path: 'x' }, { method: 'GET' }];
@@ -63,32 +63,32 @@ describe('examples: an HTTP service behind the log', function () {
     expect(death).to.match(/the service (did not respond|exited with 3)/);
   });
 
-  itIfEvery('hands on all that it knows, answers that were given among them', async () => {
-    const words = ['examples/http/adapter.js', '--state', '/', 'node', 'examples/http/likes.js'];
-    const [one, other] = await Promise.all([begin('node', ...words), begin('node', ...words)]);
+  itIfEvery('includes the service state and the cached responses in a snapshot', async () => {
+    const args = ['examples/http/adapter.js', '--state', '/', 'node', 'examples/http/likes.js'];
+    const [one, other] = await Promise.all([start('node', ...args), start('node', ...args)]);
     const like = { method: 'POST', path: '/cats', headers: { 'idempotency-key': 'a' } };
-    const answer = await one.handle(like);
+    const response = await one.handle(like);
     const file = join(tmpdir(), `paxosd-http-${process.pid}`);
     try {
       expect([await one.save(file), await other.load(file)]).to.deep.equal(['', '']);
     } finally {
       await rm(file, { force: true });
     }
-    expect(await other.handle(like)).to.equal(answer);
+    expect(await other.handle(like)).to.equal(response);
     expect(await other.read({ method: 'GET', path: '/' })).to.include('{\\"cats\\":1}');
   });
 
   const cluster = useClusters();
 
-  itIfEvery('answers each request once, though the leader dies', async () => {
+  itIfEvery('executes each request exactly once across a leader failure', async () => {
     const example = await Example.start('http', cluster);
     const [port = 0] = await freePorts(1);
     const front = example.run(`node examples/http/front.js ${port} 7101,7102,7103`);
     const url = `http://127.0.0.1:${port}/cats`;
-    const ask = (method: string, key?: string): Promise<Response> =>
+    const send = (method: string, key?: string): Promise<Response> =>
       fetch(url, { method, ...(key && { headers: { 'idempotency-key': key } }) });
     await eventually('the front', () =>
-      ask('GET').then(
+      send('GET').then(
         () => true,
         () => undefined,
       ),
@@ -97,12 +97,12 @@ describe('examples: an HTTP service behind the log', function () {
       line.replace(/^curl/, "curl -sS --noproxy '*'").replace('8080', String(port)),
     );
     await (await example.all.leader()).kill();
-    const meanwhile = await Promise.all([ask('POST'), ask('POST', 'order-18'), ask('POST', 'order-17')]);
-    const counts = await Promise.all(meanwhile.map((answer) => answer.json()));
+    const meanwhile = await Promise.all([send('POST'), send('POST', 'order-18'), send('POST', 'order-17')]);
+    const counts = await Promise.all(meanwhile.map((response) => response.json()));
     expect(counts[2]).to.deep.equal({ cats: 2 });
     expect(counts.slice(0, 2)).to.have.deep.members([{ cats: 3 }, { cats: 4 }]);
-    expect((await ask('POST', 'order-18')).status).to.equal(200);
-    expect(await (await ask('GET')).json()).to.deep.equal({ cats: 4 });
+    expect((await send('POST', 'order-18')).status).to.equal(200);
+    expect(await (await send('GET')).json()).to.deep.equal({ cats: 4 });
     expect(front.stderr).to.equal('');
   });
 });

@@ -18,38 +18,38 @@ describe('examples: the job queue', function () {
 
   describe('the application', () => {
     let app: AppRun;
-    const ask = async (op: string, more: object = {}): Promise<unknown> => {
-      const answer = await app.handle({ op, ...more });
-      return answer.startsWith('error: ') ? answer : JSON.parse(answer);
+    const send = async (op: string, more: object = {}): Promise<unknown> => {
+      const response = await app.handle({ op, ...more });
+      return response.startsWith('error: ') ? response : JSON.parse(response);
     };
 
     const file = join(tmpdir(), `paxosd-jobs-${process.pid}`);
     afterEach(() => rm(file, { force: true }));
 
-    const begin = useRuns();
+    const start = useRuns();
     beforeEach(async () => {
-      app = await begin('python3', 'examples/jobs/app.py');
+      app = await start('python3', 'examples/jobs/app.py');
     });
 
-    it('gives each attempt to one worker, and sets aside what has failed too often', async () => {
-      for (const job of ['a', 'b']) await ask('put', { job, limit: 2 });
-      expect(await ask('take')).to.include({ id: 1, attempt: 1, job: 'a' });
-      expect(await ask('take')).to.include({ id: 2, attempt: 1, job: 'b' });
-      expect(await ask('take')).to.equal(null);
-      expect(await ask('finish', { id: 2, attempt: 1 })).to.equal(null);
+    it('assigns each attempt to one worker and sets a job aside at its failure limit', async () => {
+      for (const job of ['a', 'b']) await send('put', { job, limit: 2 });
+      expect(await send('take')).to.include({ id: 1, attempt: 1, job: 'a' });
+      expect(await send('take')).to.include({ id: 2, attempt: 1, job: 'b' });
+      expect(await send('take')).to.equal(null);
+      expect(await send('finish', { id: 2, attempt: 1 })).to.equal(null);
       await app.pass(9_999);
-      // He lives.
-      await ask('renew', { id: 1, attempt: 1 });
+      // The worker renews its lease.
+      await send('renew', { id: 1, attempt: 1 });
       await app.pass(9_999);
-      expect(await ask('take')).to.equal(null);
+      expect(await send('take')).to.equal(null);
       await app.pass(1);
-      expect(await ask('finish', { id: 1, attempt: 1 })).to.equal('error: attempt 1 at job 1 is over');
-      expect(await ask('take')).to.include({ id: 1, attempt: 2 });
-      expect(await ask('finish', { id: 1, attempt: 1 })).to.equal('error: attempt 1 at job 1 is over');
-      await ask('give_back', { id: 1, attempt: 2 });
-      // That was no failure.
-      expect(await ask('take')).to.include({ id: 1, attempt: 3, failures: 1 });
-      await ask('fail', { id: 1, attempt: 3, reason: 'too large' });
+      expect(await send('finish', { id: 1, attempt: 1 })).to.equal('error: attempt 1 at job 1 is over');
+      expect(await send('take')).to.include({ id: 1, attempt: 2 });
+      expect(await send('finish', { id: 1, attempt: 1 })).to.equal('error: attempt 1 at job 1 is over');
+      await send('give_back', { id: 1, attempt: 2 });
+      // Returning a job does not count as a failure.
+      expect(await send('take')).to.include({ id: 1, attempt: 3, failures: 1 });
+      await send('fail', { id: 1, attempt: 3, reason: 'too large' });
       await app.pass(10_000);
       const set_aside = {
         waiting: 0,
@@ -58,24 +58,24 @@ describe('examples: the job queue', function () {
         aside: 1,
         failed: [{ id: 1, reason: 'too large' }],
       };
-      expect(await ask('look')).to.deep.equal(set_aside);
-      await ask('retry', { id: 1 });
-      expect(await ask('take')).to.include({ id: 1, attempt: 4, failures: 0 });
+      expect(await send('look')).to.deep.equal(set_aside);
+      await send('retry', { id: 1 });
+      expect(await send('take')).to.include({ id: 1, attempt: 4, failures: 0 });
     });
 
-    it('keeps a job for its time, unless it is dropped', async () => {
+    it('delays a scheduled job until its time, unless it is dropped', async () => {
       const at_ms = app.now_ms + 5_000;
-      for (const job of ['a', 'b', 'c']) await ask('put', { job, at_ms: job === 'c' ? app.now_ms : at_ms });
-      expect(await ask('take')).to.include({ id: 3 });
-      await ask('drop', { id: 2 });
+      for (const job of ['a', 'b', 'c']) await send('put', { job, at_ms: job === 'c' ? app.now_ms : at_ms });
+      expect(await send('take')).to.include({ id: 3 });
+      await send('drop', { id: 2 });
       await app.pass(4_999);
-      expect(await ask('look')).to.include({ waiting: 0, planned: 1 });
+      expect(await send('look')).to.include({ waiting: 0, planned: 1 });
       await app.pass(1);
-      expect(await ask('take')).to.include({ id: 1, job: 'a' });
-      expect(await ask('take')).to.equal(null);
+      expect(await send('take')).to.include({ id: 1, job: 'a' });
+      expect(await send('take')).to.equal(null);
     });
 
-    it('goes on with the state of a release without alarms', async () => {
+    it('loads the snapshot of a release without alarms', async () => {
       const job = {
         id: 1,
         job: 'a',
@@ -89,25 +89,25 @@ describe('examples: the job queue', function () {
       await writeFile(file, JSON.stringify([1, [], [{ ...job, count: 4 }], []]));
       expect(await app.load(file)).to.equal('');
       await app.pass(1000);
-      await ask('look');
+      await send('look');
       await app.pass(100);
-      expect(await ask('take')).to.include({ id: 1, attempt: 2, reason: 'its worker has died' });
-      // Clients of that release give a job up whose count stands still. It is its worker's all the same.
-      const { taken } = (await ask('look')) as { taken: [{ count: number }] };
-      await ask('give_up', { id: 1, attempt: 2, count: taken[0].count });
-      expect(await ask('finish', { id: 1, attempt: 2 })).to.equal(null);
+      expect(await send('take')).to.include({ id: 1, attempt: 2, reason: 'its worker has died' });
+      // Clients of that release give up a job whose count has not changed. The worker still retains the job.
+      const { taken } = (await send('look')) as { taken: [{ count: number }] };
+      await send('give_up', { id: 1, attempt: 2, count: taken[0].count });
+      expect(await send('finish', { id: 1, attempt: 2 })).to.equal(null);
     });
 
-    it('hands its state on, and refuses what is no request', async () => {
-      for (const job of ['a', 'b', 'c']) await ask('put', { job, limit: 1 });
-      await ask('take');
-      await ask('fail', { id: 1, attempt: 1 });
-      await ask('take');
-      await ask('put', { job: 'c', at_ms: app.now_ms + 1 });
+    it('restores its state from a snapshot and rejects invalid requests', async () => {
+      for (const job of ['a', 'b', 'c']) await send('put', { job, limit: 1 });
+      await send('take');
+      await send('fail', { id: 1, attempt: 1 });
+      await send('take');
+      await send('put', { job: 'c', at_ms: app.now_ms + 1 });
       const before = await app.read({ op: 'look' });
       expect([await app.save(file), await app.load(file)]).to.deep.equal(['', '']);
       expect(await app.read({ op: 'look' })).to.equal(before);
-      expect(await ask('put', { job: 'd' })).to.deep.equal({ id: 5 });
+      expect(await send('put', { job: 'd' })).to.deep.equal({ id: 5 });
       const bad = [
         '',
         '5',
@@ -134,16 +134,16 @@ describe('examples: the job queue', function () {
 
   const cluster = useClusters();
 
-  itIfEvery('has each job done, though the leader dies, and a worker', async () => {
+  itIfEvery('completes every job despite the failure of the leader and a worker', async () => {
     const example = await Example.start('jobs', cluster);
     await example.type();
     const client = example.all.client();
-    const ask = async (request: object): Promise<unknown> =>
+    const send = async (request: object): Promise<unknown> =>
       JSON.parse((await client.request(JSON.stringify(request))).value);
     const jobs = Array.from({ length: 8 }, (_, i) => `job-${i}`);
-    await Promise.all(jobs.map((job) => ask({ op: 'put', job })));
+    await Promise.all(jobs.map((job) => send({ op: 'put', job })));
     const take = JSON.stringify({ op: 'take', lease_ms: 300 });
-    const asked = { ...client.session!, value: take };
+    const pending = { ...client.session!, value: take };
     const { value: lost } = await client.request(take);
     const work = (): Program =>
       example.run(
@@ -154,13 +154,13 @@ describe('examples: the job queue', function () {
       workers.flatMap(({ stdout }) => stdout.split('\n').filter((line) => line !== ''));
     await eventually('the first jobs', () => done().length > 2 || undefined);
     await (await example.all.leader()).kill();
-    // Whoever hasn't heard the answer gets it again, and no other job.
-    expect((await client.askAgain(asked)).value).to.equal(lost);
+    // A client that missed the response gets the same job when it retries.
+    expect((await client.askAgain(pending)).value).to.equal(lost);
     for (const worker of workers) expect(await worker.ended).to.deep.include({ code: 0 });
     const expected = jobs.map(
       (job, i) => `${i + 3} ${(JSON.parse(lost) as Job).id === i + 3 ? 2 : 1} ${job}`,
     );
     expect(done().sort()).to.deep.equal(expected.sort());
-    expect(await ask({ op: 'look' })).to.deep.include({ waiting: 0, taken: [], aside: 0 });
+    expect(await send({ op: 'look' })).to.deep.include({ waiting: 0, taken: [], aside: 0 });
   });
 });

@@ -10,26 +10,26 @@ import { PROJECT } from '../support/process.js';
 import { useRuns, type AppRun } from './app-run.js';
 import { Example } from './readme.js';
 
-/** Without an end. */
+/** An infinite recursive query. */
 const COUNTING = 'with recursive n(i) as (select 1 union all select i + 1 from n)';
 
 const IS_NEW_PYTHON = spawnSync('python3', ['-c', 'from sqlite3 import SQLITE_TOOBIG']).status === 0;
 
 (IS_NEW_PYTHON ? describe : describe.skip)('examples: the store on SQLite (with Python 3.11)', function () {
   this.timeout(TEST_TIMEOUT_MS);
-  let folder: string;
-  const life = useRuns();
-  const begin = (file = 'store.db'): Promise<AppRun> =>
-    life('python3', 'examples/sqlite/store.py', join(folder, file));
+  let directory: string;
+  const startApp = useRuns();
+  const start = (file = 'store.db'): Promise<AppRun> =>
+    startApp('python3', 'examples/sqlite/store.py', join(directory, file));
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-examples-'));
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-examples-'));
   });
 
-  afterEach(() => rm(folder, { recursive: true }));
+  afterEach(() => rm(directory, { recursive: true }));
 
-  it('refuses what is not the same on every node, wherever it stands, and changes nothing by it', async () => {
-    const store = await begin();
+  it('rejects nondeterministic, forbidden and invalid statements without changing the database', async () => {
+    const store = await start();
     await store.handle(
       'create table t (id integer primary key, at text default current_timestamp, n integer)',
     );
@@ -84,15 +84,15 @@ const IS_NEW_PYTHON = spawnSync('python3', ['-c', 'from sqlite3 import SQLITE_TO
     );
   });
 
-  it('takes no text for a number which that would change', () => {
+  it('converts an argument to a number only if the conversion is lossless', () => {
     const program = 'import sql, sys; print([sql.number_or_text(word) for word in sys.argv[1:]])';
     const env = {
       ...process.env,
       PYTHONPATH: 'examples/sqlite:clients/python',
       PYTHONDONTWRITEBYTECODE: '1',
     };
-    const words = ['5', '-5', '0', '01234', '1_000', '12345678901234567890'];
-    const { stdout } = spawnSync('python3', ['-c', program, ...words], {
+    const args = ['5', '-5', '0', '01234', '1_000', '12345678901234567890'];
+    const { stdout } = spawnSync('python3', ['-c', program, ...args], {
       cwd: PROJECT,
       env,
       encoding: 'utf8',
@@ -100,15 +100,15 @@ const IS_NEW_PYTHON = spawnSync('python3', ['-c', 'from sqlite3 import SQLITE_TO
     expect(stdout).to.equal("[5, -5, 0, '01234', '1_000', '12345678901234567890']\n");
   });
 
-  it('goes on where it was: a value that comes again gets its first answer', async () => {
-    const first = await begin();
+  it('resumes after a restart and returns the original response to a replayed entry', async () => {
+    const first = await start();
     await first.handle('create table t (id integer primary key, n integer)');
     const add = 'insert into t (n) select count(*) + 10 from t returning id, n';
     expect(await first.handle(add)).to.equal('[{"id": 1, "n": 10}]');
     const refusal = await first.handle('insert into t values (1, 1)');
     await first.end();
-    const second = await begin();
-    // From its oldest answer on.
+    const second = await start();
+    // It requests the log from its oldest stored response.
     expect(second.first).to.equal(1);
     second.next = 2;
     expect(await second.handle(add)).to.equal('[{"id": 1, "n": 10}]');
@@ -116,14 +116,14 @@ const IS_NEW_PYTHON = spawnSync('python3', ['-c', 'from sqlite3 import SQLITE_TO
     expect(await second.handle(add)).to.equal('[{"id": 2, "n": 11}]');
     expect(await second.handle(['select last_insert_rowid() as id'])).to.equal('[{"id": 5}]');
     await second.end();
-    const foreign = await begin();
+    const foreign = await start();
     const outcome = await foreign.handle('create table other (n)').catch(String);
     expect(outcome).to.include('belongs to another cluster');
   });
 
-  it('refuses holders of old locks, and hands its state on, rows with their numbers', async () => {
-    const one = await begin('one.db');
-    // What examples/lock/README.md has against holders of old locks.
+  it('rejects a stale fencing token, and preserves rowids in a snapshot', async () => {
+    const one = await start('one.db');
+    // The fencing statement from examples/lock/README.md.
     await one.handle('create table files (name text, content text, token integer)');
     await one.handle("insert into files values ('a', '', 0)");
     const [write = ''] = codeBlocks(readText('examples/lock/README.md'), 'sql');
@@ -132,9 +132,9 @@ const IS_NEW_PYTHON = spawnSync('python3', ['-c', 'from sqlite3 import SQLITE_TO
     await one.handle('create table t (n integer)');
     await one.handle('insert into t values (1), (2), (3)');
     await one.handle('delete from t where n < 3');
-    expect(await one.save(join(folder, 'saved'))).to.equal('');
-    const other = await begin('other.db');
-    expect(await other.load(join(folder, 'saved'))).to.equal('');
+    expect(await one.save(join(directory, 'saved'))).to.equal('');
+    const other = await start('other.db');
+    expect(await other.load(join(directory, 'saved'))).to.equal('');
     other.next = one.next;
     expect(await other.read('select rowid as id, n from t')).to.equal('[{"id": 3, "n": 3}]');
     expect(await other.read('delete from t')).to.equal('error: attempt to write a readonly database');
@@ -145,7 +145,7 @@ const IS_NEW_PYTHON = spawnSync('python3', ['-c', 'from sqlite3 import SQLITE_TO
 
   const cluster = useClusters();
 
-  itIfEvery('has each change once when the leader dies, and goes on with its file', async () => {
+  itIfEvery('applies each write exactly once across a leader failure', async () => {
     const example = await Example.start('sqlite', cluster);
     await example.type();
     const client = example.all.client();

@@ -14,30 +14,33 @@ import { useRuns, type AppRun } from './app-run.js';
 
 const PAGE = readText('docs/how-to/write-an-application.md');
 
-/** A program of the page, as it stands there. */
+/** Returns the code block of the page that contains `part`. */
 function programWith(fence: string, part: string): string {
-  return codeBlocks(PAGE, fence).find((program) => program.includes(part)) ?? expect.fail(`none has ${part}`);
+  return (
+    codeBlocks(PAGE, fence).find((program) => program.includes(part)) ??
+    expect.fail(`no code block contains ${part}`)
+  );
 }
 
 const MINUTE_MS = 60_000;
 
-describe('examples: programs that go by the time of the log (docs/how-to/write-an-application.md)', function () {
+describe('examples: applications that use log time (docs/how-to/write-an-application.md)', function () {
   this.timeout(TEST_TIMEOUT_MS);
-  const folder = mkdtempSync(join(tmpdir(), 'paxosd-time-'));
-  after(() => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'paxosd-time-'));
+  after(() => rmSync(directory, { recursive: true }));
 
-  const life = useRuns();
-  const begin = (program: string): Promise<AppRun> => {
-    const file = join(folder, 'program');
+  const startApp = useRuns();
+  const startProgram = (program: string): Promise<AppRun> => {
+    const file = join(directory, 'program');
     writeFileSync(file, program);
     chmodSync(file, 0o755);
-    return program.startsWith('#!') ? life(file) : life('python3', file);
+    return program.startsWith('#!') ? startApp(file) : startApp('python3', file);
   };
 
   const locks = { python3: programWith('python', 'del holders'), jq: programWith('bash', 'jq -cn') };
   for (const [tool, program] of Object.entries(locks))
-    itWith(tool)('a lock frees itself ten seconds after the last word of its holder', async () => {
-      const app = await begin(program);
+    itWith(tool)('a lock expires ten seconds after its last renewal', async () => {
+      const app = await startProgram(program);
       for (const incomplete of ['backup', ''])
         expect(await app.handle(incomplete)).to.match(/^(usage|nobody)/);
       expect(await app.read('backup')).to.equal('nobody');
@@ -52,8 +55,8 @@ describe('examples: programs that go by the time of the log (docs/how-to/write-a
       expect(await app.handle('backup bob')).to.match(/^bob/);
     });
 
-  itWith('python3')('a mail is sent at three, once', async () => {
-    const app = await begin(programWith('python', 'def three'));
+  itWith('python3')("a mail is sent once, at three o'clock", async () => {
+    const app = await startProgram(programWith('python', 'def three'));
     expect(await app.handle('look at the backup')).to.equal('at three');
     await app.pass(180 * MINUTE_MS - 1);
     expect(app.calls).to.deep.equal([]);
@@ -65,8 +68,8 @@ describe('examples: programs that go by the time of the log (docs/how-to/write-a
     expect(app.calls).to.deep.equal([]);
   });
 
-  itWith('python3')('an order is paid or declined, or given up after a quarter of an hour', async () => {
-    const app = await begin(programWith('python', '"refund"'));
+  itWith('python3')('an order is paid, declined, or refunded after 15 minutes', async () => {
+    const app = await startProgram(programWith('python', '"refund"'));
     for (const order of ['16', '17', '18', '16'])
       expect(await app.handle(`pay ${order}`)).to.equal('being paid');
     await app.called('done', 'ch_1');
@@ -80,54 +83,57 @@ describe('examples: programs that go by the time of the log (docs/how-to/write-a
     expect(app.calls).to.deep.equal([['refund', '18']]);
   });
 
-  describe('while the leader dies', () => {
+  describe('across a leader failure', () => {
     const cluster = useClusters();
-    const ahead = join(folder, 'ahead');
+    const ahead = join(directory, 'ahead');
 
-    /** Three nodes whose clocks a test moves, with a program of the page. What is called notes it in a file, under its key. */
+    /** Starts three nodes with adjustable clocks. Each call writes its value to a file named after its key. */
     async function start(program: string, names: readonly string[] = []): Promise<Cluster> {
       writeFileSync(ahead, '0');
-      writeFileSync(join(folder, 'program.py'), program);
+      writeFileSync(join(directory, 'program.py'), program);
       const note = `cat >$0-$PAXOS_CALL; ! grep -qx fails $0-$PAXOS_CALL`;
-      const calls = names.flatMap((name) => ['--call', `${name}=sh -c '${note}' ${join(folder, name)}`]);
-      const env = { ...inside({ FAULT_AHEAD: ahead }), PYTHONPATH: `${folder}:${PROJECT}clients/python` };
-      // No file tells its version, so nothing but the calls needs a name of the cluster.
-      const app = program.startsWith('#!') ? `bash ${folder}/program.py` : 'python3 -B -m program';
+      const calls = names.flatMap((name) => ['--call', `${name}=sh -c '${note}' ${join(directory, name)}`]);
+      const env = { ...inside({ FAULT_AHEAD: ahead }), PYTHONPATH: `${directory}:${PROJECT}clients/python` };
+      // No file determines the application version, so only the calls need a cluster id.
+      const app = program.startsWith('#!') ? `bash ${directory}/program.py` : 'python3 -B -m program';
       return cluster({ nodes: 3, app, env, flags: ['--app-on', 'all', ...calls] });
     }
 
-    /** What was called under this name, once for each key. */
+    /** The values of the calls with this name, one per key. */
     const called = (name: string): string[] =>
-      readdirSync(folder)
+      readdirSync(directory)
         .filter((file) => new RegExp(`^${name}-[0-9a-f]{32}\\.`).test(file))
-        .map((file) => readFileSync(join(folder, file), 'utf8'))
-        .filter((value) => value !== ''); // it is just being written
+        .map((file) => readFileSync(join(directory, file), 'utf8'))
+        .filter((value) => value !== ''); // An empty file is still being written.
 
-    /** Waits for an answer to what changes nothing. Whoever is asked looks at the clock. */
-    const until = (client: Client, question: string, expected: string): Promise<true> =>
-      eventually(`${question}: ${expected}`, async () =>
-        (await client.read(question)).value === expected ? true : undefined,
+    /** Polls a read until it returns `expected`. Each read makes the node check its clock. */
+    const until = (client: Client, query: string, expected: string): Promise<true> =>
+      eventually(`${query}: ${expected}`, async () =>
+        (await client.read(query)).value === expected ? true : undefined,
       );
 
-    const outlives = async (program: string): Promise<void> => {
+    const expectLockSurvivesFailover = async (program: string): Promise<void> => {
       const all = await start(program);
       const client = all.client();
       const began_ms = performance.now();
       const { value: held } = await client.request('backup ann');
       await (await all.leader()).kill();
       const { value: still_held } = await client.request('backup ann');
-      // On a machine that takes longer the lock was free meanwhile.
+      // On a slower machine, the lock has expired in the meantime.
       if (performance.now() - began_ms < 10_000) expect(still_held).to.equal(held);
       writeFileSync(ahead, '10000');
       await until(client, 'backup', 'nobody');
       expect((await client.request('backup bob')).value).to.match(/^bob/);
     };
 
-    it('a lock is free after the last word of its holder', () => outlives(locks.python3));
+    it('a lock is retained and then expires', () => expectLockSurvivesFailover(locks.python3));
 
-    if (EVERY) itWith('jq')('the same without a kit', () => outlives(locks.jq));
+    if (EVERY)
+      itWith('jq')('a lock is retained and then expires in an application without an SDK', () =>
+        expectLockSurvivesFailover(locks.jq),
+      );
 
-    itIfEvery('a mail is sent at three, once', async () => {
+    itIfEvery("a mail is sent once a day, at three o'clock", async () => {
       const all = await start(programWith('python', 'def three'), ['mail']);
       const client = all.client();
       await client.request('look at the backup');
@@ -144,7 +150,7 @@ describe('examples: programs that go by the time of the log (docs/how-to/write-a
       expect(mails.sort()).to.deep.equal(['day 1', 'day 2', 'look at the backup']);
     });
 
-    itIfEvery('an order is paid, or given up after a quarter of an hour', async () => {
+    itIfEvery('an order is paid, or refunded after 15 minutes', async () => {
       const all = await start(programWith('python', '"refund"'), ['pay', 'refund']);
       const client = all.client();
       expect((await client.request('pay fails')).value).to.equal('being paid');

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Event } from '../../src/core/types/event.js';
 import { isEvent } from '../../src/recording/recording.js';
 import { readRecording } from '../../src/recording/text.js';
-import { run, useWorkshop } from '../cli/support.js';
+import { run, useSandbox } from '../cli/support.js';
 import { replayAll } from '../recording/support.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 
@@ -13,7 +13,7 @@ const isElection = (event: Event): boolean => event.type === 'timer' && event.ti
 describe('integration: recordings', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
-  const workshop = useWorkshop();
+  const workshop = useSandbox();
 
   it('of a failover tell every effect again, also without the values', async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp' });
@@ -61,7 +61,7 @@ describe('integration: recordings', function () {
       1,
       `paxosd: 127.0.0.1:${node!.http_port}: the flight recorder is disabled: this node was started with --record-bytes 0\n`,
     ]);
-    const folder = workshop.folder();
+    const folder = workshop.directory();
     const replaced = await run('record', node!.http_port, '--out', folder);
     expect([replaced.code, replaced.stderr]).to.deep.equal([
       2,

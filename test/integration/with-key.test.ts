@@ -35,7 +35,7 @@ const LEFT_OUT: Readonly<Record<string, readonly string[]>> = {
   ],
   'they look at the command line, or play nodes without a key': [
     'flags of a node',
-    'paxosd done says when it is refused',
+    'paxosd done reports a refusal',
   ],
 };
 

@@ -30,58 +30,58 @@ async function dashboardQueries(): Promise<string[]> {
 const namesIn = (text: string): string[] =>
   [...text.matchAll(/^# TYPE (\w+) /gm)].map(([, name = '']) => name);
 
-/** So that a busy machine takes nobody for dead who lives. */
-const PATIENT = ['--leader-timeout-ms', '1000'];
+/** Prevents spurious elections on a busy machine. */
+const LONG_TIMEOUT = ['--leader-timeout-ms', '1000'];
 
 describe(promtoolTitle('monitoring'), function () {
   this.timeout(TEST_TIMEOUT_MS);
-  const cluster = useSharedCluster(() => ({ nodes: 3, app: 'kvapp', flags: PATIENT }));
+  const cluster = useSharedCluster(() => ({ nodes: 3, app: 'kvapp', flags: LONG_TIMEOUT }));
 
   async function metrics(): Promise<string> {
     return (await scrape(cluster().nodes[0]!)) ?? expect.fail('nothing was scraped');
   }
 
-  it('counts what clients ask and are told, and times it', async () => {
+  it('counts requests and responses and records their durations', async () => {
     const all = cluster();
     const client = all.client();
     for (const word of ['one', 'two', 'three']) await client.request(`{"op":"get","key":"${word}"}`);
-    // On a busy machine another node may have taken over meanwhile, and been asked again.
+    // On a busy machine, a request may have been retried at a new leader.
     const samples = await samplesOf(all);
     const total = (start: string): number =>
       [...samples].reduce((sum, [series, value]) => sum + (series.startsWith(start) ? value : 0), 0);
     expect(total('paxosd_requests_total{kind="write"')).to.be.at.least(3);
     expect(total('paxosd_answers_total')).to.be.at.least(3);
-    for (const what of ['request', 'quorum', 'application', 'flush'])
-      expect(total(`paxosd_${what}_duration_seconds_count`), what).to.be.at.least(3);
+    for (const stage of ['request', 'quorum', 'application', 'flush'])
+      expect(total(`paxosd_${stage}_duration_seconds_count`), stage).to.be.at.least(3);
   });
 
-  it('is told of in docs/reference/metrics-and-log-codes.md, each metric with its type', async () => {
-    // One of them is there as soon as the log names a version of the application.
+  it('documents every metric and its type in docs/reference/metrics-and-log-codes.md', async () => {
+    // One metric appears only after the log has recorded an application version.
     await cluster().nodes[0]!.until('a version', ({ deciding }) => typeof deciding === 'string');
     const own = [...(await metrics()).matchAll(/^# TYPE (paxosd_\w+) (\w+)/gm)].map(([, name, type]) => [
       name,
       type,
     ]);
-    const told = tableRows(section(readText('docs/reference/metrics-and-log-codes.md'), '### All nodes')).map(
-      ([name = '', type]) => [codeSpans(name)[0], type],
-    );
+    const documented = tableRows(
+      section(readText('docs/reference/metrics-and-log-codes.md'), '### All nodes'),
+    ).map(([name = '', type]) => [codeSpans(name)[0], type]);
     // Three nodes are no pair, so that metric has no samples.
-    expect(told).to.have.deep.members([...own, ['paxosd_pair_state', 'gauge']]);
+    expect(documented).to.have.deep.members([...own, ['paxosd_pair_state', 'gauge']]);
   });
 
-  withPromtool('is what Prometheus expects', async () => {
+  withPromtool('exposes metrics that promtool accepts', async () => {
     const { ok, text } = await promtool(['check', 'metrics'], await metrics());
     expect(ok, text).to.equal(true);
     expect(text).to.equal('');
   });
 
-  withPromtool('has rules and a dashboard that ask for what there is', async () => {
+  withPromtool('has valid alert rules and a dashboard that queries only existing metrics', async () => {
     expect((await promtool(['check', 'rules', ALERTS])).text).to.contain('13 rules found');
     const queries = await dashboardQueries();
     const known = namesIn(await metrics());
-    const asked = queries.join().match(/\b(?:paxosd|process|nodejs)_\w+/g) ?? [];
+    const queried = queries.join().match(/\b(?:paxosd|process|nodejs)_\w+/g) ?? [];
     const base = (name: string): string => name.replace(/_bucket$/, '');
-    expect(asked.filter((name) => !known.includes(base(name)))).to.eql([]);
+    expect(queried.filter((name) => !known.includes(base(name)))).to.eql([]);
     const rules = queries.map((expr, i) => ({
       record: `q${i}`,
       expr: expr.replaceAll('$__rate_interval', '1m'),
@@ -93,7 +93,7 @@ describe(promtoolTitle('monitoring'), function () {
     expect(checked.ok, checked.text).to.equal(true);
   });
 
-  withPromtool('warns of a kept program that runs nowhere, or is started again and again', async () => {
+  withPromtool('alerts when the replicated program is not running or restarts repeatedly', async () => {
     const node = (name: string, metric: string): string => `${metric}{instance="${name}",job="paxosd"}`;
     const samples = (running: number, starts: number): Map<string, number> =>
       new Map([
@@ -108,7 +108,7 @@ describe(promtoolTitle('monitoring'), function () {
     expect(await firing(samples(1, 3), samples(1, 1))).to.eql(['PaxosdProgramFails']);
   });
 
-  withPromtool('warns of a backup that any node reports as unhealthy', async () => {
+  withPromtool('alerts when any node reports an unhealthy backup', async () => {
     const samples = (healthy: number): Samples =>
       new Map([
         ['paxosd_is_leader{instance="a",job="paxosd"}', 1],
@@ -118,7 +118,7 @@ describe(promtoolTitle('monitoring'), function () {
     expect([await firing(samples(1)), await firing(samples(0))]).to.eql([[], ['PaxosdBackupUnhealthy']]);
   });
 
-  withPromtool('warns before pending alarms and calls reach their limit', async () => {
+  withPromtool('alerts before pending alarms and calls reach their limit', async () => {
     const samples = (ratio: number): Samples =>
       new Map([
         ['paxosd_is_leader{instance="a",job="paxosd"}', 1],
@@ -128,7 +128,7 @@ describe(promtoolTitle('monitoring'), function () {
     expect([await firing(samples(0.7)), await firing(samples(0.9))]).to.eql([[], ['PaxosdPendingLimit']]);
   });
 
-  withPromtool('warns of a disk that stays slow, and not of one slow write in an idle night', async () => {
+  withPromtool('alerts on a persistently slow disk, but not on a single slow flush', async () => {
     const samples = (flushes: number): Samples =>
       new Map([
         ['paxosd_is_leader{instance="a",job="paxosd"}', 1],
@@ -139,33 +139,30 @@ describe(promtoolTitle('monitoring'), function () {
     expect(await firing(samples(2), samples(1))).to.eql(['PaxosdSlowDisk']);
   });
 
-  withPromtool(
-    'warns of versions that wait for a day, and at once where nobody is answered for that',
-    async () => {
-      const waiting = (leads: number): Samples =>
-        new Map([
-          ['paxosd_application_waits{instance="a",job="paxosd"}', 1],
-          ['paxosd_is_leader{instance="a",job="paxosd"}', leads],
-          ['paxosd_application_waits{instance="b",job="paxosd"}', 0],
-          ['paxosd_is_leader{instance="b",job="paxosd"}', 1 - leads],
-        ]);
-      expect(await firing(waiting(0))).to.eql([]);
-      expect(await firing(waiting(0), waiting(0), 24 * 60 + 1)).to.eql(['PaxosdVersionWaits']);
-      expect(await firing(waiting(1))).to.eql(['PaxosdVersionCannotAnswer']);
-    },
-  );
+  withPromtool('alerts on a standby version after a day, or immediately if it is on the leader', async () => {
+    const waiting = (leads: number): Samples =>
+      new Map([
+        ['paxosd_application_waits{instance="a",job="paxosd"}', 1],
+        ['paxosd_is_leader{instance="a",job="paxosd"}', leads],
+        ['paxosd_application_waits{instance="b",job="paxosd"}', 0],
+        ['paxosd_is_leader{instance="b",job="paxosd"}', 1 - leads],
+      ]);
+    expect(await firing(waiting(0))).to.eql([]);
+    expect(await firing(waiting(0), waiting(0), 24 * 60 + 1)).to.eql(['PaxosdVersionWaits']);
+    expect(await firing(waiting(1))).to.eql(['PaxosdVersionCannotAnswer']);
+  });
 
   withPromtool(
-    'warns of a node that is down, then of a cluster without a leader, and of nothing before',
+    'raises no alert when healthy, then alerts on a failed node and on a missing leader',
     async () => {
       const all = cluster();
       const fires = (...names: string[]): Promise<true> => {
         let last: string[] = [];
-        const look = async (): Promise<true | undefined> => {
+        const poll = async (): Promise<true | undefined> => {
           last = await firing(await samplesOf(all));
           return last.join() === names.join() ? true : undefined;
         };
-        return eventually(`the alerts [${names.join()}]`, look, { seen: () => last });
+        return eventually(`the alerts [${names.join()}]`, poll, { seen: () => last });
       };
       await fires();
       const { follower } = await all.roles();

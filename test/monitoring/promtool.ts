@@ -20,35 +20,35 @@ export const promtoolTitle = (title: string): string =>
 
 export const ALERTS = resolve(PROJECT, 'docs/monitoring/alerts.yaml');
 
-/** Longer than any alert waits but that of a version that waits. */
+/** Exceeds the `for` duration, in minutes, of every alert except PaxosdVersionWaits. */
 const SAMPLES = 20;
 
-/** What promtool says about a file, or about what comes on its standard input, and whether it is content. */
-export async function promtool(words: readonly string[], input = ''): Promise<{ ok: boolean; text: string }> {
-  const folder = await mkdtemp(join(tmpdir(), 'paxosd-promtool-'));
+/** Runs promtool with `input` on standard input, and returns its output and whether it succeeded. */
+export async function promtool(args: readonly string[], input = ''): Promise<{ ok: boolean; text: string }> {
+  const directory = await mkdtemp(join(tmpdir(), 'paxosd-promtool-'));
   try {
-    const file = join(folder, 'input');
+    const file = join(directory, 'input');
     await writeFile(file, input);
-    const command = ['sh', '-c', 'file=$1; shift; exec promtool "$@" <"$file"', 'sh', file, ...words];
+    const command = ['sh', '-c', 'file=$1; shift; exec promtool "$@" <"$file"', 'sh', file, ...args];
     const { code, stdout, stderr } = await runToEnd(command);
     return { ok: code === 0, text: stdout + stderr };
   } finally {
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   }
 }
 
-/** What a node serves at `/metrics`; undefined if it doesn't answer. */
+/** Returns a node's `/metrics`, or undefined if the request fails. */
 export async function scrape(node: TestNode): Promise<string | undefined> {
   try {
     const url = `http://${node.address}:${node.http_port}/metrics`;
-    const answer = await fetch(url, { headers: { connection: 'close', ...showingToken() } });
-    return answer.status === 200 ? await answer.text() : undefined;
+    const response = await fetch(url, { headers: { connection: 'close', ...showingToken() } });
+    return response.status === 200 ? await response.text() : undefined;
   } catch {
     return undefined;
   }
 }
 
-/** What all nodes say, by time series. */
+/** The samples of all nodes, by time series. */
 export type Samples = ReadonlyMap<string, number>;
 
 export async function samplesOf(all: Cluster): Promise<Samples> {
@@ -56,8 +56,8 @@ export async function samplesOf(all: Cluster): Promise<Samples> {
 }
 
 /**
- * The alerts that fire if a cluster stays as it is, by their names: everything keeps its value, or grows on as it has grown since
- * `before`, as if that were a minute ago. `minutes`: for how long it stays so.
+ * Returns the alerts that fire after `minutes`, if each series keeps growing per minute by its increase since
+ * `before`.
  */
 export async function firing(now: Samples, before = now, minutes = SAMPLES): Promise<string[]> {
   const input_series = [...now].map(([series, value]) => {
@@ -71,23 +71,23 @@ export async function firing(now: Samples, before = now, minutes = SAMPLES): Pro
       {
         interval: '1m',
         input_series,
-        // Nothing is expected, so that promtool names all that there is.
+        // Expecting no samples makes promtool list all firing alerts.
         promql_expr_test: [
           { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: `${minutes - 1}m` },
         ],
       },
     ],
   };
-  const folder = await mkdtemp(join(tmpdir(), 'paxosd-alerts-'));
+  const directory = await mkdtemp(join(tmpdir(), 'paxosd-alerts-'));
   try {
-    const file = join(folder, 'test.yaml');
+    const file = join(directory, 'test.yaml');
     await writeFile(file, JSON.stringify(test));
     const { ok, text } = await promtool(['test', 'rules', file]);
     const names = [...text.matchAll(/alertname=\\?"(\w+)/g)].map(([, name = '']) => name);
     if (!ok && names.length === 0) throw new Error(text);
     return [...new Set(names)].sort();
   } finally {
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   }
 }
 

@@ -11,17 +11,17 @@ import { codeBlocks, readText } from '../docs/markdown.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
 
-/** The package as somebody gets it who installs it: packed, and laid into an empty project. */
+/** Tests the package as users install it: packed, then unpacked into an empty project. */
 
 const run = promisify(execFile);
 
-/** On a machine that does much else. */
+/** Generous for busy machines. */
 const PACK_TIMEOUT_MS = 180_000;
 
 /** The compiler reads the declarations of Node and of the package. */
 const COMPILE_TIMEOUT_MS = 60_000;
 
-/** Resolves once a line of the node's log has a code; rejects if the node ends before. */
+/** Waits for a log line with `code`. Rejects if the node exits first. */
 async function logged(node: ChildProcess, code: string): Promise<void> {
   if (node.stderr === null) throw new Error('the log is not piped');
   const seen: string[] = [];
@@ -29,14 +29,14 @@ async function logged(node: ChildProcess, code: string): Promise<void> {
     seen.push(line);
     if (line.includes(`"code":"${code}"`)) return;
   }
-  throw new Error(`the node ended before "${code}":\n${seen.join('\n')}`);
+  throw new Error(`the node exited before logging "${code}":\n${seen.join('\n')}`);
 }
 
 /**
  * Unpacks the package where npm would, with its commands and no packages but the bundled ones. npm itself
  * takes several seconds longer.
  */
-async function layOut(tarball: string, modules: string): Promise<void> {
+async function unpack(tarball: string, modules: string): Promise<void> {
   const place = join(modules, 'paxosd');
   await mkdir(place, { recursive: true });
   await run('tar', ['-xzf', tarball, '--strip-components=1', '-C', place]);
@@ -51,30 +51,36 @@ async function layOut(tarball: string, modules: string): Promise<void> {
 }
 
 describe('the package', () => {
-  let folder: string;
+  let directory: string;
   let files: string[];
   let tarball: string;
-  const bin = (name: string): string => join(folder, 'node_modules', '.bin', name);
+  const bin = (name: string): string => join(directory, 'node_modules', '.bin', name);
 
   before(async function () {
     this.timeout(PACK_TIMEOUT_MS);
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-package-'));
-    // It would be built again first, while other tests run what was built.
-    const packed = await run('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder]);
-    tarball = join(folder, packed.stdout.trim().split('\n').at(-1) ?? '');
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-package-'));
+    // The scripts would rebuild `dist` while other tests are using it.
+    const packed = await run('npm', [
+      'pack',
+      '--silent',
+      '--ignore-scripts',
+      '--pack-destination',
+      directory,
+    ]);
+    tarball = join(directory, packed.stdout.trim().split('\n').at(-1) ?? '');
     const listing = await run('tar', ['-tzf', tarball]);
     files = listing.stdout
       .trim()
       .split('\n')
       .map((path) => path.replace(/^package\//, ''))
       .filter((path) => !path.startsWith('node_modules/'));
-    await writeFile(join(folder, 'package.json'), '{"private":true,"type":"module"}');
-    await layOut(tarball, join(folder, 'node_modules'));
+    await writeFile(join(directory, 'package.json'), '{"private":true,"type":"module"}');
+    await unpack(tarball, join(directory, 'node_modules'));
   });
 
-  after(() => rm(folder, { recursive: true, force: true }));
+  after(() => rm(directory, { recursive: true, force: true }));
 
-  it('holds what is needed', () => {
+  it('contains the required files', () => {
     expect(files).to.include.members([
       'dist/pages/lab.html',
       ...['linux_x64', 'linux_arm64', 'musl_x64', 'musl_arm64'].map((name) => `dist/native/${name}.node`),
@@ -103,13 +109,13 @@ describe('the package', () => {
     ]);
   });
 
-  it('holds no sources, tests or leftovers', () => {
+  it('contains no sources, tests or build leftovers', () => {
     const sources = files.filter((path) => /\.map$|__pycache__/.test(path) || /(?<!\.d)\.ts$/.test(path));
     expect(sources).to.deep.equal([]);
     expect(files.filter((path) => /(^|\/)test\//.test(path))).to.deep.equal([]);
   });
 
-  it('was built, and its tests with it, from sources that are still there', () => {
+  it('has a source file for every module in dist', () => {
     const built = readdirSync('dist', { recursive: true, encoding: 'utf8' });
     // The bundles have no source of their own.
     const modules = built.filter((path) => path.endsWith('.js') && !['main.js', 'replica.js'].includes(path));
@@ -117,8 +123,8 @@ describe('the package', () => {
     expect(orphans, 'their sources are gone: remove dist and build again').to.deep.equal([]);
   });
 
-  it('has no script that npm would run at an install, or warn of', () => {
-    const installed = readText(join(folder, 'node_modules/paxosd/package.json'));
+  it('has no install scripts', () => {
+    const installed = readText(join(directory, 'node_modules/paxosd/package.json'));
     const { scripts } = JSON.parse(installed) as { scripts: object };
     expect(scripts).to.have.any.keys('start');
     expect(scripts).to.not.have.any.keys('preinstall', 'install', 'postinstall', 'prepare');
@@ -133,21 +139,21 @@ describe('the package', () => {
     );
     expect(runtime).to.include('node_modules/yaml');
     const installed = (path: string): boolean =>
-      existsSync(join(folder, 'node_modules/paxosd', path, 'package.json'));
+      existsSync(join(directory, 'node_modules/paxosd', path, 'package.json'));
     expect(runtime.filter((path) => !installed(path))).to.eql([]);
   });
 
   itIfEvery('installs offline, with an empty npm cache', async () => {
-    const [prefix, cache] = [join(folder, 'prefix'), join(folder, 'cache')];
+    const [prefix, cache] = [join(directory, 'prefix'), join(directory, 'cache')];
     await run('npm', ['install', '--global', '--offline', '--prefix', prefix, '--cache', cache, tarball]);
     const paxosd = join(prefix, 'bin', 'paxosd');
     const example = join(prefix, 'lib/node_modules/paxosd/docs/deploy/notes.yaml');
     expect((await run(paxosd, ['config', 'check', example])).stdout).to.include('is valid');
     // This loads the native file lock.
-    await run(paxosd, ['init', '--listen', '127.0.0.1:7001', '--data-dir', join(folder, 'offline')]);
+    await run(paxosd, ['init', '--listen', '127.0.0.1:7001', '--data-dir', join(directory, 'offline')]);
   });
 
-  it('has commands that run', async () => {
+  it('provides working paxosd, kvclient and kvapp commands', async () => {
     const { version } = JSON.parse(readText('package.json')) as { version: string };
     expect((await run(bin('paxosd'), ['--version'])).stdout.trim()).to.equal(version);
     expect((await run(bin('kvclient'), ['--help'])).stdout).to.match(/^Usage: kvclient/);
@@ -157,27 +163,27 @@ describe('the package', () => {
     expect(lost).to.have.property('stderr').that.includes('missing node address');
   });
 
-  it('prints commands that can be typed where they are printed', async () => {
+  it('prints suggested commands that work in the current directory', async () => {
     const init = async (cwd: string, name: string): Promise<string> => {
       const address = `127.0.0.1:${String((await freePorts(1))[0])}`;
-      const words = ['init', '--listen', address, '--data-dir', join(folder, name)];
-      return (await run(bin('paxosd'), words, { cwd })).stdout;
+      const args = ['init', '--listen', address, '--data-dir', join(directory, name)];
+      return (await run(bin('paxosd'), args, { cwd })).stdout;
     };
-    expect(await init(folder, 'here')).to.match(/^ {2}npx paxosd start /m);
-    expect(await init(join(folder, 'here'), 'below')).to.match(/^ {2}npx paxosd start /m);
+    expect(await init(directory, 'here')).to.match(/^ {2}npx paxosd start /m);
+    expect(await init(join(directory, 'here'), 'below')).to.match(/^ {2}npx paxosd start /m);
     expect(await init(tmpdir(), 'elsewhere')).to.match(/^ {2}\S*\/node_modules\/\.bin\/paxosd start /m);
     // As after a global install.
-    const commands = join(folder, 'commands');
+    const commands = join(directory, 'commands');
     await mkdir(commands);
     await symlink(bin('paxosd'), join(commands, 'paxosd'));
     const env = { ...process.env, PATH: `${commands}:${process.env['PATH'] ?? ''}` };
     const listen = `127.0.0.1:${String((await freePorts(1))[0])}`;
-    const words = ['init', '--listen', listen, '--data-dir', join(folder, 'global')];
-    expect((await run('paxosd', words, { env })).stdout).to.match(/^ {2}paxosd start /m);
+    const args = ['init', '--listen', listen, '--data-dir', join(directory, 'global')];
+    expect((await run('paxosd', args, { env })).stdout).to.match(/^ {2}paxosd start /m);
   });
 
-  it('runs a node with its application, and its client puts and gets', async () => {
-    const data = join(folder, 'node');
+  it('runs a node with kvapp that serves put and get from kvclient', async () => {
+    const data = join(directory, 'node');
     const address = `127.0.0.1:${String((await freePorts(1))[0])}`;
     await run(bin('paxosd'), ['init', '--listen', address, '--data-dir', data]);
     const start = ['start', '--data-dir', data, '--app', 'kvapp', '--log-format', 'json'];
@@ -206,19 +212,19 @@ describe('the package', () => {
       const kinds = [createAgent, initialise, Client, runApp, schema].map((each) => typeof each);
       console.log(kinds.join(' '));
     `;
-    await writeFile(join(folder, 'imports.js'), script);
-    const { stdout } = await run(process.execPath, ['--no-warnings', 'imports.js'], { cwd: folder });
+    await writeFile(join(directory, 'imports.js'), script);
+    const { stdout } = await run(process.execPath, ['--no-warnings', 'imports.js'], { cwd: directory });
     expect(stdout.trim()).to.equal('function function function function object');
   });
 
-  it('has types under which the examples of README.md and of the first hour compile', async function () {
+  it('has type declarations with which the documented examples compile', async function () {
     this.timeout(COMPILE_TIMEOUT_MS);
-    const project = join(folder, 'examples');
+    const project = join(directory, 'examples');
     await mkdir(project);
-    // Those of the first hour are JavaScript, and say that they are TypeScript as well.
-    const hour = codeBlocks(readText('docs/tutorials/typescript.md'), 'js');
+    // The tutorial's examples are JavaScript, and it claims that they are valid TypeScript too.
+    const tutorial = codeBlocks(readText('docs/tutorials/typescript.md'), 'js');
     const texts = ['README.md', 'docs/how-to/embedding.md'].map(readText);
-    const examples = [...texts.flatMap((text) => codeBlocks(text, 'ts')), ...hour];
+    const examples = [...texts.flatMap((text) => codeBlocks(text, 'ts')), ...tutorial];
     expect(examples).to.have.length(4);
     await Promise.all(examples.map((text, i) => writeFile(join(project, `example-${i}.ts`), text)));
     const wrong = `import { Client } from 'paxosd/client';\nexport const no: number = new Client({ servers: '1' });\n`;
@@ -239,7 +245,7 @@ describe('the package', () => {
     await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
     const compiler = resolve('node_modules', 'typescript', 'bin', 'tsc');
     const outcome = await run(process.execPath, [compiler, '-p', project]).catch((error: unknown) => error);
-    // The wrong one proves that the types were found, and aren't "any".
+    // The error in wrong.ts proves that the types were resolved and are not "any".
     const { stdout } = outcome as { stdout: string };
     expect(stdout.trim().split('\n')).to.have.length(1);
     expect(stdout).to.match(/wrong\.ts\(2,14\): error TS2322/);

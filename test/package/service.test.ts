@@ -5,14 +5,14 @@ import { basename } from 'node:path';
 import { expect } from 'chai';
 import { parse } from 'yaml';
 import { serviceManager } from '../../src/cli/terminal/service-manager.js';
-import { run, useWorkshop } from '../cli/support.js';
+import { run, useSandbox } from '../cli/support.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { itWith } from '../support/it-with.js';
 import { Program } from '../support/process.js';
 
 const UNITS = ['docs/deploy/paxosd.service', 'docs/deploy/paxosd@.service'];
 
-/** Prints what is said to a datagram socket with this name. */
+/** Prints the datagrams received on a Unix socket. */
 const LISTENER = `
 import socket, sys
 listener = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -22,9 +22,9 @@ while True:
     print(listener.recv(4096).decode(), flush=True)
 `;
 
-describe('a node as a service of systemd', function () {
+describe('a node as a systemd service', function () {
   this.timeout(60_000);
-  const { path, launch } = useWorkshop();
+  const { path, launch } = useSandbox();
 
   for (const file of UNITS) {
     itWith('systemd-analyze')(`${file} is valid and sandboxed`, async () => {
@@ -35,12 +35,12 @@ describe('a node as a service of systemd', function () {
         unit,
         text.replace('=paxosd start', '=/bin/sh start').replace(/^User=.*$/m, 'User=daemon'),
       );
-      const analyze = (...words: readonly string[]): string => {
-        const { stdout, stderr } = spawnSync('systemd-analyze', [...words, unit], { encoding: 'utf8' });
+      const analyze = (...args: readonly string[]): string => {
+        const { stdout, stderr } = spawnSync('systemd-analyze', [...args, unit], { encoding: 'utf8' });
         return stdout + stderr;
       };
       expect(analyze('verify', '--man=no')).to.equal('');
-      // By default systemd gives a unit up after five failures within ten seconds.
+      // By default, systemd stops restarting a unit after five failures within ten seconds.
       expect(text).to.match(/^\[Unit\]$[^[]*^StartLimitIntervalSec=0$/m);
       const [, exposure] = /exposure level for paxosd\S*\.service: ([\d.]+)/.exec(
         analyze('security', '--offline=true', '--no-pager'),
@@ -58,7 +58,7 @@ describe('a node as a service of systemd', function () {
     expect(setting('ExecStartPre')).to.equal(`+chown ${setting('User')} ${config['key']}`);
   });
 
-  itWith('systemd-notify', 'python3')('says when it serves, that it lives, and when it stops', async () => {
+  itWith('systemd-notify', 'python3')('notifies systemd of readiness, liveness and shutdown', async () => {
     const socket = path('notify');
     const listener = new Program('listener', ['python3', '-c', LISTENER, socket]);
     try {
@@ -68,11 +68,11 @@ describe('a node as a service of systemd', function () {
       const env = { NOTIFY_SOCKET: socket, WATCHDOG_USEC: '300000' };
       const node = launch(['start', '--data-dir', path('node'), '--log-format', 'json'], env);
       await listener.until(
-        'two signs of life',
+        'two watchdog notifications',
         () => /WATCHDOG=1[^]*WATCHDOG=1/.exec(listener.stdout) ?? undefined,
       );
       expect(listener.stdout).to.match(/^listens\nREADY=1\n/);
-      // The first word of it may be lost.
+      // READY is repeated, because the first notification may be lost.
       expect(listener.stdout).to.match(/\nREADY=1\nWATCHDOG=1\n/);
       node.signal('SIGTERM');
       await listener.until('the end', () => listener.stdout.includes('STOPPING=1') || undefined);
@@ -82,7 +82,7 @@ describe('a node as a service of systemd', function () {
     }
   });
 
-  it('keeps to itself where systemd listens, and has nobody to tell without it', () => {
+  it('removes the systemd variables from the environment, and is disabled without NOTIFY_SOCKET', () => {
     const env = { WATCHDOG_USEC: '300000', WATCHDOG_PID: '1', HOME: '/' };
     expect(serviceManager(() => undefined, env)).to.equal(undefined);
     expect(env).to.deep.equal({ HOME: '/' });

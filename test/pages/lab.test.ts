@@ -8,8 +8,8 @@ import { RecordingWriter } from '../../src/recording/text.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import { browserTitle, describePages, startBrowser } from '../support/browser.js';
 
-/** Of the pages' own world, as much as is looked at from within. */
-interface Found {
+/** The subset of the DOM that the evaluated functions use. */
+interface DomElement {
   readonly value: string;
   readonly max: string;
   readonly textContent: string;
@@ -17,20 +17,20 @@ interface Found {
 }
 declare const document: {
   readonly documentElement: { readonly scrollWidth: number; readonly clientWidth: number };
-  querySelector(selector: string): Found | null;
-  querySelectorAll(selector: string): Iterable<Found>;
+  querySelector(selector: string): DomElement | null;
+  querySelectorAll(selector: string): Iterable<DomElement>;
 };
 
-/** More than any lesson has steps. */
+/** Exceeds the number of steps in any lesson. */
 const MAX_STEPS = 100;
 
 describePages(browserTitle('pages: laboratory'), function () {
   this.timeout(60_000);
   let browser: Browser;
   let served: ServedLaboratory;
-  /** The laboratory as it is served; each test opens in it what it is about. */
+  /** The served laboratory page, shared by the tests. */
   let page: Page;
-  const complaints: string[] = [];
+  const errors: string[] = [];
 
   before(async () => {
     [browser, served] = await Promise.all([
@@ -40,7 +40,7 @@ describePages(browserTitle('pages: laboratory'), function () {
     page = await open();
   });
 
-  afterEach(() => expect(complaints.splice(0)).to.deep.equal([]));
+  afterEach(() => expect(errors.splice(0)).to.deep.equal([]));
 
   after(async () => {
     await browser.close();
@@ -49,27 +49,28 @@ describePages(browserTitle('pages: laboratory'), function () {
 
   async function open(url = served.url): Promise<Page> {
     const page = await browser.newPage({ reducedMotion: 'reduce' });
-    page.on('console', (line) => complaints.push(line.text()));
-    page.on('pageerror', (error) => complaints.push(error.message));
+    page.on('console', (line) => errors.push(line.text()));
+    page.on('pageerror', (error) => errors.push(error.message));
     page.on('request', (request) => {
-      if (!request.url().startsWith(url.replace(/#.*/, ''))) complaints.push(`asks for ${request.url()}`);
+      if (!request.url().startsWith(url.replace(/#.*/, '')))
+        errors.push(`unexpected request for ${request.url()}`);
     });
     await page.goto(url);
     return page;
   }
 
-  /** How far the page reaches beyond its window, to the right. */
+  /** The horizontal overflow of the page, in pixels. */
   const overflowOf = (page: Page): Promise<number> =>
     page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
 
-  /** All that is to be seen of the cluster. */
+  /** The visible state of the cluster. */
   const seen = async (page: Page): Promise<string> =>
     (await page.locator('.log-table table, .packets').allInnerTexts()).join('\n');
 
   const logOf = (page: Page, node: number): Promise<string> =>
     page.getByRole('list', { name: `Log of node ${node}` }).innerText();
 
-  it('shows the normal case to somebody who sends a value', async () => {
+  it('shows a submitted value being accepted and then chosen', async () => {
     const own = await open(`file://${laboratoryFile()}`);
     await own.getByRole('textbox', { name: 'A value for the log' }).fill('two cups <b>tea</b>');
     await own.getByRole('button', { name: 'Send' }).click();
@@ -83,7 +84,7 @@ describePages(browserTitle('pages: laboratory'), function () {
     await own.close();
   });
 
-  it('steps back, and opens what was shared as it was', async () => {
+  it('steps backwards, and restores the same state from a shared link', async () => {
     await page.getByLabel('Lesson').selectOption('Three nodes');
     const before: string[] = [];
     for (let i = 0; i < 12; i++) {
@@ -111,15 +112,15 @@ describePages(browserTitle('pages: laboratory'), function () {
   });
 
   interface Finished {
-    /** What the reader was asked to do, and what the page said was broken. */
+    /** The number of user turns, and the violations that the page reported. */
     readonly turns: number;
     readonly verdicts: readonly string[];
     readonly is_over: boolean;
   }
 
   /**
-   * Takes a lesson to its end within the page, which is quicker than from here: by Next, and where it is the reader's turn by what is
-   * marked, first in the diagram and then in the menu that opens.
+   * Completes a lesson inside the page, which is faster than driving it from here. Clicks Next or, on the
+   * user's turn, the highlighted element and then the highlighted menu item.
    */
   const finish = (page: Page): Promise<Finished> =>
     page.evaluate(async (max_steps) => {
@@ -128,11 +129,11 @@ describePages(browserTitle('pages: laboratory'), function () {
       for (let step = 0; step < max_steps; step++) {
         const slider = document.querySelector('.controls [type=range]');
         if (slider?.value === slider?.max) return { turns, verdicts, is_over: true };
-        const isAsked = document.querySelector('.yours.open') !== null;
-        if (isAsked) turns++;
+        const isUserTurn = document.querySelector('.yours.open') !== null;
+        if (isUserTurn) turns++;
         const marked =
           '.client.wanted [type=submit], .node.wanted > button, .packet.wanted, .network .wanted';
-        document.querySelector(isAsked ? marked : '.controls .main')?.click();
+        document.querySelector(isUserTurn ? marked : '.controls .main')?.click();
         await new Promise((resolve) => setTimeout(resolve));
         document.querySelector('.menu .wanted')?.click();
         await new Promise((resolve) => setTimeout(resolve));
@@ -141,7 +142,7 @@ describePages(browserTitle('pages: laboratory'), function () {
       return { turns, verdicts, is_over: false };
     }, MAX_STEPS);
 
-  itIfEvery('has lessons that can all be finished, and mistakes that lose a value', async () => {
+  itIfEvery('lets every lesson be completed, and loses a value in each mutant lesson', async () => {
     const lessons = page.getByLabel('Lesson');
     const names = await lessons.locator('optgroup:not(:last-child) option').allInnerTexts();
     const losing = await lessons.locator('optgroup:nth-child(2) option').allInnerTexts();
@@ -154,7 +155,7 @@ describePages(browserTitle('pages: laboratory'), function () {
       expect(turns, name).to.be.above(0);
       const lost = verdicts.filter((text) => text.startsWith('A value is lost'));
       if (losing.includes(name)) expect(lost, name).to.not.be.empty;
-      // The last lesson has none behind it; from any other, Next goes on to that.
+      // Next leads to the following lesson, except in the last one.
       const following = names[names.indexOf(name) + 1];
       if (following === undefined) continue;
       await page.getByRole('button', { name: `Next lesson: ${following}` }).waitFor();
@@ -163,7 +164,7 @@ describePages(browserTitle('pages: laboratory'), function () {
     }
   });
 
-  /** What went into the core of an agent that stands for election. */
+  /** Returns a recording of an agent that starts an election. */
   function recorded(): string {
     const lines: string[] = [];
     const writer = new RecordingWriter((line) => lines.push(line));
@@ -176,14 +177,14 @@ describePages(browserTitle('pages: laboratory'), function () {
     return lines.join('');
   }
 
-  it('opens a recording that it is served with, to be gone through', async () => {
+  it('opens a served recording and steps through it', async () => {
     const lab = await serveLaboratory({ address: '127.0.0.1', port: '0' }, recorded());
     const own = await open(lab.url);
     await own.getByText('node 2: 10.0.0.1:7002').waitFor();
     await own.getByRole('button', { name: 'Next' }).click();
     await own.getByText('Node 2 starts an election in round 1.').waitFor();
-    const stranger = own.getByRole('article', { name: 'Node 1' });
-    expect(await stranger.innerText()).to.match(/^Node 1\s+not recorded$/);
+    const unrecorded = own.getByRole('article', { name: 'Node 1' });
+    expect(await unrecorded.innerText()).to.match(/^Node 1\s+not recorded$/);
     expect(await overflowOf(own)).to.equal(0);
     await own.getByRole('button', { name: 'Back' }).click();
     await own.getByRole('article', { name: 'Node 2' }).getByText('no leader').waitFor();
@@ -191,7 +192,7 @@ describePages(browserTitle('pages: laboratory'), function () {
     await lab.close();
   });
 
-  it('says what is wrong with a text that is no scenario', async () => {
+  it('shows the error in an invalid scenario', async () => {
     await page.getByRole('button', { name: 'Open' }).click();
     await page.getByLabel('Or its text').fill('> cluster 3\n> start all\n> crash 7');
     await page.getByRole('button', { name: 'Open it' }).click();

@@ -7,10 +7,10 @@ import { browserTitle, describePages, startBrowser } from '../support/browser.js
 import { Cluster, type TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';
 
-/** With a shorter one the disk of a busy machine is a trouble that the page tells of. */
-const PATIENT = ['--leader-timeout-ms', '1000'];
+/** With a shorter timeout, the page reports the disk of a busy machine as slow. */
+const LONG_TIMEOUT = ['--leader-timeout-ms', '1000'];
 
-/** A telephone, held upright. */
+/** A phone in portrait orientation. */
 const PHONE: BrowserContextOptions = { viewport: { width: 360, height: 740 }, colorScheme: 'dark' };
 
 const KEPT: KeptView = {
@@ -25,8 +25,8 @@ const KEPT: KeptView = {
   },
 };
 
-/** The page shows its cluster as if that kept a program. */
-async function shownAsKeeping(page: Page, changes: Partial<KeptView>): Promise<void> {
+/** Adds a replicated program to the `/cluster` responses that the page receives. */
+async function mockProgram(page: Page, changes: Partial<KeptView>): Promise<void> {
   await page.unrouteAll();
   await page.route('**/cluster', async (route) => {
     const view = (await (await route.fetch()).json()) as ClusterView;
@@ -37,13 +37,13 @@ async function shownAsKeeping(page: Page, changes: Partial<KeptView>): Promise<v
 describePages(browserTitle('pages: live'), () => {
   let browser: Browser;
   let cluster: Cluster;
-  const complaints: string[] = [];
-  const asked = new Set<string>();
+  const errors: string[] = [];
+  const hosts = new Set<string>();
 
   before(async () => {
     [browser, cluster] = await Promise.all([
       startBrowser(),
-      Cluster.started({ nodes: 3, app: 'kvapp', flags: [...PATIENT, '--http-requests'] }),
+      Cluster.started({ nodes: 3, app: 'kvapp', flags: [...LONG_TIMEOUT, '--http-requests'] }),
     ]);
   });
 
@@ -52,12 +52,12 @@ describePages(browserTitle('pages: live'), () => {
     await cluster.release();
   });
 
-  /** The page as somebody sees it who opens it anew. */
+  /** Opens the node's status page in a new browser context. */
   async function open(node: TestNode, options: BrowserContextOptions = {}): Promise<Page> {
     const page = await browser.newPage(options);
-    page.on('console', (line) => complaints.push(line.text()));
-    page.on('pageerror', ({ message }) => complaints.push(message));
-    page.on('request', (request) => asked.add(new URL(request.url()).host));
+    page.on('console', (line) => errors.push(line.text()));
+    page.on('pageerror', ({ message }) => errors.push(message));
+    page.on('request', (request) => hosts.add(new URL(request.url()).host));
     await page.goto(`http://${node.address}:${node.http_port}/`);
     return page;
   }
@@ -65,14 +65,14 @@ describePages(browserTitle('pages: live'), () => {
   const idOf = (node: TestNode): number =>
     1 + [...cluster.nodes].sort((a, b) => Number(a.port) - Number(b.port)).indexOf(node);
 
-  it('shows the whole cluster at any of its nodes, and how one takes over when the leader dies, and hears of changes', async () => {
+  it("shows all nodes and a failover on a follower's page, and keeps an event stream open across it", async () => {
     const { leader, followers } = await cluster.roles();
     const [node] = followers as [TestNode];
     const client = cluster.client();
     await client.request('{"op":"put","key":"a","value":"b"}');
     const page = await open(node);
     await page.getByText('3 of 3 voters are reachable: the cluster tolerates 1 failure.').waitFor();
-    // A disk that others keep busy is a trouble, too.
+    // A disk that is busy with other work is reported as a problem.
     expect(await page.getByRole('heading', { level: 1 }).textContent()).to.match(/^(Healthy|Serving, with)/);
     const cards = page.getByRole('list').first().getByRole('listitem');
     expect(await cards.count()).to.equal(3);
@@ -82,19 +82,19 @@ describePages(browserTitle('pages: live'), () => {
       .waitFor();
 
     const watch =
-      'heard = []; new EventSource("/kv/a").onmessage = ({ data }) => heard.push(JSON.parse(data).value)';
+      'events = []; new EventSource("/kv/a").onmessage = ({ data }) => events.push(JSON.parse(data).value)';
     await page.evaluate(`${watch}; undefined`);
-    const hears = (values: string): Promise<true> =>
+    const expectEvents = (values: string): Promise<true> =>
       eventually(`"${values}"`, async () =>
-        (await page.evaluate('heard.join()')) === values ? true : undefined,
+        (await page.evaluate('events.join()')) === values ? true : undefined,
       );
-    await hears('b');
+    await expectEvents('b');
 
     await leader.kill();
     const takeover = new RegExp(`^node \\d took over from node ${idOf(leader)} after \\d+ ms$`);
     await page.getByText(takeover).waitFor();
     await client.request('{"op":"put","key":"a","value":"c"}');
-    await hears('b,c');
+    await expectEvents('b,c');
     await page.getByText(`Node ${idOf(leader)} at ${leader.name} is unreachable.`).waitFor();
     await page.getByRole('button', { name: `Copy: paxosd replace ${idOf(leader)} ${leader.name}` }).waitFor();
     expect(await page.title()).to.match(/^Serving, with .* · paxosd$/);
@@ -106,28 +106,28 @@ describePages(browserTitle('pages: live'), () => {
 
     await leader.start();
     await page.getByText('3 of 3 voters are reachable: the cluster tolerates 1 failure.').waitFor();
-    expect([...asked]).to.eql([`${node.address}:${node.http_port}`]);
+    expect([...hosts]).to.eql([`${node.address}:${node.http_port}`]);
   });
 
-  itIfEvery('fits a phone, and says so when its node is gone', async () => {
+  itIfEvery('fits a phone screen, and reports when its node stops responding', async () => {
     const { follower } = await cluster.roles();
     const page = await open(follower, PHONE);
     await page.getByRole('heading', { name: 'Nodes' }).waitFor();
     const spare = 'document.documentElement.scrollWidth - document.documentElement.clientWidth';
     expect(await page.evaluate(spare)).to.equal(0);
-    await shownAsKeeping(page, { member: 2 });
+    await mockProgram(page, { member: 2 });
     await page.getByRole('heading', { name: 'Running on node 2 · for 3 min' }).waitFor();
     expect(await page.evaluate(spare)).to.equal(0);
-    await shownAsKeeping(page, { member: null, since_ms: null, held_back: null });
+    await mockProgram(page, { member: null, since_ms: null, held_back: null });
     await page.getByRole('heading', { name: 'The program is not running' }).waitFor();
     await page.unrouteAll();
-    expect(complaints).to.eql([]);
+    expect(errors).to.eql([]);
     await follower.kill();
     await page.getByRole('heading', { name: 'This node is not responding.' }).waitFor();
   });
 
-  it('asks who is there where the cluster has a key, and says how to make a token', async () => {
-    const keyed = await Cluster.create({ nodes: 2, flags: PATIENT });
+  it('prompts for a token on a cluster with a key, and shows the command that creates one', async () => {
+    const keyed = await Cluster.create({ nodes: 2, flags: LONG_TIMEOUT });
     try {
       const keys = join(keyed.folder, 'cluster.key');
       await keyed.command('key', 'new', keys);
@@ -151,7 +151,7 @@ describePages(browserTitle('pages: live'), () => {
       await token.fill(client);
       await page.getByRole('button', { name: 'Show the cluster' }).click();
       await page.getByText('2 of 2 voters are reachable').waitFor();
-      // Agents ask each other over their own seals: both say how they are.
+      // The nodes authenticate to each other with the cluster key, so both report their status.
       await page.getByText('uptime').nth(1).waitFor();
     } finally {
       await keyed.release();

@@ -6,27 +6,27 @@ import { Cluster } from '../support/cluster.js';
 import { PROJECT } from '../support/project.js';
 
 /**
- * Makes the pictures of docs/pictures: the live page while a leader dies, and the laboratory, each wide and narrow.
+ * Generates docs/pictures: the status page during a failover, and the laboratory, each wide and narrow.
  *
- *     npm run build && node --import tsx test/pages/pictures.ts
+ * Usage: npm run build && node --import tsx test/pages/pictures.ts
  */
-const FOLDER = `${PROJECT}docs/pictures`;
+const DIRECTORY = `${PROJECT}docs/pictures`;
 
 const SIZES = {
   wide: { viewport: { width: 1100, height: 800 }, colorScheme: 'light' },
   narrow: { viewport: { width: 380, height: 800 }, colorScheme: 'dark' },
 } as const;
 
-/** Answers are shown for so long before the leader dies, and behind it. */
+/** The duration of the load before and after the leader is killed. */
 const BEFORE_MS = 40_000;
-const BEHIND_MS = 8_000;
+const AFTER_MS = 8_000;
 const BETWEEN_REQUESTS_MS = 4;
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 type Named = readonly [name: string, page: Page];
 
-/** A page in each size. */
+/** Opens the URL once in each size. */
 function opened(browser: Browser, url: string): Promise<Named[]> {
   const open = async ([size, options]: [string, (typeof SIZES)[keyof typeof SIZES]]): Promise<Named> => {
     const page = await browser.newPage(options);
@@ -36,9 +36,9 @@ function opened(browser: Browser, url: string): Promise<Named[]> {
   return Promise.all(Object.entries(SIZES).map(open));
 }
 
-async function save(what: string, pages: readonly Named[]): Promise<void> {
+async function save(name: string, pages: readonly Named[]): Promise<void> {
   for (const [size, page] of pages)
-    await page.screenshot({ path: `${FOLDER}/${what}-${size}.png`, fullPage: true });
+    await page.screenshot({ path: `${DIRECTORY}/${name}-${size}.png`, fullPage: true });
 }
 
 async function live(browser: Browser): Promise<void> {
@@ -56,7 +56,7 @@ async function live(browser: Browser): Promise<void> {
     const pages = await opened(browser, `http://${follower.address}:${follower.http_port}/`);
     await pause(BEFORE_MS);
     await leader.kill();
-    await pause(BEHIND_MS);
+    await pause(AFTER_MS);
     await save('live', pages);
     isOver = true;
     await Promise.all(loads);
@@ -78,7 +78,7 @@ async function laboratory(browser: Browser): Promise<void> {
   await save('laboratory', pages);
 }
 
-await mkdir(FOLDER, { recursive: true });
+await mkdir(DIRECTORY, { recursive: true });
 const browser = await startBrowser();
 try {
   await laboratory(browser);

@@ -6,12 +6,12 @@ import { initialise } from '../../src/index.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { paxosd, Program } from '../support/process.js';
-import { useWorkshop } from './support.js';
+import { useSandbox } from './support.js';
 
-/** At level debug their lines are more than a pipe or a terminal holds. */
+/** At debug level, this many requests log more than a pipe or terminal can buffer. */
 const REQUESTS = 150;
 
-/** Runs a command whose standard error is a terminal that nobody reads; ends it on SIGTERM, and with its code. */
+/** Runs a command with standard error on an unread terminal. Forwards SIGTERM and the exit code. */
 const STOPPED_TERMINAL = `
 import os, signal, subprocess, sys
 master, slave = os.openpty()
@@ -20,7 +20,7 @@ signal.signal(signal.SIGTERM, lambda *_: child.terminate())
 sys.exit(child.wait())
 `;
 
-/** Runs a command on a terminal of its own, which goes away once the command has written a word; ends with its code. */
+/** Runs a command on a terminal that is closed once a given text appears. Forwards the exit code. */
 const CLOSED_TERMINAL = `
 import os, pty, sys
 pid, master = pty.fork()
@@ -34,9 +34,9 @@ status = os.waitpid(pid, 0)[1]
 sys.exit(os.WEXITSTATUS(status) if os.WIFEXITED(status) else 99)
 `;
 
-describe('a log that nobody takes', function () {
+describe('log output that cannot be written', function () {
   this.timeout(60_000);
-  const { path } = useWorkshop();
+  const { path } = useSandbox();
   const programs: Program[] = [];
   const files: number[] = [];
   let port = 0;
@@ -67,16 +67,16 @@ describe('a log that nobody takes', function () {
     ...command,
   ];
 
-  /** A pipe with a name, held open by this process, which doesn't read it. */
-  function unread(): { readonly file: string; readonly leave: () => void } {
+  /** Creates a named pipe that this process holds open but never reads. */
+  function unread(): { readonly file: string; readonly close: () => void } {
     const file = path('log');
     execFileSync('mkfifo', [file]);
     const descriptor = openSync(file, 'r+');
     files.push(descriptor);
-    return { file, leave: () => closeSync(files.splice(files.indexOf(descriptor), 1)[0]!) };
+    return { file, close: () => closeSync(files.splice(files.indexOf(descriptor), 1)[0]!) };
   }
 
-  async function expectAnswers(): Promise<void> {
+  async function expectResponses(): Promise<void> {
     const client = new Client({ servers: String(port) });
     try {
       for (let i = 0; i < REQUESTS; i++) expect((await client.request(`${i}`)).value).to.equal(`${i}`);
@@ -85,56 +85,56 @@ describe('a log that nobody takes', function () {
     }
   }
 
-  async function expectLife(node: Program): Promise<void> {
-    await expectAnswers();
+  async function expectServesAndStops(node: Program): Promise<void> {
+    await expectResponses();
     expect(await node.end('SIGTERM')).to.eql({ code: 0, signal: null });
   }
 
-  it('leaves the node alone if its disk is full', async () => {
-    await expectLife(launch(into('/dev/full', start())));
+  it('does not affect the node when the disk is full', async () => {
+    await expectServesAndStops(launch(into('/dev/full', start())));
   });
 
-  it('leaves the node alone if its reader hangs', async () => {
-    await expectLife(launch(into(unread().file, start())));
+  it('does not affect the node when the reader is blocked', async () => {
+    await expectServesAndStops(launch(into(unread().file, start())));
   });
 
-  it('leaves the node alone if its reader has gone', async () => {
-    const { file, leave } = unread();
+  it('does not affect the node when the reader has exited', async () => {
+    const { file, close } = unread();
     const node = launch(into(file, start()));
-    await expectAnswers();
-    leave();
-    await expectLife(node);
+    await expectResponses();
+    close();
+    await expectServesAndStops(node);
   });
 
-  itIfEvery('leaves the node alone if its terminal is stopped', async () => {
-    await expectLife(launch(['python3', '-c', STOPPED_TERMINAL, ...start()]));
+  itIfEvery('does not affect the node when the terminal is not read', async () => {
+    await expectServesAndStops(launch(['python3', '-c', STOPPED_TERMINAL, ...start()]));
   });
 
-  /** The command that runs a cluster of one here. */
+  /** Returns the command that runs a single-node cluster. */
   async function cluster(): Promise<string[]> {
     const [base = 0, http = 0] = await freePorts(2);
     port = base;
-    const words = ['--nodes', '1', '--base-port', `${base}`, '--http-base-port', `${http}`];
-    return paxosd('cluster', ...words, '--data-dir', path('cluster'));
+    const args = ['--nodes', '1', '--base-port', `${base}`, '--http-base-port', `${http}`];
+    return paxosd('cluster', ...args, '--data-dir', path('cluster'));
   }
 
-  it('leaves a cluster alone', async () => {
-    await expectLife(launch(into(unread().file, await cluster())));
+  it('does not affect the cluster command when the reader is blocked', async () => {
+    await expectServesAndStops(launch(into(unread().file, await cluster())));
   });
 
-  itIfEvery('leaves a cluster alone that nohup keeps when its user logs out', async () => {
+  itIfEvery('does not stop the cluster command on SIGHUP under nohup', async () => {
     const program = launch(['nohup', ...(await cluster())]);
     await program.until('a leader', () => /leads \(pid/.exec(program.stdout) ?? undefined);
     program.signal('SIGHUP');
-    await expectLife(program);
+    await expectServesAndStops(program);
   });
 
-  it('stops a node properly if its terminal is closed', async () => {
+  it('stops the node cleanly when its terminal is closed', async () => {
     const { code } = await launch(['python3', '-c', CLOSED_TERMINAL, 'listening on', ...start()]).ended;
     expect(code).to.equal(0);
   });
 
-  it('outlives the signals that others send to have a log opened anew', async () => {
+  it('ignores the log rotation signals SIGHUP, SIGUSR1 and SIGUSR2', async () => {
     const node = launch(start());
     await node.logged('started');
     for (const signal of ['SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const) {
@@ -142,6 +142,6 @@ describe('a log that nobody takes', function () {
       await node.logged('signal', ({ msg }) => msg.startsWith(`${signal}: ignored`));
     }
     expect(node.stderr).not.to.include('Debugger');
-    await expectLife(node);
+    await expectServesAndStops(node);
   });
 });

@@ -1,4 +1,4 @@
-/** An agent of the base text that writes nothing down: `node forgetful.js HOST:PORT`. */
+/** An agent of the base protocol that persists nothing: `node stateless-agent.js HOST:PORT`. */
 import { createServer } from 'node:net';
 import '../support/cluster-literal-peer.js';
 
