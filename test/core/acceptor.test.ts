@@ -39,12 +39,12 @@ function accepts(one: OneAgent) {
   return one.sent(MessageType.Accepted);
 }
 
-/** Agent 1 of three, which has nothing to do with who leads: its leader is forgotten whenever it matters. */
+/** Agent 1 of three. Tests fire its leader timer where a live leader would affect the result. */
 function acceptor(): OneAgent {
   return new OneAgent(1);
 }
 
-/** A raw value that says when it is parsed. */
+/** A raw value that calls `onParsed` when its text is read. */
 class Watched extends RawValue {
   constructor(
     value: string,
@@ -61,7 +61,7 @@ class Watched extends RawValue {
 
 describe('core, acceptor (spec.md, "Acceptors")', () => {
   describe('on Prepare', () => {
-    it('promises a round above its promise, for the whole log, and writes it down before it says so', () => {
+    it('persists a promise for a higher round before it sends the Promise', () => {
       const one = acceptor();
       one.fast_disk = false;
       one.message(2, prepare(7, 2));
@@ -78,7 +78,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(promises(one)[0]!.roundvalue).to.deep.equal(NOTHING);
     });
 
-    it('answers a duplicate again, and only once that promise is durable', () => {
+    it('responds to a duplicate Prepare only after the promise is durable', () => {
       const one = acceptor();
       one.fast_disk = false;
       one.message(2, prepare(0, 2)).message(2, prepare(0, 2));
@@ -86,7 +86,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(one.of('send')[0]).to.include({ after: 1 });
     });
 
-    it('promises a round to one proposer only, whoever asks first (faults 43)', () => {
+    it('rejects a second proposer for a round that it has already promised (faults 43)', () => {
       const one = acceptor().message(2, prepare(0, 2)).timer('leader');
       one.message(0, prepare(0, 2));
       expect(promises(one)).to.be.empty;
@@ -95,7 +95,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(one.state.acceptor.promised).to.deep.equal({ round: 2, owner: 2 });
     });
 
-    it('refuses a round below its promise, at every entry', () => {
+    it('rejects a round below its promise, for every entry', () => {
       const one = acceptor().message(2, prepare(0, 5)).timer('leader');
       for (const e of [0, 1, 1000]) {
         one.message(0, prepare(e, 3));
@@ -103,22 +103,22 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       }
     });
 
-    it('refuses on account of a live leader and names it, without touching its promise', () => {
+    it('rejects a Prepare while it has a live leader, names that leader and promises nothing', () => {
       const one = acceptor().message(0, heartbeat(0, 0));
       one.message(2, prepare(0, 5));
       const { address, port } = addresses(3)[0]!;
       expect(nacks(one)[0]).to.include({ round: 5, promised: 0, leaderaddress: address, leaderport: port });
       expect(one.records).to.be.empty;
       one.timer('leader').message(2, prepare(0, 5));
-      expect(promises(one), 'the leader is forgotten').to.have.length(1);
+      expect(promises(one), 'after the leader timeout').to.have.length(1);
     });
 
-    it('never refuses its live leader itself', () => {
+    it('accepts a Prepare from its live leader', () => {
       const one = acceptor().message(0, heartbeat(0, 0)).message(0, prepare(0, 3));
       expect(promises(one)).to.have.length(1);
     });
 
-    it('reports every entry up to its length, holes included, the asked one alone and first', () => {
+    it('reports every entry including holes, with the requested entry first and in its own datagram', () => {
       const one = acceptor();
       one
         .message(0, acceptRequest(1, 0, x))
@@ -141,14 +141,14 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       for (const { length } of promises(one)) expect(length).to.equal(4);
     });
 
-    it('answers for an entry beyond its log, however far, without keeping anything for it (faults 49)', () => {
+    it('responds for an entry far beyond its log without storing anything for it (faults 49)', () => {
       const one = acceptor().message(2, prepare(10 ** 15, 2));
       expect(promises(one)).to.have.length(1);
       expect(promises(one)[0]).to.include({ entry: 10 ** 15, length: 0 });
       expect(one.state.acceptor.accepted.size).to.equal(0);
     });
 
-    it('reports at most 64 KiB, and the rest when asked from there on', () => {
+    it('reports at most 64 KiB per Prepare, and continues from the entry that the next Prepare requests', () => {
       const one = acceptor();
       const large = decree('v'.repeat(MAX_PROMISE_BYTES / 4));
       for (let e = 0; e < 12; e++) one.message(0, acceptRequest(e, 0, large));
@@ -159,7 +159,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(promises(one)[0]).to.include({ entry: first });
     });
 
-    it('reports what it knows chosen and did not accept just below the round that asks', () => {
+    it('reports an entry learned by catch-up as accepted in the round just below the requested one', () => {
       const one = acceptor();
       one
         .message(0, acceptRequest(0, 0, y))
@@ -174,7 +174,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(promises(one)[0]!.roundvalue).to.deep.equal(accepted_at(8, NO_OP));
     });
 
-    it('refuses what it could only report below round 0', () => {
+    it('rejects a Prepare for round 0 if it would have to report a learned entry below round 0', () => {
       const one = acceptor()
         .message(2, heartbeat(2, 2, 1))
         .timer('catch-up')
@@ -186,12 +186,12 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(one.state.acceptor.promised.round).to.equal(-1);
     });
 
-    it('never says that a round below none was promised', () => {
+    it('sends 0, not a negative round, in a Nack when it has promised nothing', () => {
       const one = acceptor().message(0, heartbeat(0, 0)).message(2, prepare(0, 5));
       expect(nacks(one)[0]!.promised).to.equal(0);
     });
 
-    it('writes its commit index down before it reports it', () => {
+    it('persists its commit index before it reports it', () => {
       const one = acceptor();
       one.message(0, acceptRequest(0, 0, x)).message(0, heartbeat(0, 0, 1));
       expect(one.committed).to.equal(1);
@@ -206,7 +206,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(nacks(one)).to.have.length(1);
     });
 
-    it('while it stands itself, does not promise below its own round (so that duels end)', () => {
+    it('as a candidate, ignores a Prepare below its own round and yields to a higher one', () => {
       const one = acceptor().stand();
       const { round } = one.state.proposer.candidate!;
       one.message(0, prepare(0, 0));
@@ -219,7 +219,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
   });
 
   describe('on AcceptRequest', () => {
-    it('accepts, and raises its promise in the same record (trace 3)', () => {
+    it('accepts a value and raises its promise with a single record (trace 3)', () => {
       const one = acceptor();
       one.fast_disk = false;
       one.message(2, acceptRequest(0, 5, x));
@@ -229,14 +229,14 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(accepts(one)[0]).to.include({ entry: 0, round: 5, value: 'x' });
     });
 
-    it('accepts above its promise also from one who was not leader', () => {
+    it('accepts a round above its promise from an agent that is not its leader', () => {
       const one = acceptor()
         .message(0, heartbeat(0, 0))
         .message(2, acceptRequest(0, 5, x));
       expect(accepts(one)).to.have.length(1);
     });
 
-    it('refuses below its promise, and at its promise from anybody but the owner (faults 44)', () => {
+    it('rejects a round below its promise, and the promised round from another proposer (faults 44)', () => {
       const one = acceptor().message(2, prepare(0, 5));
       for (const r of [0, 4, 5]) {
         one.message(0, acceptRequest(0, r, x));
@@ -246,7 +246,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(one.state.acceptor.accepted.size).to.equal(0);
     });
 
-    it('answers a duplicate again without writing, and only once the first is durable (trace 11)', () => {
+    it('responds to a duplicate without a new record, after the first record is durable (trace 11)', () => {
       const one = acceptor();
       one.fast_disk = false;
       one.message(0, acceptRequest(0, 0, x)).message(0, acceptRequest(0, 0, x));
@@ -254,7 +254,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(one.of('send')[0]).to.include({ after: 1 });
     });
 
-    it('answers a duplicate alone in its datagram, as what it went with may be why the first was lost', () => {
+    it('sends the vote for a duplicate in its own datagram, in case batching caused the first loss', () => {
       const one = acceptor();
       for (const alone of [false, true]) {
         one.message(0, acceptRequest(0, 0, x));
@@ -263,7 +263,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       }
     });
 
-    it('raises the alarm at a second value in one round, and keeps the first (faults 43)', () => {
+    it('reports a second value in the same round and keeps the first value (faults 43)', () => {
       const one = acceptor()
         .message(0, acceptRequest(0, 0, x))
         .message(0, acceptRequest(0, 0, y));
@@ -272,7 +272,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(one.state.acceptor.accepted.get(entry(0))!.decree).to.deep.equal(x);
     });
 
-    it('takes the same value of another request, or with another noset, for a second value', () => {
+    it('treats an equal value with a different id, number or noset flag as a second value', () => {
       for (const other of [
         { ...x, id: 9 as never },
         { ...x, no: 9 as never },
@@ -285,25 +285,25 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       }
     });
 
-    it('overwrites what it accepted in a lower round', () => {
+    it('overwrites a value accepted in a lower round', () => {
       const one = acceptor()
         .message(0, acceptRequest(0, 0, x))
         .message(2, acceptRequest(0, 2, y));
       expect(one.state.acceptor.accepted.get(entry(0))).to.deep.include({ round: 2, decree: y });
     });
 
-    it('keeps a window above its own and the sender’s commit index, and nothing beyond (faults 49)', () => {
+    it("accepts entries only within a window above its own or the sender's commit index (faults 49)", () => {
       const one = acceptor().message(0, acceptRequest(ACCEPT_WINDOW_ENTRIES, 0, x));
       expect(one.notes).to.include('beyond-window');
-      expect(one.state.acceptor.promised.round, 'nothing changes').to.equal(-1);
+      expect(one.state.acceptor.promised.round, 'the promise is unchanged').to.equal(-1);
       one.message(0, acceptRequest(ACCEPT_WINDOW_ENTRIES - 1, 0, x));
       expect(accepts(one)).to.have.length(1);
       one.message(0, acceptRequest(ACCEPT_WINDOW_ENTRIES, 0, x, 1));
-      expect(accepts(one), 'a laggard does not refuse its leader').to.have.length(1);
+      expect(accepts(one), "the sender's commit index moves the window").to.have.length(1);
       expect(one.state.acceptor.accepted.size).to.equal(2);
     });
 
-    it('holds no more than so many entries, and so much, of what is proposed while it catches up', () => {
+    it('limits the number and total length of entries accepted beyond its window during catch-up', () => {
       const ahead = ACCEPT_WINDOW_ENTRIES + 10;
       const fills: ((one: OneAgent) => void)[] = [
         ({ state }) => (state.acceptor.held_length = MAX_HELD_LENGTH),
@@ -314,7 +314,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       ];
       for (const fill of fills) {
         const one = acceptor().message(0, acceptRequest(ahead, 0, x, ahead));
-        expect(accepts(one), 'while there is room').to.have.length(1);
+        expect(accepts(one), 'below the limit').to.have.length(1);
         fill(one);
         const records = one.records.length;
         one.message(0, acceptRequest(ahead + 1, 0, y, ahead));
@@ -322,9 +322,9 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
         expect(accepts(one)).to.be.empty;
         expect(one.records).to.have.length(records);
         one.message(0, acceptRequest(ahead, 0, x, ahead));
-        expect(accepts(one), 'sent again').to.have.length(1);
+        expect(accepts(one), 'a retransmission').to.have.length(1);
         one.message(0, acceptRequest(ahead, 3, y, ahead));
-        expect(accepts(one), 'in the place of another').to.have.length(1);
+        expect(accepts(one), 'a replacement of an accepted entry').to.have.length(1);
         one.message(0, acceptRequest(ACCEPT_WINDOW_ENTRIES, 3, y, ahead));
         expect(accepts(one), 'just beyond its own window').to.be.empty;
         one.message(0, acceptRequest(ACCEPT_WINDOW_ENTRIES - 1, 3, y, ahead));
@@ -332,7 +332,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       }
     });
 
-    it('votes for the living leader again as soon as it has caught up, however much it holds', () => {
+    it('votes again after catching up, even if its accepted values have reached the memory limit', () => {
       const ahead = ACCEPT_WINDOW_ENTRIES + 10;
       const one = acceptor();
       one.state.acceptor.held_length = MAX_HELD_LENGTH;
@@ -347,7 +347,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(accepts(one)).to.have.length(1);
     });
 
-    it('knows the length of what it holds', () => {
+    it('tracks the total length of the accepted values in memory', () => {
       const one = acceptor();
       const held = (): number =>
         one.state.acceptor.accepted.values().reduce((sum, { decree: { value } }) => sum + value.length, 0);
@@ -364,7 +364,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
         .and.be.within(1, RETAINED_ENTRIES + 12);
     });
 
-    it('votes without parsing a value, and parses it for whoever asks what was accepted', () => {
+    it('votes without parsing the value, and parses it only to compare it or report it in a Promise', () => {
       let reads = 0;
       const raw = (value: string, { e = 0, r = 0 } = {}): AcceptRequest => ({
         ...acceptRequest(e, r, decree('')),
@@ -383,7 +383,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(reads).to.equal(0);
 
       one.message(0, raw('another', { e: 2 }));
-      expect(nacks(one), 'another value at the round').to.have.length(1);
+      expect(nacks(one), 'a second value in the same round').to.have.length(1);
       one.timer('leader').message(2, prepare(2, 5));
       expect(promises(one)[0]!.roundvalue.value).to.equal('z');
       expect(reads).to.be.above(0);
@@ -391,16 +391,16 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(one.notes).to.include('value-too-large');
       expect(accepts(one)).to.be.empty;
       one.message(2, raw('x'.repeat(MAX_VALUE_COST - 2), { e: 3, r: 5 }));
-      expect(accepts(one), 'long only as JSON').to.have.length(1);
+      expect(accepts(one), 'over the limit only with its JSON quotes').to.have.length(1);
     });
 
-    it('takes no value that no log may hold', () => {
+    it('rejects a value above the maximum size', () => {
       const one = acceptor().message(0, acceptRequest(0, 0, decree('x'.repeat(MAX_LARGE_VALUE_COST + 1))));
       expect(one.notes).to.include('value-too-large');
       expect(one.records).to.be.empty;
     });
 
-    it('accepts what it knows chosen once more, at a higher round; anything else there it does not', () => {
+    it('accepts a chosen value again in a higher round, but no other value for that entry', () => {
       const one = acceptor()
         .message(0, acceptRequest(0, 0, x))
         .message(0, heartbeat(0, 0, 1));
@@ -411,7 +411,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(one.notes).to.include('chosen-otherwise');
     });
 
-    it('drops rounds that lie too far ahead, of any message (faults 48)', () => {
+    it('drops messages with an implausibly high round (faults 48)', () => {
       const one = acceptor()
         .message(0, acceptRequest(0, 2 ** 30, x))
         .message(0, prepare(0, 2 ** 30));
@@ -420,7 +420,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
     });
   });
 
-  describe('with entries that have left memory', () => {
+  describe('with entries evicted from memory', () => {
     function withHistory(): OneAgent {
       const one = acceptor();
       for (let e = 0; e <= RETAINED_ENTRIES; e++) {
@@ -429,7 +429,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       return one.message(0, heartbeat(0, 0, RETAINED_ENTRIES + 1)).timer('leader');
     }
 
-    it('looks into the journal before it reports them', () => {
+    it('loads the entry from the journal before it reports it', () => {
       const one = withHistory();
       expect(one.state.learner.retained).to.equal(1);
       one.message(2, prepare(0, 2));
@@ -442,14 +442,14 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
       expect(one.state.loaded).to.equal(undefined);
     });
 
-    it('reports one that it learnt just below the round that asks', () => {
+    it('reports a learned entry in the round just below the requested one', () => {
       const one = withHistory().message(2, prepare(0, 8));
       const stored = { entry: entry(0), round: -1 as never, decree: decree('v0', 1, 0) };
       one.step({ type: 'loaded', stored, retry: one.of('load')[0]!.retry });
       expect(promises(one)[0]!.roundvalue).to.deep.equal(accepted_at(7, decree('v0', 1, 0)));
     });
 
-    it('accepts one again at a higher round, without keeping it in memory', () => {
+    it('accepts the entry again in a higher round without keeping it in memory', () => {
       const one = withHistory().message(2, acceptRequest(0, 2, decree('v0', 1, 0)));
       const stored = { entry: entry(0), round: 0 as never, decree: decree('v0', 1, 0) };
       one.step({ type: 'loaded', stored, retry: one.of('load')[0]!.retry });

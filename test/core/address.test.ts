@@ -18,7 +18,7 @@ const at = (text: string) => {
 };
 
 describe('core, addresses (spec.md, "Rounds")', () => {
-  it('are sorted by number, not by text', () => {
+  it('sorts IPv4 addresses and ports numerically', () => {
     const sorted = [
       '10.0.0.9:80',
       '9.255.255.255:9',
@@ -37,7 +37,7 @@ describe('core, addresses (spec.md, "Rounds")', () => {
     ]);
   });
 
-  it('come before names and IPv6 addresses, which are sorted as texts', () => {
+  it('sorts host names and IPv6 addresses as text, after IPv4 addresses', () => {
     const sorted = ['db-2:1', '[::2]:1', 'db-10:1', '200.0.0.1:9'].map((text) => readAddress(text)!);
     expect(sorted.sort(compareAddresses).map(formatAddress)).to.deep.equal([
       '200.0.0.1:9',
@@ -47,7 +47,7 @@ describe('core, addresses (spec.md, "Rounds")', () => {
     ]);
   });
 
-  it('name an agent in messages for ever; one without an IPv4 address, or that came later, goes by its id', () => {
+  it('identifies an initial IPv4 member by its address and any other member by its id', () => {
     const agents = ['10.0.0.1:7', 'db-2:7'].map((text) => readAddress(text)!);
     const names = [0, 1, 2].map((agent) => nameOf(agents, agentIndex(agent)));
     expect(names.map(formatAddress)).to.deep.equal(['10.0.0.1:7', '0.0.0.2:1', '0.0.0.3:1']);
@@ -57,17 +57,17 @@ describe('core, addresses (spec.md, "Rounds")', () => {
     ).to.deep.equal([1, undefined, undefined]);
   });
 
-  it('beyond 127 in their first part come last, not first', () => {
+  it('sorts a first octet above 127 after lower ones', () => {
     expect(compareAddresses(at('128.0.0.0:1'), at('127.255.255.255:1'))).to.be.above(0);
   });
 
-  it('are equal when both parts are', () => {
+  it('treats addresses as equal only if host and port match', () => {
     expect(sameAddress(at('1.2.3.4:5'), at('1.2.3.4:5'))).to.equal(true);
     expect(sameAddress(at('1.2.3.4:5'), at('1.2.3.4:6'))).to.equal(false);
     expect(compareAddresses(at('1.2.3.4:5'), at('1.2.3.4:5'))).to.equal(0);
   });
 
-  it('name an agent, or a stranger', () => {
+  it('returns the index of a known address and undefined for an unknown one', () => {
     const agents = [at('1.1.1.1:1'), at('1.1.1.1:2')];
     expect(indexOfAddress(agents, at('1.1.1.1:2'))).to.equal(1);
     expect(indexOfAddress(agents, at('1.1.1.2:1'))).to.equal(undefined);

@@ -10,13 +10,13 @@ import { OneAgent } from '../support/one-agent.js';
 const x = decree('x');
 const y = decree('y', 65538);
 
-/** Follower 1, told by the leader that three entries are chosen, of which it has none, and about to fetch. */
-function behind(): OneAgent {
+/** Returns follower 1, which lacks three committed entries and has requested them from the leader. */
+function laggingFollower(): OneAgent {
   return new OneAgent(1).message(0, heartbeat(0, 0, 3)).timer('catch-up');
 }
 
 describe('core, catch-up (spec.md, "Catch-up")', () => {
-  it('gives what is missing 50 ms to arrive by itself, then opens a stream', () => {
+  it('waits 50 ms for missing entries before it fetches them', () => {
     const one = new OneAgent(1).message(0, heartbeat(0, 0, 1));
     expect(one.of('set-timer')).to.deep.include({
       type: 'set-timer',
@@ -28,13 +28,13 @@ describe('core, catch-up (spec.md, "Catch-up")', () => {
     expect(one.timer('catch-up').of('fetch')).to.deep.equal([{ type: 'fetch', peer: 0, first: 0 }]);
   });
 
-  it('fetches all that a peer has of whom it would hear nothing otherwise', () => {
+  it("fetches up to a peer's commit index after an `outdated` event", () => {
     const one = new OneAgent(1).step({ type: 'outdated', peer: agentIndex(0), committed: entry(5_000) });
     expect(target(one.state)).to.equal(5_000);
     expect(one.timer('catch-up').of('fetch')).to.deep.equal([{ type: 'fetch', peer: 0, first: 0 }]);
   });
 
-  it('opens none for what arrived meanwhile', () => {
+  it('does not fetch an entry that arrives during the wait', () => {
     const one = new OneAgent(1)
       .message(0, heartbeat(0, 0, 1))
       .message(0, acceptRequest(0, 0, x))
@@ -42,7 +42,7 @@ describe('core, catch-up (spec.md, "Catch-up")', () => {
     expect(one.of('fetch')).to.be.empty;
   });
 
-  it('waits afresh for what was chosen during the wait', () => {
+  it('restarts the wait for entries that are committed during it', () => {
     const one = new OneAgent(1)
       .message(0, heartbeat(0, 0, 1))
       .message(0, acceptRequest(0, 0, x))
@@ -52,7 +52,7 @@ describe('core, catch-up (spec.md, "Catch-up")', () => {
     expect(one.of('set-timer').map(({ timer }) => timer)).to.include('catch-up');
   });
 
-  it('writes down what it learns, unless its acceptor holds the same', () => {
+  it('persists a fetched entry unless it has already accepted the same decree', () => {
     const one = new OneAgent(1)
       .message(0, acceptRequest(1, 0, y))
       .message(2, heartbeat(2, 2, 3))
@@ -66,8 +66,8 @@ describe('core, catch-up (spec.md, "Catch-up")', () => {
     expect(one.committed).to.equal(3);
   });
 
-  it('touches neither promise nor acceptance nor leader', () => {
-    const one = behind();
+  it('leaves the promise, the accepted values and the timers unchanged', () => {
+    const one = laggingFollower();
     const { promised } = one.state.acceptor;
     one.fetched(0, 0, x);
     expect(one.state.acceptor.promised).to.equal(promised);
@@ -75,25 +75,25 @@ describe('core, catch-up (spec.md, "Catch-up")', () => {
     expect(one.of('set-timer')).to.be.empty;
   });
 
-  it('closes the stream when it has all that anybody claimed to know', () => {
-    const one = behind().fetched(0, 0, x).fetched(0, 1, y).fetched(0, 2, NO_OP);
+  it('cancels the fetch when it reaches the highest reported commit index', () => {
+    const one = laggingFollower().fetched(0, 0, x).fetched(0, 1, y).fetched(0, 2, NO_OP);
     expect(one.of('cancel-fetch')).to.have.length(1);
     expect(one.state.catchup.source).to.equal(undefined);
   });
 
-  it('takes what came together as one by one, but writes the commit index down once', () => {
-    const together = behind().fetched(0, 0, x, y, NO_OP);
-    const single = behind().fetched(0, 0, x).fetched(0, 1, y).fetched(0, 2, NO_OP);
+  it('learns the same entries from a batch as from single events, without intermediate commit records', () => {
+    const batched = laggingFollower().fetched(0, 0, x, y, NO_OP);
+    const single = laggingFollower().fetched(0, 0, x).fetched(0, 1, y).fetched(0, 2, NO_OP);
     const learnt = ({ records }: OneAgent): unknown => records.filter(({ verdict }) => verdict === 'learnt');
-    expect(learnt(together)).to.deep.equal(learnt(single));
-    expect(together.committed).to.equal(3);
-    expect(together.of('cancel-fetch')).to.have.length(1);
+    expect(learnt(batched)).to.deep.equal(learnt(single));
+    expect(batched.committed).to.equal(3);
+    expect(batched.of('cancel-fetch')).to.have.length(1);
     const indices = ({ records }: OneAgent): number =>
       records.filter(({ verdict }) => verdict === 'committed').length;
-    expect([indices(together), indices(single)]).to.deep.equal([0, 2]);
+    expect([indices(batched), indices(single)]).to.deep.equal([0, 2]);
   });
 
-  it('looks at nothing behind an entry at which it proposed something else as leader', () => {
+  it('steps down and discards the rest of a batch when a fetched entry differs from its own proposal', () => {
     const one = new OneAgent(0).stand();
     one.message(1, promise(0, 0, { length: 1, roundvalue: accepted_at(0, x) })).durable();
     one.state.catchup.source = agentIndex(1);
@@ -103,25 +103,25 @@ describe('core, catch-up (spec.md, "Catch-up")', () => {
     expect(one.records.filter(({ verdict }) => verdict === 'learnt')).to.have.length(1);
   });
 
-  it('ignores entries of a stream that is not wanted', () => {
-    const one = behind().fetched(2, 0, x);
+  it('ignores entries from a peer that is not the current source', () => {
+    const one = laggingFollower().fetched(2, 0, x);
     expect(one.notes).to.deep.equal(['stray-entry']);
     expect(one.committed).to.equal(0);
   });
 
-  it('stops the agent when a chosen entry is told otherwise', () => {
-    const one = behind().fetched(0, 0, x);
+  it('throws an invariant error when a fetched entry differs from the chosen one', () => {
+    const one = laggingFollower().fetched(0, 0, x);
     expect(() => one.fetched(0, 0, y)).to.throw(InvariantError, 'one decree is chosen per entry');
   });
 
-  it('goes by what is told, also of entries it has already', () => {
-    const one = behind().fetched(0, 0, x).fetched(0, 0, x);
+  it('records an entry only once when it is fetched twice', () => {
+    const one = laggingFollower().fetched(0, 0, x).fetched(0, 0, x);
     expect(one.committed).to.equal(1);
     expect(one.records.filter(({ verdict }) => verdict === 'learnt')).to.have.length(1);
   });
 
-  describe('the source', () => {
-    it('is whoever claimed to know most', () => {
+  describe('source selection', () => {
+    it('selects the peer with the highest commit index', () => {
       const one = new OneAgent(0, 5)
         .message(1, promise(0, 9, { committed: 3 }))
         .message(2, promise(0, 9, { committed: 8 }));
@@ -129,7 +129,7 @@ describe('core, catch-up (spec.md, "Catch-up")', () => {
       expect(one.of('fetch')).to.deep.equal([{ type: 'fetch', peer: 2, first: 0 }]);
     });
 
-    it('that brought nothing is tried last', () => {
+    it('switches to another peer after a fetch that returned nothing', () => {
       const one = new OneAgent(0, 5)
         .message(1, promise(0, 9, { committed: 3 }))
         .message(2, promise(0, 9, { committed: 8 }));
@@ -143,20 +143,20 @@ describe('core, catch-up (spec.md, "Catch-up")', () => {
       expect(peers).to.deep.equal([2, 1, 2, 1, 2]);
     });
 
-    it('that broke off after bringing something is asked again, from where it stopped', () => {
-      const one = behind()
+    it('resumes from the same peer after an interrupted fetch that returned entries', () => {
+      const one = laggingFollower()
         .fetched(0, 0, x)
         .step({ type: 'fetch-ended', peer: agentIndex(0), reason: 'lost' });
       one.timer('catch-up');
       expect(one.of('fetch')).to.deep.equal([{ type: 'fetch', peer: 0, first: 1 }]);
     });
 
-    it('is not confused by the end of another stream', () => {
-      const one = behind().step({ type: 'fetch-ended', peer: agentIndex(2), reason: 'old' });
+    it('ignores the end of a fetch from another peer', () => {
+      const one = laggingFollower().step({ type: 'fetch-ended', peer: agentIndex(2), reason: 'old' });
       expect(one.state.catchup.source).to.equal(0);
     });
 
-    it('of a leader’s gap is whoever reported it, and nothing is proposed there (faults 52)', () => {
+    it('as a new leader, fetches committed entries from the peer that reported them instead of proposing them (faults 52)', () => {
       const one = new OneAgent(0).stand();
       one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 2, committed: 2 }));
       expect(one.of('fetch')).to.deep.equal([{ type: 'fetch', peer: 1, first: 0 }]);

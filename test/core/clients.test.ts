@@ -18,7 +18,7 @@ import { TICKS_PER_TIMEOUT } from '../../src/core/clients/connections.js';
 import { ask, connection, decree, heartbeat, hello, nack, query } from '../support/make.js';
 import { OneAgent } from '../support/one-agent.js';
 
-/** Whether nothing about clients is kept any more. */
+/** Asserts that the agent retains no client state. */
 function expectNoTrace(one: OneAgent): void {
   const { connections, bound, proposed, queue, patient, answers } = one.state.clients;
   expect(connections.size, 'connections').to.equal(0);
@@ -37,7 +37,7 @@ function ended(one: OneAgent, n: number): OneAgent {
   return one.step({ type: 'client-ended', connection: connection(n) });
 }
 
-/** A leader that holds one request more than it keeps in memory, so that entry 0 has to be read back. */
+/** Returns a leader that has evicted entry 0 from memory, so that it must be loaded from the journal. */
 function leaderWithHistory(): OneAgent {
   const one = new OneAgent().lead();
   for (let no = 1; no <= RETAINED_ENTRIES + 1; no++) one.log(`v${no}`, no, 1 + (no >> 7));
@@ -46,20 +46,20 @@ function leaderWithHistory(): OneAgent {
 
 describe('core, clients (spec.md, "Clients")', () => {
   describe('connecting', () => {
-    it('gives a leader’s client an id of the round and the first number 1', () => {
+    it("assigns a session id from the leader's round, and request number 1", () => {
       const one = new OneAgent(1).lead();
       expect(one.client(1, hello()).told()).to.deep.equal([`connected ${1 * CLIENT_IDS_PER_ROUND + 1}`]);
       expect(one.client(2, hello()).told(2)).to.deep.equal([`connected ${1 * CLIENT_IDS_PER_ROUND + 2}`]);
       expect(one.client(2, hello()).replies(2)[0]).to.have.nested.property('request.no', 1);
     });
 
-    it('sends the clients of a follower to the leader, and whatever they ask afterwards too', () => {
+    it('redirects the connect request and later requests from a follower to the leader', () => {
       const one = new OneAgent(0).message(2, heartbeat(2, 2));
       expect(one.client(1, hello()).told()).to.deep.equal(['redirected to 7003']);
       expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['redirected to 7003']);
     });
 
-    it('goes on redirecting a redirected connection when this node itself has come to lead', () => {
+    it('keeps redirecting a redirected connection after becoming leader, until the client connects again', () => {
       const one = new OneAgent(0).message(2, heartbeat(2, 2));
       one.client(1, hello());
       one.lead();
@@ -67,7 +67,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.client(1, hello()).told()[0]).to.match(/^connected/);
     });
 
-    it('lets client and request wait for an election, in their order', () => {
+    it('queues connect requests and requests during an election, and handles them in order', () => {
       const one = new OneAgent(0);
       expect(one.client(1, hello()).told()).to.be.empty;
       expect(one.client(1, ask(1, 'x')).told()).to.be.empty;
@@ -76,13 +76,13 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.accept(0, 'x', 1, 1).told()).to.deep.equal(['1: x at 0']);
     });
 
-    it('sends those who wait to the leader that shows itself', () => {
+    it('redirects queued requests when a leader becomes known', () => {
       const one = new OneAgent(0).client(1, hello()).client(1, ask(1, 'x'));
       one.message(2, heartbeat(2, 2));
       expect(one.told()).to.deep.equal(['redirected to 7003', 'redirected to 7003']);
     });
 
-    it('lets clients wait while the leader has no known address', () => {
+    it("queues requests while the leader's address is unknown", () => {
       const one = new OneAgent(0).message(2, heartbeat(2, 2));
       const { learner } = one.state;
       const { membership } = learner;
@@ -95,7 +95,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       ]);
     });
 
-    it('tells those who wait in vain that there is no leader', () => {
+    it('fails queued requests with no-leader after the request timeout', () => {
       const one = new OneAgent(0).client(1, hello()).client(1, ask(7, 'x'));
       for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++) expect(one.timer('requests').told()).to.be.empty;
       expect(one.timer('requests').told()).to.deep.equal(['0: no-leader', '7: no-leader']);
@@ -105,26 +105,26 @@ describe('core, clients (spec.md, "Clients")', () => {
       expectNoTrace(one);
     });
 
-    it('keeps nothing of what a request came with that waits for a leader', () => {
+    it('copies the value of a queued request out of its receive buffer', () => {
       const raw: ClientRequest = { ...ask(7, 'x'), value: rawValue('x') };
       const one = new OneAgent().client(1, hello()).client(1, raw);
-      const [, waits] = one.state.clients.connections.get(connection(1))!.waiting;
-      expect(waits!.message).to.deep.equal(ask(7, 'x'));
+      const [, queued] = one.state.clients.connections.get(connection(1))!.waiting;
+      expect(queued!.message).to.deep.equal(ask(7, 'x'));
     });
 
-    it('does not let one connection fill the memory while there is no leader', () => {
+    it('limits the requests that one connection can queue while there is no leader', () => {
       const one = new OneAgent(0).client(1, hello());
       for (let no = 1; no < MAX_REQUESTS_PER_CLIENT; no++) one.client(1, ask(no, 'x'));
       expect(one.client(1, ask(200, 'x')).told()).to.deep.equal(['200: too-many-requests']);
       expect(one.client(1, hello()).told()).to.deep.equal(['0: too-many-requests']);
     });
 
-    it('refuses a request before the hello', () => {
+    it('rejects a request that precedes the connect request', () => {
       const one = new OneAgent(0).lead();
       expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: not-connected']);
     });
 
-    it('stands again when the ids of its round are spent, and gives none twice', () => {
+    it('starts a new round when the session ids of its round are exhausted', () => {
       const one = new OneAgent(0).lead();
       one.state.proposer.reign!.issued = CLIENT_IDS_PER_ROUND - 2;
       expect(one.client(1, hello()).told()).to.deep.equal([`connected ${CLIENT_IDS_PER_ROUND - 1}`]);
@@ -132,7 +132,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.state.proposer.candidate?.round).to.equal(3);
     });
 
-    it('gives no id beyond its round’s, however many wait for the election', () => {
+    it('issues only unique ids of its round when more connect requests are queued than the round has ids', () => {
       const one = new OneAgent(0);
       for (let n = 1; n <= 600; n++) {
         for (let i = 0; i < MAX_REQUESTS_PER_CLIENT; i++) one.client(n, hello());
@@ -144,7 +144,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(ids.length).to.equal(CLIENT_IDS_PER_ROUND - 1);
     });
 
-    it('gives no id beyond its round’s, however many ask in one step', () => {
+    it('issues only ids of its round when one step has more connect requests than remaining ids', () => {
       const one = new OneAgent(0).lead();
       const { reign } = one.state.proposer;
       reign!.issued = CLIENT_IDS_PER_ROUND - 3;
@@ -157,13 +157,13 @@ describe('core, clients (spec.md, "Clients")', () => {
       const ids = one.of('reply').map(({ message }) => ('request' in message ? message.request.id : 0));
       const from = reign!.round * CLIENT_IDS_PER_ROUND;
       expect(ids).to.deep.equal([from + CLIENT_IDS_PER_ROUND - 2, from + CLIENT_IDS_PER_ROUND - 1]);
-      expect(one.state.proposer.reign, 'its ids are spent').to.equal(undefined);
-      expect(one.state.clients.patient.size, 'the others wait for the next one').to.equal(3);
+      expect(one.state.proposer.reign, 'the ids are exhausted').to.equal(undefined);
+      expect(one.state.clients.patient.size, 'the remaining clients wait for the next term').to.equal(3);
     });
   });
 
   describe('resuming a session', () => {
-    it('goes on with an id of an earlier round, and of its own', () => {
+    it('resumes a session of an earlier round or of the current round', () => {
       const one = new OneAgent(2).lead();
       expect(one.client(1, hello(1)).told()).to.deep.equal(['connected 1']);
       const [own] = one.client(2, hello()).told(2);
@@ -172,7 +172,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.client(3, hello(id)).told(3)).to.deep.equal([own]);
     });
 
-    it('refuses ids that nobody has issued', () => {
+    it('rejects a session id that was never issued', () => {
       const one = new OneAgent(1).lead();
       for (const id of [
         CLIENT_IDS_PER_ROUND,
@@ -184,14 +184,14 @@ describe('core, clients (spec.md, "Clients")', () => {
       }
     });
 
-    it('tells the owner of a forgotten session to begin anew', () => {
+    it('rejects an evicted session with session-expired', () => {
       const one = new OneAgent(1).lead();
       one.state.learner.sessions.floor = 7;
       expect(one.client(1, hello(7)).told()).to.deep.equal(['0: session-expired']);
       expect(one.client(1, hello(8)).told()).to.deep.equal(['connected 8']);
     });
 
-    it('takes a session over: the older connection is told so and closed', () => {
+    it('closes the old connection with session-taken-over when a new one resumes the session', () => {
       const one = new OneAgent(0).lead().client(1, hello());
       one.client(2, hello(1));
       expect(one.told(2)).to.deep.equal(['connected 1']);
@@ -203,7 +203,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expectNoTrace(one);
     });
 
-    it('answers the new connection for what the old one had asked', () => {
+    it('responds on the new connection to a request that was first sent on the old one', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       one.client(2, hello(1)).client(2, ask(1, 'x'));
       expect(one.of('persist')).to.be.empty;
@@ -213,13 +213,13 @@ describe('core, clients (spec.md, "Clients")', () => {
   });
 
   describe('requests', () => {
-    it('are answered with their value and entry when there is no application', () => {
+    it('returns the value and its entry when there is no application', () => {
       const one = new OneAgent(0).lead().log('x', 1);
       expect(one.told()).to.deep.equal(['1: x at 0']);
       expect(one.log('', 2).told()).to.deep.equal(['2:  at 1']);
     });
 
-    it('of a foreign id are refused; of the own id or none they are taken', () => {
+    it("rejects another session's id, and accepts the connection's own id or none", () => {
       const one = new OneAgent(0).lead().client(1, hello());
       expect(one.client(1, ask(1, 'x', 2)).told()).to.deep.equal(['1: foreign-id']);
       expect(one.client(1, ask(1, 'x', 1)).told()).to.be.empty;
@@ -232,7 +232,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       ]);
     });
 
-    it('are proposed at once if every agent could report their value by datagram', () => {
+    it('proposes a value immediately only if it fits in a datagram', () => {
       for (const [value, proposed] of [
         ['x'.repeat(MAX_VALUE_COST), 1],
         ['x'.repeat(MAX_VALUE_COST + 1), 0],
@@ -243,39 +243,39 @@ describe('core, clients (spec.md, "Clients")', () => {
       }
     });
 
-    it('asked twice while in flight are proposed once and answered twice (faults 56)', () => {
+    it('proposes a duplicate of a request in flight once and responds to both (faults 56)', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       expect(one.client(1, ask(1, 'x')).of('persist')).to.be.empty;
       expect(one.accept(0, 'x', 1, 1).told()).to.deep.equal(['1: x at 0', '1: x at 0']);
       expect(one.committed).to.equal(1);
     });
 
-    it('asked again after they were executed get the first answer (faults 58)', () => {
+    it('returns the first response for a retry of an executed request (faults 58)', () => {
       const one = new OneAgent(0).lead().log('x', 1).log('y', 2);
       expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: x at 0']);
       expect(one.of('persist')).to.be.empty;
     });
 
-    it('may have gaps and descend', () => {
+    it('accepts request numbers with gaps and in descending order', () => {
       const one = new OneAgent(0).lead().log('x', 1000).log('y', 3).log('z', 500);
       expect(one.told()).to.deep.equal(['500: z at 2']);
     });
 
-    it('that lie too far back are not executed again', () => {
+    it('rejects a retry whose number has been evicted from the session', () => {
       const one = new OneAgent(0).lead();
       for (let no = 1; no <= 300; no++) one.log('x', no);
       expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: session-expired']);
       expect(one.client(1, ask(299, 'x')).told()).to.deep.equal(['299: x at 298']);
     });
 
-    it('are bounded per connection', () => {
+    it('limits the outstanding requests per connection', () => {
       const one = new OneAgent(0).lead().client(1, hello());
       for (let no = 1; no <= MAX_REQUESTS_PER_CLIENT; no++)
         expect(one.client(1, ask(no, 'x')).told()).to.be.empty;
       expect(one.client(1, ask(129, 'x')).told()).to.deep.equal(['129: too-many-requests']);
     });
 
-    it('asked again without end while in flight are bounded too, and nothing untrue is said of them', () => {
+    it('limits duplicates of a request in flight, and reports an unknown outcome for the excess', () => {
       const one = new OneAgent(0).lead().client(1, hello());
       for (let i = 0; i < MAX_REQUESTS_PER_CLIENT; i++) expect(one.client(1, ask(1, 'x')).told()).to.be.empty;
       for (let i = 0; i < 10; i++) expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: timeout']);
@@ -283,7 +283,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(ERROR_CODES.timeout).to.equal('unknown');
     });
 
-    it('wait for a place in flight, and are refused where too many wait', () => {
+    it('queues requests at the in-flight limit, and returns overloaded when the queue is full', () => {
       const one = new OneAgent(0).lead();
       let n = 0;
       const fill = (count: number): void => {
@@ -304,15 +304,15 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.state.proposer.reign!.in_flight.size).to.equal(MAX_ENTRIES_IN_FLIGHT);
     });
 
-    it('without an answer get a time-out, which leaves their end open', () => {
+    it('returns timeout for an unanswered request, and responds to a later retry', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++) one.timer('requests');
       expect(one.timer('requests').told()).to.deep.equal(['1: timeout']);
       one.client(1, ask(1, 'x'));
-      expect(one.accept(0, 'x', 1, 1).told(), 'asked again (faults 60)').to.deep.equal(['1: x at 0']);
+      expect(one.accept(0, 'x', 1, 1).told(), 'the retry (faults 60)').to.deep.equal(['1: x at 0']);
     });
 
-    it('in flight at the end of a reign get an open end, those never proposed a definite one', () => {
+    it('fails a request in flight with leadership-lost when the term ends', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       one.message(1, nack(0, 4));
       expect(one.told()).to.deep.equal(['1: leadership-lost']);
@@ -320,9 +320,9 @@ describe('core, clients (spec.md, "Clients")', () => {
     });
   });
 
-  describe('a request whose twin is under way', () => {
-    /** A leader with no place in flight, and a client with `twins` copies of one request in the queue. */
-    function crowded(twins: number): OneAgent {
+  describe('a duplicate of a pending request', () => {
+    /** Returns a leader at its in-flight limit, with `copies` copies of one request in the queue. */
+    function saturatedLeader(copies: number): OneAgent {
       const one = new OneAgent(0).lead();
       for (let i = 0; i < MAX_ENTRIES_IN_FLIGHT; i++) {
         const n = 100 + Math.floor(i / MAX_REQUESTS_PER_CLIENT);
@@ -330,26 +330,26 @@ describe('core, clients (spec.md, "Clients")', () => {
         one.client(n, ask(i, `v${i}`));
       }
       one.client(1, hello());
-      for (let i = 0; i < twins; i++) one.client(1, ask(1, 'x'));
+      for (let i = 0; i < copies; i++) one.client(1, ask(1, 'x'));
       return one;
     }
 
-    it('is not said to be refused for good when there are too many of it', () => {
-      const one = crowded(MAX_REQUESTS_PER_CLIENT);
+    it("gets an unknown outcome instead of too-many-requests at the connection's limit", () => {
+      const one = saturatedLeader(MAX_REQUESTS_PER_CLIENT);
       expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: timeout']);
       expect(one.client(1, ask(2, 'y')).told()).to.deep.equal(['2: too-many-requests']);
     });
 
-    it('is not said to be lost for good when the reign ends between the two', () => {
-      const one = crowded(2);
+    it('gets an unknown outcome if the term ends after the first copy was proposed', () => {
+      const one = saturatedLeader(2);
       one.accept(0, 'v0', 1, 0);
-      expect(one.state.clients.queue, 'the second still waits').to.have.length(1);
+      expect(one.state.clients.queue, 'the second copy is still queued').to.have.length(1);
       one.message(1, nack(0, 4));
       expect(one.told()).to.deep.equal(['1: leadership-lost', '1: leadership-lost']);
     });
 
-    it('is not said to have found no place when the other found one', () => {
-      const one = crowded(2);
+    it('gets timeout instead of overloaded if the first copy was proposed', () => {
+      const one = saturatedLeader(2);
       one.accept(0, 'v0', 1, 0);
       for (let tick = 0; tick <= TICKS_PER_TIMEOUT; tick++) one.timer('requests');
       expect(one.told()).to.deep.equal(['1: timeout', '1: timeout']);
@@ -357,7 +357,7 @@ describe('core, clients (spec.md, "Clients")', () => {
   });
 
   describe('queries', () => {
-    it('are answered by any node, of what is chosen only', () => {
+    it('returns an entry only if it is known to be chosen', () => {
       const one = new OneAgent(0);
       expect(one.client(1, query(0)).told()).to.deep.equal(['0: not-known-chosen']);
       one.lead().log('x', 1, 2);
@@ -366,7 +366,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.client(1, query(1)).told()).to.deep.equal(['0: not-known-chosen']);
     });
 
-    it('of old entries are answered from the journal', () => {
+    it('loads an evicted entry from the journal', () => {
       const one = leaderWithHistory();
       one.client(1, query(0));
       const [load] = one.of('load');
@@ -377,7 +377,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.state.clients.connections.get(connection(1))!.outstanding).to.equal(0);
     });
 
-    it('of old entries are answered before a half-closed connection ends', () => {
+    it('responds with an evicted entry before it closes a half-closed connection', () => {
       const one = leaderWithHistory();
       one.client(1, query(0));
       const { retry } = one.of('load')[0]!;
@@ -390,7 +390,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.effects.map(({ type }) => type)).to.deep.equal(['reply', 'close']);
     });
 
-    it('of a connection that has closed meanwhile leave nothing behind', () => {
+    it('retains no state if the connection closes while the entry is loading', () => {
       const one = leaderWithHistory();
       one.client(900, query(0));
       const { retry } = one.of('load')[0]!;
@@ -404,7 +404,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.state.clients.connections.has(connection(900))).to.equal(false);
     });
 
-    it('that wait for the journal are bounded per connection', () => {
+    it('limits the journal loads per connection', () => {
       const one = leaderWithHistory();
       for (let i = 0; i < MAX_REQUESTS_PER_CLIENT; i++) {
         expect(one.client(900, query(0)).of('load')).to.have.length(1);
@@ -414,7 +414,7 @@ describe('core, clients (spec.md, "Clients")', () => {
   });
 
   describe('half-closed connections', () => {
-    it('are answered to the end, then closed', () => {
+    it('closes the connection after the last response', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x')).client(1, ask(2, 'y'));
       expect(ended(one, 1).of('close')).to.be.empty;
       expect(one.accept(0, 'x', 1, 1).of('close')).to.be.empty;
@@ -423,12 +423,12 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.of('close')).to.have.length(1);
     });
 
-    it('are closed at once when nothing is open', () => {
+    it('closes the connection immediately if no request is outstanding', () => {
       const one = new OneAgent(0).lead().client(1, hello());
       expect(ended(one, 1).of('close')).to.have.length(1);
     });
 
-    it('wait for an election with everything they sent', () => {
+    it('keeps queued requests across an election and responds before closing', () => {
       const one = new OneAgent(0).client(1, hello()).client(1, hello()).client(1, ask(1, 'x'));
       expect(ended(one, 1).of('close')).to.be.empty;
       one.lead();
@@ -441,7 +441,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.of('close')).to.have.length(1);
     });
 
-    it('that only said hello before the election get all their answers before the close', () => {
+    it('responds to all queued connect requests after an election before closing', () => {
       const one = new OneAgent(0).client(1, hello()).client(1, hello());
       ended(one, 1);
       one.lead();
@@ -452,46 +452,46 @@ describe('core, clients (spec.md, "Clients")', () => {
     });
   });
 
-  describe('what is kept', () => {
-    it('is nothing, once all connections are closed and everything is answered', () => {
+  describe('retained state', () => {
+    it('is empty after all requests are answered and all connections are closed', () => {
       const one = new OneAgent(0).lead();
       for (let n = 1; n <= 20; n++) one.log(`v${n}`, 1, n);
       for (let n = 1; n <= 20; n++) closed(one, n);
       expectNoTrace(one);
     });
 
-    it('is nothing of a client that left in the middle, once its request is chosen', () => {
+    it('is empty after the request of a disconnected client is chosen', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       closed(one, 1);
       one.accept(0, 'x', 1, 1);
       expectNoTrace(one);
     });
 
-    it('is nothing after the reign, once connections close', () => {
+    it('is empty after the term ends and the connections close', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x')).client(2, hello());
       one.message(2, heartbeat(2, 2));
       closed(closed(one, 1), 2);
       expectNoTrace(one);
     });
 
-    it('is the table of sessions within its bound', () => {
+    it('keeps the session table within its limit', () => {
       const { sessions } = leaderWithHistory().state.learner;
       expect(sessions.sessions.size).to.be.at.most(MAX_SESSIONS);
     });
   });
 
   describe('errors (spec.md, "Errors")', () => {
-    it('are code, colon, text', () => {
+    it('formats an error as its code, a colon and the text', () => {
       expect(errorText('timeout', 'why')).to.equal('timeout: why');
     });
 
-    it('name a certainty each', () => {
+    it('classifies every error code as definite, unknown or executed', () => {
       for (const code of Object.keys(ERROR_CODES) as ErrorCode[]) {
         expect(['definite', 'unknown', 'executed']).to.include(ERROR_CODES[code]);
       }
     });
 
-    it('carry the request they are about', () => {
+    it('includes the id and number of the failed request', () => {
       const one = new OneAgent(0).lead().client(1, hello());
       const [error] = one.client(1, ask(9, 'x', 77)).replies();
       expect(error)
@@ -500,7 +500,7 @@ describe('core, clients (spec.md, "Clients")', () => {
     });
   });
 
-  it('knows a connection by its first word only', () => {
+  it('ignores the close of a connection that sent no message', () => {
     const one = new OneAgent(0);
     closed(one, 5);
     expectNoTrace(one);

@@ -20,7 +20,7 @@ import { OneAgent } from '../support/one-agent.js';
 
 const x = decree('x');
 
-/** The last setting of a timer in what just happened, as [least, most] milliseconds. */
+/** Returns the last setting of `timer` in the latest step, as [minimum, maximum] in milliseconds. */
 function set(one: OneAgent, timer: TimerName): [number, number] | undefined {
   const last = one
     .of('set-timer')
@@ -30,12 +30,12 @@ function set(one: OneAgent, timer: TimerName): [number, number] | undefined {
 }
 
 describe('core, election (spec.md, "Liveness")', () => {
-  it('uses the base text’s times', () => {
+  it('defaults to the timeouts of the original specification', () => {
     expect(DEFAULT_TIMES).to.include({ heartbeat_ms: 200, leader_timeout_ms: 400, election_wait_ms: 200 });
   });
 
   describe('an agent without a leader', () => {
-    it('listens for one leader timeout at start, waits a random while, stands; no client is needed', () => {
+    it('campaigns after one leader timeout and a random delay, without any client request', () => {
       const one = new OneAgent(0).step({ type: 'start' });
       expect(set(one, 'leader')).to.deep.equal([400, 400]);
       one.timer('leader');
@@ -44,14 +44,14 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(one.sent(MessageType.Prepare)).to.have.length(2);
     });
 
-    it('does not stand when a leader shows itself while it waits', () => {
+    it('cancels its campaign timer when it receives a Heartbeat', () => {
       const one = new OneAgent(0).timer('leader').message(2, heartbeat(2, 2));
       expect(one.of('clear-timer').map(({ timer }) => timer)).to.include('election');
       one.timer('election');
       expect(one.state.proposer.candidate).to.equal(undefined);
     });
 
-    it('waits longer after each failed try, up to 3.2 s, and from the start after a living leader', () => {
+    it('doubles the election delay after each failure up to 3.2 s, and resets it after following a leader', () => {
       const one = new OneAgent(0);
       const waits = [];
       for (let i = 0; i < 7; i++) {
@@ -63,7 +63,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(set(one, 'election')).to.deep.equal([1, 200]);
     });
 
-    it('gives each try two leader timeouts, grown with the back-off', () => {
+    it('limits a campaign to two leader timeouts, multiplied by the back-off', () => {
       const one = new OneAgent(0);
       const tries = [];
       for (let i = 0; i < 6; i++) {
@@ -73,7 +73,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(tries).to.deep.equal([800, 1600, 3200, 6400, 12_800, 12_800]);
     });
 
-    it('stays passive with a very long leader timeout', () => {
+    it('sends nothing at startup when the leader timeout is very long', () => {
       const one = new OneAgent(0, 3, { leader_timeout_ms: 10 ** 9 }).step({ type: 'start' });
       expect(set(one, 'leader')).to.deep.equal([10 ** 9, 10 ** 9]);
       expect(one.of('send')).to.be.empty;
@@ -81,7 +81,7 @@ describe('core, election (spec.md, "Liveness")', () => {
   });
 
   describe('a follower', () => {
-    it('is kept by Heartbeats and AcceptRequests at or above its promise', () => {
+    it('resets the leader timer on a Heartbeat or AcceptRequest at or above its promise', () => {
       const one = new OneAgent(1);
       expect(set(one.message(0, heartbeat(0, 0)), 'leader')).to.deep.equal([400, 400]);
       expect(one.of('follow')).to.deep.equal([{ type: 'follow', leader: 0 }]);
@@ -89,7 +89,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(one.of('follow')).to.be.empty;
     });
 
-    it('is kept by nothing else', () => {
+    it('does not reset the leader timer on any other message', () => {
       const one = new OneAgent(1).message(0, prepare(0, 3)).message(0, heartbeat(0, 3));
       for (const message of [prepare(0, 3), promise(0, 3), nack(3, 3), accepted(0, 3, x), heartbeat(0, 0)]) {
         one.message(message.type === MessageType.Heartbeat ? 2 : 0, message);
@@ -97,25 +97,25 @@ describe('core, election (spec.md, "Liveness")', () => {
       }
     });
 
-    it('forgets a leader that is silent, then stands', () => {
+    it('drops its leader and schedules a campaign after the leader timeout', () => {
       const one = new OneAgent(1).message(0, heartbeat(0, 0)).timer('leader');
       expect(one.of('follow')).to.deep.equal([{ type: 'follow', leader: undefined }]);
       expect(set(one, 'election')).to.deep.equal([1, 200]);
     });
 
-    it('tells a leader below its promise what it has promised (stale Heartbeat)', () => {
+    it('responds to a Heartbeat below its promise with a Nack that contains the promised round', () => {
       const one = new OneAgent(1).message(2, prepare(0, 5)).timer('leader').message(0, heartbeat(0, 0));
       expect(one.sent(MessageType.Nack)[0]).to.include({ round: 0, promised: 5, leaderaddress: '' });
       expect(one.state.election.leader).to.equal(undefined);
     });
 
-    it('takes a Heartbeat without a round from the owner of its promise for a sign of life', () => {
+    it('follows the owner of its promise on a Heartbeat without a round', () => {
       const one = new OneAgent(1).message(0, prepare(0, 3)).message(0, heartbeat(0, 0));
       expect(one.of('follow')).to.deep.equal([{ type: 'follow', leader: 0 }]);
       expect(one.sent(MessageType.Nack)).to.be.empty;
     });
 
-    it('ignores a Heartbeat that names another leader, and one at a round promised to another (faults 50)', () => {
+    it('ignores a Heartbeat that names another leader or uses a round promised to another agent (faults 50)', () => {
       const one = new OneAgent(1).message(0, prepare(0, 3));
       one.message(2, { ...heartbeat(0, 3) });
       expect(one.notes).to.deep.equal(['foreign-heartbeat']);
@@ -124,7 +124,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(one.state.election.confirmed).to.equal(false);
     });
 
-    it('follows the later of two leaders in turn, at the higher round only (faults 50)', () => {
+    it('follows the leader with the higher round when two leaders send Heartbeats (faults 50)', () => {
       const one = new OneAgent(1).message(0, acceptRequest(0, 3, x)).message(2, heartbeat(2, 5));
       one.message(2, acceptRequest(0, 5, x)).message(0, heartbeat(0, 3));
       expect(one.state.election.leader).to.equal(2);
@@ -133,7 +133,7 @@ describe('core, election (spec.md, "Liveness")', () => {
   });
 
   describe('a promise', () => {
-    it('shields its proposer for one leader timeout, once', () => {
+    it('blocks other proposers for one leader timeout, which a duplicate Prepare does not extend', () => {
       const one = new OneAgent(1).timer('leader').message(0, prepare(0, 3));
       expect(set(one, 'leader')).to.deep.equal([400, 400]);
       expect(one.of('clear-timer').map(({ timer }) => timer)).to.deep.equal(['election']);
@@ -142,7 +142,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(one.timer('leader').message(2, prepare(0, 5)).sent(MessageType.Promise)).to.have.length(1);
     });
 
-    it('does not send clients to a mere candidate', () => {
+    it('does not redirect clients to a candidate before its first Heartbeat', () => {
       const one = new OneAgent(1).message(0, prepare(0, 3)).client(1, hello());
       expect(one.told()).to.be.empty;
       expect(one.message(0, heartbeat(0, 3)).told()).to.deep.equal(['redirected to 7001']);
@@ -150,18 +150,18 @@ describe('core, election (spec.md, "Liveness")', () => {
   });
 
   describe('a leader', () => {
-    it('beats every 200 ms, with its round and what is chosen', () => {
+    it('sends a Heartbeat with its round and commit index every 200 ms', () => {
       const one = new OneAgent(0).lead().log('x', 1).timer('heartbeat');
       expect(one.sent(MessageType.Heartbeat)[0]).to.deep.equal(heartbeat(0, 0, 1));
       expect(set(one, 'heartbeat')).to.deep.equal([200, 200]);
     });
 
-    it('with nothing to do is patient', () => {
+    it('does not step down while idle', () => {
       const one = new OneAgent(0).lead();
       for (let i = 0; i < 20; i++) expect(one.timer('progress').of('abdicate')).to.be.empty;
     });
 
-    it('steps down when nothing is chosen for two timeouts though something should', () => {
+    it('steps down when none of its proposals is chosen for two timeouts', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       one.timer('progress').timer('progress');
       expect(one.of('abdicate')).to.be.empty;
@@ -172,7 +172,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(one.timer('heartbeat').of('send')).to.be.empty;
     });
 
-    it('stays while anything is chosen', () => {
+    it('does not step down while entries are being chosen', () => {
       const one = new OneAgent(0).lead().client(1, hello());
       for (let i = 0; i < 10; i++) {
         one.client(1, ask(i, `v${i}`));
@@ -181,7 +181,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       }
     });
 
-    it('steps down when its disk is silent for two timeouts, though others accept (faults 30)', () => {
+    it('steps down when its disk stalls for two timeouts, even though followers accept its proposals (faults 30)', () => {
       const one = new OneAgent(0).lead().client(1, hello());
       one.fast_disk = false;
       const reasons = [];
@@ -203,17 +203,17 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(reasons).to.deep.equal(['its disk is not completing writes']);
     });
 
-    it('measures a new reign by itself, not by an earlier one', () => {
+    it('does not compare the progress of a new term with that of the previous term', () => {
       const one = new OneAgent(0).lead();
       one.log('a', 1).log('b', 2).timer('progress');
       one.message(1, nack(0, 1));
       one.message(1, promise(2, 3, { committed: 2 }));
       expect(one.state.proposer.reign?.round).to.equal(3);
       one.client(1, hello()).log('c', 3).log('d', 4).client(1, ask(5, 'e')).timer('progress');
-      expect(one.state.election.idle_ticks, 'two were chosen, as many as then').to.equal(0);
+      expect(one.state.election.idle_ticks, 'both terms chose two entries').to.equal(0);
     });
 
-    it('that lacks old entries only and gets none prepares again', () => {
+    it('campaigns again when catch-up of missing entries makes no progress', () => {
       const one = new OneAgent(0).stand().message(1, promise(0, 0, { length: 5, committed: 5 }));
       expect(one.of('fetch')).to.deep.equal([{ type: 'fetch', peer: 1, first: 0 }]);
       one.timer('progress').timer('progress').timer('progress');
@@ -221,7 +221,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(one.sent(MessageType.Prepare)[0]).to.include({ entry: 0, round: 3 });
     });
 
-    it('that lacks old entries prepares again, however much is chosen above them', () => {
+    it('campaigns again when catch-up makes no progress, even though later entries are chosen', () => {
       const one = new OneAgent(0).stand().message(1, promise(0, 0, { length: 5, committed: 5 }));
       one.client(1, hello());
       const tries = [];
@@ -236,7 +236,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(one.sent(MessageType.Prepare)[0]).to.include({ entry: 0, round: 3 });
     });
 
-    it('stays while entries that it lacks arrive', () => {
+    it('does not step down while catch-up makes progress', () => {
       const one = new OneAgent(0).stand().message(1, promise(0, 0, { length: 9, committed: 9 }));
       for (let e = 0; e < 9; e++)
         expect(
@@ -248,7 +248,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(one.committed).to.equal(9);
     });
 
-    it('leads all the same while its next round begins, as the voters have changed', () => {
+    it('still reports its own round while it campaigns for a new round after a change of voters', () => {
       const one = new OneAgent(0).lead().passOver();
       expect([one.state.proposer.reign, ownRound(one.state)]).to.deep.equal([undefined, 0]);
       const { round } = one.state.proposer.candidate!;
@@ -256,7 +256,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(ownRound(one.message(1, heartbeat(1, round + 1)).state)).to.equal(undefined);
     });
 
-    it('told of a higher promise by somebody who names another waits for that one', () => {
+    it('waits for the leader timeout after a Nack that has a higher promise and names another leader', () => {
       const one = new OneAgent(0)
         .lead()
         .message(1, nack(0, 5, addresses(3)[2]))

@@ -3,11 +3,11 @@ import fc from 'fast-check';
 import { EntryMap } from '../../src/core/collections/entry-map.js';
 import { entry, type Entry } from '../../src/core/types/ids.js';
 
-/** What may be done to a map, and its counterpart on one of the platform's. */
+/** An operation that is applied to both an `EntryMap` and a `Map`. */
 type Action = readonly ['set' | 'delete' | 'get' | 'clear', Entry];
 
 const near = fc.nat(40).map(entry);
-/** Among them some on both sides of where pages end, in many pages, and some beyond 32 bits. */
+/** Includes entries on both sides of page boundaries, in many pages, and above 32 bits. */
 const far = fc
   .tuple(near, fc.constantFrom(0, 1, 250, 1_000, 2_040, 10_220, 2 ** 20, 2 ** 32, 2 ** 33, 2 ** 52))
   .map(([a, b]) => entry(a + b));
@@ -21,35 +21,40 @@ function sorted(map: ReadonlyMap<Entry, number>): [Entry, number][] {
   return [...map].sort(([a], [b]) => a - b);
 }
 
-/** Does the same to both, and compares what they say. */
-function act(map: EntryMap<number>, model: Map<Entry, number>, [what, where]: Action, value: number): void {
-  switch (what) {
+/** Applies the action to both maps and compares the results. */
+function act(
+  map: EntryMap<number>,
+  model: Map<Entry, number>,
+  [operation, key]: Action,
+  value: number,
+): void {
+  switch (operation) {
     case 'set':
-      map.set(where, value);
-      model.set(where, value);
+      map.set(key, value);
+      model.set(key, value);
       break;
     case 'delete':
-      expect(map.delete(where)).to.equal(model.delete(where));
+      expect(map.delete(key)).to.equal(model.delete(key));
       break;
     case 'get':
-      expect(map.get(where)).to.equal(model.get(where));
+      expect(map.get(key)).to.equal(model.get(key));
       break;
     case 'clear':
       map.clear();
       model.clear();
   }
-  expect(map.has(where)).to.equal(model.has(where));
+  expect(map.has(key)).to.equal(model.has(key));
   expect(map.size).to.equal(model.size);
 }
 
-describe('map from entries', () => {
-  it('does what a Map does, in the order of the log', () => {
+describe('EntryMap', () => {
+  it('behaves like a Map and iterates in entry order', () => {
     const property = fc.property(fc.array(action, { maxLength: 200 }), (actions) => {
       const map = new EntryMap<number>();
       const model = new Map<Entry, number>();
       actions.forEach((one, i) => act(map, model, one, i));
       expect([...map]).to.eql(sorted(model));
-      expect(map.keys()).to.eql(sorted(model).map(([where]) => where));
+      expect(map.keys()).to.eql(sorted(model).map(([key]) => key));
       expect(map.values()).to.eql(sorted(model).map(([, value]) => value));
       expect([...new EntryMap(map)]).to.eql([...map]);
       expect(JSON.stringify(map)).to.equal(JSON.stringify(sorted(model)));
@@ -60,7 +65,7 @@ describe('map from entries', () => {
     fc.assert(property, { numRuns: 300 });
   });
 
-  it('slides along the log in two places far from each other, and keeps nothing that was deleted', () => {
+  it('tracks two distant sliding ranges and retains no deleted entry', () => {
     const map = new EntryMap<number>();
     const FAR = 2 ** 20;
     for (let i = 0; i < 50_000; i++) {

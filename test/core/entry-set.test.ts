@@ -3,13 +3,13 @@ import fc from 'fast-check';
 import { EntrySet } from '../../src/core/collections/entry-set.js';
 import { entry } from '../../src/core/types/ids.js';
 
-/** Among them some on both sides of where pages end, and some beyond 32 bits. */
+/** Includes entries on both sides of page boundaries and above 32 bits. */
 const anywhere = fc
   .tuple(fc.nat(40), fc.constantFrom(0, 4_080, 8_180, 2 ** 32, 2 ** 33, 2 ** 52))
   .map(([a, b]) => entry(a + b));
 
-describe('sets of entries', () => {
-  it('do what a Set does, and copies go their own way', () => {
+describe('EntrySet', () => {
+  it('behaves like a Set, and a copy is independent of the original', () => {
     const entries = fc.array(anywhere, { maxLength: 200 });
     const property = fc.property(entries, entries, (first, second) => {
       const set = new EntrySet();
@@ -31,7 +31,7 @@ describe('sets of entries', () => {
     fc.assert(property, { numRuns: 300 });
   });
 
-  it('forget whole pages below an entry, and nothing from it on', () => {
+  it('discards complete pages below a given entry and keeps all entries from it onwards', () => {
     const entries = fc.array(anywhere, { maxLength: 200 });
     const property = fc.property(entries, anywhere, (all, first) => {
       const set = new EntrySet();

@@ -5,8 +5,8 @@ import { OneAgent } from '../support/one-agent.js';
 
 const FAILED = { type: 'app-failed', reason: 'the application was killed by SIGKILL' } as const;
 
-/** Between which times an agent that has lost its leader stands, in ms. */
-function standsWithin(one: OneAgent): [number, number | undefined] {
+/** Returns the range of the election delay after a leader timeout, in milliseconds. */
+function electionDelay(one: OneAgent): [number, number | undefined] {
   const [timer] = one
     .timer('leader')
     .of('set-timer')
@@ -14,8 +14,8 @@ function standsWithin(one: OneAgent): [number, number | undefined] {
   return [timer!.min_ms, timer!.max_ms];
 }
 
-describe('core, an application that fails', () => {
-  it('ends the reign of its node, which stands again like anybody else', () => {
+describe('core, application failure', () => {
+  it('makes the leader step down, but lets it campaign again', () => {
     const one = new OneAgent(0, 3, { has_app: true }).lead().client(1, hello()).client(1, ask(1, 'x'));
     one.step(FAILED);
     expect(one.of('abdicate').map(({ reason }) => reason)).to.deep.equal([FAILED.reason]);
@@ -23,27 +23,27 @@ describe('core, an application that fails', () => {
     expect(one.timer('leader').timer('election').state.proposer.candidate).to.not.equal(undefined);
   });
 
-  it('ends it also while its next round begins, as the voters have changed', () => {
+  it('makes the leader step down during the campaign that follows a change of voters', () => {
     const one = new OneAgent(0, 3, { has_app: true }).lead().passOver().step(FAILED);
     expect(one.of('abdicate')).to.have.length(1);
     expect(one.timer('leader').timer('election').state.proposer.candidate).to.not.equal(undefined);
   });
 
-  it('changes nothing where its node follows, or is alone', () => {
+  it('has no effect on a follower or a single-node cluster', () => {
     expect(new OneAgent(0).step(FAILED).effects).to.be.empty;
     const alone = new OneAgent(0, 1).step({ type: 'start' }).timer('election');
     expect(alone.state.proposer.reign).to.not.equal(undefined);
     expect(alone.step(FAILED).effects).to.be.empty;
   });
 
-  it('lets those come first whose own is ready', () => {
+  it('delays the campaign of a node whose application is not ready', () => {
     const everywhere = { has_app: true, app_follows: true };
     const attached = { type: 'app-attached', first: entry(0) } as const;
-    expect(standsWithin(new OneAgent(0, 3, everywhere))).to.deep.equal([201, 400]);
-    expect(standsWithin(new OneAgent(0, 3, everywhere).step(attached))).to.deep.equal([1, 200]);
-    expect(standsWithin(new OneAgent(0, 3, { has_app: true }))).to.deep.equal([1, 200]);
+    expect(electionDelay(new OneAgent(0, 3, everywhere))).to.deep.equal([201, 400]);
+    expect(electionDelay(new OneAgent(0, 3, everywhere).step(attached))).to.deep.equal([1, 200]);
+    expect(electionDelay(new OneAgent(0, 3, { has_app: true }))).to.deep.equal([1, 200]);
     const saving = new OneAgent(0, 3, everywhere).step(attached).step({ type: 'app-busy', busy: true });
-    expect(standsWithin(saving), 'while it writes its state').to.deep.equal([201, 400]);
-    expect(standsWithin(saving.step({ type: 'app-busy', busy: false }))).to.deep.equal([1, 200]);
+    expect(electionDelay(saving), 'while the application saves its state').to.deep.equal([201, 400]);
+    expect(electionDelay(saving.step({ type: 'app-busy', busy: false }))).to.deep.equal([1, 200]);
   });
 });

@@ -45,7 +45,7 @@ const EACH: PeerMessage[] = [
 ];
 
 describe('core, durability (spec.md, "Write ordering")', () => {
-  it('is decided for each message between agents', () => {
+  it('defines the durability requirement of every peer message', () => {
     const decided = EACH.map((message) => [MESSAGE_NAMES[message.type], mustBeDurable(message)]);
     expect(decided).to.deep.equal([
       ['Prepare', 'everything'],
@@ -57,18 +57,21 @@ describe('core, durability (spec.md, "Write ordering")', () => {
     ]);
   });
 
-  it('ties each message to the last record that it may depend on', () => {
+  it('holds each message until the last record that it may depend on is durable', () => {
     const one = new OneAgent(1);
     one.fast_disk = false;
     one.message(0, acceptRequest(0, 0, x)).message(0, acceptRequest(1, 0, x));
     one.message(2, acceptRequest(0, 2, x));
     expect(one.of('send')[0]!.after).to.equal(3);
     one.message(0, acceptRequest(0, 0, x));
-    expect(one.sent(MessageType.Nack), 'a Nack reports what may not be durable yet').to.have.length(1);
+    expect(
+      one.sent(MessageType.Nack),
+      'the Nack reports a promise that may not be durable yet',
+    ).to.have.length(1);
     expect(one.of('send')[0]!.after).to.equal(3);
   });
 
-  it('puts the commit index before any record that follows it', () => {
+  it('writes the commit index before the next record', () => {
     const one = new OneAgent(1).message(0, acceptRequest(0, 0, x)).message(0, acceptRequest(1, 0, x, 1));
     one.message(0, acceptRequest(2, 0, x, 2));
     const last = one.records.slice(-3).map(({ verdict }) => verdict);
@@ -77,7 +80,7 @@ describe('core, durability (spec.md, "Write ordering")', () => {
 });
 
 describe('core, message types (spec.md, "Messages")', () => {
-  it('are seventeen, numbered from 0, of which six are between agents', () => {
+  it('has 17 types numbered from 0, including the six peer messages', () => {
     expect(MESSAGE_NAMES).to.have.length(17);
     expect(Object.values(MessageType)).to.deep.equal([...Array(17).keys()]);
     expect(EACH.every(isPeerMessage)).to.equal(true);
@@ -85,7 +88,7 @@ describe('core, message types (spec.md, "Messages")', () => {
     expect(isPeerMessage({ type: MessageType.Empty })).to.equal(false);
   });
 
-  it('carry ids that tell their round', () => {
+  it('derives the round from a session id', () => {
     expect(roundOfClientId((7 * 2 ** 16 + 5) as never)).to.equal(7);
     expect(roundOfClientId((2 ** 53 - 1) as never)).to.equal(2 ** 37 - 1);
   });
@@ -96,7 +99,7 @@ describe('core, invariants (docs/explanation/safety-proof.md)', () => {
     expect(act, invariant).to.throw(InvariantError, invariant);
   }
 
-  it('say what is broken, and where', () => {
+  it('throws an InvariantError with the name and details of the violation', () => {
     try {
       assertInvariant(false, 'two and two', { sum: 5 });
       expect.fail('it holds');
@@ -108,7 +111,7 @@ describe('core, invariants (docs/explanation/safety-proof.md)', () => {
     assertInvariant(true, 'holds');
   });
 
-  it('of a state are each checked', () => {
+  it("detects each violation in a leader's state", () => {
     const broken: [string, (state: AgentState) => void][] = [
       [
         'nothing is durable before it is appended',
@@ -120,15 +123,15 @@ describe('core, invariants (docs/explanation/safety-proof.md)', () => {
       ['a leader leads only while', (s) => (s.acceptor.promised = { round: round(9), owner: agent(0) })],
       ['a leader leads only while', (s) => (s.acceptor.promised = { round: round(0), owner: agent(2) })],
     ];
-    for (const [invariant, spoil] of broken) {
+    for (const [invariant, corrupt] of broken) {
       const { state } = new OneAgent(0).lead();
       checkState(state);
-      spoil(state);
+      corrupt(state);
       expectBroken(invariant, () => checkState(state));
     }
   });
 
-  it('of a candidate are each checked', () => {
+  it("detects each violation in a candidate's state", () => {
     const { state } = new OneAgent(0).stand();
     checkState(state);
     state.proposer.used = round(3);
@@ -137,7 +140,7 @@ describe('core, invariants (docs/explanation/safety-proof.md)', () => {
     expectBroken('a leader is a candidate only while', () => checkState(state));
   });
 
-  it('of two states forbid that anything goes back', () => {
+  it('detects a decrease of any watermark between two states', () => {
     const before = watermarks(new OneAgent(0).lead().log('x', 1).state);
     checkProgress(before, before);
     for (const name of Object.keys(before) as (keyof typeof before)[]) {
@@ -146,7 +149,7 @@ describe('core, invariants (docs/explanation/safety-proof.md)', () => {
     }
   });
 
-  it('of effects forbid that a message outruns its record', () => {
+  it('detects a message that would be sent before its record is durable', () => {
     const record = { verdict: 'promised', round: round(1), owner: agent(1), entry: entry(0) } as const;
     const persist = (n: number): Effect => ({ type: 'persist', position: position(n), record });
     const send = (message: PeerMessage, after: number): Effect => ({
@@ -165,7 +168,7 @@ describe('core, invariants (docs/explanation/safety-proof.md)', () => {
     expectBroken('positions rise', () => checkEffects([persist(2), persist(2)]));
   });
 
-  it('are asserted in every step', () => {
+  it('checks the state in every step', () => {
     const one = new OneAgent(0).lead();
     one.state.proposer.used = round(9);
     expectBroken('a leader leads in the last round that it used', () =>

@@ -27,72 +27,72 @@ import { OneAgent } from '../support/one-agent.js';
 const LARGE = 'x'.repeat(MAX_VALUE_COST + 1);
 const LARGEST = 'x'.repeat(MAX_LARGE_VALUE_COST);
 
-const way = { type: 'way', refusal: undefined } as const;
+const transportOpen = { type: 'way', refusal: undefined } as const;
 
-/** A leader whose first client asks for a large value. */
-function asked(value = LARGE): OneAgent {
+/** Returns a leader whose first client has submitted a large value. */
+function submitLarge(value = LARGE): OneAgent {
   return new OneAgent().lead().client(1, hello()).client(1, ask(1, value));
 }
 
-/** Its latest entry is chosen by a vote that leaves the value out. */
+/** Commits entry `e` with a vote that omits the value. */
 function choose(one: OneAgent, e: number, no: number): OneAgent {
   return one.accept(e, '', one.session, no);
 }
 
 describe('core, large values (spec.md, "Large values")', () => {
-  describe('of clients', () => {
-    it('wait for a way to be opened, and are proposed when it is there', () => {
-      const one = asked();
+  describe('client requests', () => {
+    it('proposes a large value only after the transport is open', () => {
+      const one = submitLarge();
       expect(one.of('open-way')).to.have.length(1);
       expect(one.sent(MessageType.AcceptRequest)).to.be.empty;
-      expect(one.step(way).sent(MessageType.AcceptRequest)).to.have.length(2);
+      expect(one.step(transportOpen).sent(MessageType.AcceptRequest)).to.have.length(2);
       expect(choose(one, 0, 1).told()).to.deep.equal([`1: ${LARGE} at 0`]);
     });
 
-    it('keep their place before what the same client asks later, and hold up nobody else', () => {
-      const one = asked().client(1, ask(2, 'small')).client(2, hello()).client(2, ask(1, 'other'));
-      expect(one.of('open-way'), 'asked for once').to.be.empty;
-      one.step(way);
+    it('delays later requests of the same client, but not those of other clients', () => {
+      const one = submitLarge().client(1, ask(2, 'small')).client(2, hello()).client(2, ask(1, 'other'));
+      expect(one.of('open-way'), 'the transport is requested only once').to.be.empty;
+      one.step(transportOpen);
       const flights = [...one.state.proposer.reign!.in_flight.values()];
       expect(flights.map(({ decree: { value } }) => value)).to.deep.equal(['other', LARGE, 'small']);
     });
 
-    it('ask for the way each time: a connection may have broken since', () => {
-      const one = asked().step(way);
+    it('checks the transport again for each large value', () => {
+      const one = submitLarge().step(transportOpen);
       expect(one.client(1, ask(2, LARGE)).of('open-way')).to.have.length(1);
       expect(one.state.proposer.reign!.in_flight.size).to.equal(1);
     });
 
-    it('are refused with the limit, and with what is in the way', () => {
-      const one = asked().client(1, ask(2, 'small'));
+    it('fails with value-too-large, the limit and the cause if the transport is unavailable', () => {
+      const one = submitLarge().client(1, ask(2, 'small'));
       const replies = one.step({ type: 'way', refusal: '10.0.0.1:7002 runs an older release' }).replies();
       const text = `the value exceeds the current limit of ${MAX_VALUE_COST} bytes as escaped JSON: 10.0.0.1:7002 runs an older release`;
       expect(replies.map((reply) => 'error' in reply && reply.error)).to.deep.equal([
         errorText('value-too-large', text),
       ]);
-      expect(one.state.proposer.reign!.in_flight.size, 'what came behind it').to.equal(1);
+      expect(one.state.proposer.reign!.in_flight.size, 'the next request is proposed').to.equal(1);
     });
 
-    it('are refused beyond 1 MiB, whoever the others are', () => {
-      const one = asked(LARGEST).step(way);
-      expect(one.told(), 'the largest').to.be.empty;
+    it('rejects a value above 1 MiB even if the transport is open', () => {
+      const one = submitLarge(LARGEST).step(transportOpen);
+      expect(one.told(), 'a value of the maximum size').to.be.empty;
       expect(
         one
           .client(1, ask(2, `${LARGEST}x`))
-          .step(way)
+          .step(transportOpen)
           .told(),
       ).to.deep.equal(['2: value-too-large']);
     });
 
-    it('end definitely when no way is found in time', () => {
-      const one = asked();
+    it('fails with overloaded, and never proposes the value, if the transport does not open in time', () => {
+      const one = submitLarge();
       for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++) one.timer('requests');
       expect(one.timer('requests').told()).to.deep.equal(['1: overloaded']);
-      expect(one.step(way).sent(MessageType.AcceptRequest)).to.be.empty;
+      expect(one.step(transportOpen).sent(MessageType.AcceptRequest)).to.be.empty;
     });
 
-    it('need none to be answered again, also when their entry has to be read back', () => {
-      const one = choose(asked().step(way), 0, 1);
+    it('responds to a retry without the transport, even if the entry must be loaded from the journal', () => {
+      const one = choose(submitLarge().step(transportOpen), 0, 1);
       one.state.learner.retained_length = RETAINED_VALUE_LENGTH + 1;
       const [load] = one.client(2, hello()).client(1, ask(1, LARGE)).of('load');
       const stored = { entry: entry(0), round: round(0), decree: decree(LARGE, one.session, 1) };
@@ -100,8 +100,8 @@ describe('core, large values (spec.md, "Large values")', () => {
       expect(one.told()).to.deep.equal([`1: ${LARGE} at 0`]);
     });
 
-    it('ask the next leader’s way when a reign is over', () => {
-      const one = asked().message(1, acceptRequest(0, 10, decree('of another')));
+    it('redirects a waiting request when the term ends, and checks the transport again in the next term', () => {
+      const one = submitLarge().message(1, acceptRequest(0, 10, decree('of another')));
       expect(one.told()).to.deep.equal(['redirected to 7002']);
       one.lead();
       expect(one.client(2, hello()).client(2, ask(1, LARGE)).of('open-way')).to.have.length(1);
@@ -109,9 +109,9 @@ describe('core, large values (spec.md, "Large values")', () => {
   });
 
   describe('in flight', () => {
-    it('are few at a time, and what comes behind them waits', () => {
+    it('proposes at most two values of the maximum size at a time and queues the rest', () => {
       const one = new OneAgent().lead().client(1, hello());
-      for (let no = 1; no <= 4; no++) one.client(1, ask(no, LARGEST)).step(way);
+      for (let no = 1; no <= 4; no++) one.client(1, ask(no, LARGEST)).step(transportOpen);
       expect(one.state.proposer.reign!.in_flight.size).to.equal(2);
       choose(one, 0, 1);
       expect(one.state.proposer.reign!.in_flight.size).to.equal(2);
@@ -125,8 +125,8 @@ describe('core, large values (spec.md, "Large values")', () => {
       expect(one.committed).to.equal(4);
     });
 
-    it('have their leader wait longer for votes before it gives way', () => {
-      const patience = (one: OneAgent): number => {
+    it("extends the leader's progress timeout while a large value is in flight", () => {
+      const ticksUntilStepDown = (one: OneAgent): number => {
         let ticks = 0;
         while (one.state.proposer.reign !== undefined) {
           one.timer('progress');
@@ -134,20 +134,20 @@ describe('core, large values (spec.md, "Large values")', () => {
         }
         return ticks;
       };
-      const small = patience(asked('small'));
-      expect(patience(asked().step(way))).to.be.above(3 * small);
+      const small = ticksUntilStepDown(submitLarge('small'));
+      expect(ticksUntilStepDown(submitLarge().step(transportOpen))).to.be.above(3 * small);
     });
 
-    it('take no vote without a value for that of a small one, nor for another request', () => {
-      const one = asked().step(way);
+    it('rejects a vote without a value if it is for a small value or for another request', () => {
+      const one = submitLarge().step(transportOpen);
       expect(one.accept(0, '', one.session, 7).notes).to.include('accepted-otherwise');
-      const other = asked('small');
+      const other = submitLarge('small');
       expect(other.accept(0, '', other.session, 1).notes).to.include('accepted-otherwise');
     });
   });
 
-  describe('at an acceptor', () => {
-    it('keep a member of an older release from leading that lacks one, as nobody can give it that', () => {
+  describe('on an acceptor', () => {
+    it('does not promise to a candidate of an older release that lacks a committed large value', () => {
       const one = new OneAgent(0).message(2, acceptRequest(0, 5, decree(LARGE)));
       one.message(2, heartbeat(2, 5, 1)).timer('leader');
       one.state.learner.configuration = { cluster: 'c', format: 2 };
@@ -157,13 +157,13 @@ describe('core, large values (spec.md, "Large values")', () => {
       expect(one.message(1, prepare(1, 7)).sent(MessageType.Promise)).to.have.length(1);
     });
 
-    it('are accepted, and named in no vote and no Nack', () => {
+    it('accepts a large value and omits it from Accepted and Nack messages', () => {
       const one = new OneAgent(0).message(2, acceptRequest(0, 5, decree(LARGEST)));
       expect(one.sent(MessageType.Accepted)).to.deep.equal([accepted(0, 5, decree(''))]);
       expect(one.message(1, prepare(0, 1)).sent(MessageType.Nack)[0]?.roundvalue.round).to.equal(-1);
     });
 
-    it('are no exception once every member knows: long ones are named in no vote either', () => {
+    it('also omits medium-sized values from votes once all members support format 2', () => {
       const long = 'x'.repeat(MAX_VOTED_LENGTH + 1);
       const one = new OneAgent(0).message(2, acceptRequest(0, 5, decree(long)));
       expect(one.sent(MessageType.Accepted)).to.deep.equal([accepted(0, 5, decree(long))]);
@@ -172,11 +172,11 @@ describe('core, large values (spec.md, "Large values")', () => {
       expect(one.sent(MessageType.Accepted)).to.deep.equal([accepted(1, 5, decree(''))]);
       one.message(2, acceptRequest(2, 5, decree(long.slice(1))));
       expect(one.sent(MessageType.Accepted)).to.deep.equal([accepted(2, 5, decree(long.slice(1)))]);
-      const leader = asked(long);
+      const leader = submitLarge(long);
       expect(leader.accept(0, '', leader.session, 1).committed).to.equal(1);
     });
 
-    it('are taken one after the other where memory is full', () => {
+    it('accepts only the next uncommitted large value when the memory limit is reached', () => {
       const one = new OneAgent(0)
         .message(2, acceptRequest(0, 5, decree('first')))
         .message(2, heartbeat(2, 5, 1));
@@ -188,12 +188,12 @@ describe('core, large values (spec.md, "Large values")', () => {
       expect(one.message(2, acceptRequest(1, 5, decree(LARGE))).sent(MessageType.Accepted)).to.have.length(1);
     });
 
-    it('are accepted up to 1 MiB', () => {
+    it('rejects a value above 1 MiB', () => {
       const one = new OneAgent(0).message(2, acceptRequest(0, 5, decree(`${LARGEST}x`)));
       expect(one.notes).to.include('value-too-large');
     });
 
-    it('are reported whole to a candidate, two for each Prepare', () => {
+    it('reports complete values to a candidate, two of the maximum size per Prepare', () => {
       const one = new OneAgent(0);
       for (let e = 0; e < 4; e++) one.message(2, acceptRequest(e, 5, decree(LARGEST, 65537, e + 1)));
       one.timer('leader');

@@ -20,20 +20,20 @@ const x = decree('x');
 const y = decree('y', 65538);
 
 describe('core, learner (spec.md, "Commit notifications")', () => {
-  it('takes nothing that is merely accepted for chosen (trace 7)', () => {
+  it('does not treat an accepted entry as chosen (trace 7)', () => {
     const one = new OneAgent(1).message(0, acceptRequest(0, 0, x));
     expect(isKnownChosen(one.state, entry(0))).to.equal(false);
     expect(one.committed).to.equal(0);
   });
 
-  it('takes what it accepted at the notice’s round, below its index, for chosen', () => {
+  it("commits entries accepted in the notification's round below its commit index", () => {
     const one = new OneAgent(1).message(0, acceptRequest(0, 0, x)).message(0, acceptRequest(1, 0, y));
     one.message(0, heartbeat(0, 0, 1));
     expect(one.committed).to.equal(1);
     expect(one.of('committed')).to.deep.equal([{ type: 'committed', committed: 1 }]);
   });
 
-  it('does so too when the acceptance comes after the notice', () => {
+  it('commits an entry that is accepted after the notification arrived', () => {
     const one = new OneAgent(1).message(0, heartbeat(0, 0, 2));
     one.message(0, acceptRequest(1, 0, y));
     expect(one.committed).to.equal(0);
@@ -41,19 +41,19 @@ describe('core, learner (spec.md, "Commit notifications")', () => {
     expect(one.committed).to.equal(2);
   });
 
-  it('reads the notice in an AcceptRequest as well', () => {
+  it('uses the commit index in an AcceptRequest as a notification', () => {
     const one = new OneAgent(1).message(0, acceptRequest(0, 0, x)).message(0, acceptRequest(1, 0, y, 1));
     expect(one.committed).to.equal(1);
   });
 
-  it('proves nothing by a notice of another round, lower or higher', () => {
+  it('commits nothing on a notification from a lower or higher round', () => {
     const one = new OneAgent(1).message(0, acceptRequest(0, 3, x)).message(2, heartbeat(2, 5, 1));
     expect(one.committed, 'higher').to.equal(0);
     const two = new OneAgent(1).message(0, acceptRequest(0, 3, x)).message(0, heartbeat(0, 0, 1));
     expect(two.committed, 'lower').to.equal(0);
   });
 
-  it('heeds no notice below its promise (trace 12)', () => {
+  it('ignores a notification below its promise (trace 12)', () => {
     const one = new OneAgent(1)
       .message(0, acceptRequest(0, 0, x))
       .timer('leader')
@@ -62,29 +62,29 @@ describe('core, learner (spec.md, "Commit notifications")', () => {
     expect(one.committed).to.equal(0);
   });
 
-  it('heeds a notice of the owner of its round only (faults 50)', () => {
+  it('ignores a notification from an agent that does not own the round (faults 50)', () => {
     const one = new OneAgent(1).message(0, acceptRequest(0, 0, x)).message(2, heartbeat(2, 0, 1));
     expect(one.notes).to.include('foreign-heartbeat');
     expect(one.committed).to.equal(0);
     const two = new OneAgent(1).message(2, heartbeat(2, 0, 1)).message(0, acceptRequest(0, 0, x));
-    expect(two.committed, 'the notice came before the round had an owner here').to.equal(0);
+    expect(two.committed, "the notification arrived before the round's owner was known").to.equal(0);
   });
 
-  it('keeps the notice of the highest round, whatever its index, and per round the highest index', () => {
+  it('keeps the notification with the highest round, and within a round the highest index', () => {
     const one = new OneAgent(1).message(0, heartbeat(0, 0, 9)).message(0, heartbeat(0, 0, 4));
     expect(one.state.learner.notice).to.include({ round: 0, committed: 9 });
     one.message(2, heartbeat(2, 2, 3)).message(0, heartbeat(0, 0, 99));
     expect(one.state.learner.notice).to.include({ round: 2, committed: 3 });
   });
 
-  it('is not led into a long walk by an index far beyond its log (faults 49)', () => {
+  it('handles a commit index far beyond its log without iterating up to it (faults 49)', () => {
     const one = new OneAgent(1).message(0, acceptRequest(0, 0, x)).message(0, heartbeat(0, 0, 10 ** 15));
     expect(one.committed).to.equal(1);
     one.message(0, acceptRequest(10 ** 15 - 1, 0, y, 10 ** 15)).message(0, heartbeat(0, 0, 2 * 10 ** 15));
     expect(one.state.learner.chosen.size).to.equal(2);
   });
 
-  it('stops the agent when two decrees are chosen for one entry', () => {
+  it('throws an invariant error when two decrees are chosen for one entry', () => {
     const { learner } = newAgent(config(0));
     learnChosen(learner, entry(0), x);
     learnChosen(learner, entry(0), { ...x });
@@ -94,10 +94,10 @@ describe('core, learner (spec.md, "Commit notifications")', () => {
     );
   });
 
-  describe('folding (spec.md, "Applying entries")', () => {
-    it('moves over what is chosen without a hole, and tells what became of each entry', () => {
+  describe('applying entries (spec.md, "Applying entries")', () => {
+    it('advances the commit index up to the first hole and returns a verdict for each entry', () => {
       const { learner } = newAgent(config(0));
-      for (const [e, what] of [x, NO_OP, x, y].entries()) learnChosen(learner, entry(e), what);
+      for (const [e, chosen] of [x, NO_OP, x, y].entries()) learnChosen(learner, entry(e), chosen);
       learnChosen(learner, entry(5), x);
       const verdicts = advance(learner).map(({ verdict }) => verdict);
       expect(verdicts).to.deep.equal([
@@ -116,13 +116,13 @@ describe('core, learner (spec.md, "Commit notifications")', () => {
       ]);
     });
 
-    it('tells a no-op from a client’s value with noset set', () => {
+    it('does not mistake a client value with noset for a no-op', () => {
       const { learner } = newAgent(config(0));
       learnChosen(learner, entry(0), { ...x, noset: true });
       expect(advance(learner)[0]!.verdict).to.deep.equal({ kind: 'new' });
     });
 
-    it('remembers of any number of entries whether they were executed', () => {
+    it('records for each of 20,000 entries whether it was executed', () => {
       const { learner } = newAgent(config(0));
       for (let e = 0; e < 20_000; e++)
         learnChosen(learner, entry(e), e % 3 === 0 ? NO_OP : decree('v', 1 + e));
@@ -133,7 +133,7 @@ describe('core, learner (spec.md, "Commit notifications")', () => {
   });
 
   describe('memory', () => {
-    it('lets go of old entries by number', () => {
+    it('evicts the oldest entries above the entry limit', () => {
       const agent = newAgent(config(0));
       for (let e = 0; e < RETAINED_ENTRIES + 5; e++) learnChosen(agent.learner, entry(e), decree('v', 1, e));
       advance(agent.learner);
@@ -142,10 +142,10 @@ describe('core, learner (spec.md, "Commit notifications")', () => {
       expect(agent.learner.chosen.size).to.equal(RETAINED_ENTRIES);
       expect(mustBeLoaded(agent, entry(4))).to.equal(true);
       expect(mustBeLoaded(agent, entry(5))).to.equal(false);
-      expect(isKnownChosen(agent, entry(0)), 'known, though not in memory').to.equal(true);
+      expect(isKnownChosen(agent, entry(0)), 'an evicted entry is still known to be chosen').to.equal(true);
     });
 
-    it('lets go of old entries by length', () => {
+    it('evicts the oldest entries above the length limit', () => {
       const agent = newAgent(config(0));
       const large = 'v'.repeat(RETAINED_VALUE_LENGTH / 4);
       for (let e = 0; e < 6; e++) learnChosen(agent.learner, entry(e), decree(large, 1, e));
@@ -172,7 +172,7 @@ describe('core, learner (spec.md, "Commit notifications")', () => {
       expect(agent.learner).to.include({ retained: 1, retained_length: 10 });
     });
 
-    it('never lets go of what is not committed', () => {
+    it('never evicts uncommitted entries', () => {
       const agent = newAgent(config(0));
       for (let e = 1; e < RETAINED_ENTRIES + 50; e++) learnChosen(agent.learner, entry(e), x);
       advance(agent.learner);

@@ -15,7 +15,7 @@ import { CLIENT_IDS_PER_ROUND } from '../../src/core/types/message.js';
 import { fitsDatagram } from '../../src/core/types/value.js';
 
 describe('core, limits (spec.md, "Limits")', () => {
-  it('charge each character what the wordiest encoder makes of it', () => {
+  it('counts each character at its longest JSON encoding', () => {
     const costs = [
       '',
       'a',
@@ -37,7 +37,7 @@ describe('core, limits (spec.md, "Limits")', () => {
     expect(costs).to.deep.equal([0, 1, 1, 1, 2, 2, 2, 6, 6, 6, 6, 6, 6, 6, 6, 12]);
   });
 
-  it('charge never less than JSON.stringify makes of a value, and what is added is additive', () => {
+  it('computes an additive cost that is never below the length from JSON.stringify', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'binary' }), fc.string(), (a, b) => {
         expect(valueCost(a)).to.be.at.least(new TextEncoder().encode(JSON.stringify(a)).length - 2);
@@ -46,7 +46,7 @@ describe('core, limits (spec.md, "Limits")', () => {
     );
   });
 
-  it('count costly characters alike, be they few or many', () => {
+  it('counts the same cost per escaped character regardless of their number', () => {
     for (const [costly, cost] of [
       ['"', 2],
       ['é', 6],
@@ -59,7 +59,7 @@ describe('core, limits (spec.md, "Limits")', () => {
     }
   });
 
-  it('charge the bytes of a JSON text as the value', () => {
+  it('computes the same cost from the JSON bytes as from the decoded value', () => {
     const unit = fc.constantFrom(
       ...Array.from('a~ /<>&"\\\n\t\r\b\f\x7f\x80é߿ࠀ漢\uffff'),
       '😀',
@@ -73,7 +73,7 @@ describe('core, limits (spec.md, "Limits")', () => {
     );
   });
 
-  it('admit a value exactly up to its largest cost', () => {
+  it('fits a value in a datagram up to exactly the maximum cost', () => {
     expect(fitsDatagram('x'.repeat(MAX_VALUE_COST))).to.equal(true);
     expect(fitsDatagram('x'.repeat(MAX_VALUE_COST + 1))).to.equal(false);
     const sixes = Math.floor(MAX_VALUE_COST / 6);
@@ -83,11 +83,13 @@ describe('core, limits (spec.md, "Limits")', () => {
     expect(fitsDatagram('é'.repeat(sixes) + 'x'.repeat(MAX_VALUE_COST - 6 * sixes + 1))).to.equal(false);
   });
 
-  it('fit each other', () => {
+  it('has mutually consistent constants', () => {
     expect(MAX_ROUND * CLIENT_IDS_PER_ROUND, 'session ids are safe integers').to.be.at.most(2 ** 53);
-    expect(ACCEPT_WINDOW_ENTRIES, 'a follower takes what a leader has in flight').to.be.above(
+    expect(ACCEPT_WINDOW_ENTRIES, 'the accept window covers all entries in flight').to.be.above(
       MAX_ENTRIES_IN_FLIGHT,
     );
-    expect(MAX_NUMBERS_PER_SESSION, 'what is in flight is remembered').to.be.above(MAX_REQUESTS_PER_CLIENT);
+    expect(MAX_NUMBERS_PER_SESSION, 'a session remembers all outstanding requests').to.be.above(
+      MAX_REQUESTS_PER_CLIENT,
+    );
   });
 });

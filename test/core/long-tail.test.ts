@@ -11,7 +11,7 @@ const OTHER = agentIndex(1);
 const LENGTH = 1_000;
 const VALUE = 'v'.repeat(300);
 
-/** Agent 0 of two, that has just asked for promises at round 0. */
+/** Returns agent 0 of two, which has just sent its Prepare for round 0. */
 function candidate(): AgentState {
   const agent = newAgent({ self: agentIndex(0), agents: AGENTS, has_app: false, ...DEFAULT_TIMES });
   step(agent, { type: 'start' });
@@ -40,20 +40,20 @@ function prepares(effects: readonly Effect[]): Prepare[] {
   );
 }
 
-describe('a candidate before a long tail (spec.md, "Elections and leadership")', () => {
-  it('asks for more as soon as it has read what one Prepare draws, without waiting for a timer', () => {
+describe('a candidate with many uncommitted entries to recover (spec.md, "Elections and leadership")', () => {
+  it('sends the next Prepare as soon as it has received a full batch of Promises', () => {
     const agent = candidate();
-    const asked: Prepare[] = [];
+    const sentPrepares: Prepare[] = [];
     let read = 0;
-    while (asked.length === 0 && read < LENGTH) {
+    while (sentPrepares.length === 0 && read < LENGTH) {
       const event = { type: 'message', from: OTHER, message: promise(read++) } as const;
-      asked.push(...prepares(step(agent, event)));
+      sentPrepares.push(...prepares(step(agent, event)));
     }
-    expect(asked.map((m) => m.entry)).to.deep.equal([read]);
+    expect(sentPrepares.map((m) => m.entry)).to.deep.equal([read]);
     expect(read * VALUE.length).to.be.within(MAX_PROMISE_BYTES / 3, MAX_PROMISE_BYTES);
   });
 
-  it('does not ask again for what comes twice', () => {
+  it('sends no Prepare in response to duplicate Promises', () => {
     const agent = candidate();
     for (let i = 0; i < 2 * LENGTH; i++) {
       const event = { type: 'message', from: OTHER, message: promise(i % 10) } as const;
@@ -61,7 +61,7 @@ describe('a candidate before a long tail (spec.md, "Elections and leadership")',
     }
   });
 
-  it('has failed when it has to promise to another, and waits longer next time', () => {
+  it('abandons its campaign and doubles its back-off after promising to another candidate', () => {
     const agent = candidate();
     const message = prepareAt(1);
     step(agent, { type: 'message', from: OTHER, message });

@@ -5,8 +5,8 @@ import { OneAgent } from '../support/one-agent.js';
 const CUT_OFF = { text: 'hears 1 of 3 members', bars: false };
 const REPLACED = { text: 'its disk was replaced', bars: true };
 
-describe('core, an obstacle', () => {
-  it('is told to all who wait for a leader, and to who comes later, at once', () => {
+describe('core, a condition that prevents service', () => {
+  it('fails queued and new requests immediately with no-leader and the reason', () => {
     const one = new OneAgent(0).client(1, hello()).client(1, ask(7, 'x'));
     one.step({ type: 'obstacle', obstacle: CUT_OFF });
     expect(one.told()).to.deep.equal(['0: no-leader', '7: no-leader']);
@@ -16,20 +16,20 @@ describe('core, an obstacle', () => {
     expect(one.state.clients.patient).to.be.empty;
   });
 
-  it('ends a reign; its clients can tell what may have happened', () => {
+  it('makes the leader step down and fail requests in flight with leadership-lost', () => {
     const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
     one.step({ type: 'obstacle', obstacle: CUT_OFF });
     expect(one.of('abdicate')).to.have.length(1);
     expect(one.told()).to.deep.equal(['1: leadership-lost']);
   });
 
-  it('is no obstacle to standing if it is but silence', () => {
+  it('still allows a campaign if peers are only unreachable', () => {
     const one = new OneAgent(0).lead().step({ type: 'obstacle', obstacle: CUT_OFF });
     expect(one.lead().state.proposer.reign).to.not.equal(undefined);
     expect(one.client(1, hello()).told()[0]).to.match(/^connected/);
   });
 
-  it('keeps an agent from standing that may not take part, until it is gone', () => {
+  it('prevents an excluded agent from campaigning until the condition clears', () => {
     const one = new OneAgent(0).stand().step({ type: 'obstacle', obstacle: REPLACED });
     expect(one.state.proposer.candidate).to.equal(undefined);
     expect(one.stand().state.proposer.candidate).to.equal(undefined);
@@ -38,13 +38,13 @@ describe('core, an obstacle', () => {
     expect(one.timer('election').state.proposer.candidate).to.not.equal(undefined);
   });
 
-  it('makes an agent that may not take part forget who leads', () => {
+  it('makes an excluded agent drop its leader', () => {
     const one = new OneAgent(0).message(2, heartbeat(2, 2)).step({ type: 'obstacle', obstacle: REPLACED });
     expect(one.of('follow')).to.deep.equal([{ type: 'follow', leader: undefined }]);
     expect(one.client(1, hello()).told()).to.deep.equal(['0: no-leader']);
   });
 
-  it('does not send clients away from a leader that is heard', () => {
+  it('still redirects clients to a leader whose Heartbeats arrive', () => {
     const one = new OneAgent(0).step({ type: 'obstacle', obstacle: CUT_OFF }).message(2, heartbeat(2, 2));
     expect(one.client(1, hello()).told()).to.deep.equal(['redirected to 7003']);
   });

@@ -34,8 +34,8 @@ function proposals(one: OneAgent, to = 1): [number, Value][] {
 }
 
 describe('core, proposer (spec.md, "Elections and leadership")', () => {
-  describe('a try', () => {
-    it('spends its round durably before any Prepare leaves (trace 5)', () => {
+  describe('a campaign', () => {
+    it('persists its round before it sends any Prepare (trace 5)', () => {
       const one = new OneAgent(0);
       one.fast_disk = false;
       one.stand();
@@ -47,7 +47,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(one.sent(MessageType.Prepare)[0]).to.include({ entry: 0, round: 0 });
     });
 
-    it('takes the lowest own round above all that was seen', () => {
+    it('uses its lowest round above every round that it has seen', () => {
       const one = new OneAgent(1)
         .message(0, nack(0, 0))
         .message(2, prepare(0, 8))
@@ -56,20 +56,23 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(one.state.proposer.candidate?.round).to.equal(10);
     });
 
-    it('has its own acceptor promise last, and counts that once durable', () => {
+    it('records its own promise last, and counts it only when it is durable', () => {
       const one = new OneAgent(0, 5).stand();
       one.message(1, promise(0, 0));
-      expect(one.state.acceptor.promised.round, 'not yet').to.equal(-1);
+      expect(one.state.acceptor.promised.round, 'before a quorum is within reach').to.equal(-1);
       one.fast_disk = false;
       one.message(2, promise(0, 0));
       expect(one.records.at(-1)).to.include({ verdict: 'promised', round: 0, owner: 0 });
       one.message(3, promise(0, 0)).message(4, promise(0, 0));
-      expect(one.state.proposer.reign, 'all others promised, but the own is not durable').to.equal(undefined);
+      expect(
+        one.state.proposer.reign,
+        'all peers have promised, but its own promise is not durable',
+      ).to.equal(undefined);
       one.durable();
       expect(one.of('reign')).to.deep.equal([{ type: 'reign', round: 0 }]);
     });
 
-    it('counts distinct agents at its own round only (trace 5, faults 46)', () => {
+    it('counts each agent once, and only Promises for its own round (trace 5, faults 46)', () => {
       const one = new OneAgent(0, 5).stand();
       for (let i = 0; i < 4; i++) one.message(1, promise(0, 0));
       one.message(2, promise(0, 5)).message(3, promise(0, 10));
@@ -77,7 +80,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(one.state.acceptor.promised.round).to.equal(-1);
     });
 
-    it('waits for every entry of a report, holes too, and asks for the first one missing', () => {
+    it('waits for a Promise for every entry including holes, and requests the first missing one again', () => {
       const one = new OneAgent(0).stand();
       one.message(1, promise(0, 0, { length: 3 })).message(1, promise(2, 0, { length: 3 }));
       expect(one.state.proposer.reign).to.equal(undefined);
@@ -91,50 +94,50 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(one.state.proposer.reign?.round).to.equal(0);
     });
 
-    it('does not trust a length below what is reported (trace: `length` absent)', () => {
+    it('treats a report as incomplete if its length is below a reported entry (`length` absent)', () => {
       const one = new OneAgent(0).stand();
       one.message(1, promise(4, 0, { roundvalue: accepted_at(0, x), length: 0 }));
       expect(one.state.proposer.reign).to.equal(undefined);
     });
 
-    it('asks nothing below the highest commit index reported', () => {
+    it('needs no Promises and proposes nothing below the highest reported commit index', () => {
       const one = new OneAgent(0).stand();
       one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 10, committed: 10 }));
       expect(one.state.proposer.reign).to.include({ gap: 10, next: 10 });
       expect(proposals(one)).to.be.empty;
     });
 
-    it('fails on a Nack with a higher promise, waits longer each time, and next goes above it', () => {
+    it('fails on a Nack with a higher promise, backs off, and retries in a higher round', () => {
       const one = new OneAgent(0).stand().message(1, nack(0, 7));
       expect(one.state.proposer.candidate).to.equal(undefined);
       expect(one.of('set-timer')).to.deep.equal([
         { type: 'set-timer', timer: 'election', min_ms: 1, max_ms: 400 },
       ]);
-      expect(one.of('send'), 'no Prepare at once (trace 9)').to.be.empty;
+      expect(one.of('send'), 'no immediate Prepare (trace 9)').to.be.empty;
       one.timer('election');
       expect(one.state.proposer.candidate?.round).to.equal(9);
       one.message(2, nack(9, 11));
       expect(one.of('set-timer')[0]).to.include({ max_ms: 800 });
     });
 
-    it('heeds no Nack for another round, and none without a promise (faults 47)', () => {
+    it('ignores a Nack for another round or without a higher promise (faults 47)', () => {
       const one = new OneAgent(0).stand().message(1, nack(3, 7));
       expect(one.notes).to.deep.equal(['stale-nack']);
       one.message(1, nack(0, 0));
       expect(one.state.proposer.candidate?.round).to.equal(0);
     });
 
-    it('ends undoubled when too many refuse on account of a live leader', () => {
+    it('fails without increasing the back-off when a majority has a live leader', () => {
       const one = new OneAgent(0).stand();
       const leader = addresses(3)[2];
       one.message(1, nack(0, 0, leader)).message(1, nack(0, 0, leader));
-      expect(one.state.proposer.candidate, 'one agent, however often').to.not.equal(undefined);
+      expect(one.state.proposer.candidate, 'two Nacks from one agent count once').to.not.equal(undefined);
       one.message(2, nack(0, 0, leader));
       expect(one.state.proposer.candidate).to.equal(undefined);
       expect(one.of('set-timer')[0]).to.include({ timer: 'election', max_ms: 200 });
     });
 
-    it('goes on while reports arrive, and ends when none does', () => {
+    it('continues while new Promises arrive, and times out when none does', () => {
       const one = new OneAgent(0).stand().message(1, promise(0, 0, { length: 9 }));
       expect(one.timer('try').of('set-timer')).to.deep.include({
         type: 'set-timer',
@@ -144,10 +147,10 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       });
       one.message(1, promise(0, 0, { length: 9 }));
       one.timer('try');
-      expect(one.state.proposer.candidate, 'a duplicate is no news').to.equal(undefined);
+      expect(one.state.proposer.candidate, 'a duplicate is not progress').to.equal(undefined);
     });
 
-    it('ends at a sign of life of a leader', () => {
+    it('ends on a Heartbeat or AcceptRequest from a leader', () => {
       for (const message of [heartbeat(2, 2), acceptRequest(0, 2, x)]) {
         const one = new OneAgent(0).stand().message(2, message);
         expect(one.state.proposer.candidate).to.equal(undefined);
@@ -155,7 +158,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       }
     });
 
-    it('needs nobody else in a cluster of one', () => {
+    it('succeeds without any message in a single-node cluster', () => {
       const one = new OneAgent(0, 1).step({ type: 'start' });
       expect(one.of('set-timer')).to.deep.equal([
         { type: 'set-timer', timer: 'election', min_ms: 0, max_ms: 0 },
@@ -174,8 +177,8 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
   });
 
-  describe('a reign begins', () => {
-    it('by proposing, at its own round, what was reported at the highest round (trace 4)', () => {
+  describe('at the start of a term', () => {
+    it('proposes in its own round the value that was accepted in the highest round (trace 4)', () => {
       const one = new OneAgent(4, 5).stand();
       const r = one.state.proposer.candidate!.round;
       one.message(0, promise(0, r, { roundvalue: accepted_at(0, x), length: 1 }));
@@ -188,7 +191,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(two.sent(MessageType.AcceptRequest)[0]).to.include({ round: 4, value: 'y' });
     });
 
-    it('by what its own acceptor holds, taken at the moment of its own promise', () => {
+    it('proposes the values that its own acceptor holds when it promises', () => {
       const one = new OneAgent(0)
         .message(2, acceptRequest(0, 2, z))
         .timer('leader')
@@ -197,7 +200,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(proposals(one)).to.deep.equal([[0, 'z']]);
     });
 
-    it('by filling holes with no-ops (faults 51)', () => {
+    it('fills holes with no-ops (faults 51)', () => {
       const one = new OneAgent(0).stand();
       one.message(1, promise(0, 0, { length: 3 })).message(1, promise(1, 0, { length: 3 }));
       one.message(1, promise(2, 0, { roundvalue: accepted_at(0, x), length: 3 }));
@@ -209,7 +212,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(one.sent(MessageType.AcceptRequest)[0]!.request).to.deep.equal({ id: 0, no: 0, noset: true });
     });
 
-    it('by using what incomplete reports brought as well', () => {
+    it('also uses values from incomplete reports', () => {
       const one = new OneAgent(0, 5).stand();
       one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 2 })); // entry 1 is missing
       one.message(2, promise(0, 0)).message(3, promise(0, 0));
@@ -219,7 +222,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       ]);
     });
 
-    it('with a heartbeat, and new values only after all that was inherited', () => {
+    it('sends a Heartbeat, and proposes new values after all inherited ones', () => {
       const one = new OneAgent(0).client(1, hello()).client(1, ask(1, 'new')).stand();
       one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 1 }));
       expect(one.sent(MessageType.Heartbeat)).to.have.length(2);
@@ -229,7 +232,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       ]);
     });
 
-    it('within the bound of entries in flight', () => {
+    it('applies the in-flight limit to inherited entries', () => {
       const one = new OneAgent(0).stand();
       const length = MAX_ENTRIES_IN_FLIGHT + 2;
       for (let e = 0; e < length; e++) one.message(1, promise(e, 0, { length }));
@@ -242,8 +245,8 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
   });
 
-  describe('counting', () => {
-    it('needs a majority of distinct agents, the own vote once durable', () => {
+  describe('counting votes', () => {
+    it('requires a majority of distinct agents, and counts its own vote only when it is durable', () => {
       const one = new OneAgent(0, 5).stand().message(1, promise(0, 0)).message(2, promise(0, 0));
       one.client(1, hello());
       one.fast_disk = false;
@@ -251,13 +254,13 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       const own = decree('x', 1, 1);
       for (let i = 0; i < 3; i++) one.message(1, accepted(0, 0, own));
       one.message(2, accepted(0, 0, own));
-      expect(one.committed, 'two others, and the own vote not durable (faults 45)').to.equal(0);
+      expect(one.committed, 'two peers have voted, and its own vote is not durable (faults 45)').to.equal(0);
       one.durable();
       expect(one.committed).to.equal(1);
       expect(one.told()).to.deep.equal(['1: x at 0']);
     });
 
-    it('can do without the own vote', () => {
+    it('commits without its own vote if the peers form a majority', () => {
       const one = new OneAgent(0).lead().client(1, hello());
       one.fast_disk = false;
       one.client(1, ask(1, 'x')).message(1, accepted(0, 0, decree('x', 1, 1)));
@@ -266,7 +269,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(one.committed).to.equal(1);
     });
 
-    it('takes no Accepted for another round, value or entry (faults 45)', () => {
+    it('ignores an Accepted for another round, value or entry (faults 45)', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       expect(one.message(1, accepted(0, 3, decree('x', 1, 1))).notes).to.deep.equal(['stale-accepted']);
       expect(one.message(1, accepted(0, 0, decree('other', 1, 1))).notes).to.deep.equal([
@@ -277,7 +280,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(one.committed).to.equal(0);
     });
 
-    it('commits in order: what is chosen beyond a hole waits', () => {
+    it('commits in order, so an entry chosen beyond a hole waits', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'a')).client(1, ask(2, 'b'));
       one.message(1, accepted(1, 0, decree('b', 1, 2)));
       expect([one.committed, ...one.told()]).to.deep.equal([0]);
@@ -286,7 +289,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(one.of('committed')).to.deep.equal([{ type: 'committed', committed: 2 }]);
     });
 
-    it('sends AcceptRequests at once, before the own acceptance is durable', () => {
+    it('sends AcceptRequests before its own record is durable', () => {
       const one = new OneAgent(0).lead().client(1, hello());
       one.fast_disk = false;
       one.client(1, ask(1, 'x'));
@@ -295,13 +298,13 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
   });
 
   describe('retransmission', () => {
-    it('sends what is not chosen again after a tick, alone, to those who have not voted', () => {
+    it('resends an unchosen entry after a full tick, unbatched, to the peers that have not voted', () => {
       const one = new OneAgent(0, 5).stand().message(1, promise(0, 0)).message(2, promise(0, 0));
       one
         .client(1, hello())
         .client(1, ask(1, 'x'))
         .message(1, accepted(0, 0, decree('x', 1, 1)));
-      expect(one.timer('accept').of('send'), 'it may have been sent a moment ago').to.be.empty;
+      expect(one.timer('accept').of('send'), 'the first tick may directly follow the proposal').to.be.empty;
       one.timer('accept');
       expect(one.of('send').map(({ to, alone }) => [to, alone])).to.deep.equal([
         [2, true],
@@ -310,7 +313,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       ]);
     });
 
-    it('is bounded, the oldest first', () => {
+    it('resends a limited number of entries, oldest first', () => {
       const one = new OneAgent(0).lead();
       for (let n = 1; n <= 40; n++) one.client(n, hello()).client(n, ask(1, `v${n}`));
       one.timer('accept').timer('accept');
@@ -320,7 +323,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
   });
 
-  describe('a reign ends', () => {
+  describe('at the end of a term', () => {
     function leader(): OneAgent {
       return new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
     }
@@ -332,13 +335,13 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(cleared).to.include.members(['heartbeat', 'accept', 'progress']);
     }
 
-    it('by a Nack of its round with a higher promise, and prepares above it at once', () => {
+    it('steps down on a Nack with a higher promise and immediately campaigns in a higher round', () => {
       const one = leader().message(1, nack(0, 5));
       expectOver(one);
       expect(one.sent(MessageType.Prepare)[0]).to.include({ round: 6 });
     });
 
-    it('by such a Nack that names another leader, and waits for that one', () => {
+    it('steps down and waits if the Nack names another leader', () => {
       const one = leader().message(1, nack(0, 5, addresses(3)[2]));
       expectOver(one);
       expect(one.sent(MessageType.Prepare)).to.be.empty;
@@ -350,15 +353,15 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       });
     });
 
-    it('by a Heartbeat above its round', () => {
+    it('steps down on a Heartbeat with a higher round', () => {
       expectOver(leader().message(2, heartbeat(2, 2)));
     });
 
-    it('by an AcceptRequest above its round', () => {
+    it('steps down on an AcceptRequest with a higher round', () => {
       expectOver(leader().message(2, acceptRequest(0, 2, y)));
     });
 
-    it('by learning another decree where it proposed, before any further notice leaves (trace 12)', () => {
+    it('steps down without sending its commit index when it learns a decree that differs from its proposal (trace 12)', () => {
       const one = leader();
       one.message(2, promise(9, 9, { committed: 1 })).timer('catch-up');
       expect(one.of('fetch')).to.have.length(1);
@@ -369,21 +372,21 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(one.timer('heartbeat').of('send')).to.be.empty;
     });
 
-    it('not by a Nack without a higher promise, a Prepare above, or anything below its round', () => {
+    it('remains leader on a Nack without a higher promise, on a higher Prepare and on lower rounds', () => {
       const one = new OneAgent(1).lead();
       one
         .message(2, nack(1, 1, addresses(3)[0]))
         .message(2, nack(1, 0))
         .message(0, nack(0, 9));
       one.message(2, prepare(0, 5));
-      expect(one.sent(MessageType.Nack)[0], 'a reigning leader is a live leader').to.include({
+      expect(one.sent(MessageType.Nack)[0], 'the leader names itself as the live leader').to.include({
         leaderport: '7002',
       });
       one.message(0, heartbeat(0, 0)).message(0, acceptRequest(0, 0, x));
       expect(one.state.proposer.reign?.round).to.equal(1);
     });
 
-    it('and its round is never used again', () => {
+    it('never reuses the round, and ignores late votes for it', () => {
       const one = leader()
         .message(1, nack(0, 0))
         .message(2, heartbeat(2, 2))
@@ -391,10 +394,10 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
         .timer('election');
       expect(one.state.proposer.candidate?.round).to.equal(3);
       one.message(1, accepted(0, 0, decree('x', 1, 1)));
-      expect(one.committed, 'late votes of a reign that is over').to.equal(0);
+      expect(one.committed, 'a late vote for the ended term').to.equal(0);
     });
 
-    it('and entries it had in flight keep one value each while it lasts', () => {
+    it('proposes only one value per entry until the term ends', () => {
       const one = leader().client(2, hello()).client(2, ask(1, 'second'));
       one.timer('accept').timer('accept');
       expect(proposals(one)).to.deep.equal([
@@ -404,7 +407,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
   });
 
-  it('passes over inherited and new entries that it knows chosen', () => {
+  it('proposes nothing for entries that it knows to be chosen', () => {
     const one = new OneAgent(0).stand();
     one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 2 }));
     one.state.learner.chosen.set(entry(1), y);

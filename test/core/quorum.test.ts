@@ -19,7 +19,7 @@ const voters = (...agents: number[]): Voters =>
   agents.reduce<Voters>((sum, agent) => withVoter(sum, agentIndex(agent)), NO_VOTES);
 
 describe('core, quorums (spec.md, "Roles")', () => {
-  it('are half of the agents, plus one', () => {
+  it('requires half of the agents, rounded down, plus one', () => {
     const sizes = [1, 2, 3, 4, 5, 6, 7, 30, 31].map((n) => [n, quorumSize(n)]);
     expect(sizes).to.deep.equal([
       [1, 1],
@@ -34,7 +34,7 @@ describe('core, quorums (spec.md, "Roles")', () => {
     ]);
   });
 
-  //    agents, in favour, against, outcome, whether the own vote would do beside those in favour
+  // Agents, votes for, votes against, outcome, and whether one more vote would complete a quorum.
   const table: [number, number[], number[], Outcome, boolean][] = [
     [1, [], [], 'open', true],
     [1, [0], [], 'won', true],
@@ -60,13 +60,13 @@ describe('core, quorums (spec.md, "Roles")', () => {
     [31, [...Array(15).keys(), 30], [], 'won', true],
   ];
   for (const [agents, inFavour, against, expected, others] of table) {
-    it(`of ${agents}: for {${inFavour.join()}}, against {${against.join()}} is ${expected}`, () => {
+    it(`with ${agents} agents, votes for {${inFavour.join()}} and against {${against.join()}} give ${expected}`, () => {
       expect(outcome(agents, voters(...inFavour), voters(...against))).to.equal(expected);
       expect(othersSuffice(agents, voters(...inFavour))).to.equal(others);
     });
   }
 
-  it('count each voter once, up to the greatest number of agents', () => {
+  it('counts each voter once, up to the maximum number of agents', () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: MAX_AGENTS - 1 })), (agents) => {
         const all = voters(...agents);
@@ -77,7 +77,7 @@ describe('core, quorums (spec.md, "Roles")', () => {
     );
   });
 
-  it('of the same agents always meet', () => {
+  it('makes any two quorums intersect, for every cluster size', () => {
     for (let n = 1; n <= MAX_AGENTS; n++) expect(2 * quorumSize(n)).to.be.above(n);
   });
 });

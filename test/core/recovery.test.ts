@@ -19,18 +19,18 @@ const promised = (r: number, owner: number): JournalRecord => ({
   owner: agentIndex(owner),
   entry: entry(0),
 });
-const accepted = (e: number, r: number, owner: number, what = x): JournalRecord => ({
+const accepted = (e: number, r: number, owner: number, value = x): JournalRecord => ({
   verdict: 'accepted',
   entry: entry(e),
   round: round(r),
   owner: agentIndex(owner),
-  decree: what,
+  decree: value,
 });
-const learnt = (e: number, what = x): JournalRecord => ({
+const learnt = (e: number, value = x): JournalRecord => ({
   verdict: 'learnt',
   entry: entry(e),
   peer: agentIndex(2),
-  decree: what,
+  decree: value,
 });
 const committed = (e: number): JournalRecord => ({ verdict: 'committed', committed: entry(e) });
 
@@ -41,22 +41,24 @@ function recovered(...records: JournalRecord[]) {
 }
 
 describe('core, recovery (spec.md, "Recovery")', () => {
-  it('folds rounds, promises and acceptances', () => {
+  it('restores the used round, the promise and the accepted values', () => {
     const agent = recovered(used(0), promised(4, 1), accepted(2, 5, 2), used(6));
     expect(agent.proposer.used).to.equal(6);
     expect(agent.acceptor.promised).to.deep.equal({ round: 5, owner: 2 });
     expect(agent.acceptor.length).to.equal(3);
     expect(agent.acceptor.accepted.get(entry(2))).to.deep.include({ round: 5, decree: x });
     expect(agent.seen).to.equal(6);
-    expect(agent.proposer.reign ?? agent.proposer.candidate, 'no reign is resumed').to.equal(undefined);
+    expect(agent.proposer.reign ?? agent.proposer.candidate, 'no term or campaign is resumed').to.equal(
+      undefined,
+    );
   });
 
-  it('keeps the last acceptance of an entry', () => {
+  it('keeps the last accepted value of an entry', () => {
     const agent = recovered(accepted(0, 1, 1, x), accepted(0, 5, 2, y));
     expect(agent.acceptor.accepted.get(entry(0))).to.deep.include({ round: 5, decree: y });
   });
 
-  it('takes committed entries from what was learnt, else from what was accepted', () => {
+  it('restores a committed entry from its learned record, or else from its accepted record', () => {
     const agent = recovered(accepted(0, 1, 1, x), accepted(1, 1, 1, x), learnt(1, y), committed(2));
     expect(agent.learner.chosen.get(entry(0))).to.deep.equal(x);
     expect(agent.learner.chosen.get(entry(1))).to.deep.equal(y);
@@ -65,13 +67,13 @@ describe('core, recovery (spec.md, "Recovery")', () => {
     expect(agent.learner.sessions.sessions.size).to.equal(2);
   });
 
-  it('takes nothing for chosen that is only accepted', () => {
+  it('does not treat an accepted entry as chosen', () => {
     const agent = recovered(accepted(0, 1, 1), accepted(1, 1, 1));
     expect(agent.learner.committed).to.equal(0);
     expect(agent.learner.chosen.size).to.equal(0);
   });
 
-  it('refuses records that contradict each other', () => {
+  it('rejects contradictory records', () => {
     const wrong: [string, JournalRecord[]][] = [
       ['a round is spent once', [used(3), used(3)]],
       ['a promise only rises', [promised(3, 0), promised(3, 1)]],
@@ -87,12 +89,12 @@ describe('core, recovery (spec.md, "Recovery")', () => {
     }
   });
 
-  it('comes to what the agent was, as far as that was durable, and twice to the same', () => {
+  it('restores exactly the durable state, with the same result on every replay', () => {
     fc.assert(
       fc.property(fc.nat(), (seed) => {
-        const bag = new Bag(new SeededRandom(seed), 3, USUAL);
-        bag.run(600);
-        for (const node of bag.nodes) {
+        const network = new Bag(new SeededRandom(seed), 3, USUAL);
+        network.run(600);
+        for (const node of network.nodes) {
           if (node.pending > 0) node.flush();
           if (node.pending > 0) node.flush();
           const { acceptor, learner, proposer } = node.state;

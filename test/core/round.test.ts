@@ -17,7 +17,7 @@ import {
 const promised = (r: number, owner: number): Promised => ({ round: round(r), owner: agentIndex(owner) });
 
 describe('core, rounds (spec.md, "Rounds")', () => {
-  it('stand to a promise in one of four ways', () => {
+  it('classifies a round relative to a promise as above, held, taken or below', () => {
     const to_one = promised(5, 1);
     expect(compareToPromise(to_one, round(6), agentIndex(2))).to.equal('above');
     expect(compareToPromise(to_one, round(6), agentIndex(1))).to.equal('above');
@@ -27,11 +27,11 @@ describe('core, rounds (spec.md, "Rounds")', () => {
     expect(compareToPromise(to_one, round(4), agentIndex(2))).to.equal('below');
   });
 
-  it('are all above nothing', () => {
+  it('ranks every round above the initial promise', () => {
     expect(compareToPromise(NOTHING_PROMISED, round(0), agentIndex(2))).to.equal('above');
   });
 
-  it('outrank only lower ones', () => {
+  it('orders rounds strictly by number', () => {
     expect(outranks(round(2), round(1))).to.equal(true);
     expect(outranks(round(1), round(1))).to.equal(false);
     expect(outranks(round(0), round(1))).to.equal(false);
@@ -40,7 +40,7 @@ describe('core, rounds (spec.md, "Rounds")', () => {
     expect(justBelow(round(7))).to.equal(6);
   });
 
-  it('of one agent are those with its index as remainder, always above what was seen', () => {
+  it('assigns an agent the next higher round that is congruent to its index', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 31 }),
@@ -51,17 +51,17 @@ describe('core, rounds (spec.md, "Rounds")', () => {
           const next = nextOwnRound(self, n, round(seen));
           expect(next % n).to.equal(self);
           expect(next).to.be.above(seen);
-          expect(next - seen, 'the lowest of them').to.be.at.most(n);
+          expect(next - seen, 'the lowest such round').to.be.at.most(n);
         },
       ),
     );
   });
 
-  it('begin with an agent’s own index', () => {
+  it("uses an agent's index as its first round", () => {
     expect([0, 1, 2].map((i) => nextOwnRound(agentIndex(i), 3, round(-1)))).to.deep.equal([0, 1, 2]);
   });
 
-  it('are plausible in bounds only (faults 48)', () => {
+  it('rejects a round that is too far above the promise or reaches the maximum (faults 48)', () => {
     expect(isPlausible(round(MAX_ROUND_JUMP - 1), NOTHING_PROMISED)).to.equal(true);
     expect(isPlausible(round(MAX_ROUND_JUMP), NOTHING_PROMISED)).to.equal(false);
     expect(isPlausible(round(MAX_ROUND - 1), promised(MAX_ROUND - 2, 0))).to.equal(true);

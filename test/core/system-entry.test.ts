@@ -6,13 +6,13 @@ import { decreeOfSystemEntry, systemEntryOf, type SystemEntry } from '../../src/
 
 const TIME_MS = 1797935467120;
 
-/** What a decree without a session and a number says that holds this text. */
-function said(value: string): SystemEntry | undefined {
+/** Parses `value` as the system entry of a decree without a session or request number. */
+function parse(value: string): SystemEntry | undefined {
   return systemEntryOf({ ...NO_REQUEST, value });
 }
 
-describe('core, own entries', () => {
-  it('are written as the specification has them, and read back', () => {
+describe('core, system entries', () => {
+  it('encodes entries in the specified format and decodes them unchanged', () => {
     const entries: SystemEntry[] = [
       { time_ms: TIME_MS },
       { time_ms: TIME_MS, of: '2.3af4868b88fae430' },
@@ -30,7 +30,7 @@ describe('core, own entries', () => {
     ]);
   });
 
-  it("aren't what a client has said, nor a no-op, nor anything else about the cluster", () => {
+  it('does not parse a client request or a no-op as a system entry', () => {
     const own = decreeOfSystemEntry({ time_ms: TIME_MS });
     expect(systemEntryOf({ ...own, id: clientId(65_537), no: requestNumber(1) })).to.equal(undefined);
     expect(systemEntryOf({ ...own, id: clientId(65_537) })).to.equal(undefined);
@@ -39,7 +39,7 @@ describe('core, own entries', () => {
     expect(systemEntryOf(NO_OP)).to.equal(undefined);
   });
 
-  it('say nothing in any other form', () => {
+  it('rejects malformed entries and ignores unknown fields', () => {
     for (const text of [
       '',
       'null',
@@ -51,9 +51,9 @@ describe('core, own entries', () => {
       '{"time_ms":-1}',
       '{"time_ms":1.5}',
     ])
-      expect(said(text), text).to.equal(undefined);
+      expect(parse(text), text).to.equal(undefined);
     for (const rest of ['"of":3', '"outcome":"perhaps"', '"answer":null', '"begins":-1', '"outcome":null'])
-      expect(said(`{"time_ms":1,${rest}}`), rest).to.equal(undefined);
-    expect(said('{"time_ms":1,"colour":"blue"}')).to.deep.equal({ time_ms: 1 });
+      expect(parse(`{"time_ms":1,${rest}}`), rest).to.equal(undefined);
+    expect(parse('{"time_ms":1,"colour":"blue"}')).to.deep.equal({ time_ms: 1 });
   });
 });

@@ -15,20 +15,20 @@ import { OneAgent } from '../support/one-agent.js';
 
 const at = (time_ms: number): Decree => decreeOfSystemEntry({ time_ms });
 
-/** The values that were proposed last, once each. */
+/** Returns the distinct proposals of the latest step. */
 function proposed(one: OneAgent): string[] {
   const values = one.sent(MessageType.AcceptRequest).map(({ entry: e, value }) => `${e} ${textOf(value)}`);
   return [...new Set(values)];
 }
 
-/** Has the leader log it. */
-function log(one: OneAgent, said: Decree): void {
+/** Submits the decree to the leader and commits it. */
+function log(one: OneAgent, systemDecree: Decree): void {
   const { next, round: r } = one.state.proposer.reign!;
-  one.step({ type: 'say', decree: said }).message(1, accepted(next, r, said));
+  one.step({ type: 'say', decree: systemDecree }).message(1, accepted(next, r, systemDecree));
 }
 
 describe('core, time', () => {
-  it('is logged by the leader ahead of the requests that come after it, and passed over', () => {
+  it('logs a time entry before later requests and does not execute it as a request', () => {
     const one = new OneAgent().lead().client(1, hello());
     one.step({
       type: 'several',
@@ -45,23 +45,23 @@ describe('core, time', () => {
     expect(one.state.learner.time).to.deep.equal({ began_ms: 1000, now_ms: 1000 });
   });
 
-  it('never goes back, whatever is logged', () => {
+  it('never moves the time backwards', () => {
     const one = new OneAgent().lead();
     for (const time_ms of [1000, 3000, 2000]) log(one, at(time_ms));
     expect(one.state.learner).to.deep.include({ committed: 3, time: { began_ms: 1000, now_ms: 3000 } });
   });
 
-  it('says with its first entry for which ones nobody is called', () => {
+  it('takes `calls_from` from the first time entry only', () => {
     const one = new OneAgent().lead();
     log(one, decreeOfSystemEntry({ time_ms: 1000, calls_from: 7 }));
     log(one, decreeOfSystemEntry({ time_ms: 2000, calls_from: 9 }));
     expect(one.state.learner.time).to.deep.equal({ began_ms: 1000, now_ms: 2000, calls_from: 7 });
   });
 
-  it('waits for the reign, and is dropped where another node leads', () => {
+  it('queues system entries until it becomes leader, and drops them on a follower', () => {
     const one = new OneAgent();
     const alarm = decreeOfSystemEntry({ time_ms: 800, of: '0.3af4868b88fae430' });
-    for (const said of [alarm, at(900), at(1000)]) one.step({ type: 'say', decree: said });
+    for (const systemDecree of [alarm, at(900), at(1000)]) one.step({ type: 'say', decree: systemDecree });
     expect(proposed(one)).to.be.empty;
     one.lead();
     expect(proposed(one)).to.deep.equal([`0 ${textOf(alarm.value)}`, '1 {"time_ms":1000}']);
@@ -69,7 +69,7 @@ describe('core, time', () => {
     expect(other.state.clients.said).to.be.empty;
   });
 
-  it('waits for a place while too much is in flight, and no request overtakes it', () => {
+  it('queues a time entry at the in-flight limit, ahead of later requests', () => {
     const one = new OneAgent().lead().client(1, hello());
     for (let i = 0; i < MAX_ENTRIES_IN_FLIGHT; i++) one.step({ type: 'say', decree: at(i) });
     one.step({ type: 'say', decree: at(5000) }).client(1, ask(1, 'x'));
@@ -79,12 +79,12 @@ describe('core, time', () => {
     expect(proposed(one)).to.deep.equal([`${MAX_ENTRIES_IN_FLIGHT} {"time_ms":5000}`]);
     one.message(1, accepted(1, r, at(1)));
     expect(proposed(one)).to.deep.equal([`${MAX_ENTRIES_IN_FLIGHT + 1} x`]);
-    // Nothing of it outlives the reign.
+    // The queue is cleared when the term ends.
     one.step({ type: 'say', decree: at(6000) }).message(2, heartbeat(2, 50));
     expect(one.state.clients.said).to.be.empty;
   });
 
-  it('stands in snapshots, and goes on behind them', () => {
+  it('stores the time in a snapshot and restores it', () => {
     const one = new OneAgent().lead();
     const cluster = { cluster: '00', format: 3 };
     const before = snapshotOf(one.state, cluster, []);
@@ -95,13 +95,13 @@ describe('core, time', () => {
     const snapshot = snapshotOf(one.state, cluster, []);
     expect(snapshot.time_ms).to.equal(2000);
     expect(formatAfterSnapshot(snapshot)).to.equal(VERSIONS_FORMAT);
-    const facts = { used: round(0), promised: NOTHING_PROMISED, fence: 0, length: 0, committed: entry(0) };
+    const summary = { used: round(0), promised: NOTHING_PROMISED, fence: 0, length: 0, committed: entry(0) };
     const next = newAgent(config(0));
-    restore(next, facts, snapshot);
+    restore(next, summary, snapshot);
     expect(next.learner.time).to.deep.equal({ began_ms: 2000, now_ms: 2000 });
   });
 
-  it('is what older releases may not open', () => {
+  it('requires a format that older releases reject', () => {
     expect(formatFor(at(1000))).to.equal(VERSIONS_FORMAT);
     expect(formatFor(decree('{"time_ms":1000}', 65_537, 1))).to.equal(1);
   });

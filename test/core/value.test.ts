@@ -11,12 +11,12 @@ import {
   textOf,
 } from '../../src/core/types/value.js';
 
-/** Any text whose JSON is as usual: other values aren't taken as they come. */
+/** Strings whose JSON has no `\u` escape. Other strings never become raw values. */
 const texts = fc
   .oneof(fc.string(), fc.string({ unit: 'binary' }), fc.constantFrom('', 'a "quoted" one'))
   .filter((text) => !JSON.stringify(text).includes('\\u'));
 
-/** The value as it comes: in the midst of other bytes. */
+/** Returns a raw value that is surrounded by other bytes, as in a receive buffer. */
 
 function within(text: string): RawValue {
   const literal = Buffer.from(JSON.stringify(text));
@@ -29,8 +29,8 @@ function within(text: string): RawValue {
 
 const FORMS = [(text: string) => text, rawValue, within];
 
-describe('core, a value', () => {
-  it('says and costs the same, whether it is a text or raw', () => {
+describe('core, values', () => {
+  it('has the same text, cost and JSON as a string and as raw bytes', () => {
     fc.assert(
       fc.property(texts, (text) => {
         for (const form of FORMS) {
@@ -43,7 +43,7 @@ describe('core, a value', () => {
     );
   });
 
-  it('is the same as another one that says the same, in whatever form both are', () => {
+  it('compares values by content, regardless of representation', () => {
     fc.assert(
       fc.property(texts, texts, (text, other) => {
         for (const one of FORMS)
@@ -56,7 +56,7 @@ describe('core, a value', () => {
     );
   });
 
-  it('fits where its cost allows it, whatever its length is', () => {
+  it('checks the size limits by escaped cost, not by length', () => {
     for (const form of FORMS) {
       expect([fitsDatagram(form('x'.repeat(MAX_VALUE_COST))), fitsLog(form('x'))]).to.eql([true, true]);
       expect(fitsDatagram(form('x'.repeat(MAX_VALUE_COST + 1)))).to.equal(false);
@@ -64,7 +64,7 @@ describe('core, a value', () => {
     }
   });
 
-  it('is copied as its JSON text, long or short', () => {
+  it('copies the JSON text of a short or long raw value into a buffer', () => {
     for (const length of [1, 40, 60, 5_000]) {
       const target = Buffer.alloc(length + 4, '.');
       expect(within('x'.repeat(length)).copyInto(target, 1)).to.equal(length + 3);

@@ -9,7 +9,7 @@ import { Driver, MAX_EVENTS_PER_STEP } from '../../src/driver/driver.js';
 import { afterTimeout } from '../../src/cluster/common/platform.js';
 import { acceptRequest, agent, config, decree, heartbeat, prepare } from '../support/make.js';
 
-/** A driver on a disk that hangs: what is appended waits, and is as many bytes as the test says. */
+/** Returns a driver whose disk is stalled until `durable` is called. The test sets `waiting_bytes`. */
 function stalled(): {
   driver: Driver;
   state: ReturnType<typeof newAgent>;
@@ -29,7 +29,7 @@ function stalled(): {
   const sent: PeerMessage[] = [];
   const notes: string[] = [];
   const logged: string[] = [];
-  const nothing = (): void => undefined;
+  const noop = (): void => undefined;
   const driver = new Driver({
     state,
     journal: journal as unknown as Journal,
@@ -39,24 +39,24 @@ function stalled(): {
       soon: queueMicrotask,
       random: Math.random,
       send: (_to, message) => sent.push(message),
-      flush: nothing,
+      flush: noop,
       drain: (done) => done(),
-      askPort: () => nothing,
-      fetchLog: () => ({ cancel: nothing, pause: nothing, resume: nothing }),
+      askPort: () => noop,
+      fetchLog: () => ({ cancel: noop, pause: noop, resume: noop }),
     },
     callbacks: {
-      onReign: nothing,
-      onAbdicate: nothing,
-      onFollow: nothing,
-      onFinished: nothing,
-      onHandedOver: nothing,
-      onMembers: nothing,
-      onRemoved: nothing,
-      onCommitted: nothing,
-      onInstalled: nothing,
-      onOpenWay: nothing,
-      onRead: nothing,
-      onHandled: nothing,
+      onReign: noop,
+      onAbdicate: noop,
+      onFollow: noop,
+      onFinished: noop,
+      onHandedOver: noop,
+      onMembers: noop,
+      onRemoved: noop,
+      onCommitted: noop,
+      onInstalled: noop,
+      onOpenWay: noop,
+      onRead: noop,
+      onHandled: noop,
       onFatal: (error) => {
         throw error;
       },
@@ -78,7 +78,7 @@ function stalled(): {
   return { driver, state, journal, sent, notes, logged, durable };
 }
 
-/** The entries that a vote is for. */
+/** Returns the entries that a vote covers. */
 function entriesOf(message: PeerMessage): number[] {
   if (message.type !== MessageType.Accepted) return expect.fail('no vote');
   const { entry, preceding } = message;
@@ -86,7 +86,7 @@ function entriesOf(message: PeerMessage): number[] {
 }
 
 describe('driver (spec.md, "Durability")', () => {
-  it('takes nothing more that has to be written while a disk that hangs is far behind', () => {
+  it('drops messages that require a write while the journal backlog is over its limit', () => {
     const { driver, state, journal, sent, notes, durable } = stalled();
     driver.receive(agent(1), acceptRequest(0, 1, decree('a')));
     journal.waiting_bytes = 33 * 1024 * 1024;
@@ -98,7 +98,7 @@ describe('driver (spec.md, "Durability")', () => {
     expect(notes).to.eql(['disk-behind', 'disk-behind']);
 
     driver.receive(agent(1), heartbeat(1, 1, 1));
-    expect(state.learner.committed, 'what need not be written is handled').to.equal(1);
+    expect(state.learner.committed, 'a message that requires no write is handled').to.equal(1);
     expect(sent).to.eql([]);
 
     durable();
@@ -110,14 +110,14 @@ describe('driver (spec.md, "Durability")', () => {
     driver.stop();
   });
 
-  it('makes one step of the messages of a datagram, and keeps their order with what comes between', () => {
+  it('handles the messages of a datagram in one step, but before any later event', () => {
     const { driver, state, journal, sent, durable } = stalled();
     driver.together(() => {
       driver.receive(agent(1), acceptRequest(0, 1, decree('a')));
       driver.receive(agent(1), acceptRequest(1, 1, decree('b')));
-      expect(journal.appended, 'they wait for what else the datagram holds').to.equal(0);
+      expect(journal.appended, 'the messages wait for the end of the batch').to.equal(0);
       driver.dispatch({ type: 'timer', timer: 'leader' });
-      expect(journal.appended, 'but nothing overtakes them').to.equal(2);
+      expect(journal.appended, 'the timer event flushes the batch first').to.equal(2);
       driver.receive(agent(1), acceptRequest(2, 1, decree('c'), 2));
     });
     expect([...state.acceptor.accepted.keys()]).to.eql([0, 1, 2]);
@@ -127,7 +127,7 @@ describe('driver (spec.md, "Durability")', () => {
     driver.stop();
   });
 
-  it('makes several steps of more messages than a usual datagram holds, in order', () => {
+  it('splits an oversized batch into several steps, in order', () => {
     const { driver, journal, sent, durable } = stalled();
     const count = 2 * MAX_EVENTS_PER_STEP + 2;
     const appended: number[] = [];
@@ -144,7 +144,7 @@ describe('driver (spec.md, "Durability")', () => {
     driver.stop();
   });
 
-  it('says a few times only that a peer can’t be asked for its log', () => {
+  it('rate-limits the log messages about failed catch-up from a peer', () => {
     const { driver, state, logged } = stalled();
     for (let tries = 0; tries < 100; tries++) {
       state.catchup.source = agent(1);

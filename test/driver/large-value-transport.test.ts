@@ -9,92 +9,92 @@ import { OneAgent } from '../support/one-agent.js';
 
 const CONFIGURATION = { no: 1, cluster: 'c0ffee', format: 2 };
 
-/** A leader whose surroundings the test plays. */
+/** Returns a leader and its transport, with mocked peers and timer. */
 function setUp(agents = 3) {
   const one = new OneAgent(0, agents);
   if (agents === 1) one.timer('election');
   else one.lead();
-  const around = { refusal: undefined as string | undefined, reached: new Set<AgentIndex>() };
+  const peers = { refusal: undefined as string | undefined, reached: new Set<AgentIndex>() };
   const events: Event[] = [];
   let due: (() => void) | undefined;
-  const way = new LargeValueTransport({
+  const transport = new LargeValueTransport({
     state: one.state,
-    whyNotAll: () => around.refusal,
-    reaches: (peer) => around.reached.has(peer),
+    whyNotAll: () => peers.refusal,
+    reaches: (peer) => peers.reached.has(peer),
     drawConfiguration: () => CONFIGURATION,
     dispatch: (event) => {
       events.push(event);
       one.step(event);
     },
-    after: (_ms, look) => {
-      due = look;
+    after: (_ms, poll) => {
+      due = poll;
       return () => (due = undefined);
     },
   });
-  const look = (): void => {
+  const poll = (): void => {
     const next = due;
     due = undefined;
     next?.();
   };
-  return { one, around, events, way, look, isWaiting: () => due !== undefined };
+  return { one, peers, events, transport, poll, isWaiting: () => due !== undefined };
 }
 
-describe('driver, the way of large values (spec.md, "Large values")', () => {
-  it('is open when the log says that all know them, and a majority is connected', () => {
-    const { one, around, events, way, look, isWaiting } = setUp();
-    way.open();
+describe('driver, large value transport (spec.md, "Large values")', () => {
+  it('opens when the log records that all members support it and a majority is connected', () => {
+    const { one, peers, events, transport, poll, isWaiting } = setUp();
+    transport.open();
     expect(events).to.deep.equal([{ type: 'configure', configuration: CONFIGURATION }]);
-    around.reached.add(agent(2));
-    look();
+    peers.reached.add(agent(2));
+    poll();
     expect(
       events.filter(({ type }) => type === 'way'),
       'not chosen yet',
     ).to.be.empty;
     one.accept(0, textOf(decreeOfConfiguration(CONFIGURATION).value), 0, 1);
-    around.reached.clear();
-    look();
+    peers.reached.clear();
+    poll();
     expect(
       events.filter(({ type }) => type === 'way'),
-      'nobody is connected',
+      'no peer is connected',
     ).to.be.empty;
-    around.reached.add(agent(1));
-    look();
+    peers.reached.add(agent(1));
+    poll();
     expect(events.at(-1)).to.deep.equal({ type: 'way', refusal: undefined });
     expect(isWaiting()).to.equal(false);
   });
 
-  it('is refused at once while a member does not know them, and nothing is logged', () => {
-    const { one, around, events, way } = setUp();
-    around.refusal = 'one is too old';
-    way.open();
+  it('fails immediately and logs nothing while a member lacks support', () => {
+    const { one, peers, events, transport } = setUp();
+    peers.refusal = 'one is too old';
+    transport.open();
     expect(events).to.deep.equal([{ type: 'way', refusal: 'one is too old' }]);
     expect(one.state.proposer.reign!.in_flight.size).to.equal(0);
   });
 
-  it('stays open whoever is away, once the log says so', () => {
-    const { one, around, events, way } = setUp();
+  it('opens regardless of unreachable members once the log records support', () => {
+    const { one, peers, events, transport } = setUp();
     one.state.learner.configuration = CONFIGURATION;
-    around.refusal = 'one has not said anything yet';
-    around.reached.add(agent(2));
-    way.open();
+    peers.refusal = 'one has not said anything yet';
+    peers.reached.add(agent(2));
+    transport.open();
     expect(events).to.deep.equal([{ type: 'way', refusal: undefined }]);
   });
 
-  it('needs nobody else where there is nobody else', () => {
-    const { events, way, look } = setUp(1);
-    way.open();
-    look();
+  it('opens without peers in a single-node cluster', () => {
+    const { events, transport, poll } = setUp(1);
+    transport.open();
+    poll();
     expect(events.at(-1)).to.deep.equal({ type: 'way', refusal: undefined });
   });
 
-  it('is looked for no more when the reign is over, or the node stops', () => {
-    const { one, events, way, look, isWaiting } = setUp();
-    way.open();
-    way.stop();
+  it('stops polling when the term ends or the node stops', () => {
+    const { one, events, transport, poll, isWaiting } = setUp();
+    transport.open();
+    transport.stop();
     expect(isWaiting()).to.equal(false);
-    way.open();
+    transport.open();
     one.step({ type: 'app-failed', reason: 'test' });
-    look();
+    poll();
     expect(isWaiting()).to.equal(false);
     expect(events.filter(({ type }) => type === 'way')).to.be.empty;
   });

@@ -10,15 +10,15 @@ import { accepted, acceptRequest, decree } from '../support/make.js';
 
 const LEADER = { address: '127.0.0.1', port: '7001' };
 
-describe('driver, what an entry goes through, in the log', () => {
-  const asked = acceptRequest(7, 2, decree('x', 65_537, 3), 5);
+describe('driver, trace logging', () => {
+  const proposal = acceptRequest(7, 2, decree('x', 65_537, 3), 5);
   const [raw] =
     new RawReader(templateOf(MessageType.AcceptRequest, LEADER)).readAll(
-      Buffer.from(encodeMessage(asked, LEADER)),
+      Buffer.from(encodeMessage(proposal, LEADER)),
     ) ?? [];
 
-  it('is told by the numbers of each message, whether its value is raw or not', () => {
-    for (const message of [asked, raw!]) {
+  it('logs the entry, round and request of sent and received messages, with raw or decoded values', () => {
+    for (const message of [proposal, raw!]) {
       const { log, lines } = recordingLog();
       traceEvent(log, { type: 'message', from: agentIndex(0), message });
       const details = { from: 0, entry: 7, round: 2, committed: 5, id: 65_537, no: 3 };
@@ -31,9 +31,9 @@ describe('driver, what an entry goes through, in the log', () => {
     expect(lines.all[0]).to.deep.include({ code: 'send', text: 'sending Accepted', details });
   });
 
-  it('is told of records, and of connections', () => {
+  it('logs journal records and client requests', () => {
     const { log, lines } = recordingLog();
-    const { request, entry, round, value } = asked;
+    const { request, entry, round, value } = proposal;
     const record = {
       verdict: 'accepted',
       entry,

@@ -11,9 +11,9 @@ import type { InternalRead } from '../../src/driver/watch-poller.js';
 import { MAX_WATCHED_BYTES, MAX_WATCHES, Watches, type WatchPort } from '../../src/driver/watches.js';
 import { agent, config, request } from '../support/make.js';
 
-/** A client that watches, and what it has heard. */
+/** A watching client that records the messages that it receives. */
 class FakeClient implements WatchPort {
-  readonly heard: string[] = [];
+  readonly received: string[] = [];
   writable = true;
   drained: () => void = () => undefined;
   readonly id;
@@ -26,10 +26,11 @@ class FakeClient implements WatchPort {
     const no = 'request' in message ? message.request.no : 0;
     if (message.type === MessageType.ClientResponse) {
       expect(message).to.include({ read: true, watch: true });
-      this.heard.push(`${no}: ${textOf(message.value)} @${message.entry}`);
-    } else if (message.type === MessageType.Error) this.heard.push(`${no}: ${message.error.split(':')[0]}`);
-    else if (message.type === MessageType.ClientConn) this.heard.push(`members: ${message.members}`);
-    else if (message.type === MessageType.ClientRedirect) this.heard.push(`to port ${message.leaderport}`);
+      this.received.push(`${no}: ${textOf(message.value)} @${message.entry}`);
+    } else if (message.type === MessageType.Error)
+      this.received.push(`${no}: ${message.error.split(':')[0]}`);
+    else if (message.type === MessageType.ClientConn) this.received.push(`members: ${message.members}`);
+    else if (message.type === MessageType.ClientRedirect) this.received.push(`to port ${message.leaderport}`);
   }
 
   onDrain(listener: () => void): void {
@@ -37,16 +38,16 @@ class FakeClient implements WatchPort {
   }
 
   refuse(): void {
-    expect.fail('not said by the driver');
+    expect.fail('the driver never calls refuse');
   }
 
   close(): void {
-    this.heard.push('closed');
+    this.received.push('closed');
   }
 
-  /** What it has heard since the last look. */
-  get news(): string[] {
-    return this.heard.splice(0);
+  /** Returns and clears the messages received since the last call. */
+  get newMessages(): string[] {
+    return this.received.splice(0);
   }
 }
 
@@ -55,20 +56,20 @@ function watch(value: string, no = 1, seen = 0): ClientRequest {
   return { type, request: request(0, no), entry: entry(seen), value, read: true, watch: true };
 }
 
-/** A node that follows agent 1, and has an application whose answer is what the test says. */
+/** A follower of agent 1, with a mocked application and a manual clock. */
 class FakeNode {
   now_ms = 0;
   readonly state = newAgent(config(0));
   readonly notes: string[] = [];
-  /** How often the leader was asked, and what the application was asked. */
+  /** The number of read index requests, and the reads submitted to the application. */
   confirmed = 0;
-  asked: InternalRead[] = [];
+  submitted: InternalRead[] = [];
   ended: number[] = [];
   uses_time = false;
   /** While set, timers without a delay do not fire. */
   holds_turns = false;
   #timers: { at_ms: number; ms: number; done: () => void }[] = [];
-  #asker: ClientPort | undefined;
+  #requester: ClientPort | undefined;
   readonly watches = new Watches({
     state: this.state,
     max_connections: 40,
@@ -82,12 +83,12 @@ class FakeNode {
     driver: {
       dispatchClient: (port) => {
         this.confirmed++;
-        this.#asker = port;
+        this.#requester = port;
       },
       clientEnded: ({ id }) => this.ended.push(id),
       clientClosed: () => undefined,
     },
-    ask: (_index, reads) => this.asked.push(...reads),
+    ask: (_index, reads) => this.submitted.push(...reads),
     onNote: (code) => this.notes.push(code),
   });
 
@@ -111,20 +112,20 @@ class FakeNode {
     return this.watches.take(client, message as ClientRequest);
   }
 
-  /** The leader says on how much of the log answers must rest; or something else. */
+  /** Completes the read index request with `index`, or with `reply` if given. */
   confirm(index: number, reply?: Partial<ClientReply>): void {
     const type = MessageType.ClientResponse;
     const usual = { type, request: request(0, 1), entry: entry(index), value: 'not looked at', read: true };
-    this.#asker?.send((reply ?? usual) as ClientReply);
+    this.#requester?.send((reply ?? usual) as ClientReply);
     this.watches.look();
   }
 
-  /** The application answers all that it was asked. Returns the questions. */
+  /** Responds to all submitted reads and returns their values. */
   answer(at: number, answer: (value: string) => string | undefined = (value) => `${value}!`): string[] {
-    const asked = this.asked;
-    this.asked = [];
-    for (const read of asked) read.answered(answer(read.value as string), entry(at));
-    return asked.map(({ value }) => value as string);
+    const submitted = this.submitted;
+    this.submitted = [];
+    for (const read of submitted) read.answered(answer(read.value as string), entry(at));
+    return submitted.map(({ value }) => value as string);
   }
 
   commit(committed: number): void {
@@ -148,28 +149,31 @@ class FakeNode {
 }
 
 describe('watched reads (spec.md, "Watches")', () => {
-  it('of many clients are one question, which is asked again when the log has grown, and only news are passed on', () => {
+  it('shares one read among clients, repeats it when the log grows, and sends only changed results', () => {
     const node = new FakeNode();
     const [one, other] = [new FakeClient(1), new FakeClient(2)];
     expect([node.take(one, watch('a')), node.take(other, watch('a', 7))]).to.eql([true, true]);
-    expect(node.confirmed, 'the second waits for the next').to.equal(1);
+    expect(node.confirmed, 'the second client waits for the next read index request').to.equal(1);
     node.confirm(5);
     expect(node.confirmed).to.equal(2);
     expect(node.answer(5)).to.eql(['a']);
-    expect([one.news, other.news], 'the leader was asked before it came').to.eql([['1: a! @5'], []]);
+    expect([one.newMessages, other.newMessages], 'the first read index predates the second client').to.eql([
+      ['1: a! @5'],
+      [],
+    ]);
     node.confirm(5);
     node.pass(10);
     expect(node.answer(6)).to.eql(['a']);
-    expect([one.news, other.news]).to.eql([[], ['7: a! @6']]);
+    expect([one.newMessages, other.newMessages]).to.eql([[], ['7: a! @6']]);
     node.pass(1000);
-    expect(node.asked, 'nothing has changed').to.eql([]);
+    expect(node.submitted, 'nothing has changed').to.eql([]);
     node.commit(8);
     expect(node.answer(8)).to.eql(['a']);
-    expect([one.news, other.news]).to.eql([[], []]);
+    expect([one.newMessages, other.newMessages]).to.eql([[], []]);
     node.pass(10);
     node.commit(9);
     node.answer(9, () => 'b');
-    expect([one.news, other.news]).to.eql([['1: b @9'], ['7: b @9']]);
+    expect([one.newMessages, other.newMessages]).to.eql([['1: b @9'], ['7: b @9']]);
     node.watches.closed(one.id);
     expect([node.watches.size, node.watches.has(one.id), node.watches.has(other.id)]).to.eql([
       1,
@@ -179,60 +183,63 @@ describe('watched reads (spec.md, "Watches")', () => {
     node.watches.closed(other.id);
     node.pass(10);
     node.commit(10);
-    expect([node.watches.size, node.asked]).to.eql([0, []]);
+    expect([node.watches.size, node.submitted]).to.eql([0, []]);
   });
 
-  it('are answered by no state that is older than the leader says, or than one that was seen', () => {
+  it('sends no result older than the read index or than the entry that the client has seen', () => {
     const node = new FakeNode();
     const [fresh, back] = [new FakeClient(1), new FakeClient(2)];
     node.take(fresh, watch('a', 1, 3));
     node.confirm(7);
     node.answer(6);
-    expect(fresh.news).to.eql([]);
+    expect(fresh.newMessages).to.eql([]);
     node.pass(10);
     node.commit(7);
     node.answer(7);
-    expect(fresh.news).to.eql(['1: a! @7']);
+    expect(fresh.newMessages).to.eql(['1: a! @7']);
     node.take(back, watch('a', 1, 9));
     node.confirm(9);
     node.pass(10);
     node.answer(8);
-    expect(back.news).to.eql([]);
+    expect(back.newMessages).to.eql([]);
     node.pass(10);
     node.commit(9);
     node.answer(9);
-    expect(back.news).to.eql(['1: a! @9']);
+    expect(back.newMessages).to.eql(['1: a! @9']);
     node.take(back, watch('a', 2, 11));
     node.confirm(10);
-    expect(back.news, 'that was another log').to.eql(['2: not-known-chosen']);
+    expect(back.newMessages, 'the client has seen an entry beyond this log').to.eql(['2: not-known-chosen']);
   });
 
-  it('take a quarter of the time of the application at most, and all come in turn', () => {
+  it('limits the application time spent on watches to about a quarter, and serves them in turn', () => {
     const node = new FakeNode();
     const client = new FakeClient(1);
     const values = Array.from({ length: 40 }, (_, i) => `q${i}`);
     for (const [i, value] of values.entries()) node.take(client, watch(value, i + 1));
     node.confirm(5);
     node.confirm(5);
-    const asked: string[] = [];
+    const submitted: string[] = [];
     const began_ms = node.now_ms;
     let busy_ms = 0;
-    while (asked.length < 2 * values.length) {
+    while (submitted.length < 2 * values.length) {
       node.commit(node.state.learner.committed + 1);
-      if (node.asked.length === 0) {
+      if (node.submitted.length === 0) {
         node.pass(1);
         continue;
       }
-      expect(node.asked.length).to.be.at.most(16);
+      expect(node.submitted.length).to.be.at.most(16);
       node.pass(100);
       busy_ms += 100;
-      asked.push(...node.answer(node.state.learner.committed));
+      submitted.push(...node.answer(node.state.learner.committed));
     }
     expect(busy_ms / (node.now_ms - began_ms)).to.be.at.most(0.3);
-    expect(new Set(asked.slice(0, 41)).size, 'all once before one comes twice').to.be.at.least(40);
+    expect(
+      new Set(submitted.slice(0, 41)).size,
+      'every watch is served before any is repeated',
+    ).to.be.at.least(40);
   });
 
-  it('give a slow reader the newest answer when there is room', () => {
+  it('sends only the latest result to a slow client when its connection drains', () => {
     const node = new FakeNode();
     const client = new FakeClient(1);
     node.take(client, watch('a'));
@@ -243,132 +250,135 @@ describe('watched reads (spec.md, "Watches")', () => {
       node.answer(at, () => `state ${at}`);
       node.pass(10);
     }
-    expect(client.news).to.eql([]);
+    expect(client.newMessages).to.eql([]);
     client.writable = true;
     client.drained();
     node.answer(8, () => 'state 8');
-    expect(client.news).to.eql(['1: state 8 @8']);
+    expect(client.newMessages).to.eql(['1: state 8 @8']);
   });
 
-  it('end where nobody can answer any more, and say where to go on', () => {
+  it('ends a watch with no-leader after a long election, and redirects it if the application detaches', () => {
     const node = new FakeNode();
     const [one, other] = [new FakeClient(1), new FakeClient(2)];
     node.take(one, watch('a'));
     node.confirm(5);
     node.answer(5);
-    expect(one.news).to.eql(['1: a! @5']);
+    expect(one.newMessages).to.eql(['1: a! @5']);
     node.follow(undefined);
     node.watches.look();
     node.pass(4000);
     node.follow(1);
     node.watches.look();
     node.pass(4000);
-    expect(one.news, 'an election').to.eql([]);
+    expect(one.newMessages, 'a short election').to.eql([]);
     node.follow(undefined);
     node.watches.look();
     expect(node.watches.ended(one.id)).to.equal(true);
     node.pass(5000);
-    expect([one.news, node.ended, node.notes]).to.eql([['1: no-leader'], [1], ['no-leader']]);
+    expect([one.newMessages, node.ended, node.notes]).to.eql([['1: no-leader'], [1], ['no-leader']]);
     node.follow(2);
     node.take(other, watch('a'));
     node.confirm(5);
     node.attach(false);
     node.watches.look();
-    expect(other.news).to.eql(['to port 7003']);
+    expect(other.newMessages).to.eql(['to port 7003']);
     expect(node.watches.size).to.equal(0);
   });
 
-  it('end when the application is silent, or its answer too large, and with the node', () => {
+  it('ends a watch on an application timeout, an oversized result or shutdown', () => {
     const node = new FakeNode();
     const [one, other, last] = [new FakeClient(1), new FakeClient(2), new FakeClient(3)];
     node.take(one, watch('silence'));
     node.confirm(5);
     node.pass(node.state.config.request_timeout_ms);
-    expect(one.news).to.eql(['1: timeout']);
+    expect(one.newMessages).to.eql(['1: timeout']);
     node.take(other, watch('large'));
     node.confirm(5);
     node.answer(5, () => undefined);
-    expect(other.news).to.eql(['1: answer-too-large']);
+    expect(other.newMessages).to.eql(['1: answer-too-large']);
     node.take(last, watch('a'));
     node.watches.stop();
-    expect(last.news).to.eql(['1: stopping']);
+    expect(last.newMessages).to.eql(['1: stopping']);
   });
 
-  it('are asked again of an application that has begun anew', () => {
+  it('resubmits reads to a restarted application and ignores responses from the previous run', () => {
     const node = new FakeNode();
     const client = new FakeClient(1);
     node.follow(0);
     node.take(client, watch('a'));
     node.confirm(5);
-    const lost = node.asked.splice(0);
+    const lost = node.submitted.splice(0);
     node.attach(false);
     node.watches.look();
     node.attach(true);
     node.watches.look();
-    for (const read of lost) read.answered('of the last life', entry(5));
+    for (const read of lost) read.answered('from the previous run', entry(5));
     node.answer(5);
-    expect(client.news).to.eql(['1: a! @5']);
+    expect(client.newMessages).to.eql(['1: a! @5']);
   });
 
-  it('hear where the members are, once these have changed, as there is no session in which they would', () => {
+  it('sends the member list to watching connections after a membership change', () => {
     const node = new FakeNode();
     const [first, second] = [new FakeClient(1), new FakeClient(2)];
     node.take(first, watch('a'));
     node.take(first, watch('b', 2));
     node.watches.tellMembers();
-    expect(first.news, 'they are those with which the cluster began').to.eql([]);
+    expect(first.newMessages, 'the members are unchanged').to.eql([]);
     const { membership } = node.state.learner;
     const members = membership.members.slice(1);
     Object.assign(node.state.learner, { membership: { ...membership, members } });
     node.watches.tellMembers();
     node.take(second, watch('a'));
-    const told = `members: ${members.map(({ address }) => formatAddress(address)).join()}`;
-    expect([first.news, second.news]).to.eql([[told], [told]]);
+    const expected = `members: ${members.map(({ address }) => formatAddress(address)).join()}`;
+    expect([first.newMessages, second.newMessages]).to.eql([[expected], [expected]]);
   });
 
-  it('are refused beyond a bound, and where there is nobody to ask; others are left to the core', () => {
+  it('limits the watches per connection, and passes on requests that it cannot serve', () => {
     const node = new FakeNode();
     const client = new FakeClient(1);
     expect(node.take(client, { ...watch('a'), watch: false })).to.equal(false);
     expect(node.take(client, { ...watch('a'), request: request(65537, 1) })).to.equal(false);
     for (let no = 1; no <= MAX_WATCHES; no++) node.take(client, watch('a', no));
-    expect(client.news).to.eql([]);
+    expect(client.newMessages).to.eql([]);
     node.take(client, watch('a', MAX_WATCHES + 1));
-    expect(client.news).to.eql([`${MAX_WATCHES + 1}: overloaded`]);
+    expect(client.newMessages).to.eql([`${MAX_WATCHES + 1}: overloaded`]);
     node.take(client, watch('another', 1));
-    expect([client.news, node.watches.size], 'in the place of an earlier one').to.eql([[], MAX_WATCHES]);
+    expect([client.newMessages, node.watches.size], 'a reused number replaces the earlier watch').to.eql([
+      [],
+      MAX_WATCHES,
+    ]);
     node.attach(false);
-    expect(node.take(new FakeClient(2), watch('a')), 'is sent to the leader').to.equal(false);
+    expect(node.take(new FakeClient(2), watch('a')), 'the core redirects it').to.equal(false);
   });
 
-  it('pass on why the leader could not be asked', () => {
+  it('forwards the error of a failed read index request', () => {
     const node = new FakeNode();
     const [one, other] = [new FakeClient(1), new FakeClient(2)];
     node.take(one, watch('a', 3));
     node.take(other, watch('a', 4));
     const error = { type: MessageType.Error, request: request(0, 1), entry: entry(0) };
     node.confirm(0, { ...error, error: 'answer-too-large: that is long' });
-    expect([one.news, other.news, node.confirmed]).to.eql([['3: answer-too-large'], [], 2]);
+    expect([one.newMessages, other.newMessages, node.confirmed]).to.eql([['3: answer-too-large'], [], 2]);
     node.confirm(0, { ...error, error: 'timeout: nobody has answered' });
-    expect([one.news, other.news, node.watches.size]).to.eql([[], ['4: timeout'], 0]);
+    expect([one.newMessages, other.newMessages, node.watches.size]).to.eql([[], ['4: timeout'], 0]);
   });
 
-  it('hear nothing any more once another one has their number, whoever sees to that', () => {
+  it('replaces a watch when its request number is reused, even if the core handles the new request', () => {
     const node = new FakeNode();
     const client = new FakeClient(1);
     node.take(client, watch('a'));
     node.take(client, watch('b'));
     const error = 'leadership-lost: ask again';
     node.confirm(5, { type: MessageType.Error, error, request: request(0, 1), entry: entry(0) });
-    expect(client.news, 'that was about the first one').to.be.empty;
+    expect(client.newMessages, 'the error belongs to the replaced watch').to.be.empty;
     node.confirm(5);
-    expect([node.answer(5), client.news]).to.eql([['b'], ['1: b! @5']]);
+    expect([node.answer(5), client.newMessages]).to.eql([['b'], ['1: b! @5']]);
     node.attach(false);
     expect([node.take(client, watch('c')), node.watches.size]).to.eql([false, 0]);
   });
 });
 
-describe('the resources of watches', () => {
+describe('resource limits of watches', () => {
   /** Returns a node with one confirmed watch of `a` for each of `count` clients. */
   function watched(count: number): { node: FakeNode; clients: FakeClient[] } {
     const node = new FakeNode();
@@ -379,26 +389,26 @@ describe('the resources of watches', () => {
     return { node, clients };
   }
 
-  it('leave a quarter of the connections, and close a refused one', () => {
+  it('reserves a quarter of the connections for other clients, and closes a rejected connection', () => {
     const { node, clients } = watched(31);
-    expect([node.watches.size, clients[30]?.news]).to.eql([30, ['1: overloaded', 'closed']]);
+    expect([node.watches.size, clients[30]?.newMessages]).to.eql([30, ['1: overloaded', 'closed']]);
     node.take(clients[0]!, watch('b', 2));
     expect(node.watches.size, 'on a connection that has a watch').to.equal(31);
   });
 
-  it('include the total length of the watched values', () => {
+  it('limits the total length of the watched values', () => {
     const [node, client] = [new FakeNode(), new FakeClient(1)];
     const value = 'x'.repeat(MAX_WATCHED_BYTES / 32);
     for (let no = 1; no <= 33; no++) node.take(client, watch(value, no));
-    expect(client.news).to.eql(['33: overloaded']);
+    expect(client.newMessages).to.eql(['33: overloaded']);
     node.watches.closed(client.id);
     node.take(client, watch(value));
-    expect([client.news, node.watches.size]).to.eql([[], 1]);
+    expect([client.newMessages, node.watches.size]).to.eql([[], 1]);
   });
 
-  it('send a large change over several turns, and only the newest one to those still waiting', () => {
+  it('sends a large change over several event loop turns, and only the latest result to clients still waiting', () => {
     const { node, clients } = watched(30);
-    const lengths = (): number[] => clients.map(({ heard }) => heard.length);
+    const lengths = (): number[] => clients.map(({ received }) => received.length);
     node.holds_turns = true;
     node.answer(5, () => 'x'.repeat(200_000));
     expect(lengths().filter(Boolean)).to.have.length(3);
@@ -408,10 +418,10 @@ describe('the resources of watches', () => {
     node.holds_turns = false;
     node.pass(0);
     expect(lengths()).to.eql([2, 2, 2, ...Array<number>(27).fill(1)]);
-    expect(new Set(clients.map(({ heard }) => heard.at(-1)))).to.eql(new Set(['1: short @6']));
+    expect(new Set(clients.map(({ received }) => received.at(-1)))).to.eql(new Set(['1: short @6']));
   });
 
-  it('repeat the read every second for an application that receives the time', () => {
+  it('repeats the read every second for an application that receives the time', () => {
     const { node, clients } = watched(1);
     node.uses_time = true;
     node.answer(5, () => 'open');
@@ -419,6 +429,6 @@ describe('the resources of watches', () => {
     node.answer(5, () => 'open');
     node.pass(1000);
     node.answer(5, () => 'closed');
-    expect(clients[0]?.news).to.eql(['1: open @5', '1: closed @5']);
+    expect(clients[0]?.newMessages).to.eql(['1: open @5', '1: closed @5']);
   });
 });

@@ -167,7 +167,7 @@ const TOLD: Readonly<Partial<Record<Mutant, Told>>> = {
   },
 };
 
-/** Mistakes about members that come and go, which a bag of messages shows in no time (test/core/random-bag.test.ts). */
+/** Mistakes about members that come and go, which a bag of messages shows in no time (test/core/random-network.test.ts). */
 const DRAWN: Readonly<Partial<Record<Mutant, RegExp>>> = {
   two_changes_in_reign: /two values are chosen|a voter set that was never chosen/,
   new_voters_in_old_reign: /considers an unchosen value chosen/,
@@ -207,7 +207,7 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
 
 /** What the table says of it: what it breaks, or where that is seen. */
 function where(mutant: Mutant): string {
-  return SIMULATED[mutant] ?? TOLD[mutant]?.scenario ?? ELSEWHERE[mutant] ?? 'random-bag';
+  return SIMULATED[mutant] ?? TOLD[mutant]?.scenario ?? ELSEWHERE[mutant] ?? 'random-network';
 }
 
 function storedPlan(mutant: Mutant): Plan {

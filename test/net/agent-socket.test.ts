@@ -79,8 +79,8 @@ describe('net: UDP between agents', () => {
     return socket;
   }
 
-  /** What the peer played by hand says. */
-  const said = (message: PeerMessage, from = peer_address): string => encodeMessage(message, from);
+  /** Encodes a message as the mock peer sends it. */
+  const encode = (message: PeerMessage, from = peer_address): string => encodeMessage(message, from);
 
   beforeEach(async () => {
     cleanups = [];
@@ -93,36 +93,36 @@ describe('net: UDP between agents', () => {
     await Promise.all(cleanups.map((cleanup) => cleanup()));
   });
 
-  it('carries a message from agent to agent', async () => {
+  it('delivers a message from one agent to another', async () => {
     const [a, b] = [await open(SELF), await open(PEER)];
     a.socket.send(PEER, accepted(7, 'привет\n\u2028'), false);
     expect(await b.messages.next()).to.deep.equal({ from: SELF, message: accepted(7, 'привет\n\u2028') });
   });
 
-  it('reads AcceptRequests as they came, and whatever else is in their datagram by itself', async () => {
+  it('keeps raw values in a datagram of only AcceptRequests, and decodes a mixed datagram in full', async () => {
     const node = await open(SELF);
     const peer = await raw(peer_address);
     const requests = ['first', 'second "quoted"'].map((value, i) =>
       acceptRequest(i + 1, 2, decree(value), 1),
     );
-    const asked = requests.map((request) => said(request));
-    await peer.send(self, asked.join('\n'));
+    const encoded = requests.map((request) => encode(request));
+    await peer.send(self, encoded.join('\n'));
     const read = await node.messages.take(2);
     expect(read.map(({ message }) => message)).to.satisfy((all: PeerMessage[]) =>
       all.every((message) => 'value' in message && typeof message.value === 'object'),
     );
-    expect(read.map(({ message }) => said(message))).to.deep.equal(asked);
+    expect(read.map(({ message }) => encode(message))).to.deep.equal(encoded);
 
-    await peer.send(self, [...asked, said(heartbeat(peer_address))].join('\n'));
+    await peer.send(self, [...encoded, encode(heartbeat(peer_address))].join('\n'));
     expect((await node.messages.take(3)).slice(0, 2)).to.deep.equal(
       requests.map((message) => ({ from: PEER, message })),
     );
-    await peer.send(self, `${asked.join('\n')}\n{`);
+    await peer.send(self, `${encoded.join('\n')}\n{`);
     expect(await node.messages.take(2)).to.deep.equal(requests.map((message) => ({ from: PEER, message })));
     expect(await node.drops.next()).to.equal('datagram-malformed');
   });
 
-  it('carries the longest message that fits, and counts one for which there is no connection', async () => {
+  it('delivers a message of the maximum datagram size, and counts a longer one as no-connection', async () => {
     const [a, b] = [await open(SELF), await open(PEER)];
     const overhead = Buffer.byteLength(encodeMessage(accepted(1, ''), self)) + ',"value":""'.length;
     a.socket.send(PEER, accepted(1, 'x'.repeat(MAX_DATAGRAM_BYTES - overhead + 1)), false);
@@ -132,23 +132,23 @@ describe('net: UDP between agents', () => {
     expect((message as Accepted).value).to.have.length(MAX_DATAGRAM_BYTES - overhead);
   });
 
-  describe('refusals', () => {
-    it('drops what a stranger sends, also in the name of a peer, before it is parsed', async () => {
+  describe('rejected datagrams', () => {
+    it('drops a datagram from an unknown address before parsing it, even if it names a peer', async () => {
       const { log, lines } = recordingLog();
       const node = await open(SELF, undefined, log);
-      const stranger = await raw();
-      await stranger.send(self, said(heartbeat(peer_address)));
-      await stranger.send(self, 'not even JSON');
+      const unknown_sender = await raw();
+      await unknown_sender.send(self, encode(heartbeat(peer_address)));
+      await unknown_sender.send(self, 'not even JSON');
       expect(await node.drops.take(2)).to.deep.equal(['datagram-stranger', 'datagram-stranger']);
       expect(node.messages.all).to.be.empty;
-      expect(lines.all[0]!.text).to.include(stranger.address.port);
+      expect(lines.all[0]!.text).to.include(unknown_sender.address.port);
     });
 
-    it('drops a datagram as a whole if an object in it names another sender, or none', async () => {
+    it('drops the entire datagram if any message in it names another sender or none', async () => {
       const node = await open(SELF);
       const peer = await raw(peer_address);
-      const honest = said(accepted(1));
-      for (const forged of [said(accepted(1), agents[2]), said(accepted(1), self), '{"type":15}']) {
+      const honest = encode(accepted(1));
+      for (const forged of [encode(accepted(1), agents[2]), encode(accepted(1), self), '{"type":15}']) {
         await peer.send(self, forged);
         await peer.send(self, `${honest}\n${forged}`);
         expect(await node.drops.take(2)).to.deep.equal(['datagram-forged', 'datagram-forged']);
@@ -161,15 +161,15 @@ describe('net: UDP between agents', () => {
       const node = await open(SELF, undefined, log);
       const peer = await raw(peer_address);
       const [fourth, fifth] = [agentIndex(3), agentIndex(4)];
-      await peer.send(self, said(accepted(1), nameOf(agents, fourth)));
+      await peer.send(self, encode(accepted(1), nameOf(agents, fourth)));
       expect(await node.drops.next()).to.equal('datagram-stranger');
       node.socket.follow([{ index: fifth, address: peer_address }]);
       for (const former of [nameOf(agents, fourth), peer_address]) {
-        await peer.send(self, said(accepted(1), former));
+        await peer.send(self, encode(accepted(1), former));
         expect(await node.drops.next()).to.equal('datagram-stranger');
       }
       expect(lines.all).to.eql([]);
-      await peer.send(self, said(accepted(1), self));
+      await peer.send(self, encode(accepted(1), self));
       expect(await node.drops.next()).to.equal('datagram-forged');
       expect(lines.all[0]!.text).to.include(`from ${formatAddress(peer_address)} `);
       expect(node.messages.all).to.be.empty;
@@ -183,7 +183,7 @@ describe('net: UDP between agents', () => {
       expect([await node.drops.next(), lines.all]).to.eql(['datagram-stranger', []]);
     });
 
-    it('drops and counts what is malformed, and answers nothing', async () => {
+    it('drops and counts malformed datagrams without responding', async () => {
       const node = await open(SELF);
       const peer = await raw(peer_address);
       const sender = `"fromaddress":"${peer_address.address}","fromport":"${peer_address.port}"`;
@@ -203,27 +203,27 @@ describe('net: UDP between agents', () => {
         expect(await node.drops.next()).to.equal('datagram-malformed');
       }
       expect(node.messages.all).to.be.empty;
-      // Datagrams on loopback keep their order: had anything been answered, it would stand before this.
+      // Loopback preserves the order of datagrams, so any response would arrive before this one.
       node.socket.send(PEER, accepted(9), true);
       expect(await peer.datagrams.next()).to.equal(encodeMessage(accepted(9), self));
     });
 
-    it('drops and counts a datagram without a byte', async () => {
+    it('drops and counts an empty datagram', async () => {
       const node = await open(SELF);
       const peer = await raw(peer_address);
       await peer.send(self, '');
       expect(await node.drops.next()).to.equal('datagram-malformed');
     });
 
-    it('takes the message before trailing garbage', async () => {
+    it('delivers a valid message that precedes malformed data', async () => {
       const node = await open(SELF);
       const peer = await raw(peer_address);
-      await peer.send(self, `${said(accepted(4))}\n\u0000garbage`);
+      await peer.send(self, `${encode(accepted(4))}\n\u0000garbage`);
       expect(await node.drops.next()).to.equal('datagram-malformed');
       expect(await node.messages.next()).to.deep.equal({ from: PEER, message: accepted(4) });
     });
 
-    it('ignores Empty, hands Done over, and drops what agents do not say by UDP', async () => {
+    it('ignores Empty, delivers Done, and drops types that are not allowed over UDP', async () => {
       const node = await open(SELF);
       const peer = await raw(peer_address);
       const sender = `"fromaddress":"${peer_address.address}","fromport":"${peer_address.port}"`;
@@ -242,7 +242,7 @@ describe('net: UDP between agents', () => {
       expect(node.messages.all).to.be.empty;
     });
 
-    it('keeps the lines of a flood few, and fit for a terminal', async () => {
+    it('rate-limits log lines about malformed datagrams and escapes control characters', async () => {
       const { log, lines } = recordingLog();
       const node = await open(SELF, new ManualClock(), log);
       const peer = await raw(peer_address);
@@ -256,7 +256,7 @@ describe('net: UDP between agents', () => {
   describe('coalescing', () => {
     const objects = (datagram: string): number => datagram.split('\n').length;
 
-    /** A node, a peer played by hand, and the node's clock; with the probe of the first traffic out of the way. */
+    /** Returns a node, a mock peer and the node's clock, after the initial coalescing probe. */
     async function probed(): Promise<{ node: Node; peer: RawUdp; clock: ManualClock }> {
       const clock = new ManualClock();
       const node = await open(SELF, clock);
@@ -272,18 +272,18 @@ describe('net: UDP between agents', () => {
       return { node, peer, clock };
     }
 
-    /** Gives the node evidence that the peer coalesces. */
+    /** Sends the node a coalesced datagram from the peer. */
     async function showEvidence({ node, peer }: { node: Node; peer: RawUdp }): Promise<void> {
-      await peer.send(self, `${said(accepted(90))}\n${said(accepted(91))}`);
+      await peer.send(self, `${encode(accepted(90))}\n${encode(accepted(91))}`);
       await node.messages.take(2);
     }
 
-    it('sends a literal peer one message per datagram, and a probe once a second', async () => {
+    it('sends one message per datagram, and one probe per second, to a peer that does not coalesce', async () => {
       const { node, peer, clock } = await probed();
       for (let second = 0; second < 3; second++) {
         for (let i = 0; i < 3; i++) node.socket.send(PEER, accepted(i), false);
         expect((await peer.datagrams.take(3)).map(objects)).to.deep.equal([1, 1, 1]);
-        await peer.send(self, said(accepted(50)));
+        await peer.send(self, encode(accepted(50)));
         await node.messages.next();
         clock.time_ms += PROBE_INTERVAL_MS - 1;
         node.socket.send(PEER, accepted(10), false);
@@ -294,7 +294,7 @@ describe('net: UDP between agents', () => {
       }
     });
 
-    it('packs the messages of a turn for a peer that coalesces; those alone keep their own datagram', async () => {
+    it('packs the messages of one turn for a peer that coalesces, except those marked alone', async () => {
       const { node, peer } = await probed();
       await showEvidence({ node, peer });
       for (let i = 1; i <= 3; i++) node.socket.send(PEER, accepted(i), false);
@@ -307,11 +307,11 @@ describe('net: UDP between agents', () => {
       expect(entries).to.deep.equal([[1, 2, 3], [4], [5, 6]]);
     });
 
-    it('fills datagrams in a burst, and loses nothing', async () => {
+    it('packs a burst into a few datagrams without losing a message', async () => {
       const { node, peer } = await probed();
       await showEvidence({ node, peer });
-      const what = decree('x'.repeat(1000));
-      for (let i = 0; i < 150; i++) node.socket.send(PEER, acceptRequest(i, 1, what), false);
+      const proposal = decree('x'.repeat(1000));
+      for (let i = 0; i < 150; i++) node.socket.send(PEER, acceptRequest(i, 1, proposal), false);
       await peer.datagrams.until(
         () => peer.datagrams.all.slice(2).join('\n').split('\n').length >= 150,
         'all 150',
@@ -321,7 +321,7 @@ describe('net: UDP between agents', () => {
         expect(Buffer.byteLength(datagram)).to.be.at.most(MAX_DATAGRAM_BYTES);
     });
 
-    it('fills as large datagrams as arrive, and answers in no larger ones than came', async () => {
+    it('grows datagrams while they arrive, and limits responses to the size received', async () => {
       const { node, peer, clock } = await probed();
       await showEvidence({ node, peer });
       const proposed = (n: number): PeerMessage => acceptRequest(n, 1, decree('x'.repeat(100)));
@@ -329,22 +329,25 @@ describe('net: UDP between agents', () => {
       let received = peer.datagrams.all.length;
       const largest = async (make: (n: number) => PeerMessage): Promise<number> => {
         for (let i = 1; i <= 200; i++) node.socket.send(PEER, make(i), false);
-        const come = (): string[] => peer.datagrams.all.slice(received);
+        const newDatagrams = (): string[] => peer.datagrams.all.slice(received);
         const count = (): number =>
-          come()
+          newDatagrams()
             .join('\n')
             .split('\n')
             .filter((one) => one.includes('xx')).length;
         await peer.datagrams.until(() => count() === 200, 'all 200');
-        const bytes = Math.max(...come().map((text) => text.length));
+        const bytes = Math.max(...newDatagrams().map((text) => text.length));
         received = peer.datagrams.all.length;
         return bytes;
       };
-      expect(await largest(voted), 'nothing large has come').to.be.within(FRAME_BYTES - 500, FRAME_BYTES);
+      expect(await largest(voted), 'before any large datagram was received').to.be.within(
+        FRAME_BYTES - 500,
+        FRAME_BYTES,
+      );
       await peer.send(
         self,
         Array<string>(60)
-          .fill(said(voted(1)))
+          .fill(encode(voted(1)))
           .join('\n'),
       );
       await node.messages.take(60);
@@ -354,25 +357,28 @@ describe('net: UDP between agents', () => {
       expect(await largest(proposed)).to.be.within(COALESCED_BYTES + 1, WIDE_BYTES);
       clock.time_ms += 400;
       node.socket.send(PEER, proposed(1), true);
-      await peer.datagrams.until(() => peer.datagrams.all.length > received, 'what was said again');
+      await peer.datagrams.until(() => peer.datagrams.all.length > received, 'the retransmission');
       received = peer.datagrams.all.length;
-      expect(await largest(proposed), 'no vote came').to.be.within(FRAME_BYTES - 500, FRAME_BYTES);
+      expect(await largest(proposed), 'after a retransmission without a vote').to.be.within(
+        FRAME_BYTES - 500,
+        FRAME_BYTES,
+      );
     });
 
-    it('sends single ones again to a peer that has restarted as a literal one', async () => {
+    it('stops coalescing when the peer has sent no coalesced datagram for the evidence lifetime', async () => {
       const { node, peer, clock } = await probed();
       await showEvidence({ node, peer });
       clock.time_ms += EVIDENCE_LIFETIME_MS - 1;
       for (let i = 1; i <= 2; i++) node.socket.send(PEER, accepted(i), false);
       expect(objects(await peer.datagrams.next())).to.equal(2);
-      await peer.send(self, said(accepted(50)));
+      await peer.send(self, encode(accepted(50)));
       await node.messages.next();
       clock.time_ms += 1;
       for (let i = 1; i <= 2; i++) node.socket.send(PEER, accepted(i), false);
       expect((await peer.datagrams.take(2)).map(objects)).to.deep.equal([1, 1]);
     });
 
-    it('keeps showing a peer with evidence that it coalesces itself', async () => {
+    it('periodically sends a probe to a coalescing peer to refresh its evidence', async () => {
       const { node, peer, clock } = await probed();
       await showEvidence({ node, peer });
       clock.time_ms += EVIDENCE_REFRESH_MS - 1;
@@ -383,21 +389,21 @@ describe('net: UDP between agents', () => {
       expect((await peer.datagrams.take(2)).map(objects)).to.deep.equal([1, 2]);
     });
 
-    it('does not take a datagram with a malformed half as evidence', async () => {
+    it('does not count a partly malformed datagram as evidence of coalescing', async () => {
       const { node, peer } = await probed();
-      await peer.send(self, `${said(accepted(1))}\n{"type":99}`);
+      await peer.send(self, `${encode(accepted(1))}\n{"type":99}`);
       await node.messages.next();
       for (let i = 1; i <= 2; i++) node.socket.send(PEER, accepted(i), false);
       expect((await peer.datagrams.take(2)).map(objects)).to.deep.equal([1, 1]);
     });
 
-    it('two agents find out about each other by the first traffic', async () => {
+    it('enables coalescing between two agents after their first exchange', async () => {
       const [a, b] = [await open(SELF), await open(PEER)];
       a.socket.send(PEER, heartbeat(self), false);
       await b.messages.next();
       b.socket.send(SELF, accepted(1), false);
       await a.messages.next();
-      // The probes travel behind the messages; one more round trip, and both have been handled.
+      // The probes follow the messages, so both have been handled after one more round trip.
       a.socket.send(PEER, heartbeat(self), true);
       await b.messages.next();
       b.socket.send(SELF, accepted(2), true);
@@ -409,7 +415,7 @@ describe('net: UDP between agents', () => {
     });
   });
 
-  it('limits the rate of Nacks towards a peer, and of nothing else', async () => {
+  it('rate-limits Nacks per peer, but no other message type', async () => {
     const clock = new ManualClock();
     const node = await open(SELF, clock);
     const peer = await raw(peer_address);
@@ -425,45 +431,48 @@ describe('net: UDP between agents', () => {
     expect(node.drops.all).to.have.length(11);
   });
 
-  it('sends a peer that is never heard what makes it speak, and little else', async () => {
+  it('throttles traffic to an unresponsive peer, except Heartbeats, until it responds', async () => {
     const node = await open(SELF);
     const peer = await raw(peer_address);
     const large = accepted(1, 'x'.repeat(60_000));
     for (let i = 0; node.drops.all.length === 0; i++) {
-      expect(i, 'datagrams to a silent peer').to.be.below(1_000);
+      expect(i, 'datagrams to an unresponsive peer').to.be.below(1_000);
       node.socket.send(PEER, large, true);
     }
     expect(node.drops.all).to.deep.equal(['peer-silent']);
     node.socket.send(agentIndex(2), large, true);
-    expect(node.drops.all, 'another peer has its own').to.have.length(1);
+    expect(node.drops.all, 'each peer has its own budget').to.have.length(1);
     node.socket.send(PEER, heartbeat(self), true);
-    await peer.datagrams.until(() => peer.datagrams.all.includes(said(heartbeat(self), self)), 'a Heartbeat');
-    await peer.send(self, said(accepted(2)));
+    await peer.datagrams.until(
+      () => peer.datagrams.all.includes(encode(heartbeat(self), self)),
+      'a Heartbeat',
+    );
+    await peer.send(self, encode(accepted(2)));
     await node.messages.next();
     node.socket.send(PEER, large, true);
-    expect(node.drops.all, 'it was heard').to.have.length(1);
+    expect(node.drops.all, 'the peer has responded').to.have.length(1);
   });
 
-  it('drain waits until a burst that queued in the system has been read', async () => {
+  it('completes drain only after reading all datagrams queued in the kernel', async () => {
     const node = await open(SELF);
     const peer = createSocket({ type: 'udp4', lookup: (host, _options, done) => done(null, host, 4) });
     cleanups.push(() => new Promise((resolve) => peer.close(() => resolve())));
     await new Promise<void>((resolve) => peer.bind(Number(peer_address.port), peer_address.address, resolve));
-    for (let i = 0; i < 150; i++) peer.send(said(accepted(i)), Number(self.port), self.address);
+    for (let i = 0; i < 150; i++) peer.send(encode(accepted(i)), Number(self.port), self.address);
     expect(node.messages.all).to.be.empty;
     await within(node.socket.drain(), 'the drain');
     expect(node.messages.all).to.have.length(150);
   });
 
-  it('drain ends without any input, and on a closed socket', async () => {
+  it('completes drain without input and on a closed socket', async () => {
     const node = await open(SELF);
     await within(node.socket.drain(), 'the drain');
     await node.socket.close();
     await within(node.socket.drain(), 'the drain of a closed socket');
   });
 
-  it('counts what the system refuses to send, and goes on', async () => {
-    // To broadcast takes a permission that the socket hasn't asked for.
+  it('counts a send error and continues to send', async () => {
+    // Broadcasting requires SO_BROADCAST, which the socket has not set.
     agents[2] = { address: '255.255.255.255', port: '9' };
     const node = await open(SELF);
     const peer = await raw(peer_address);
@@ -473,7 +482,7 @@ describe('net: UDP between agents', () => {
     expect(await peer.datagrams.next()).to.equal(encodeMessage(heartbeat(self), self));
   });
 
-  it('sends to nobody listening, and after closing, without an error', async () => {
+  it('sends to a closed port, and after close, without an error', async () => {
     const node = await open(SELF);
     for (let i = 0; i < 100; i++) node.socket.send(PEER, accepted(i), i % 2 === 0);
     await node.socket.drain();
@@ -482,7 +491,7 @@ describe('net: UDP between agents', () => {
     await node.socket.close();
   });
 
-  it('sends nothing to itself, nor to an agent that belongs to the cluster no more', async () => {
+  it('sends nothing to itself or to an agent that is not a member', async () => {
     const node = await open(SELF);
     const peer = await raw(peer_address);
     node.socket.send(SELF, accepted(0), true);
@@ -504,7 +513,7 @@ describe('net: UDP between agents', () => {
     throw new Error('the socket was bound');
   }
 
-  it('says which port is taken, and what to do', async () => {
+  it('reports the port and a remedy when the port is in use', async () => {
     await open(SELF);
     const error = await bindError();
     expect(error.code).to.equal('EADDRINUSE');
@@ -513,7 +522,7 @@ describe('net: UDP between agents', () => {
     );
   });
 
-  it('says that an address is not this machine’s', async () => {
+  it('reports a bind address that belongs to no local interface', async () => {
     agents[0] = { address: '192.0.2.1', port: self.port };
     const error = await bindError();
     expect(error.code).to.equal('EADDRNOTAVAIL');

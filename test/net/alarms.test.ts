@@ -11,21 +11,21 @@ import { digestOfActions, type RequestedActions } from '../../src/net/log/pendin
 import { textOf } from '../../src/core/types/value.js';
 import { MemoryLog } from './app-source.js';
 
-/** An application that answers when the test says so. */
+/** A mock application that responds when the test calls `answer`. */
 class Program implements ReaderConnection {
   readonly id = connectionId(1);
   readonly remote = 'the application';
   readonly writable = true;
   readonly refusals: string[] = [];
-  /** What it has been sent and not answered. */
+  /** The messages that it has received and not yet responded to. */
   readonly due: LogResponse[] = [];
-  readonly told: string[] = [];
-  readonly troubles: string[] = [];
+  readonly responses: string[] = [];
+  readonly problems: string[] = [];
   readonly readers: LogReaders;
 
   constructor(
     readonly log: MemoryLog,
-    asks: Partial<ClientApp> = {},
+    options: Partial<ClientApp> = {},
     state?: LoadFile,
   ) {
     this.readers = new LogReaders({
@@ -36,14 +36,14 @@ class Program implements ReaderConnection {
       callbacks: {
         onAttached: () => undefined,
         onDetached: () => undefined,
-        onAnswer: (at, answer, wishes) => this.told.push(`${at} ${textOf(answer)} ${wishes}`),
-        onAnswerTooLarge: (at) => this.told.push(`${at} too large`),
+        onAnswer: (at, answer, actions) => this.responses.push(`${at} ${textOf(answer)} ${actions}`),
+        onAnswerTooLarge: (at) => this.responses.push(`${at} too large`),
         onReadAnswered: () => undefined,
-        onTrouble: ({ text }) => this.troubles.push(text),
+        onTrouble: ({ text }) => this.problems.push(text),
       },
     });
-    const wants = { request: NO_REQUEST, entry: entry(0), later: true, ...asks };
-    this.readers.handle(this, { type: MessageType.ClientApp, ...wants });
+    const registration = { request: NO_REQUEST, entry: entry(0), later: true, ...options };
+    this.readers.handle(this, { type: MessageType.ClientApp, ...registration });
   }
 
   send(message: Message): void {
@@ -55,11 +55,11 @@ class Program implements ReaderConnection {
   }
 
   flush(): void {
-    // What is sent has left.
+    // Nothing is buffered.
   }
 
   onDrain(): void {
-    // There is always room.
+    // The buffer is never full.
   }
 
   refuse(_code: string, text: string): void {
@@ -67,24 +67,24 @@ class Program implements ReaderConnection {
   }
 
   close(): void {
-    // It was told to end.
+    // There is no socket to close.
   }
 
-  /** What it has been sent, once the stream has come to rest. */
+  /** Waits for the stream to settle and returns the unanswered messages. */
   async sent(): Promise<readonly LogResponse[]> {
     this.readers.wake();
     for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve));
     return this.due;
   }
 
-  /** Answers what is due next. */
-  answer(wishes: RequestedActions = {}, value = ''): LogResponse {
+  /** Responds to the oldest unanswered message. */
+  answer(actions: RequestedActions = {}, value = ''): LogResponse {
     const sent = this.due.shift();
     if (sent === undefined) throw new Error('nothing is due');
     const { request, save, load } = sent;
     const file = { ...(save !== undefined && { save }), ...(load !== undefined && { load }) };
     const type = MessageType.AppResponse;
-    this.readers.handle(this, { type, request, entry: sent.entry, value, ...file, ...wishes });
+    this.readers.handle(this, { type, request, entry: sent.entry, value, ...file, ...actions });
     return sent;
   }
 
@@ -95,17 +95,21 @@ class Program implements ReaderConnection {
 
 const entriesOf = (sent: readonly LogResponse[]): number[] => sent.map((one) => one.entry);
 
-/** What "a" is called that was wished at entry 0. */
+/** Returns the key of the pending alarm with the value "a". */
 function nameOfA(program: Program): string {
   return program.open.find(({ value }) => value === 'a')?.key ?? '';
 }
 
-describe('net, an application that is told the time and hears later (spec.md, "Alarms")', () => {
+describe('net, an application with time and alarms (spec.md, "Alarms")', () => {
   let program: Program;
   afterEach(() => program.readers.stop());
 
-  it('answers every entry, and is told when each was logged', async () => {
-    const log = new MemoryLog().addOwn({ time_ms: 7 }).add('x').addOwn({ time_ms: 5 }).add('y');
+  it('requests a response to every entry and sends the time at which it was logged', async () => {
+    const log = new MemoryLog()
+      .addSystemEntry({ time_ms: 7 })
+      .add('x')
+      .addSystemEntry({ time_ms: 5 })
+      .add('y');
     log.forgotten.add(1).add(3);
     program = new Program(log);
     const sent = await program.sent();
@@ -116,55 +120,62 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     expect(sent.some(({ request }) => request.noset)).to.equal(false);
   });
 
-  it('hears an alarm once, when all before it is answered', async () => {
+  it('delivers an alarm once, after all earlier entries have a response', async () => {
     const log = new MemoryLog().add('x', 'y');
     program = new Program(log);
     await program.sent();
     program.answer({ later: [{ value: 'a', at_ms: 9 }] }, 'ok');
     const of = nameOfA(program);
-    log.addOwn({ time_ms: 8, of }).addOwn({ time_ms: 9, of }).addOwn({ time_ms: 9, of }).add('z');
-    expect(entriesOf(await program.sent()), 'y is not answered').to.deep.equal([1]);
+    log
+      .addSystemEntry({ time_ms: 8, of })
+      .addSystemEntry({ time_ms: 9, of })
+      .addSystemEntry({ time_ms: 9, of })
+      .add('z');
+    expect(entriesOf(await program.sent()), 'y has no response yet').to.deep.equal([1]);
     program.answer();
     const [alarm, ...others] = await program.sent();
     expect(alarm).to.deep.equal({
       ...{ type: MessageType.LogResponse, request: NO_REQUEST },
       ...{ entry: 3, value: 'a', time_ms: 9, later: true },
     });
-    expect(entriesOf(others), 'the second one waits').to.deep.equal([]);
+    expect(entriesOf(others), 'the duplicate alarm entry waits').to.deep.equal([]);
     program.answer({}, 'rung');
     expect(entriesOf(await program.sent())).to.deep.equal([5]);
     expect(program.open).to.deep.equal([]);
     const digest = digestOfActions({ later: [{ value: 'a', at_ms: 9 }] });
-    expect(program.told).to.deep.equal([`0 ok ${digest}`, '1  0', '3 rung 0']);
+    expect(program.responses).to.deep.equal([`0 ok ${digest}`, '1  0', '3 rung 0']);
   });
 
-  it('has nobody called for requests that were answered before it was told the time', async () => {
-    const log = new MemoryLog().add('x').addOwn({ time_ms: 7, calls_from: 1 }).add('y');
+  it('makes no calls for entries below `calls_from`', async () => {
+    const log = new MemoryLog().add('x').addSystemEntry({ time_ms: 7, calls_from: 1 }).add('y');
     program = new Program(log);
     await program.sent();
-    const wishes = { later: [{ value: 'a', at_ms: 9 }], call: [{ name: 'pay', value: '17' }] };
-    program.answer(wishes);
+    const actions = { later: [{ value: 'a', at_ms: 9 }], call: [{ name: 'pay', value: '17' }] };
+    program.answer(actions);
     expect(program.open.map(({ value }) => value)).to.deep.equal(['a']);
     const later = { call: [{ name: 'pay', value: '18' }] };
     program.answer(later);
     expect(program.open.map(({ value }) => value)).to.deep.equal(['a', '18']);
-    expect(program.told, 'whoever answered the first one could wish nothing').to.deep.equal([
+    expect(program.responses, 'the first entry has no actions digest').to.deep.equal([
       '0  0',
       `2  ${digestOfActions(later)}`,
     ]);
   });
 
-  it('has nobody called for what another version has answered before, and is told that it is unknown', async () => {
+  it('reports an unknown outcome instead of calling for an entry that another version has already answered', async () => {
     const log = new MemoryLog().add('x', 'y');
     program = new Program(log);
     await program.sent();
     program.answer({ call: [{ name: 'pay', value: '17' }] });
     log.addRewrite(1).add('z');
-    expect(entriesOf(await program.sent()), 'y may wish for a call').to.deep.equal([1]);
+    expect(entriesOf(await program.sent()), 'the response to y may request a call').to.deep.equal([1]);
     program.answer({ call: [{ name: 'pay', value: '18' }], later: [{ value: 'a', at_ms: 9 }] });
     await program.sent();
     program.answer({ call: [{ name: 'pay', value: '19' }] });
-    const begun = program.open.map((wish) => [wish.value, 'begun' in wish && wish.begun === BEGUN_BEFORE]);
+    const begun = program.open.map((action) => [
+      action.value,
+      'begun' in action && action.begun === BEGUN_BEFORE,
+    ]);
     expect(begun).to.have.deep.members([
       ['17', false],
       ['18', true],
@@ -172,29 +183,29 @@ describe('net, an application that is told the time and hears later (spec.md, "A
       ['19', false],
     ]);
     const of = program.open.find(({ value }) => value === '18')?.key ?? '';
-    log.addOwn({ time_ms: 8, of, outcome: 'unknown' });
+    log.addSystemEntry({ time_ms: 8, of, outcome: 'unknown' });
     expect((await program.sent())[0]).to.include({ value: '18', called: 'pay', outcome: 'unknown' });
   });
 
-  it('moves an alarm whose entry is on its way: it rings at the new time', async () => {
+  it('delivers a rescheduled alarm at its new time, even if an entry for the old time was logged', async () => {
     const log = new MemoryLog().add('x', 'y');
     program = new Program(log);
     await program.sent();
     program.answer({ later: [{ value: 'a', at_ms: 5 }] });
-    log.addOwn({ time_ms: 5, of: nameOfA(program) });
+    log.addSystemEntry({ time_ms: 5, of: nameOfA(program) });
     await program.sent();
     program.answer({ later: [{ value: 'a', at_ms: 8 }] });
     expect(await program.sent()).to.deep.equal([]);
-    log.addOwn({ time_ms: 8, of: nameOfA(program) });
+    log.addSystemEntry({ time_ms: 8, of: nameOfA(program) });
     expect(entriesOf(await program.sent())).to.deep.equal([3]);
   });
 
-  it('saves what is open with its state, and goes on with it in the next life', async () => {
+  it('saves pending actions with the state, and restores them after a restart', async () => {
     const log = new MemoryLog().add('x');
     program = new Program(log, { saves: true });
     await program.sent();
     const saved = program.readers.save(entry(1), '/s');
-    expect(entriesOf(await program.sent()), 'the answer may wish something').to.deep.equal([0]);
+    expect(entriesOf(await program.sent()), 'the pending response may request actions').to.deep.equal([0]);
     program.answer({ later: [{ value: 'a', at_ms: 5 }], call: [{ name: 'pay', value: 'x' }] });
     const open = program.open;
     expect((await program.sent()).map(({ save }) => save)).to.deep.equal(['/s']);
@@ -207,7 +218,7 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     program.readers.stop();
 
     program = new Program(log, { saves: true }, { entry: entry(1), file: '/s', time_ms: 3, open });
-    log.addOwn({ time_ms: 5, of: open[0]!.key });
+    log.addSystemEntry({ time_ms: 5, of: open[0]!.key });
     expect(await program.sent(), 'no entry before the load is acknowledged').to.have.length(1);
     expect(program.answer().load).to.equal('/s');
     await program.sent();
@@ -216,9 +227,9 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     expect(program.open).to.deep.equal([open[1]]);
   });
 
-  it('keeps for another version what this one can not hear', async () => {
+  it('preserves pending alarms in the saved state of a version that does not support them', async () => {
     const open = [{ key: '0.a', value: 'a', at_ms: 5 }];
-    const log = new MemoryLog().add('x').addOwn({ time_ms: 9, of: '0.a' }).add('y');
+    const log = new MemoryLog().add('x').addSystemEntry({ time_ms: 9, of: '0.a' }).add('y');
     const state = { entry: entry(0), file: '/s', open };
     program = new Program(log, { saves: true, later: false }, state);
     await program.sent();
@@ -233,7 +244,7 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     expect(await saved).to.deep.equal(open);
   });
 
-  it('takes no more wishes than there may be, and goes on', async () => {
+  it('discards a response that requests too many actions, and handles the next one', async () => {
     const log = new MemoryLog().add('x', 'y');
     program = new Program(log);
     await program.sent();
@@ -241,8 +252,8 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     program.answer({ later });
     program.answer({ later: later.slice(1) });
     expect(program.open).to.have.length(MAX_SCHEDULED_ACTIONS);
-    expect(program.told[0]).to.equal('0 too large');
-    expect(program.troubles).to.deep.equal([
+    expect(program.responses[0]).to.equal('0 too large');
+    expect(program.problems).to.deep.equal([
       "the application's response to entry 0 requests 257 alarms and calls; the limit is 256; the response is discarded with all its alarms and calls",
     ]);
   });
@@ -261,11 +272,11 @@ describe('net, an application that is told the time and hears later (spec.md, "A
       call: [{ name: 'pay', value: 'é'.repeat(175_000) }],
     });
     expect(program.open).to.deep.equal(before);
-    expect(program.told.slice(1)).to.deep.equal(['1 too large', '2 too large']);
+    expect(program.responses.slice(1)).to.deep.equal(['1 too large', '2 too large']);
     const rest =
       'which exceeds the limit of 1048576 (keep the data in the application state and pass its key instead); ' +
       'the response is discarded with all its alarms and calls';
-    expect(program.troubles).to.deep.equal([
+    expect(program.problems).to.deep.equal([
       `the application's response to entry 1 requests an alarm whose value has size 1048577, ${rest}`,
       `the application's response to entry 2 requests a call whose value has size 1050000, ${rest}`,
     ]);
@@ -275,41 +286,41 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     program = new Program(new MemoryLog().add('x'));
     await program.sent();
     program.readers.refused(program.id, 'line-too-long', 'the line is too long');
-    expect(program.told).to.deep.equal(['0 too large']);
-    expect(program.troubles).to.include(
+    expect(program.responses).to.deep.equal(['0 too large']);
+    expect(program.problems).to.include(
       'ignoring the alarms and calls in the response to entry 0: together with the response they exceed ' +
         'the line limit; return less data, or keep it in the application state and pass its key instead',
     );
   });
 
-  it('takes what it can not read for the answer that is due, so that nothing waits for that for ever', async () => {
+  it('counts a malformed line as the pending response, so that the stream continues', async () => {
     const log = new MemoryLog().add('x', 'y');
     program = new Program(log);
     await program.sent();
     program.answer({ later: [{ value: 'a', at_ms: 5 }] });
-    log.addOwn({ time_ms: 5, of: nameOfA(program) });
+    log.addSystemEntry({ time_ms: 5, of: nameOfA(program) });
     program.readers.refused(program.id, 'malformed', 'it ends in mid-line');
-    expect(program.told).to.have.length(2).and.include('1 too large');
+    expect(program.responses).to.have.length(2).and.include('1 too large');
     expect(entriesOf(await program.sent())).to.deep.equal([1, 2]);
   });
 
-  it('does not ring what the log passes over, and never again', async () => {
+  it('never delivers an alarm whose entry is skipped, even if it is logged again', async () => {
     const log = new MemoryLog().add('x');
     program = new Program(log);
     await program.sent();
     program.answer({ later: [{ value: 'a', at_ms: 5 }] });
     const of = nameOfA(program);
     log.passed_over.add(1);
-    log.addOwn({ time_ms: 5, of }).addOwn({ time_ms: 5, of }).add('y');
+    log.addSystemEntry({ time_ms: 5, of }).addSystemEntry({ time_ms: 5, of }).add('y');
     expect(entriesOf(await program.sent())).to.deep.equal([3]);
   });
 
-  it('says why wishes are in vain, and why a log from the middle does not do', async () => {
+  it('reports actions requested without `later`, and rejects a start in the middle of the log', async () => {
     program = new Program(new MemoryLog().add('x'), { later: false });
     await program.sent();
     program.answer({ later: [{ value: 'a', at_ms: 5 }] });
-    expect(program.troubles[0]).to.include(': the application did not set "later"');
-    expect(program.told).to.deep.equal(['0  0']);
+    expect(program.problems[0]).to.include(': the application did not set "later"');
+    expect(program.responses).to.deep.equal(['0  0']);
     program.readers.stop();
     program = new Program(new MemoryLog().add('x'), { entry: entry(1) });
     expect(program.refusals[0]).to.include('start at entry 0');

@@ -4,12 +4,12 @@ import { entry } from '../../src/core/types/ids.js';
 import { MessageType, type AppResponse } from '../../src/core/types/message.js';
 import { AppFiles } from '../../src/net/log/app-files.js';
 
-const done = (what: Partial<AppResponse>): AppResponse => ({
+const done = (fields: Partial<AppResponse>): AppResponse => ({
   type: MessageType.AppResponse,
   request: NO_REQUEST,
   entry: entry(0),
   value: '',
-  ...what,
+  ...fields,
 });
 
 const outcome = (promise: Promise<unknown>): Promise<string> =>
@@ -18,8 +18,8 @@ const outcome = (promise: Promise<unknown>): Promise<string> =>
     (error: unknown) => (error as Error).message,
   );
 
-describe('net, the files of an application’s state (spec.md, "Snapshots")', () => {
-  it('has it save its state when it has been sent all before an entry, and not earlier', async () => {
+describe('net, saving and loading application state (spec.md, "Snapshots")', () => {
+  it('requests a save exactly when the stream reaches the entry', async () => {
     const busy: boolean[] = [];
     const files = new AppFiles((isBusy) => busy.push(isBusy));
     const saved = outcome(files.save(entry(7), '/s'));
@@ -34,7 +34,7 @@ describe('net, the files of an application’s state (spec.md, "Snapshots")', ()
     expect(busy).to.deep.equal([true, false]);
   });
 
-  it('tells why nothing came of it', async () => {
+  it('fails a save with the cause: concurrent save, application error, disconnect or missed entry', async () => {
     const refused = new AppFiles();
     const saved = outcome(refused.save(entry(7), '/s'));
     expect(await outcome(refused.save(entry(7), '/t'))).to.include('already');
@@ -49,11 +49,11 @@ describe('net, the files of an application’s state (spec.md, "Snapshots")', ()
 
     const late = new AppFiles();
     const missed = outcome(late.save(entry(7), '/s'));
-    expect(late.due(entry(8)), 'a state after entry 7 is another one').to.equal(undefined);
+    expect(late.due(entry(8)), 'the stream is past entry 7').to.equal(undefined);
     expect(await missed).to.include('already received entry 7');
   });
 
-  it('says what it was given to load if it leaves meanwhile', () => {
+  it('returns the state file that was being loaded when the application disconnects', () => {
     const files = new AppFiles();
     expect(files.load({ entry: entry(7), file: '/s' })).to.deep.include({ entry: 7, load: '/s' });
     expect(files.busy).to.equal('loading');
@@ -66,7 +66,7 @@ describe('net, the files of an application’s state (spec.md, "Snapshots")', ()
     expect(loaded.end()).to.equal(undefined);
   });
 
-  it('takes nothing for done that was not asked for', () => {
+  it('rejects an acknowledgement of a save or load that was not requested', () => {
     const files = new AppFiles();
     expect(files.answered(done({ save: '/s' }))).to.include('not requested');
     expect(files.answered(done({ load: '/s' }))).to.include('not requested');

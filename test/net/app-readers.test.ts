@@ -34,7 +34,7 @@ class Connection implements ReaderConnection {
   }
 
   flush(): void {
-    // what is sent has left
+    // Nothing is buffered.
   }
 
   sendBytes(lines: Buffer): void {
@@ -42,7 +42,7 @@ class Connection implements ReaderConnection {
   }
 
   onDrain(): void {
-    // These readers never have room again.
+    // A full buffer never drains in these tests.
   }
 
   refuse(code: ErrorCode, text: string, request: Request): void {
@@ -53,7 +53,7 @@ class Connection implements ReaderConnection {
     this.closed = true;
   }
 
-  /** Each entry as it came, with `!` where an answer is wanted. */
+  /** The received entries, with `!` where a response is required. */
   get entries(): string[] {
     return this.got.map((message) => {
       if (message.type !== MessageType.LogResponse) throw new Error(`type ${message.type} in a stream`);
@@ -77,22 +77,22 @@ async function settle(): Promise<void> {
 interface Fixture {
   log: MemoryLog;
   readers: LogReaders;
-  heard: string[];
-  troubles: AppProblem[];
+  events: string[];
+  problems: AppProblem[];
 }
 
 interface FixtureOptions {
   mayRegister?: () => boolean;
   hang_ms?: number;
   newPace?: () => CatchUpThrottle;
-  onTrouble?: (trouble: AppProblem) => void;
+  onTrouble?: (problem: AppProblem) => void;
   until?: () => Promise<void> | undefined;
 }
 
 function fixture(options: FixtureOptions = {}): Fixture {
   const log = new MemoryLog().add('a', 'b', 'c');
-  const heard: string[] = [];
-  const troubles: AppProblem[] = [];
+  const events: string[] = [];
+  const problems: AppProblem[] = [];
   const readers = new LogReaders({
     source: log,
     mayRegister: options.mayRegister ?? (() => true),
@@ -100,23 +100,23 @@ function fixture(options: FixtureOptions = {}): Fixture {
     ...(options.newPace && { newPace: options.newPace }),
     until: options.until,
     callbacks: {
-      onAttached: (first, reads) => heard.push(`attached from ${first}${reads ? ', answers reads' : ''}`),
-      onDetached: (due) => heard.push(`detached at ${due ?? 'nothing'}`),
-      onAnswer: (at, answer) => heard.push(`${at} = ${textOf(answer)}`),
-      onAnswerTooLarge: (at) => heard.push(`${at} too large`),
-      onReadAnswered: (ticket, answer) => heard.push(`read ${ticket} = ${textOf(answer ?? 'too large')}`),
-      onTrouble: (trouble) => {
-        troubles.push(trouble);
-        options.onTrouble?.(trouble);
+      onAttached: (first, reads) => events.push(`attached from ${first}${reads ? ', answers reads' : ''}`),
+      onDetached: (due) => events.push(`detached at ${due ?? 'nothing'}`),
+      onAnswer: (at, answer) => events.push(`${at} = ${textOf(answer)}`),
+      onAnswerTooLarge: (at) => events.push(`${at} too large`),
+      onReadAnswered: (ticket, answer) => events.push(`read ${ticket} = ${textOf(answer ?? 'too large')}`),
+      onTrouble: (problem) => {
+        problems.push(problem);
+        options.onTrouble?.(problem);
       },
     },
   });
-  return { log, readers, heard, troubles };
+  return { log, readers, events, problems };
 }
 
-describe('who reads the log on a port (spec.md, "Applications")', () => {
-  it('registers the first as the application, and makes later ones followers', async () => {
-    const { readers, heard } = fixture();
+describe('log readers on a port (spec.md, "Applications")', () => {
+  it('registers the first reader as the application and later ones as followers', async () => {
+    const { readers, events } = fixture();
     const [app, second, third] = [new Connection(1), new Connection(2), new Connection(3)];
     readers.handle(app, clientApp());
     readers.handle(second, clientApp(1));
@@ -128,30 +128,30 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     expect(readers.app).to.deep.equal({ id: 1, next: 3, done: 0, unanswered: 3 });
     readers.handle(app, answer(0));
     readers.handle(app, answer(1));
-    expect(heard).to.deep.equal(['attached from 0', '0 = answer 0', '1 = answer 1']);
+    expect(events).to.deep.equal(['attached from 0', '0 = answer 0', '1 = answer 1']);
     expect(readers.size).to.equal(3);
     readers.closed(app.id);
-    expect(heard.at(-1)).to.equal('detached at 2');
+    expect(events.at(-1)).to.equal('detached at 2');
     expect(readers.app).to.equal(undefined);
-    // The place is free again.
+    // Another application can now register.
     const fourth = new Connection(4);
     readers.handle(fourth, clientApp(3));
     expect(readers.app?.id).to.equal(4);
     readers.stop();
   });
 
-  it('gives an application that wants the time nothing before the log says it', async () => {
-    const { log, readers, heard, troubles } = fixture();
+  it('sends nothing to an application that requires the time until a time is logged', async () => {
+    const { log, readers, events, problems } = fixture();
     const time = { logged: undefined as LoggedTime | undefined, time_ms: 5_000, obstacle: 'not yet' };
     log.time = time;
     const [named, app] = [new Connection(1), new Connection(2)];
     readers.handle(named, { ...clientApp(1), later: true });
     expect(named.refusals[0]?.text).to.include('cannot resume from an entry');
-    expect(troubles.map(({ kind }) => kind)).to.deep.equal(['refused']);
+    expect(problems.map(({ kind }) => kind)).to.deep.equal(['refused']);
     readers.handle(app, { ...clientApp(), later: true, reads: true });
     readers.read(entry(3), [{ ticket: readTicket(1), request: NO_REQUEST, value: 'get x' }]);
     await settle();
-    expect(heard).to.deep.equal(['attached from 0, answers reads']);
+    expect(events).to.deep.equal(['attached from 0, answers reads']);
     expect(app.got).to.be.empty;
     time.logged = { began_ms: 1_000, now_ms: 4_000 };
     readers.wake();
@@ -161,25 +161,27 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     readers.stop();
   });
 
-  it('gives an application nothing before it is known which version it is, and nobody else its place', async () => {
-    let know: (() => void) | undefined;
+  it("holds the application's registration until its version is known, and streams to other readers meanwhile", async () => {
+    let resolveVersion: (() => void) | undefined;
     let isKnown = false;
-    const known = new Promise<void>((resolve) => (know = resolve)).then(() => void (isKnown = true));
-    const { readers, heard } = fixture({ until: () => (isKnown ? undefined : known) });
+    const known = new Promise<void>((resolve) => (resolveVersion = resolve)).then(
+      () => void (isKnown = true),
+    );
+    const { readers, events } = fixture({ until: () => (isKnown ? undefined : known) });
     const [gone, app, reader] = [1, 2, 3].map((n) => new Connection(n));
     readers.handle(gone!, clientApp());
     readers.closed(gone!.id);
     readers.handle(app!, clientApp());
     readers.handle(reader!, clientApp());
     await settle();
-    expect([heard, app!.entries, reader!.entries]).to.deep.equal([[], [], ['0', '1', '2']]);
-    know?.();
+    expect([events, app!.entries, reader!.entries]).to.deep.equal([[], [], ['0', '1', '2']]);
+    resolveVersion?.();
     await settle();
-    expect([heard, app!.entries]).to.deep.equal([['attached from 0'], ['0!', '1!', '2!']]);
+    expect([events, app!.entries]).to.deep.equal([['attached from 0'], ['0!', '1!', '2!']]);
     readers.stop();
   });
 
-  it('asks an application at once what rests on no more than it was sent, whatever else waits', async () => {
+  it('submits a read immediately if its index has been sent, even while other reads wait', async () => {
     const { readers } = fixture();
     const app = new Connection(1);
     readers.handle(app, { ...clientApp(), reads: true });
@@ -191,7 +193,7 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     readers.stop();
   });
 
-  it('gives each that only reads a pace of its own, and the application none', () => {
+  it('creates a throttle for each follower, but none for the application', () => {
     let paces = 0;
     const newPace = (): CatchUpThrottle => {
       paces++;
@@ -205,57 +207,57 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     expect(seen).to.eql([0, 1, 2]);
   });
 
-  it('registers nobody who may only read', async () => {
-    const { readers, heard } = fixture();
+  it('does not register a read-only client as the application', async () => {
+    const { readers, events } = fixture();
     const reader = Object.assign(new Connection(1), { may_be_app: false });
     readers.handle(reader, clientApp());
     await settle();
     expect(reader.entries).to.deep.equal(['0', '1', '2']);
     readers.handle(new Connection(2), clientApp());
-    expect(heard).to.deep.equal(['attached from 0']);
+    expect(events).to.deep.equal(['attached from 0']);
     readers.stop();
   });
 
-  it('registers nobody where another is the application', async () => {
-    const { readers, heard } = fixture({ mayRegister: () => false });
+  it('treats a reader as a follower if registration is not permitted', async () => {
+    const { readers, events } = fixture({ mayRegister: () => false });
     const follower = new Connection(1);
     readers.handle(follower, clientApp());
     await settle();
     expect(follower.entries).to.deep.equal(['0', '1', '2']);
-    expect(heard).to.deep.equal([]);
+    expect(events).to.deep.equal([]);
     readers.stop();
     expect(follower.closed).to.equal(true);
   });
 
-  it('refuses answers of anybody but the application, and a second stream', async () => {
-    const { readers, heard, troubles } = fixture();
-    const [app, follower, stranger] = [new Connection(1), new Connection(2), new Connection(3)];
+  it('rejects responses from other connections than the application, and a second stream on one connection', async () => {
+    const { readers, events, problems } = fixture();
+    const [app, follower, unregistered] = [new Connection(1), new Connection(2), new Connection(3)];
     readers.handle(app, clientApp());
     readers.handle(follower, clientApp());
     await settle();
     const request: Request = { id: clientId(65537), no: requestNumber(1), noset: false };
     readers.handle(follower, { ...answer(0), request });
-    readers.handle(stranger, answer(0));
+    readers.handle(unregistered, answer(0));
     readers.handle(app, clientApp(0, true));
     expect(follower.refusals.map(({ code }) => code)).to.deep.equal(['not-allowed']);
     expect(follower.refusals[0]!.request).to.equal(request);
-    expect(stranger.refusals.map(({ code }) => code)).to.deep.equal(['not-allowed']);
+    expect(unregistered.refusals.map(({ code }) => code)).to.deep.equal(['not-allowed']);
     expect(app.refusals.map(({ text }) => text)).to.deep.equal([
       'this connection is already streaming the log; open another connection for a second stream',
     ]);
-    expect(heard).to.deep.equal(['attached from 0']);
-    expect(troubles).to.deep.equal([]);
+    expect(events).to.deep.equal(['attached from 0']);
+    expect(problems).to.deep.equal([]);
     readers.stop();
   });
 
-  it('reports answers that do not count, and goes on', async () => {
-    const { log, readers, heard, troubles } = fixture();
+  it('reports out-of-order, unsolicited and duplicate responses, and continues', async () => {
+    const { log, readers, events, problems } = fixture();
     const app = new Connection(1);
     readers.handle(app, clientApp());
     await settle();
     for (const at of [1, 7, 0, 0, 2]) readers.handle(app, answer(at));
-    expect(heard).to.deep.equal(['attached from 0', '0 = answer 0', '2 = answer 2']);
-    expect(troubles.map(({ kind, entry }) => `${kind} ${entry ?? ''}`)).to.deep.equal([
+    expect(events).to.deep.equal(['attached from 0', '0 = answer 0', '2 = answer 2']);
+    expect(problems.map(({ kind, entry }) => `${kind} ${entry ?? ''}`)).to.deep.equal([
       'out-of-order 1',
       'never-sent 7',
       'twice 0',
@@ -264,25 +266,25 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     readers.wake();
     await settle();
     readers.handle(app, answer(3));
-    expect(heard.at(-1)).to.equal('3 = answer 3');
+    expect(events.at(-1)).to.equal('3 = answer 3');
     readers.stop();
-    expect(heard.at(-1)).to.equal('detached at nothing');
+    expect(events.at(-1)).to.equal('detached at nothing');
   });
 
-  it('says of an answer that is too large, or a line that is too long, that the entry was executed', async () => {
-    const { readers, heard, troubles } = fixture();
+  it('treats an entry as executed if its response is too large or its line too long', async () => {
+    const { readers, events, problems } = fixture();
     const app = new Connection(1);
     readers.handle(app, clientApp());
     await settle();
     readers.handle(app, answer(0, 'x'.repeat(MAX_LARGE_VALUE_COST + 1)));
     readers.refused(app.id, 'line-too-long', 'endless');
     readers.handle(app, answer(2, 'x'.repeat(MAX_LARGE_VALUE_COST)));
-    expect(heard.slice(0, 3)).to.deep.equal(['attached from 0', '0 too large', '1 too large']);
-    expect(heard[3]).to.match(/^2 = xxx/);
+    expect(events.slice(0, 3)).to.deep.equal(['attached from 0', '0 too large', '1 too large']);
+    expect(events[3]).to.match(/^2 = xxx/);
     readers.refused(app.id, 'line-too-long', 'endless');
     readers.refused(connectionId(9), 'line-too-long', 'endless');
-    expect(heard).to.have.length(4);
-    expect(troubles.map(({ kind, entry }) => [kind, entry])).to.deep.equal([
+    expect(events).to.have.length(4);
+    expect(problems.map(({ kind, entry }) => [kind, entry])).to.deep.equal([
       ['answer-too-large', 0],
       ['refused', undefined],
       ['answer-too-large', 1],
@@ -291,32 +293,32 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     readers.stop();
   });
 
-  it('takes what was refused for the answer that was due, so that those that follow count', async () => {
-    const { log, readers, heard, troubles } = fixture();
+  it('counts a rejected line as the pending response, so that later responses are accepted', async () => {
+    const { log, readers, events, problems } = fixture();
     const app = new Connection(1);
     readers.handle(app, clientApp());
     await settle();
     readers.refused(app.id, 'malformed', 'value must be a string, got 42');
     readers.handle(app, answer(1));
     readers.handle(app, answer(2));
-    expect(heard).to.deep.equal(['attached from 0', '1 = answer 1', '2 = answer 2']);
-    expect(troubles).to.deep.equal([
+    expect(events).to.deep.equal(['attached from 0', '1 = answer 1', '2 = answer 2']);
+    expect(problems).to.deep.equal([
       {
         kind: 'refused',
         text: 'the application sent an invalid message (malformed): value must be a string, got 42',
       },
     ]);
-    readers.refused(app.id, 'malformed', 'said while no answer was due');
+    readers.refused(app.id, 'malformed', 'sent while no response was pending');
     log.add('d', 'e');
     readers.wake();
     await settle();
     readers.handle(app, answer(4));
-    expect(troubles.at(-1)).to.deep.include({ kind: 'out-of-order', entry: 4 });
+    expect(problems.at(-1)).to.deep.include({ kind: 'out-of-order', entry: 4 });
     readers.stop();
   });
 
-  it('keeps one that has closed its sending side as a follower, since it can answer no more', async () => {
-    const { log, readers, heard } = fixture();
+  it('demotes an application that half-closes its connection to a follower', async () => {
+    const { log, readers, events } = fixture();
     const app = new Connection(1);
     readers.handle(app, clientApp());
     await settle();
@@ -324,17 +326,17 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     log.add('d');
     readers.wake();
     await settle();
-    expect(heard).to.deep.equal(['attached from 0', 'detached at 0']);
+    expect(events).to.deep.equal(['attached from 0', 'detached at 0']);
     expect(app.entries).to.deep.equal(['0!', '1!', '2!', '3']);
     expect(app.closed).to.equal(false);
     readers.stop();
   });
 
-  it('reports an application that hangs once, and again after it moved on', async () => {
+  it('reports an unresponsive application once per stalled entry', async () => {
     const [first, second] = [signal<AppProblem>(), signal<AppProblem>()];
-    const { log, readers, troubles } = fixture({
+    const { log, readers, problems } = fixture({
       hang_ms: 15,
-      onTrouble: (trouble) => (trouble.entry === 0 ? first : second).resolve(trouble),
+      onTrouble: (problem) => (problem.entry === 0 ? first : second).resolve(problem),
     });
     const app = new Connection(1);
     readers.handle(app, clientApp());
@@ -346,24 +348,24 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     app.writable = false;
     readers.wake();
     expect(await second.promise).to.deep.include({ kind: 'hanging', entry: 3 });
-    expect(troubles).to.have.length(2);
+    expect(problems).to.have.length(2);
     readers.stop();
   });
 
-  it('closes a reader whose log cannot be read, and says why', async () => {
-    const { log, readers, heard, troubles } = fixture();
+  it('closes a reader and reports the cause when the log cannot be read', async () => {
+    const { log, readers, events, problems } = fixture();
     log.failure = new Error('EIO');
     const app = new Connection(1);
     readers.handle(app, clientApp());
     await settle();
     expect(app.closed).to.equal(true);
     expect(readers.size).to.equal(0);
-    expect(heard).to.deep.equal(['attached from 0', 'detached at nothing']);
-    expect(troubles).to.deep.equal([{ kind: 'read-failed', text: 'cannot stream the log to reader 1: EIO' }]);
+    expect(events).to.deep.equal(['attached from 0', 'detached at nothing']);
+    expect(problems).to.deep.equal([{ kind: 'read-failed', text: 'cannot stream the log to reader 1: EIO' }]);
   });
 
-  it('holds a bounded buffer for one that never reads, and serves the others (spec.md, "Limits")', async () => {
-    const { log, readers, troubles } = fixture();
+  it('bounds the buffer of a client that never reads, and serves the others (spec.md, "Limits")', async () => {
+    const { log, readers, problems } = fixture();
     const entries = 500;
     const value = 'x'.repeat(60_000);
     log.add(...Array.from({ length: entries - 3 }, () => value));
@@ -400,7 +402,7 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     expect(never.remote).to.equal(`127.0.0.1:${lazy.localPort ?? 0}`);
     expect(never.open).to.equal(true);
     expect(never.buffered_bytes).to.be.within(1, 512 * 1024);
-    expect(troubles).to.deep.equal([]);
+    expect(problems).to.deep.equal([]);
     lazy.destroy();
     eager.destroy();
     readers.stop();

@@ -9,14 +9,14 @@ import type { AppSource, LogLines, ReadLimit } from '../../src/net/log/app-strea
 import type { TimeSource } from '../../src/net/log/log-time.js';
 import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
 
-/** A log in memory that grows when the test says so. */
+/** An in-memory log to which the test appends entries. */
 export class MemoryLog implements AppSource {
   readonly #decrees: Decree[] = [];
   readonly skipped = new Set<number>();
   readonly forgotten = new Set<number>();
   readonly passed_over = new Set<number>();
   readonly reads: { first: Entry; limit: ReadLimit }[] = [];
-  /** Entries at the end of the log that are accepted here and not known chosen. */
+  /** The number of entries at the end of the log that are accepted but not known to be chosen. */
   unchosen = 0;
   time: TimeSource | undefined;
   failure: Error | undefined;
@@ -34,14 +34,14 @@ export class MemoryLog implements AppSource {
     return this;
   }
 
-  /** What a leader has logged on behalf of the application. */
-  addOwn(own: SystemEntry): this {
+  /** Appends a system entry. */
+  addSystemEntry(own: SystemEntry): this {
     this.skipped.add(this.#decrees.length);
     this.#decrees.push(decreeOfSystemEntry(own));
     return this;
   }
 
-  /** An operator has had another version decide, although it answers this entry otherwise. */
+  /** Appends an entry that activates another version although its response to `void_from` differs. */
   addRewrite(void_from: number): this {
     this.skipped.add(this.#decrees.length);
     const app = { version: 'two', from: entry(0), void_from: entry(void_from) };
@@ -49,7 +49,7 @@ export class MemoryLog implements AppSource {
     return this;
   }
 
-  /** From now on it has a time: that of its last entry that says one. */
+  /** Adds a time source that reports the highest time in the log. */
   timed(): this {
     const logged = (): LoggedTime => {
       const own = this.#decrees.flatMap((decree) => systemEntryOf(decree) ?? []);
@@ -97,7 +97,7 @@ export class MemoryLog implements AppSource {
     if (this.failure !== undefined) return Promise.reject(this.failure);
     const batch: StoredEntry[] = [];
     let bytes = 0;
-    // Like a journal, it also gives entries that are only accepted.
+    // Like the journal, it also returns entries that are only accepted.
     for (let at = first as number; at < this.#decrees.length && batch.length < limit.entries + 1; at++) {
       const stored = this.stored(at);
       bytes += stored.decree.value.length;
@@ -117,7 +117,7 @@ export class MemoryLog implements AppSource {
   }
 }
 
-/** The LogResponses in lines of a stream. */
+/** Decodes the LogResponses in a sequence of lines. */
 export function responsesOf(lines: Buffer): LogResponse[] {
   const texts = lines.toString().split('\n');
   if (texts.pop() !== '') throw new Error(`a line is cut short: ${lines.toString()}`);
@@ -128,7 +128,7 @@ export function responsesOf(lines: Buffer): LogResponse[] {
   });
 }
 
-/** A promise that its owner resolves, and that fails when nothing comes within `limit_ms`. */
+/** Returns a promise and its resolver. The promise rejects after `limit_ms`. */
 export function signal<T = void>(limit_ms = 10_000): { promise: Promise<T>; resolve: (value: T) => void } {
   let resolve: (value: T) => void = () => undefined;
   const promise = new Promise<T>((done, fail) => {

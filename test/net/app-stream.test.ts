@@ -14,8 +14,8 @@ function answer(at: number, request: Request = NO_REQUEST): AppResponse {
   return { type: MessageType.AppResponse, request, entry: entry(at), value: `answer ${at}` };
 }
 
-describe('the stream of an application (spec.md, "Applications")', () => {
-  it('sends every client entry once, in order, from the entry asked for', () => {
+describe('an application\'s log stream (spec.md, "Applications")', () => {
+  it('sends each client entry once and in order, from the requested entry', () => {
     const log = new MemoryLog().add('a', 'b', 'c');
     const stream = new AppStream(entry(1), log);
     expect(() => stream.offer(log.stored(0))).to.throw('entry 0 offered instead of 1');
@@ -31,7 +31,7 @@ describe('the stream of an application (spec.md, "Applications")', () => {
     expect(stream.unanswered).to.equal(2);
   });
 
-  it('skips no-ops and duplicates, and asks for no answer that nobody can ask for', () => {
+  it('omits no-ops and duplicates, and requests no response for an evicted request', () => {
     const log = new MemoryLog().add('a').addNoOp().add('again', 'old');
     log.skipped.add(2);
     log.forgotten.add(3);
@@ -49,16 +49,16 @@ describe('the stream of an application (spec.md, "Applications")', () => {
     expect(stream.firstUnanswered).to.equal(undefined);
   });
 
-  it('tells the time that is logged, which never goes back, to who wants it', () => {
+  it('attaches the logged time, which never decreases, if the application requests it', () => {
     const log = new MemoryLog()
       .add('a')
-      .addOwn({ time_ms: 2_000 })
+      .addSystemEntry({ time_ms: 2_000 })
       .add('b')
-      .addOwn({ time_ms: 1_000 })
+      .addSystemEntry({ time_ms: 1_000 })
       .add('c')
-      .addOwn({ time_ms: 3_000 })
+      .addSystemEntry({ time_ms: 3_000 })
       .add('d');
-    const told = (stream: AppStream): (number | undefined)[] =>
+    const sentTimes = (stream: AppStream): (number | undefined)[] =>
       Array.from({ length: 7 - stream.next }, () => stream.offer(log.stored(stream.next))).flatMap(
         (response) => (response === undefined ? [] : [response.time_ms]),
       );
@@ -68,24 +68,26 @@ describe('the stream of an application (spec.md, "Applications")', () => {
     expect(stream.lacks_time).to.equal(true);
     source.logged = { began_ms: 2_000, now_ms: 3_000 };
     expect(stream.lacks_time).to.equal(false);
-    expect(told(stream)).to.deep.equal([2_000, 2_000, 2_000, 3_000]);
+    expect(sentTimes(stream)).to.deep.equal([2_000, 2_000, 2_000, 3_000]);
     expect(time.read_ms).to.equal(3_000);
     source.time_ms = 3_009;
-    expect(time.read_ms, 'the next write may still have this time').to.equal(3_000);
+    expect(time.read_ms, 'the next write may still get this time').to.equal(3_000);
     source.time_ms = 4_000;
     expect(time.read_ms).to.equal(3_990);
-    // Another life, which begins with a state.
-    expect(told(new AppStream(entry(4), log, undefined, new LogTime(source, 2_000)))).to.deep.equal([
+    // A restarted application that has loaded a state.
+    expect(sentTimes(new AppStream(entry(4), log, undefined, new LogTime(source, 2_000)))).to.deep.equal([
       2_000, 3_000,
     ]);
-    expect(told(new AppStream(entry(0), log)), 'not asked for').to.deep.equal(Array(4).fill(undefined));
+    expect(sentTimes(new AppStream(entry(0), log)), 'the time was not requested').to.deep.equal(
+      Array(4).fill(undefined),
+    );
     const wrong = withMutant('time_goes_back', () =>
-      told(new AppStream(entry(0), log, undefined, new LogTime(source, undefined))),
+      sentTimes(new AppStream(entry(0), log, undefined, new LogTime(source, undefined))),
     );
     expect(wrong).to.deep.equal([2_000, 2_000, 1_000, 3_000]);
   });
 
-  it('asks an application that may wish for the answers that nobody waits for, too', () => {
+  it('requests a response even for an evicted request if the application can request actions', () => {
     const log = new MemoryLog().add('old');
     log.forgotten.add(0);
     const time = { logged: { began_ms: 1, now_ms: 1 }, time_ms: 1, obstacle: undefined };
@@ -96,7 +98,7 @@ describe('the stream of an application (spec.md, "Applications")', () => {
     expect(withMutant('silent_entries_unanswered', offered)).to.equal(true);
   });
 
-  it('counts an answer in its turn, and no other', () => {
+  it('accepts responses only in log order', () => {
     const log = new MemoryLog().add('a', 'b', 'c', 'd');
     const stream = new AppStream(entry(0), log);
     for (let at = 0; at < 3; at++) stream.offer(log.stored(at));
@@ -108,7 +110,7 @@ describe('the stream of an application (spec.md, "Applications")', () => {
     expect(stream.check(answer(1))).to.deep.include({ verdict: 'twice' });
     expect(stream.check(answer(0))).to.deep.include({ verdict: 'answered' });
     expect(stream.check(answer(0))).to.deep.include({ verdict: 'twice' });
-    // The early answer is spent, so that the stream goes on behind it.
+    // The early response has used up entry 1, so entry 2 is next.
     expect(stream.check(answer(2))).to.deep.include({ verdict: 'answered' });
     expect(stream.check(answer(3))).to.deep.equal({
       verdict: 'never-sent',
@@ -120,7 +122,7 @@ describe('the stream of an application (spec.md, "Applications")', () => {
     expect(stream.check(answer(3))).to.deep.include({ verdict: 'twice' });
   });
 
-  it('takes an answer without the request, and refuses one with another request', () => {
+  it('accepts a response without a request id, and rejects one with a different id', () => {
     const log = new MemoryLog().add('a', 'b');
     const stream = new AppStream(entry(0), log);
     stream.offer(log.stored(0));
@@ -134,7 +136,7 @@ describe('the stream of an application (spec.md, "Applications")', () => {
     expect(stream.check(answer(1, other))).to.deep.include({ verdict: 'answered' });
   });
 
-  it('holds no more than its window unanswered, and forgets what is too old', () => {
+  it('limits the unanswered entries to its window, and rejects a response to a very old entry', () => {
     const log = new MemoryLog();
     const stream = new AppStream(entry(0), log);
     for (let at = 0; at < MAX_UNANSWERED_ENTRIES; at++) {
@@ -153,7 +155,7 @@ describe('the stream of an application (spec.md, "Applications")', () => {
     expect(stream.check(answer(5))).to.deep.equal({ verdict: 'not-awaited', text: 'entry 5 is too old' });
   });
 
-  it('never counts an answer twice, before its turn or unsent, whatever is answered', () => {
+  it('never accepts a duplicate, out-of-order or unsolicited response, for any sequence', () => {
     const answers = fc.array(fc.nat(12), { maxLength: 40 });
     const gaps = fc.uniqueArray(fc.nat(9));
     fc.assert(

@@ -15,7 +15,7 @@ describe('net: limits of TCP connections', () => {
   describe('idle connections', () => {
     const limits = { idle_ms: 60 };
 
-    it('closes a silent one with a word', async () => {
+    it('closes an idle connection with an error', async () => {
       const { connect, closed } = await open({ limits });
       const client = await connect();
       expect(isError(await client.lines.next(), 'idle')).to.be.true;
@@ -23,7 +23,7 @@ describe('net: limits of TCP connections', () => {
       await closed.next();
     });
 
-    it('closes one that never finishes its line, however diligently it goes on', async () => {
+    it('closes a connection that keeps sending bytes but never completes a line', async () => {
       const { connect, refused } = await open({ limits });
       const client = await connect();
       client.write('{"type":7,"request":{"value":"');
@@ -36,25 +36,25 @@ describe('net: limits of TCP connections', () => {
       await within(client.ended, 'the end');
     });
 
-    it('leaves one alone that is busy, until it is not', async () => {
-      let looks = 0;
-      const { connect, closed } = await open({ limits, isBusy: () => ++looks < 4 });
+    it('keeps a connection open while it is busy', async () => {
+      let polls = 0;
+      const { connect, closed } = await open({ limits, isBusy: () => ++polls < 4 });
       const client = await connect();
       const took_ms = await duration_ms(() => closed.next());
-      // A timer may fire a little early by the other clock; then there is one more look.
-      expect(looks).to.be.at.least(4);
+      // A timer may fire slightly early, which causes one more poll.
+      expect(polls).to.be.at.least(4);
       expect(took_ms).to.be.at.least(2 * limits.idle_ms);
       expect(client.lines.all).to.have.length(1);
     });
 
-    it('counts complete lines as life', async () => {
+    it('resets the idle timeout on each complete line', async () => {
       const clock = new ManualClock();
-      const looks = new Inbox<number>('looks');
+      const polls = new Inbox<number>('looks');
       const { connect, refused, messages } = await open({
         limits: { idle_ms: 20 },
         now_ms: clock.now_ms,
         isBusy: () => {
-          looks.push(clock.time_ms);
+          polls.push(clock.time_ms);
           return false;
         },
       });
@@ -63,8 +63,8 @@ describe('net: limits of TCP connections', () => {
         clock.time_ms += 19;
         client.write(`${request(no)}\n`);
         await messages.next();
-        looks.all.length = 0;
-        await looks.until(() => looks.all.length > 0, 'the next look');
+        polls.all.length = 0;
+        await polls.until(() => polls.all.length > 0, 'the next poll');
       }
       expect(refused.all).to.be.empty;
       clock.time_ms += 20;
@@ -73,7 +73,7 @@ describe('net: limits of TCP connections', () => {
   });
 
   describe('too many connections', () => {
-    it('tells those above the limit, and takes new ones when there is room', async () => {
+    it('rejects connections above the limit, and accepts a new one after another closes', async () => {
       const { connect, closed, listener, refused } = await open({ ...echo, limits: { max_connections: 2 } });
       const [first, second] = [await connect(), await connect()];
       const third = await connect();
@@ -90,7 +90,7 @@ describe('net: limits of TCP connections', () => {
       }
     });
 
-    it('stands a storm', async () => {
+    it('keeps serving existing clients while it rejects 300 connections', async () => {
       const { connect, listener, refused } = await open({ ...echo, limits: { max_connections: 10 } });
       const early = await Promise.all(Array.from({ length: 10 }, () => connect()));
       await Promise.all(early.map((client) => (client.write(request(1)), client.lines.next())));
@@ -105,7 +105,7 @@ describe('net: limits of TCP connections', () => {
     const reserved = { places: 2, addresses: [LOOPBACK] };
     const HELLO = '{"type":13,"entry":4,"request":{"entry":4,"noset":true}}\n';
 
-    it('keeps places for catching-up peers', async () => {
+    it('reserves connection slots for peers that catch up', async () => {
       const { connect, listener, messages, closed } = await open({
         onEnded: (connection) => connection.close(),
         limits: { max_connections: 3 },
@@ -128,7 +128,7 @@ describe('net: limits of TCP connections', () => {
       await messages.next();
     });
 
-    it('keeps them from everybody else', async () => {
+    it('denies the reserved slots to connections that do not request the raw log', async () => {
       const { connect, messages, closed } = await open({ limits: { max_connections: 3 }, reserved });
       await connect();
       for (const line of ['{"type":11}\n', '{"type":13}\n', 'nonsense\n', '{}\n']) {
@@ -145,18 +145,18 @@ describe('net: limits of TCP connections', () => {
       expect(closed.all).to.be.empty;
     });
 
-    it('does not let silent connections sit on them', async () => {
+    it('does not let idle connections occupy the reserved slots', async () => {
       const { connect, messages } = await open({ limits: { max_connections: 3 }, reserved });
       await connect();
-      const silent = await Promise.all(Array.from({ length: 40 }, () => connect()));
+      const idle = await Promise.all(Array.from({ length: 40 }, () => connect()));
       const peer = await connect();
       peer.write(HELLO);
       await messages.next();
-      for (const client of silent)
+      for (const client of idle)
         expect(isError(await client.lines.next(), 'too-many-connections')).to.be.true;
     });
 
-    it('keeps them for those who come from a peer’s address', async () => {
+    it("denies the reserved slots to addresses that are not a peer's", async () => {
       const { connect } = await open({
         limits: { max_connections: 2 },
         reserved: { places: 1, addresses: ['127.0.0.9'] },
@@ -168,7 +168,7 @@ describe('net: limits of TCP connections', () => {
     });
   });
 
-  it('survives running out of file descriptors', async () => {
+  it('keeps serving when it runs out of file descriptors', async () => {
     const script = fileURLToPath(urlOf('dist/test/net/scarce-descriptors.js'));
     const command = `ulimit -n 64; exec "${process.execPath}" "${script}"`;
     const child: ChildProcess = spawn('/bin/sh', ['-c', command], { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -180,12 +180,12 @@ describe('net: limits of TCP connections', () => {
       first.write(request(1, 'before'));
       expect(values([await first.lines.next()])).to.deep.equal(['before']);
       const storm = await Promise.all(Array.from({ length: 100 }, () => rawTcp(where)));
-      // The system takes connections that the process can't, and the process drops them.
+      // The kernel accepts connections for which the process has no descriptor, and the process drops them.
       await within(Promise.race(storm.map(({ closed }) => closed)), 'a dropped connection');
       first.write(request(2, 'meanwhile'));
       expect(values([await first.lines.next()])).to.deep.equal(['meanwhile']);
       for (const client of storm) client.socket.destroy();
-      // One sees the places freed when the process has handled the ends, which it says by its count.
+      // The process prints its connection count after each close.
       await printed.until(() => printed.all.at(-1) === '1 left', 'only the first to be left');
       const last = await rawTcp(where);
       last.write(request(3, 'after'));

@@ -10,7 +10,7 @@ import { ListenError } from '../../src/net/common/listen-error.js';
 import { echo, request, response, useListeners, values } from './listener-harness.js';
 import { isError, LOOPBACK, within } from './support.js';
 
-/** The largest JSON a test client sends as one line stays below this, where a test speaks of long lines. */
+/** The line limit in tests of overlong lines. */
 const SHORT_LINE_BYTES = 1_000;
 
 const numberOf = ({ message }: { message: ClientMessage }): number =>
@@ -20,7 +20,7 @@ describe('net: TCP for clients', () => {
   const open = useListeners();
 
   describe('framing', () => {
-    it('answers a message, with the node as sender', async () => {
+    it('responds to a message and names the node as the sender', async () => {
       const { listener, connect } = await open(echo);
       const client = await connect();
       client.write(`${request(1, 'a\u2028"')}\n`);
@@ -33,7 +33,7 @@ describe('net: TCP for clients', () => {
       });
     });
 
-    it('answers a message that comes byte by byte', async () => {
+    it('responds to a message that arrives byte by byte', async () => {
       const { connect } = await open(echo);
       const client = await connect();
       for (const byte of Buffer.from(`${request(1, 'é\u{1f600}')}\r\n`)) {
@@ -42,7 +42,7 @@ describe('net: TCP for clients', () => {
       expect((await client.lines.next())['value']).to.equal('é\u{1f600}');
     });
 
-    it('answers a complete object without a newline, two on a line, and a thousand in a segment', async () => {
+    it('responds to an object without a newline, two objects on a line, and a thousand in one write', async () => {
       const { connect } = await open(echo);
       const client = await connect();
       client.write(request(1, 'a'));
@@ -54,7 +54,7 @@ describe('net: TCP for clients', () => {
       expect(values(await client.lines.take(1000))).to.deep.equal(many);
     });
 
-    it('answers a half-closed connection to the end', async () => {
+    it('sends all responses on a half-closed connection before closing it', async () => {
       const { connect, ended, closed, listener } = await open(echo);
       const client = await connect({ allowHalfOpen: true });
       client.socket.end(`${request(1, 'a')}\n${request(2, 'b')}`);
@@ -65,7 +65,7 @@ describe('net: TCP for clients', () => {
       expect(listener.connections).to.equal(0);
     });
 
-    it('answers a half-closed connection also when the answer takes its time', async () => {
+    it('sends a delayed response on a half-closed connection', async () => {
       const { connect, ended, messages } = await open();
       const client = await connect({ allowHalfOpen: true });
       client.socket.end(request(1));
@@ -78,8 +78,8 @@ describe('net: TCP for clients', () => {
     });
   });
 
-  describe('refusals', () => {
-    it('says what is wrong with a line, in the place of its answer, and goes on', async () => {
+  describe('rejected input', () => {
+    it('responds to a malformed line with an error, in order, and continues', async () => {
       const { connect, refused } = await open(echo);
       const client = await connect();
       client.write(
@@ -93,7 +93,7 @@ describe('net: TCP for clients', () => {
       expect(refused.all).to.deep.equal(['malformed', 'malformed']);
     });
 
-    it('says once that a connection does not begin with a message, takes nothing of it, and ends it', async () => {
+    it('sends one error and closes a connection that does not begin with a message', async () => {
       const { connect, messages, refused, closed } = await open();
       const page = await connect({ allowHalfOpen: true });
       page.write(`POST / HTTP/1.1\r\nContent-Type: text/plain\r\n\r\n${request(1)}\n{"type":15}\n`);
@@ -107,7 +107,7 @@ describe('net: TCP for clients', () => {
       expect([messages.all, refused.all, page.lines.all]).to.deep.equal([[], ['malformed'], [refusal]]);
     });
 
-    it('refuses a line that is too long, then takes a fine one', async () => {
+    it('rejects an overlong line and accepts the next one', async () => {
       const { connect, refused } = await open({ ...echo, limits: { max_line_bytes: SHORT_LINE_BYTES } });
       const client = await connect();
       const long = request(1, 'x'.repeat(100_000));
@@ -118,7 +118,7 @@ describe('net: TCP for clients', () => {
       expect(refused.all).to.deep.equal(['line-too-long']);
     });
 
-    it('refuses by name what agents and nodes say, ignores Empty, and hands the rest on', async () => {
+    it('rejects node-only message types by name, ignores Empty, and delivers client types', async () => {
       const { connect, messages, refused } = await open();
       const client = await connect();
       const r = '"request":{"no":5}';
@@ -148,7 +148,7 @@ describe('net: TCP for clients', () => {
       expect(client.lines.all).to.have.length(11);
     });
 
-    it('can be told to take an application’s messages only', async () => {
+    it('accepts only application messages when restricted to them', async () => {
       const { connect, messages } = await open({ allowed: APP_TYPES });
       const client = await connect();
       client.write(`${request(6)}\n{"type":15}\n{"type":13}\n`);
@@ -160,10 +160,10 @@ describe('net: TCP for clients', () => {
     });
   });
 
-  describe('slow and vanished readers', () => {
+  describe('slow and disconnected readers', () => {
     const BLOCK = 'x'.repeat(60_000);
 
-    it('cuts a reader that never reads, with a bounded buffer and a line in the log; others go on', async () => {
+    it('disconnects and logs a client that never reads when its buffer is full, and serves the others', async () => {
       const max_buffered_bytes = 1024 * 1024;
       const { connect, messages, closed, refused, lines } = await open({ limits: { max_buffered_bytes } });
       const slow = await connect({ reading: false });
@@ -189,7 +189,7 @@ describe('net: TCP for clients', () => {
       await other.lines.until(() => other.lines.all.at(-1)?.['value'] === 'still here', 'the last answer');
     });
 
-    it('bounds what all slow readers together hold', async () => {
+    it('limits the total buffered output of all slow readers', async () => {
       const limits = { max_total_buffered_bytes: 1024 * 1024 };
       const { connect, messages, refused } = await open({ limits });
       const connections: ClientConnection[] = [];
@@ -211,7 +211,7 @@ describe('net: TCP for clients', () => {
       expect(most_bytes).to.be.at.most(2 * limits.max_total_buffered_bytes);
     });
 
-    it('counts in bytes what waits for a reader, however few characters they are', async () => {
+    it('measures buffered output in bytes, not characters', async () => {
       const max_buffered_bytes = 100_000;
       const { connect, messages, refused } = await open({ limits: { max_buffered_bytes } });
       for (const [value, isCut] of [
@@ -229,7 +229,7 @@ describe('net: TCP for clients', () => {
       expect(await refused.next()).to.equal('slow-reader');
     });
 
-    it('tells a stream when to wait and when to go on', async () => {
+    it('signals backpressure and drain to a stream', async () => {
       const { connect, messages } = await open();
       const client = await connect({ reading: false });
       client.socket.pause();
@@ -255,7 +255,7 @@ describe('net: TCP for clients', () => {
       expect(received).to.be.greaterThan(sent * BLOCK.length);
     });
 
-    it('survives a reset in the middle of a request', async () => {
+    it('keeps serving after a connection is reset in the middle of a request', async () => {
       const { connect, messages, closed } = await open();
       const client = await connect();
       client.write(`${request(1)}\n{"type":7,"requ`);
@@ -270,7 +270,7 @@ describe('net: TCP for clients', () => {
       await messages.next();
     });
 
-    it('leaves clients waiting while too many requests are open, and goes on where each was', async () => {
+    it('pauses clients while too many requests are open, and resumes each in order', async () => {
       let open_requests = 0;
       const isExempt = (): boolean => false;
       const { listener, connect, messages } = await open({
@@ -296,7 +296,7 @@ describe('net: TCP for clients', () => {
   });
 
   describe('closing', () => {
-    it('gets the last answer out although the client goes on talking', async () => {
+    it('delivers the last response before closing, even if the client keeps sending', async () => {
       const { connect, messages, closed } = await open();
       const client = await connect({ allowHalfOpen: true });
       client.write(`${request(1)}\n`);
@@ -312,7 +312,7 @@ describe('net: TCP for clients', () => {
       expect(messages.all.length).to.be.lessThan(20_001);
     });
 
-    it('does not wait for ever for a client that never closes', async () => {
+    it('closes a connection after a timeout if the client does not close its side', async () => {
       const { connect, messages, closed } = await open();
       const client = await connect({ allowHalfOpen: true });
       client.write(request(1));
@@ -321,7 +321,7 @@ describe('net: TCP for clients', () => {
       client.socket.destroy();
     });
 
-    it('closes all connections with the listener', async () => {
+    it('flushes and closes all connections when the listener closes', async () => {
       const { listener, connect, messages, closed } = await open();
       const clients = await Promise.all([connect(), connect(), connect()]);
       for (const client of clients) client.write(request(1));
@@ -335,7 +335,7 @@ describe('net: TCP for clients', () => {
     });
   });
 
-  it('says which port is taken, and what to do', async () => {
+  it('reports the port and a remedy when the port is in use', async () => {
     const { listener } = await open();
     try {
       await open({ address: listener.address });
@@ -350,7 +350,7 @@ describe('net: TCP for clients', () => {
     throw new Error('the port was taken twice');
   });
 
-  it('names each connection once, over all listeners, and knows where it comes from', async () => {
+  it('assigns connection ids that are unique across listeners, and records the remote address', async () => {
     const [a, b] = [await open(), await open()];
     const ids = new Set<number>();
     for (const harness of [a, b, a, b]) {

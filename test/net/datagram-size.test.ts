@@ -5,21 +5,21 @@ import { COALESCED_BYTES, FRAME_BYTES, WIDE_BYTES } from '../../src/wire/bytes/d
 import { accepted, acceptRequest, decree, heartbeat, prepare, promise } from '../support/make.js';
 import { ManualClock } from './support.js';
 
-describe('net: how large datagrams are', () => {
+describe('net: datagram size', () => {
   const x = decree('x');
   const proposal = acceptRequest(0, 1, x);
   const vote = accepted(0, 1, x);
 
-  /** A leader and its path to one peer, which carries datagrams of so many bytes. */
+  /** A leader's network path to one peer, which delivers datagrams of up to `carries` bytes. */
   class Path {
     carries = Infinity;
-    /** Votes that are lost from now on, of entries that are chosen without them. */
+    /** The number of upcoming votes to drop. Their entries are chosen without them. */
     lostVotes = 0;
     readonly #clock = new ManualClock();
     readonly #size = new DatagramSize(this.#clock.time_ms);
     #entry = 0;
 
-    /** A full group is proposed; if it doesn't arrive, its entries are said again, one by one, and arrive then. */
+    /** Proposes a full batch. If it is too large for the path, its entries are retransmitted singly and arrive. */
     group(): number {
       const bytes = this.largest();
       this.#entry += 10;
@@ -29,9 +29,9 @@ describe('net: how large datagrams are', () => {
       else if (bytes <= this.carries) this.vote(this.#entry);
       else {
         this.after(100);
-        this.sayAgain(this.#entry - 9);
+        this.retransmit(this.#entry - 9);
         this.after(100);
-        this.sayAgain(this.#entry);
+        this.retransmit(this.#entry);
         this.vote(this.#entry);
       }
       return bytes;
@@ -41,7 +41,7 @@ describe('net: how large datagrams are', () => {
       this.#size.onReceived(accepted(entry, 1, x), this.#clock.time_ms);
     }
 
-    sayAgain(entry: number): void {
+    retransmit(entry: number): void {
       this.#size.alone(acceptRequest(entry, 1, x), this.#clock.time_ms);
     }
 
@@ -58,7 +58,7 @@ describe('net: how large datagrams are', () => {
       this.#size.received(bytes, this.#clock.time_ms);
     }
 
-    /** Groups, one after the other, until one of them is as large as this; returns how long it took, in milliseconds. */
+    /** Proposes batches until one has the size `bytes`, and returns the elapsed milliseconds. */
     until(bytes: number): number {
       const from_ms = this.#clock.time_ms;
       while (this.after(100).group() !== bytes) expect(this.#clock.time_ms - from_ms).to.be.below(600_000);
@@ -66,7 +66,7 @@ describe('net: how large datagrams are', () => {
     }
   }
 
-  it('grow while they arrive', () => {
+  it('increases while datagrams arrive', () => {
     const path = new Path();
     expect(path.group()).to.equal(COALESCED_BYTES);
     expect(path.after(1_999).group()).to.equal(COALESCED_BYTES);
@@ -74,7 +74,7 @@ describe('net: how large datagrams are', () => {
     expect(path.after(3_600_000).group()).to.equal(WIDE_BYTES);
   });
 
-  it('fit a frame within moments when larger ones vanish, and for a while', () => {
+  it('falls to one frame within a second when larger datagrams are lost, and recovers later', () => {
     const path = new Path();
     path.until(WIDE_BYTES);
     path.carries = FRAME_BYTES;
@@ -84,25 +84,25 @@ describe('net: how large datagrams are', () => {
     expect(path.until(COALESCED_BYTES)).to.be.below(300);
   });
 
-  it('stay as they are when something is said again while large ones arrive', () => {
+  it('does not decrease on a retransmission while large datagrams arrive', () => {
     const path = new Path();
     path.until(WIDE_BYTES);
     for (let i = 0; i < 100; i++) {
       expect(path.after(100).group()).to.equal(WIDE_BYTES);
-      path.sayAgain(1);
+      path.retransmit(1);
     }
   });
 
-  it('stay as they are when a single vote was lost, and others came since', () => {
+  it('does not decrease after one lost vote if later votes arrive', () => {
     const path = new Path();
     path.until(WIDE_BYTES);
     path.lostVotes = 1;
     for (let i = 0; i < 20; i++) path.after(100).group();
-    path.sayAgain(1);
+    path.retransmit(1);
     expect(path.group()).to.equal(WIDE_BYTES);
   });
 
-  it('aren’t said to vanish because answers went out that nobody votes for', () => {
+  it('does not count responses, which get no vote, as lost', () => {
     const clock = new ManualClock();
     const size = new DatagramSize(clock.time_ms);
     size.packed(vote);
@@ -112,7 +112,7 @@ describe('net: how large datagrams are', () => {
     expect(size.bytes(proposal, clock.time_ms)).to.be.above(FRAME_BYTES);
   });
 
-  it('stay as they are where a vote takes longer than until its proposal is said again', () => {
+  it('does not decrease if votes take longer than the retransmission interval', () => {
     const size = new DatagramSize(0);
     for (let now_ms = 0; now_ms < 60_000; now_ms += 100) {
       const entry = now_ms;
@@ -120,13 +120,13 @@ describe('net: how large datagrams are', () => {
       expect(bytes).to.be.above(FRAME_BYTES);
       size.packed(acceptRequest(entry, 1, x));
       size.sent(bytes, now_ms);
-      // The oldest of each group; the last one, which is the one that is watched, is not among them.
+      // The oldest entry of a batch. The tracked entry, which is the last, is not retransmitted.
       size.alone(acceptRequest(entry - 150, 1, x), now_ms);
       size.onReceived(accepted(entry - 300, 1, x), now_ms);
     }
   });
 
-  it('stay as they are while a disk hangs for a moment, and nothing is answered', () => {
+  it('does not decrease when the peer briefly responds to nothing', () => {
     const path = new Path();
     path.until(WIDE_BYTES);
     path.carries = 0;
@@ -139,7 +139,7 @@ describe('net: how large datagrams are', () => {
     [FRAME_BYTES, COALESCED_BYTES],
     [COALESCED_BYTES, WIDE_BYTES],
   ] as const) {
-    it(`of ${next} bytes, once they have failed, are left alone for twice as long each time, up to some minutes`, () => {
+    it(`doubles the delay before retrying ${next} bytes after each failure, up to 256 s`, () => {
       const path = new Path();
       path.carries = carries;
       path.until(next);
@@ -151,7 +151,7 @@ describe('net: how large datagrams are', () => {
     });
   }
 
-  it('are soon tried again where they had served for long, and not where they had just not been needed', () => {
+  it('retries a size soon only if it had worked for a long time', () => {
     for (const served of [true, false]) {
       const path = new Path();
       for (let failure = 0; failure < 4; failure++) {
@@ -167,7 +167,7 @@ describe('net: how large datagrams are', () => {
     }
   });
 
-  it('don’t count as having served before one was filled', () => {
+  it('does not count a size as working before a datagram of that size was sent', () => {
     const path = new Path();
     path.largest();
     path.after(100_000).largest();
@@ -177,10 +177,10 @@ describe('net: how large datagrams are', () => {
     expect(path.until(WIDE_BYTES)).to.be.above(3_000);
   });
 
-  it('are suspected when a proposal is said again, unless one was answered lately', () => {
+  it('suspects the size on a retransmission unless a large datagram was recently acknowledged', () => {
     const size = new DatagramSize(0);
     expect(size.isSuspect(proposal, 0)).to.equal(true);
-    expect(size.isSuspect(vote, 0), 'an answer is as large as what it answers').to.equal(false);
+    expect(size.isSuspect(vote, 0), 'a response mirrors the size of its request').to.equal(false);
     size.packed(acceptRequest(7, 1, x));
     size.sent(COALESCED_BYTES, 0);
     size.onReceived(accepted(7, 1, x), 5);
@@ -188,20 +188,20 @@ describe('net: how large datagrams are', () => {
     expect(size.isSuspect(proposal, 10_005)).to.equal(true);
   });
 
-  it('are for answers no larger than what came lately', () => {
+  it('limits responses to the size of recently received datagrams', () => {
     const path = new Path();
     path.until(WIDE_BYTES);
-    for (const answer of [vote, promise(0, 1)]) {
+    for (const response of [vote, promise(0, 1)]) {
       path.after(400);
-      expect(path.largest(answer), 'nothing came').to.equal(FRAME_BYTES);
+      expect(path.largest(response), 'nothing was received').to.equal(FRAME_BYTES);
       path.receive(FRAME_BYTES);
-      expect(path.largest(answer)).to.equal(FRAME_BYTES);
+      expect(path.largest(response)).to.equal(FRAME_BYTES);
       path.receive(FRAME_BYTES + 1);
-      expect(path.largest(answer)).to.equal(COALESCED_BYTES);
+      expect(path.largest(response)).to.equal(COALESCED_BYTES);
       path.receive(COALESCED_BYTES + 1);
-      expect(path.after(399).largest(answer)).to.equal(WIDE_BYTES);
+      expect(path.after(399).largest(response)).to.equal(WIDE_BYTES);
       path.receive(COALESCED_BYTES);
-      expect(path.after(1).largest(answer)).to.equal(COALESCED_BYTES);
+      expect(path.after(1).largest(response)).to.equal(COALESCED_BYTES);
     }
     for (const other of [heartbeat(0, 1), prepare(0, 1)]) expect(path.largest(other)).to.equal(WIDE_BYTES);
   });

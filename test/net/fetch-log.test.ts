@@ -49,7 +49,8 @@ describe('net: fetching the log of a peer', () => {
       self: { address: LOOPBACK, port: '7001' },
       peer,
       first: entry(0),
-      onEntry: (at, what) => entries.push({ entry: at, decree: { ...what, value: textOf(what.value) } }),
+      onEntry: (at, fetched_decree) =>
+        entries.push({ entry: at, decree: { ...fetched_decree, value: textOf(fetched_decree.value) } }),
       onEnded: (reason) => ends.push(reason),
       ...options,
     });
@@ -57,7 +58,7 @@ describe('net: fetching the log of a peer', () => {
     return { fetch: stream, entries, ends };
   }
 
-  /** A node that hands each ClientApp to `serve`. */
+  /** Starts a listener that passes each ClientApp to `serve`. */
   async function peer(serve: (connection: ClientConnection, message: ClientApp) => void): Promise<Address> {
     const listener = await openClientListener({
       address: { address: LOOPBACK, port: '0' },
@@ -73,19 +74,19 @@ describe('net: fetching the log of a peer', () => {
     return listener.address;
   }
 
-  /** A peer played by hand: every connection gets these bytes, as many in each turn. */
-  async function impostor(
-    answer: string | ((self: Address) => string),
-    in_a_turn = Infinity,
+  /** Starts a mock peer that sends `response` on every connection, `bytes_per_turn` at a time. */
+  async function mockPeer(
+    response: string | ((self: Address) => string),
+    bytes_per_turn = Infinity,
   ): Promise<Address> {
     const sockets: Socket[] = [];
     const server = createServer((socket) => {
       sockets.push(socket);
       socket.on('error', () => undefined);
-      const bytes = Buffer.from(typeof answer === 'string' ? answer : answer(where()));
+      const bytes = Buffer.from(typeof response === 'string' ? response : response(where()));
       const writeFrom = (start: number): void => {
-        socket.write(bytes.subarray(start, start + in_a_turn));
-        if (start + in_a_turn < bytes.length) setImmediate(() => writeFrom(start + in_a_turn));
+        socket.write(bytes.subarray(start, start + bytes_per_turn));
+        if (start + bytes_per_turn < bytes.length) setImmediate(() => writeFrom(start + bytes_per_turn));
       };
       writeFrom(0);
     });
@@ -108,7 +109,7 @@ describe('net: fetching the log of a peer', () => {
     }
   }
 
-  /** The log from entry 1 on. */
+  /** Encodes the decrees as a log stream that starts at entry 1. */
   const linesOf = (from: Address, decrees: readonly Decree[]): string =>
     decrees
       .map(({ value, ...request }, i) =>
@@ -117,18 +118,18 @@ describe('net: fetching the log of a peer', () => {
       .map((line) => `${line}\n`)
       .join('');
 
-  const said = (from: Address, n: number): string =>
+  const encodeEntry = (from: Address, n: number): string =>
     encodeMessage({ type: MessageType.LogResponse, request: NO_REQUEST, entry: entry(n), value: 'x' }, from);
 
-  it('asks for the raw log from the first entry on, and gets all, no-ops included, as chosen', async () => {
-    const asked = new Inbox<ClientApp>('questions');
+  it('requests the raw log from the given entry and receives every entry, including no-ops', async () => {
+    const requests = new Inbox<ClientApp>('requests');
     const address = await peer((connection, message) => {
-      asked.push(message);
+      requests.push(message);
       sendEntries(connection, message.entry, 1000);
     });
     const { entries } = fetch(address, { first: entry(70) });
     const got = await entries.take(1000);
-    expect(asked.all).to.deep.equal([
+    expect(requests.all).to.deep.equal([
       { type: MessageType.ClientApp, request: { ...NO_REQUEST, noset: true }, entry: 70 },
     ]);
     got.forEach((fetched, i) => {
@@ -137,7 +138,7 @@ describe('net: fetching the log of a peer', () => {
     });
   });
 
-  it('hands all entries over before it says that the peer has ended the stream', async () => {
+  it('delivers all entries before it reports the end of the stream', async () => {
     const address = await peer((connection, message) => {
       sendEntries(connection, message.entry, 500);
       connection.close();
@@ -150,7 +151,7 @@ describe('net: fetching the log of a peer', () => {
     expect(entries.all).to.have.length(500);
   });
 
-  it('gets the same whatever the pieces are in which it comes', async () => {
+  it('delivers the same entries for any chunk size', async () => {
     const values = ['plain', '"quoted"', 'é', '', 'two\nlines', '\u0001', 'x'.repeat(300)];
     const decrees = Array.from({ length: 140 }, (_, n) => {
       if (n % 5 === 3) return NO_OP;
@@ -158,26 +159,26 @@ describe('net: fetching the log of a peer', () => {
     });
     const usual = decrees.filter(({ noset, value }) => !noset && value !== '').length;
     for (const size of [1, 7, 64, 300, 1_000, 100_000]) {
-      const address = await impostor((self) => linesOf(self, decrees), size);
+      const address = await mockPeer((self) => linesOf(self, decrees), size);
       const first = entry(1);
-      let as_they_came = 0;
+      let raw_values = 0;
       const { entries, ends } = fetch(address, {
         first,
-        onEntry: (at, what) => {
-          if (typeof what.value === 'object') as_they_came++;
-          entries.push({ entry: at, decree: { ...what, value: textOf(what.value) } });
+        onEntry: (at, fetched_decree) => {
+          if (typeof fetched_decree.value === 'object') raw_values++;
+          entries.push({ entry: at, decree: { ...fetched_decree, value: textOf(fetched_decree.value) } });
         },
       });
       const got = await entries.take(decrees.length);
       expect(got.map((one) => one.decree)).to.deep.equal(decrees);
       expect(got.map((one) => one.entry)).to.deep.equal(decrees.map((_, n) => n + 1));
       expect(ends.all).to.be.empty;
-      // A line that is cut in two is read in another way.
-      if (size > linesOf(address, decrees).length) expect(as_they_came).to.be.within(usual / 2, usual);
+      // A line that spans two chunks is decoded instead of being kept raw.
+      if (size > linesOf(address, decrees).length) expect(raw_values).to.be.within(usual / 2, usual);
     }
   });
 
-  it('ends with the peer’s reason when it is refused', async () => {
+  it("ends with the peer's error when the request is rejected", async () => {
     const address = await peer((connection) =>
       connection.refuse('not-known-chosen', 'entry 9\u001b is open'),
     );
@@ -185,37 +186,37 @@ describe('net: fetching the log of a peer', () => {
     expect(await ends.next()).to.equal('the peer refused (not-known-chosen: entry 9\\u{1b} is open)');
   });
 
-  it('ends when an entry is missing or comes twice', async () => {
+  it('ends when an entry is missing or duplicated', async () => {
     for (const second of [0, 2]) {
-      const address = await impostor((self) => `${said(self, 0)}\n${said(self, second)}\n`);
+      const address = await mockPeer((self) => `${encodeEntry(self, 0)}\n${encodeEntry(self, second)}\n`);
       const { entries, ends } = fetch(address);
       expect(await ends.next()).to.equal(`the peer sent entry ${second} instead of 1`);
       expect(entries.all.map((fetched) => fetched.entry)).to.deep.equal([0]);
     }
   });
 
-  it('ends when somebody else answers, or something else comes', async () => {
+  it('ends on a wrong sender, an invalid message, an unexpected type or an overlong line', async () => {
     const other = { address: LOOPBACK, port: '9' };
     const cases: [string | ((self: Address) => string), RegExp][] = [
-      [`${said(other, 0)}\n`, /^the response came from 127\.0\.0\.1:9 instead of/],
+      [`${encodeEntry(other, 0)}\n`, /^the response came from 127\.0\.0\.1:9 instead of/],
       ['nonsense\n', /^the peer sent an invalid message \(malformed/],
       ['{"type":8,"request":{}}\n', /^the peer sent ClientResponse instead of LogResponse$/],
       [`{"type":12,"value":"${'x'.repeat(1_100_000)}`, /line-too-long/],
     ];
-    for (const [answer, reason] of cases) {
-      const { entries, ends } = fetch(await impostor(answer));
+    for (const [response, reason] of cases) {
+      const { entries, ends } = fetch(await mockPeer(response));
       expect(await ends.next()).to.match(reason);
       expect(entries.all).to.be.empty;
     }
   });
 
-  it('ends when nobody listens', async () => {
-    const [nobody] = await freeAddresses(1);
-    const { ends } = fetch(nobody!);
+  it('ends when the connection is refused', async () => {
+    const [unused] = await freeAddresses(1);
+    const { ends } = fetch(unused!);
     expect(await ends.next()).to.equal('the connection failed (ECONNREFUSED)');
   });
 
-  it('ends when the peer is silent for too long, but not while it is paused', async () => {
+  it('ends after the idle timeout, except while it is paused', async () => {
     const address = await peer((connection, message) => sendEntries(connection, message.entry, 3));
     const idle_timeout_ms = 80;
     const { fetch: stream, entries, ends } = fetch(address, { idle_timeout_ms });
@@ -230,8 +231,8 @@ describe('net: fetching the log of a peer', () => {
     expect(await ends.next()).to.equal('no data for 80 ms');
   });
 
-  it('holds a fast peer back while it is paused, and then gets everything', async () => {
-    // More than the system's buffers hold.
+  it('applies backpressure to the peer while paused, and receives everything after resuming', async () => {
+    // More than the kernel's buffers hold.
     const total = 3_000;
     const padded = 'x'.repeat(20_000);
     let sent = 0;
@@ -253,18 +254,18 @@ describe('net: fetching the log of a peer', () => {
       };
       pump();
     });
-    const stream = fetch(address, { onEntry: (at, what) => got(at, what) });
+    const stream = fetch(address, { onEntry: (at, fetched_decree) => got(at, fetched_decree) });
     let count = 0;
     const seen = new Inbox<number>('entries');
-    const got = (at: Entry, what: Decree): void => {
+    const got = (at: Entry, fetched_decree: Decree): void => {
       expect(at).to.equal(count++);
-      expect(what.value).to.have.length(padded.length);
+      expect(fetched_decree.value).to.have.length(padded.length);
       if (count === 10) stream.fetch.pause();
       seen.push(at);
     };
     await seen.take(10);
     await waits.next();
-    // What was read before the pause may not be handed over after it, nor be read on and on.
+    // While paused, the fetch must neither deliver buffered entries nor keep reading.
     for (let before = 0; before < sent;) {
       before = sent;
       const other = fetch(await peer((connection, message) => sendEntries(connection, message.entry, 5)));
@@ -276,7 +277,7 @@ describe('net: fetching the log of a peer', () => {
     await seen.take(total - 10);
   });
 
-  it('reads no more than once if it is paused before it is connected', async () => {
+  it('delivers nothing and applies backpressure if it is paused before it connects', async () => {
     const total = 2_000;
     let sent = 0;
     const address = await peer((connection) => {
@@ -305,15 +306,15 @@ describe('net: fetching the log of a peer', () => {
     await stream.entries.take(total);
   });
 
-  it('leaves every entry where it came, however many follow', async () => {
+  it('keeps earlier raw values intact while more entries arrive', async () => {
     const total = 20_000;
     const kept: Decree[] = [];
     const all = new Inbox<Entry>('entries');
-    const onEntry = (at: Entry, what: Decree): void => {
-      kept.push(what);
+    const onEntry = (at: Entry, fetched_decree: Decree): void => {
+      kept.push(fetched_decree);
       all.push(at);
     };
-    const from = await impostor((self) =>
+    const from = await mockPeer((self) =>
       linesOf(
         self,
         Array.from({ length: total }, (_, i) => decree(i + 1)),
@@ -326,7 +327,7 @@ describe('net: fetching the log of a peer', () => {
     kept.forEach(({ no, value }, i) => expect([no, textOf(value)]).to.eql([i + 1, `v${i + 1}`]));
   });
 
-  it('calls nothing back once it is cancelled, also from within a callback', async () => {
+  it('invokes no callback after it is cancelled from within a callback', async () => {
     const gone = new Inbox<string>('closed connections');
     const address = await peer((connection, message) => {
       connection.onDrain(() => undefined);
@@ -351,7 +352,7 @@ describe('net: fetching the log of a peer', () => {
 });
 
 describe('net, catch-up timeouts', () => {
-  it('grow with a raised leader timeout', () => {
+  it('scales with the leader timeout', () => {
     expect(fetchTimeouts(400)).to.deep.equal({ connect_timeout_ms: 1_000, idle_timeout_ms: 2_000 });
     expect(fetchTimeouts(3_000)).to.deep.equal({ connect_timeout_ms: 6_000, idle_timeout_ms: 12_000 });
   });

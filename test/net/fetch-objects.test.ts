@@ -78,7 +78,7 @@ describe('net: fetching sparse snapshot objects (spec.md, "Snapshot objects")', 
     expect(await transfer([5, 9_000, SPARSE_BYTES, MIB + 3, 1, 2 * MIB + 1], true)).to.be.below(64 * 1024);
   });
 
-  it('receives all bytes from a peer that does not know the field', async () => {
+  it('receives all bytes from a peer without sparse support', async () => {
     expect(await transfer([5, 2 * MIB], false)).to.equal(2 * MIB + 5);
   });
 });

@@ -9,9 +9,10 @@ import { newKey, usePipes } from '../keys/support.js';
 
 describe('the first byte of a connection', () => {
   const pipe = usePipes();
-  const callerOn = (socket: Socket): Promise<Caller> => new Promise((tell) => onFirstByte(socket, tell));
+  const callerOn = (socket: Socket): Promise<Caller> =>
+    new Promise((resolve) => onFirstByte(socket, resolve));
 
-  /** All that comes until the other side ends. */
+  /** Reads until the other side ends the stream. */
   async function rest(socket: Socket): Promise<string> {
     let text = '';
     socket.on('data', (chunk: Buffer) => (text += chunk.toString('latin1')));
@@ -19,7 +20,7 @@ describe('the first byte of a connection', () => {
     return text;
   }
 
-  it('tells who has connected, and loses nothing', async () => {
+  it('detects the protocol without consuming any of its data', async () => {
     const cases = [
       ['{"type":11}\n', 'plain', '{"type":11}\n'],
       [' \n{}', 'plain', ' \n{}'],
@@ -29,43 +30,43 @@ describe('the first byte of a connection', () => {
       ['\x01', 'agent', ''],
       ['', 'plain', ''],
     ] as const;
-    for (const [said, caller, left] of cases) {
-      const [there, here] = await pipe();
-      there.end(Buffer.from(said, 'latin1'));
+    for (const [sent, caller, left] of cases) {
+      const [remote, local] = await pipe();
+      remote.end(Buffer.from(sent, 'latin1'));
       const found = await new Promise((resolve) => {
-        onFirstByte(here, (who) => void rest(here).then((text) => resolve([who, text])));
+        onFirstByte(local, (detected) => void rest(local).then((text) => resolve([detected, text])));
       });
-      expect(found, JSON.stringify(said)).to.deep.equal([caller, left]);
+      expect(found, JSON.stringify(sent)).to.deep.equal([caller, left]);
     }
   });
 
-  it('waits for it, and then goes on with what comes later', async () => {
-    const [there, here] = await pipe();
-    const caller = callerOn(here);
-    there.write('{');
+  it('waits for the first byte and preserves the data that follows', async () => {
+    const [remote, local] = await pipe();
+    const caller = callerOn(local);
+    remote.write('{');
     expect(await caller).to.equal('plain');
-    const text = rest(here);
-    there.write('"type":');
-    there.end('11}');
+    const text = rest(local);
+    remote.write('"type":');
+    remote.end('11}');
     expect(await text).to.equal('{"type":11}');
   });
 
-  it('hands TLS on whose hello comes byte by byte, to a server that listens nowhere', async () => {
+  it('passes a TLS connection to a non-listening server, even if the ClientHello arrives byte by byte', async () => {
     const key = newKey();
-    const [there, here] = await pipe();
+    const [remote, local] = await pipe();
     const server = createServer({ ...nodeCertificate(key, [], Date.now()), minVersion: 'TLSv1.3' });
     server.on('secureConnection', (socket) => socket.pipe(socket));
     const slowly = new Duplex({
       read: () => undefined,
       write(chunk: Buffer, _encoding, done) {
-        for (const byte of chunk) there.write(Buffer.from([byte]));
+        for (const byte of chunk) remote.write(Buffer.from([byte]));
         done();
       },
     });
-    there.setNoDelay().on('data', (chunk) => slowly.push(chunk));
+    remote.setNoDelay().on('data', (chunk) => slowly.push(chunk));
     const client = connect({ socket: slowly, ca: authorityCertificate(key), servername: 'paxosd' });
-    expect(await callerOn(here)).to.equal('tls');
-    server.emit('connection', here);
+    expect(await callerOn(local)).to.equal('tls');
+    server.emit('connection', local);
     client.write('{}\n');
     expect(String((await once(client, 'data'))[0])).to.equal('{}\n');
     client.destroy();

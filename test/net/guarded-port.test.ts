@@ -13,14 +13,14 @@ import { openClientListener } from '../../src/net/clients/client-listener.js';
 import { altered, expectInTable, type Change } from '../support/altered.js';
 import { newKey, newKeyring } from '../keys/support.js';
 import { isOnPath } from '../support/process.js';
-import { fromAfar, speaker, testGuard, tokenFor, useCallers } from './guarded-port.js';
+import { fakeRemoteAddress, lineClient, testGuard, tokenFor, useCallers } from './guarded-port.js';
 import * as guards from './port-guards.js';
 import { LOOPBACK, recordingLog } from './support.js';
 
 const DAY_MS = 24 * 3_600_000;
 const QUERY = { type: 7, request: { noset: true }, entry: 3 };
 
-/** Opens ports by the function that is given, and closes them after each test. */
+/** Opens ports with the given listener function, and closes them after each test. */
 function usePorts(): (open?: typeof openClientListener) => guards.OpenPort {
   const opened: guards.Port[] = [];
   afterEach(async () => {
@@ -28,13 +28,13 @@ function usePorts(): (open?: typeof openClientListener) => guards.OpenPort {
   });
   return (open = openClientListener) =>
     async (changes, options) => {
-      const [guard, heard] = [testGuard(changes), [] as guards.Port['heard']];
+      const [guard, received] = [testGuard(changes), [] as guards.Port['received']];
       const listener = await open({
         address: { address: LOOPBACK, port: '0' },
         guard,
         onMessage: (connection, { type }) => {
-          heard.push(type);
-          connection.send(guards.HEARD);
+          received.push(type);
+          connection.send(guards.ACKNOWLEDGEMENT);
         },
         onEnded: (connection) => connection.close(),
         onClosed: () => undefined,
@@ -42,7 +42,7 @@ function usePorts(): (open?: typeof openClientListener) => guards.OpenPort {
         log: recordingLog().log,
         ...options,
       });
-      const port = { listener, guard, heard };
+      const port = { listener, guard, received };
       opened.push(port);
       return port;
     };
@@ -57,7 +57,7 @@ with context.wrap_socket(socket.create_connection(("127.0.0.1", PORT)), server_h
     sys.stdin.read()
 `;
 
-/** What speaks TLS by itself, as people would type it. */
+/** Third-party TLS clients, with their command lines. */
 const TOOLS: Readonly<Record<string, readonly string[]>> = {
   openssl:
     'openssl s_client -quiet -verify_return_error -verify_quiet -CAfile FILE -connect 127.0.0.1:PORT'.split(
@@ -66,31 +66,32 @@ const TOOLS: Readonly<Record<string, readonly string[]>> = {
   Python: ['python3', '-c', PYTHON],
 };
 
-describe('a port with a key', () => {
+describe('a port with a cluster key', () => {
   const portBy = usePorts();
   const open = portBy();
   const call = useCallers();
 
-  it('hears of each role what it may say, over TLS and in plain text', () =>
+  it('accepts only the message types that each role permits, over TLS and plain text', () =>
     guards.everyTypeByEveryRole(open, call));
 
-  it('answers web pages with one Error', () => guards.webPage(open, call));
+  it('responds to an HTTP request with one Error', () => guards.webPage(open, call));
 
-  it('has places for clients, however many strangers come', () => guards.silentStrangers(open, call));
+  it('keeps client slots available regardless of unauthenticated connections', () =>
+    guards.idleUnauthenticated(open, call));
 
-  it('ends the connections of those whose tokens were revoked', () => guards.revokedMeanwhile(open, call));
+  it('closes connections whose token is revoked', () => guards.revokedMeanwhile(open, call));
 
-  it('hears agents that prove themselves, and knows their names', async () => {
+  it('accepts messages from an authenticated agent', async () => {
     const { listener, guard } = await open();
     const agent = await call.agent(listener.address, guard);
-    expect(await agent.ask({ type: 15 })).to.include({ value: 'heard' });
+    expect(await agent.request({ type: 15 })).to.include({ value: 'received' });
     agent.socket.end();
     await agent.closed;
   });
 
-  it('hears a hello that comes byte by byte, and answers whoever has closed his sending side', async () => {
+  it('accepts a ClientHello that arrives byte by byte, and responds on a half-closed connection', async () => {
     const { listener, guard } = await open();
-    const asked = `${JSON.stringify({ ...QUERY, token: tokenFor(guard, 'read') })}\n`;
+    const query = `${JSON.stringify({ ...QUERY, token: tokenFor(guard, 'read') })}\n`;
     const below = await call.tcp(listener.address);
     below.setNoDelay();
     const slowly = new Duplex({
@@ -103,27 +104,27 @@ describe('a port with a key', () => {
     });
     below.on('data', (chunk) => slowly.push(chunk)).on('end', () => slowly.push(null));
     const ca = authorityCertificate(guard.keyring.keys[0]);
-    const client = speaker(connect({ socket: slowly, ca, servername: 'paxosd' }));
-    client.socket.end(asked);
-    expect(await client.lines.next()).to.include({ value: 'heard' });
+    const client = lineClient(connect({ socket: slowly, ca, servername: 'paxosd' }));
+    client.socket.end(query);
+    expect(await client.lines.next()).to.include({ value: 'received' });
     const plain = await call.plain(listener.address);
-    plain.socket.end(` \n${asked}`);
-    expect(await plain.lines.next()).to.include({ value: 'heard' });
+    plain.socket.end(` \n${query}`);
+    expect(await plain.lines.next()).to.include({ value: 'received' });
     await Promise.all([client.closed, plain.closed]);
   });
 
-  it('speaks no TLS older than 1.3, and none to who trusts others', async () => {
-    const { listener, guard, heard } = await open();
+  it('fails the handshake below TLS 1.3, or if the client trusts another authority', async () => {
+    const { listener, guard, received } = await open();
     for (const options of [{ maxVersion: 'TLSv1.2' }, { ca: authorityCertificate(newKey()) }] as const) {
       const error: unknown = await call
         .tls(listener.address, guard, options)
         .catch((reason: unknown) => reason);
       expect(error).to.be.instanceOf(Error);
     }
-    expect(heard).to.eql([]);
+    expect(received).to.eql([]);
   });
 
-  it('makes another certificate after a month, for another name, and when the last key changes', async () => {
+  it('renews its certificate after a month, on a name change and on a key change', async () => {
     const { listener, guard } = await open();
     const shown = async (): Promise<string> => {
       const { socket } = await call.tls(listener.address, guard, { rejectUnauthorized: false });
@@ -145,21 +146,21 @@ describe('a port with a key', () => {
     expect(await shown()).to.equal([...seen].at(-1));
   });
 
-  it('shows a certificate that it was given to those who ask for a name in it, and its own to all others', async () => {
+  it('presents a custom certificate for the names in it, and its own certificate otherwise', async () => {
     const company = newKey();
     const { cert, key } = nodeCertificate(company, ['db.example'], Date.now());
     const given = new CustomCertificate(cert + key, { cert: 'db.pem', key: 'db.key' });
     const { listener, guard } = await open({ given, time_ms: Date.now() });
     const ca = authorityCertificate(company);
-    const asked = { ...QUERY, token: tokenFor(guard, 'read') };
+    const query = { ...QUERY, token: tokenFor(guard, 'read') };
     for (const options of [{ servername: 'db.example', ca }, { servername: '', ca }, {}]) {
       const client = await call.tls(listener.address, guard, options);
-      expect(await client.ask(asked)).to.include({ value: 'heard' });
+      expect(await client.request(query)).to.include({ value: 'received' });
     }
   });
 
-  it('hands on who has called for a seal, and sends away who calls for anything else', async () => {
-    const { listener, guard, heard } = await open();
+  it('passes on an agent connection for a seal, and closes one with an unknown purpose', async () => {
+    const { listener, guard, received } = await open();
     const agent = await call.agent(listener.address, guard, 'seal');
     const { call: called, socket } = await guard.seals.next();
     expect(called).to.eql({ from: '2', to: '1', purpose: 'seal' });
@@ -167,10 +168,10 @@ describe('a port with a key', () => {
     expect(await agent.lines.next()).to.eql({});
     const other = await call.agent(listener.address, guard, 'nothing');
     await other.closed;
-    expect(heard).to.eql([]);
+    expect(received).to.eql([]);
   });
 
-  it('lets only agents greet and show tickets, and keeps places for them', async () => {
+  it('accepts tickets only from agents, and reserves slots for them', async () => {
     const greeted: (string | undefined)[] = [];
     const { listener, guard } = await open(
       {},
@@ -181,62 +182,66 @@ describe('a port with a key', () => {
       },
     );
     const client = await call.plain(listener.address);
-    expect(await client.ask({ ...QUERY, token: tokenFor(guard, 'operate') })).to.include({ value: 'heard' });
-    expect(await client.ask({ ticket: 'x' }))
+    expect(await client.request({ ...QUERY, token: tokenFor(guard, 'operate') })).to.include({
+      value: 'received',
+    });
+    expect(await client.request({ ticket: 'x' }))
       .to.have.property('error')
       .that.matches(/^not-allowed: only authenticated agents/);
     const late = await call.tls(listener.address, guard);
-    expect(await late.ask({ ...QUERY, token: tokenFor(guard, 'read') }))
+    expect(await late.request({ ...QUERY, token: tokenFor(guard, 'read') }))
       .to.have.property('error')
       .that.matches(/^too-many-connections/);
     const agent = await call.agent(listener.address, guard);
-    agent.say({ ticket: 'x' });
-    expect(await agent.ask(QUERY)).to.include({ value: 'heard' });
+    agent.send({ ticket: 'x' });
+    expect(await agent.request(QUERY)).to.include({ value: 'received' });
     expect(greeted).to.eql(['2']);
     guard.keyring = newKeyring();
-    guard.look();
+    guard.poll();
     expect(await agent.lines.next())
       .to.have.property('error')
       .that.matches(/is no longer valid$/);
     await agent.closed;
   });
 
-  it('hears agents without a key from where peers are, as long as everybody may speak plain text', async () => {
+  it('accepts keyless agents from peer addresses only while plain text is allowed from everywhere', async () => {
     const reserved = { places: 1, addresses: [LOOPBACK] };
     const log = { type: 13, request: { noset: true } };
     const { listener, guard } = await open({ plain: 'all' }, { limits: { max_connections: 1 }, reserved });
     const peer = await call.plain(listener.address);
-    expect(await peer.ask(log)).to.include({ value: 'heard' });
-    expect(await peer.ask(QUERY))
+    expect(await peer.request(log)).to.include({ value: 'received' });
+    expect(await peer.request(QUERY))
       .to.have.property('error')
       .that.matches(/requires a token/);
     const secure = await call.tls(listener.address, guard);
-    expect(await secure.ask(log))
+    expect(await secure.request(log))
       .to.have.property('error')
       .that.matches(/requires a token/);
     const other = await open({}, { reserved });
     const early = await call.plain(other.listener.address);
-    expect(await early.ask(log))
+    expect(await early.request(log))
       .to.have.property('error')
       .that.matches(/requires a token/);
   });
 
-  it('lets strangers say little before they show a token, and a long first message with one', async () => {
+  it('limits input without a token, but accepts a long first message that has one', async () => {
     const { listener, guard } = await open({}, { limits: { max_line_bytes: 2 ** 20 } });
     const long = { type: 7, request: { no: 1 }, value: 'x'.repeat(2 ** 19), read: true };
     const known = await call.tls(listener.address, guard);
-    expect(await known.ask({ ...long, token: tokenFor(guard, 'read') })).to.include({ value: 'heard' });
-    const stranger = await call.tls(listener.address, guard);
-    expect(await stranger.ask(long))
+    expect(await known.request({ ...long, token: tokenFor(guard, 'read') })).to.include({
+      value: 'received',
+    });
+    const unauthenticated = await call.tls(listener.address, guard);
+    expect(await unauthenticated.request(long))
       .to.have.property('error')
       .that.matches(/requires a token/);
-    expect(await stranger.ask(QUERY))
+    expect(await unauthenticated.request(QUERY))
       .to.have.property('error')
       .that.matches(/^not-allowed: no token in the first/);
-    await stranger.closed;
+    await unauthenticated.closed;
   });
 
-  it('serves a client within seconds while strangers keep coming by the hundred', async () => {
+  it('serves a client during a flood of unauthenticated connections', async () => {
     const { listener, guard } = await open({}, { limits: { max_connections: 200 } });
     let isOver = false;
     const flood = async (): Promise<void> => {
@@ -248,16 +253,16 @@ describe('a port with a key', () => {
     const floods = Array.from({ length: 4 }, flood);
     await Promise.all(Array.from({ length: 500 }, () => call.tcp(listener.address)));
     const client = await call.tls(listener.address, guard);
-    const answer = await client.ask({ ...QUERY, token: tokenFor(guard, 'read') });
+    const response = await client.request({ ...QUERY, token: tokenFor(guard, 'read') });
     isOver = true;
     await Promise.all(floods);
-    expect(answer).to.include({ value: 'heard' });
+    expect(response).to.include({ value: 'received' });
     expect(listener.speakers?.strangers).to.be.within(1, 200);
     expect(listener.connections).to.equal(1);
   });
 
-  it('outlives whatever somebody begins with, and those who leave in the middle', async () => {
-    const { listener, guard, heard } = await open();
+  it('keeps serving after malformed handshakes and aborted connections', async () => {
+    const { listener, guard, received } = await open();
     const hello = Buffer.from('16030100050100000100', 'hex');
     const beginnings = [
       hello,
@@ -279,42 +284,48 @@ describe('a port with a key', () => {
       }
     }
     const client = await call.tls(listener.address, guard);
-    expect(await client.ask({ ...QUERY, token: tokenFor(guard, 'read') })).to.include({ value: 'heard' });
-    expect(heard).to.have.length(1);
+    expect(await client.request({ ...QUERY, token: tokenFor(guard, 'read') })).to.include({
+      value: 'received',
+    });
+    expect(received).to.have.length(1);
     expect(listener.speakers?.strangers).to.equal(0);
   });
 
-  it('gives a role to who shows no token, if it is told to', async () => {
+  it('grants the configured anonymous role to a client without a token', async () => {
     const { listener, guard } = await open({ anonymous: 'read' });
     const client = await call.plain(listener.address);
-    expect(await client.ask(QUERY)).to.include({ value: 'heard' });
-    expect(await client.ask({ type: 11 }))
+    expect(await client.request(QUERY)).to.include({ value: 'received' });
+    expect(await client.request({ type: 11 }))
       .to.have.property('error')
       .that.matches(/^not-allowed: clients without a token may read; this request requires role write/);
-    expect(await client.ask({ type: 11, token: tokenFor(guard, 'write') })).to.include({ value: 'heard' });
+    expect(await client.request({ type: 11, token: tokenFor(guard, 'write') })).to.include({
+      value: 'received',
+    });
   });
 
-  it('has only members and operators log values, where the log belongs to a program that is kept', async () => {
+  it('allows only members and operators to write when the cluster replicates a program', async () => {
     const { listener, guard } = await open({ members_write: true });
     const client = await call.tls(listener.address, guard);
-    expect(await client.ask({ ...QUERY, token: tokenFor(guard, 'write') })).to.include({ value: 'heard' });
-    expect(await client.ask({ type: 11 }))
+    expect(await client.request({ ...QUERY, token: tokenFor(guard, 'write') })).to.include({
+      value: 'received',
+    });
+    expect(await client.request({ type: 11 }))
       .to.have.property('error')
       .that.matches(/^not-allowed: this cluster replicates a program/);
     const operator = await call.tls(listener.address, guard);
-    expect(await operator.ask({ type: 11, token: tokenFor(guard, 'operate') })).to.include({
-      value: 'heard',
+    expect(await operator.request({ type: 11, token: tokenFor(guard, 'operate') })).to.include({
+      value: 'received',
     });
   });
 
   for (const [tool, words] of Object.entries(TOOLS)) {
     const isThere = isOnPath(words[0] ?? '');
-    it(`serves ${tool}, which has nothing but the client's file${isThere ? '' : ' (left out)'}`, async function () {
+    it(`serves ${tool} using only the credentials file${isThere ? '' : ' (left out)'}`, async function () {
       if (!isThere) return this.skip();
       const { listener, guard } = await open({ time_ms: Date.now() });
-      const folder = await mkdtemp(join(tmpdir(), 'paxosd-port-'));
+      const directory = await mkdtemp(join(tmpdir(), 'paxosd-port-'));
       try {
-        const file = join(folder, 'billing.client');
+        const file = join(directory, 'billing.client');
         await writeFile(file, credentialsFile(guard.keyring, { name: 'billing', role: 'read', ends_s: 0 }));
         const [command = '', ...rest] = words.map((word) =>
           word.replace('FILE', file).replace('PORT', listener.address.port),
@@ -322,32 +333,32 @@ describe('a port with a key', () => {
         const running = spawn(command, rest, { stdio: ['pipe', 'pipe', 'ignore'] });
         const ended = once(running, 'close');
         running.stdin.write(`${JSON.stringify({ ...QUERY, token: tokenFor(guard, 'read') })}\n`);
-        const [answer] = (await once(running.stdout, 'data')) as [Buffer];
-        expect(JSON.parse(String(answer))).to.include({ value: 'heard' });
+        const [response] = (await once(running.stdout, 'data')) as [Buffer];
+        expect(JSON.parse(String(response))).to.include({ value: 'received' });
         running.kill();
         await ended;
       } finally {
-        await rm(folder, { recursive: true });
+        await rm(directory, { recursive: true });
       }
     });
   }
 
-  it('takes plain text from its own machine only, unless it is told otherwise', async () => {
-    const { listener, guard, heard } = await open();
-    const callBack = fromAfar();
+  it('accepts plain text only from the local machine by default', async () => {
+    const { listener, guard, received } = await open();
+    const restore = fakeRemoteAddress();
     try {
       const far = await call.plain(listener.address);
-      const asked = { ...QUERY, token: tokenFor(guard, 'read') };
-      expect(await far.ask(asked))
+      const query = { ...QUERY, token: tokenFor(guard, 'read') };
+      expect(await far.request(query))
         .to.have.property('error')
         .that.matches(/^not-allowed: this node requires TLS .* other machines$/);
       await far.closed;
-      expect(heard).to.eql([]);
+      expect(received).to.eql([]);
       const secure = await call.tls(listener.address, guard);
-      expect(await secure.ask(asked)).to.include({ value: 'heard' });
+      expect(await secure.request(query)).to.include({ value: 'received' });
       guard.plain = 'all';
       const plain = await call.plain(listener.address);
-      expect(await plain.ask(asked)).to.include({ value: 'heard' });
+      expect(await plain.request(query)).to.include({ value: 'received' });
       expect(listener.speakers).to.eql({
         strangers: 0,
         keys: { [guard.keyring.keys[0].name]: 2 },
@@ -355,18 +366,18 @@ describe('a port with a key', () => {
         anonymous: [],
       });
     } finally {
-      callBack();
+      restore();
     }
   });
 });
 
-interface Mistake {
+interface Mutant {
   readonly guard: guards.PortGuard;
   readonly changes: readonly Change[];
 }
 
-/** Each guard of the port is gone once, and is missed (docs/reference/mutants.md has the table). */
-const MISTAKES: Readonly<Record<string, Mistake>> = {
+/** Each mutant removes one check of the port. docs/reference/mutants.md lists them. */
+const MUTANTS: Readonly<Record<string, Mutant>> = {
   any_first_byte: {
     guard: guards.webPage,
     changes: [['return { text: refusalOf(chunk.subarray(i)) };', "return 'object';"]],
@@ -376,7 +387,7 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
     changes: [['if (holds(role, needed)) return undefined;', 'if (role !== undefined) return undefined;']],
   },
   strangers_take_places: {
-    guard: guards.silentStrangers,
+    guard: guards.idleUnauthenticated,
     changes: [
       ['    this.#unauthenticated.add(connection);\n', '    know();\n    seat(connection, false);\n'],
     ],
@@ -387,20 +398,20 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
   },
 };
 
-describe('a port with a key, deliberate mistakes', () => {
+describe('a port with a cluster key, mutants', () => {
   const portBy = usePorts();
   const call = useCallers();
 
-  for (const [name, { guard, changes }] of Object.entries(MISTAKES)) {
-    it(`${name} is seen`, async () => {
+  for (const [name, { guard, changes }] of Object.entries(MUTANTS)) {
+    it(`detects ${name}`, async () => {
       type Listening = typeof import('../../src/net/clients/client-listener.js');
-      const mistaken = await altered<Listening>(['net/clients/client-listener'], changes);
-      const error: unknown = await guard(portBy(mistaken.openClientListener), call).catch(
+      const mutated = await altered<Listening>(['net/clients/client-listener'], changes);
+      const error: unknown = await guard(portBy(mutated.openClientListener), call).catch(
         (reason: unknown) => reason,
       );
       expect(error).to.be.instanceOf(Error).with.property('name', 'AssertionError');
     });
   }
 
-  it('stand in the table of docs/reference/mutants.md', () => expectInTable(Object.keys(MISTAKES)));
+  it('lists its mutants in docs/reference/mutants.md', () => expectInTable(Object.keys(MUTANTS)));
 });

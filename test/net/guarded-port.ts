@@ -12,7 +12,7 @@ import type { AuthConfig } from '../../src/net/common/auth-config.js';
 import { newKeyring } from '../keys/support.js';
 import { Inbox, within } from './support.js';
 
-/** A guard that a test can change, and what it was told. */
+/** A mutable `AuthConfig` that records the seal connections that it receives. */
 export interface TestGuard extends AuthConfig {
   keyring: Keyring;
   names: string[];
@@ -20,14 +20,14 @@ export interface TestGuard extends AuthConfig {
   anonymous: Role | undefined;
   time_ms: number;
   readonly seals: Inbox<AuthenticatedAgent>;
-  /** What is otherwise done every ten seconds. */
-  readonly look: () => void;
+  /** Runs the periodic checks, which a node runs every ten seconds. */
+  readonly poll: () => void;
 }
 
-/** Member 1, which knows member 2. */
+/** Returns the configuration of member 1, whose only peer is member 2. */
 export function testGuard(changes: Partial<TestGuard> = {}): TestGuard {
   const seals = new Inbox<AuthenticatedAgent>('seals');
-  const looks = new Set<() => void>();
+  const polls = new Set<() => void>();
   const guard: TestGuard = {
     keyring: newKeyring(),
     isPeer: (name) => name === '2',
@@ -38,13 +38,13 @@ export function testGuard(changes: Partial<TestGuard> = {}): TestGuard {
     anonymous: undefined,
     time_ms: Date.UTC(2027, 0),
     now_ms: () => guard.time_ms,
-    every: (look) => {
-      looks.add(look);
-      return () => looks.delete(look);
+    every: (poll) => {
+      polls.add(poll);
+      return () => polls.delete(poll);
     },
     seals,
-    look: () => {
-      for (const look of looks) look();
+    poll: () => {
+      for (const poll of polls) poll();
     },
     ...changes,
   };
@@ -55,17 +55,17 @@ export function tokenFor(guard: AuthConfig, role: Role, name = 'billing', ends_s
   return makeToken(guard.keyring, { name, role, ends_s });
 }
 
-/** Somebody who says lines and hears lines. */
-export interface Speaker<Kind extends Socket = Socket> {
+/** A client that sends and receives JSON lines. */
+export interface LineClient<Kind extends Socket = Socket> {
   readonly socket: Kind;
   readonly lines: Inbox<Record<string, unknown>>;
   readonly closed: Promise<unknown>;
-  readonly say: (...messages: readonly object[]) => void;
-  /** Says this, and gives back what comes next. */
-  readonly ask: (message: object) => Promise<Record<string, unknown>>;
+  readonly send: (...messages: readonly object[]) => void;
+  /** Sends the message and returns the next line received. */
+  readonly request: (message: object) => Promise<Record<string, unknown>>;
 }
 
-export function speaker<Kind extends Socket>(socket: Kind): Speaker<Kind> {
+export function lineClient<Kind extends Socket>(socket: Kind): LineClient<Kind> {
   const lines = new Inbox<Record<string, unknown>>('lines');
   let rest = '';
   socket.on('error', () => undefined);
@@ -76,24 +76,28 @@ export function speaker<Kind extends Socket>(socket: Kind): Speaker<Kind> {
     rest = parts.pop() ?? '';
     for (const part of parts) lines.push(JSON.parse(part) as Record<string, unknown>);
   });
-  const say: Speaker['say'] = (...messages) =>
+  const send: LineClient['send'] = (...messages) =>
     void socket.write(messages.map((message) => `${JSON.stringify(message)}\n`).join(''));
-  const ask: Speaker['ask'] = (message) => {
-    say(message);
+  const request: LineClient['request'] = (message) => {
+    send(message);
     return lines.next();
   };
-  return { socket, lines, closed, say, ask };
+  return { socket, lines, closed, send, request };
 }
 
-/** The ways to a port. */
+/** Functions that connect to a port with each protocol. */
 export interface Callers {
-  readonly plain: (to: Address) => Promise<Speaker>;
-  readonly tls: (to: Address, guard: AuthConfig, options?: ConnectionOptions) => Promise<Speaker<TLSSocket>>;
-  readonly agent: (to: Address, guard: AuthConfig, purpose?: string) => Promise<Speaker>;
+  readonly plain: (to: Address) => Promise<LineClient>;
+  readonly tls: (
+    to: Address,
+    guard: AuthConfig,
+    options?: ConnectionOptions,
+  ) => Promise<LineClient<TLSSocket>>;
+  readonly agent: (to: Address, guard: AuthConfig, purpose?: string) => Promise<LineClient>;
   readonly tcp: (to: Address) => Promise<Socket>;
 }
 
-/** What was connected is gone after each test. */
+/** Closes all connections after each test. */
 export function useCallers(): Callers {
   const sockets: Socket[] = [];
   afterEach(() => {
@@ -108,7 +112,7 @@ export function useCallers(): Callers {
   };
   return {
     tcp,
-    plain: async (to) => speaker(await tcp(to)),
+    plain: async (to) => lineClient(await tcp(to)),
     tls: async (to, { keyring }, options = {}) => {
       const ca = keyring.keys.map(authorityCertificate);
       const socket = connectTls({
@@ -120,18 +124,18 @@ export function useCallers(): Callers {
       });
       sockets.push(socket);
       await once(socket, 'secureConnect');
-      return speaker(socket);
+      return lineClient(socket);
     },
     agent: async (to, { keyring }, purpose = 'talk') => {
       const [key] = keyring.keys;
       const { socket } = await callAgent(await tcp(to), { key, from: '2', to: '1', purpose });
-      return speaker(socket);
+      return lineClient(socket);
     },
   };
 }
 
-/** Until it is called back, whoever connects to a server of this process seems to come from another machine. */
-export function fromAfar(): () => void {
+/** Makes every connection accepted by this process appear remote, until the returned function is called. */
+export function fakeRemoteAddress(): () => void {
   const accepted = (event: unknown): void => {
     Object.defineProperty((event as { socket: Socket }).socket, 'remoteAddress', { value: '10.0.0.9' });
   };

@@ -3,15 +3,15 @@ import type { ClientConnection } from '../../src/net/clients/client-listener.js'
 import { request, useListeners } from './listener-harness.js';
 import { within } from './support.js';
 
-/** So many connections may have a large request open. */
-const PLACES = 16;
+/** The number of connections that may have a large request open. */
+const SLOTS = 16;
 const LARGE = 'x'.repeat(300_000);
 
-describe('net, large texts (spec.md, "Limits")', () => {
+describe('net, large requests (spec.md, "Limits")', () => {
   const open = useListeners();
 
-  /** A node that answers nothing until the test says so. */
-  async function silentNode() {
+  /** Starts a listener that responds only when the test calls `answer`. */
+  async function unresponsiveNode() {
     const answered = new Set<ClientConnection>();
     const harness = await open({
       isBusy: (connection) => !answered.has(connection),
@@ -25,23 +25,23 @@ describe('net, large texts (spec.md, "Limits")', () => {
     return { ...harness, answer };
   }
 
-  it('are taken from a few connections at a time, and from another when one was answered', async () => {
-    const { connect, messages, answer } = await silentNode();
-    const clients = await Promise.all(Array.from({ length: PLACES + 2 }, () => connect()));
+  it('reads large requests from at most 16 connections, and from another after each response', async () => {
+    const { connect, messages, answer } = await unresponsiveNode();
+    const clients = await Promise.all(Array.from({ length: SLOTS + 2 }, () => connect()));
     for (const client of clients) client.write(`${request(1, LARGE)}\n`);
-    const taken = await messages.take(PLACES);
-    // What is small goes on meanwhile, also from one that comes now.
+    const taken = await messages.take(SLOTS);
+    // Small requests are still read, also from a new connection.
     (await connect()).write(`${request(2)}\n`);
     expect((await messages.next()).message).to.have.nested.property('request.no', 2);
-    expect(messages.all).to.have.length(PLACES + 1);
+    expect(messages.all).to.have.length(SLOTS + 1);
     for (const { connection } of taken.slice(0, 2)) answer(connection);
     const later = await messages.take(2);
     const names = new Set([...taken, ...later].map(({ connection }) => connection.id));
-    expect(names.size).to.equal(PLACES + 2);
+    expect(names.size).to.equal(SLOTS + 2);
   });
 
-  it('come one by one from one connection, with what is small before and behind them', async () => {
-    const { connect, messages, answer } = await silentNode();
+  it('reads one large request per connection at a time, and preserves the order of requests', async () => {
+    const { connect, messages, answer } = await unresponsiveNode();
     const client = await connect();
     const texts = [request(1), request(2, LARGE), request(3), request(4, LARGE), request(5)];
     client.write(`${texts.join('\n')}\n`);
@@ -55,14 +55,14 @@ describe('net, large texts (spec.md, "Limits")', () => {
     ]);
   });
 
-  it('give their place back when their connection breaks', async () => {
-    const { connect, messages } = await silentNode();
-    const clients = await Promise.all(Array.from({ length: PLACES }, () => connect()));
+  it('releases the slot of a connection that closes in the middle of a request', async () => {
+    const { connect, messages } = await unresponsiveNode();
+    const clients = await Promise.all(Array.from({ length: SLOTS }, () => connect()));
     for (const client of clients) client.write(request(1, LARGE).slice(0, 200_000));
     const late = await connect();
     late.write(`${request(2, LARGE)}\n`);
     clients[0]!.socket.destroy();
-    expect((await within(messages.next(), 'what came last')).message).to.have.nested.property(
+    expect((await within(messages.next(), 'the last request')).message).to.have.nested.property(
       'request.no',
       2,
     );

@@ -21,7 +21,7 @@ import {
   type LogLine,
 } from './support.js';
 
-describe('net: messages that are larger than a frame', () => {
+describe('net: messages larger than a frame', () => {
   const SELF = agentIndex(0);
   const PEER = agentIndex(1);
   const LENGTH = 50_000;
@@ -90,59 +90,63 @@ describe('net: messages that are larger than a frame', () => {
   });
 
   describe('to a peer', () => {
-    /** A node, and a peer played by hand that it has offered a ticket. */
+    /** Returns a node, and a mock peer to which it has offered a ticket. */
     async function offered(limits = {}) {
       const node = await open(SELF, limits);
       const peer = await rawUdp(peer_address);
       cleanups.push(() => peer.close());
-      /** Something is sent that finds no connection: it travels by datagram, along with a ticket. */
+      /** Without a connection, a large message is sent by datagram, together with a ticket. */
       const next = async (entry: number): Promise<string> => {
         const before = peer.datagrams.all.length;
         node.socket.send(PEER, large(entry), true);
-        const come = (): string[] => peer.datagrams.all.slice(before);
-        await peer.datagrams.until(() => come().some((text) => text.length > LENGTH), 'a large datagram');
-        return ticketIn(come()[0]!) ?? '';
+        const received = (): string[] => peer.datagrams.all.slice(before);
+        await peer.datagrams.until(() => received().some((text) => text.length > LENGTH), 'a large datagram');
+        return ticketIn(received()[0]!) ?? '';
       };
       const ticket = await next(1);
-      const show = async (what = ticket) => {
+      const presentTicket = async (presented = ticket) => {
         const raw = await rawTcp(self);
-        raw.write(`${empty(peer_address, what)}\n`);
+        raw.write(`${empty(peer_address, presented)}\n`);
         cleanups.push(() => Promise.resolve(raw.socket.destroy()));
         return raw;
       };
-      return { node, peer, ticket, next, show };
+      return { node, peer, ticket, next, presentTicket };
     }
 
-    it('travel by datagram until it has shown its ticket over TCP, and then there', async () => {
-      const { node, peer, ticket, show } = await offered();
+    it('sends by datagram until the peer presents its ticket over TCP, and over TCP afterwards', async () => {
+      const { node, peer, ticket, presentTicket } = await offered();
       expect(ticket).to.match(/^[0-9a-f]{32}$/);
-      const raw = await show();
+      const raw = await presentTicket();
       expect(await raw.lines.next()).to.eql(JSON.parse(empty(self)));
       const before = peer.datagrams.all.length;
       for (const entry of [2, 3]) node.socket.send(PEER, large(entry), true);
       expect((await raw.lines.take(2)).map(({ entry }) => entry)).to.eql([2, 3]);
-      // What fits a frame goes on as before.
+      // A message that fits in a frame is still sent by datagram.
       node.socket.send(PEER, acceptRequest(4, 1, decree('small')), true);
-      const come = (): string[] => peer.datagrams.all.slice(before);
-      await peer.datagrams.until(() => come().some((text) => text.includes('small')), 'what is small');
-      expect(Math.max(...come().map((text) => text.length))).to.be.below(LENGTH);
-    });
-
-    it('are shown to nobody else: a ticket is good for one connection, and none can be made up', async () => {
-      const { ticket, show } = await offered();
-      const strangers = await Promise.all(
-        ['', 'x', ticket.toUpperCase(), `${ticket} `].map((one) => show(one)),
+      const received = (): string[] => peer.datagrams.all.slice(before);
+      await peer.datagrams.until(
+        () => received().some((text) => text.includes('small')),
+        'the small message',
       );
-      for (const stranger of strangers.slice(1)) await within(stranger.ended, 'the end of a stranger');
-      await (await show()).lines.next();
-      const second = await show();
-      await within(second.ended, 'the end of who comes second');
-      for (const one of [...strangers, second]) expect(one.lines.all).to.eql([]);
+      expect(Math.max(...received().map((text) => text.length))).to.be.below(LENGTH);
     });
 
-    it('get another connection with another ticket when the first breaks', async () => {
-      const { node, ticket, next, show } = await offered();
-      const first = await show();
+    it('rejects a ticket that is invalid or already used', async () => {
+      const { ticket, presentTicket } = await offered();
+      const invalid_clients = await Promise.all(
+        ['', 'x', ticket.toUpperCase(), `${ticket} `].map((one) => presentTicket(one)),
+      );
+      for (const unknown_sender of invalid_clients.slice(1))
+        await within(unknown_sender.ended, 'the close after an invalid ticket');
+      await (await presentTicket()).lines.next();
+      const second = await presentTicket();
+      await within(second.ended, 'the close after a reused ticket');
+      for (const one of [...invalid_clients, second]) expect(one.lines.all).to.eql([]);
+    });
+
+    it('offers a new ticket when the connection breaks', async () => {
+      const { node, ticket, next, presentTicket } = await offered();
+      const first = await presentTicket();
       await first.lines.next();
       first.socket.destroy();
       await node.closed.next();
@@ -150,12 +154,12 @@ describe('net: messages that are larger than a frame', () => {
       expect(fresh)
         .to.match(/^[0-9a-f]{32}$/)
         .and.not.equal(ticket);
-      await (await show(fresh)).lines.next();
+      await (await presentTicket(fresh)).lines.next();
     });
 
-    it('leave a connection of which nothing shows that they arrive', async () => {
-      const { node, ticket, next, show } = await offered();
-      const raw = await show();
+    it('closes a connection on which the peer acknowledges nothing', async () => {
+      const { node, ticket, next, presentTicket } = await offered();
+      const raw = await presentTicket();
       await raw.lines.next();
       for (let entry = 2; entry < 5; entry++) {
         node.socket.send(PEER, large(entry), true);
@@ -168,12 +172,12 @@ describe('net: messages that are larger than a frame', () => {
       await raw.lines.next();
       node.clock.time_ms += 1_500;
       expect(await next(6)).not.to.equal(ticket);
-      await within(raw.ended, 'its end');
+      await within(raw.ended, 'the connection to close');
     });
 
-    it('are not said again while much is under way', async () => {
-      const { node, ticket, show } = await offered();
-      const raw = await show();
+    it('limits retransmissions while much data is unacknowledged', async () => {
+      const { node, ticket, presentTicket } = await offered();
+      const raw = await presentTicket();
       await raw.lines.next();
       const count = async (): Promise<number> => {
         const before = raw.lines.all.length;
@@ -185,13 +189,13 @@ describe('net: messages that are larger than a frame', () => {
       expect(await count()).to.be.within(5, 7);
       raw.write(`${empty(peer_address, ticket)}\n`);
       await node.socket.drain();
-      expect(await count(), 'all has arrived').to.be.within(5, 7);
+      expect(await count(), 'after the acknowledgement').to.be.within(5, 7);
     });
 
-    it('take no client’s place, and are not closed for idleness', async () => {
-      const { node, show } = await offered({ max_connections: 2, idle_ms: 50 });
+    it('exempts the connection from the client limit and the idle timeout', async () => {
+      const { node, presentTicket } = await offered({ max_connections: 2, idle_ms: 50 });
       const client = await rawTcp(self);
-      const raw = await show();
+      const raw = await presentTicket();
       await raw.lines.next();
       expect(node.listener.connections).to.equal(1);
       await within(client.ended, 'the end of an idle client');
@@ -201,8 +205,8 @@ describe('net: messages that are larger than a frame', () => {
   });
 
   describe('from a peer', () => {
-    /** The port of a peer played by hand, and who has connected there. */
-    async function playedByHand(): Promise<Inbox<{ socket: Socket; lines: Inbox<string> }>> {
+    /** Listens as a mock peer and returns its accepted connections. */
+    async function mockPeer(): Promise<Inbox<{ socket: Socket; lines: Inbox<string> }>> {
       const connections: Inbox<{ socket: Socket; lines: Inbox<string> }> = new Inbox('connections');
       const server: Server = createServer((socket) => {
         const lines = new Inbox<string>('lines');
@@ -223,8 +227,8 @@ describe('net: messages that are larger than a frame', () => {
       return connections;
     }
 
-    it('are fetched with the ticket that it offers, and read as datagrams are', async () => {
-      const [node, connections, peer] = [await open(SELF), await playedByHand(), await rawUdp(peer_address)];
+    it('connects with the offered ticket, and validates messages in the same way as datagrams', async () => {
+      const [node, connections, peer] = [await open(SELF), await mockPeer(), await rawUdp(peer_address)];
       cleanups.push(() => peer.close());
       for (let i = 0; i < 3; i++) await peer.send(self, empty(peer_address, 'abc'));
       const { socket, lines } = await connections.next();
@@ -233,43 +237,43 @@ describe('net: messages that are larger than a frame', () => {
       const texts = [1, 2, 3].map((entry) => encodeMessage(large(entry), peer_address));
       const forged = encodeMessage(large(4), agents[2]);
       const all = Buffer.from(`${empty(peer_address)}\n${texts.join('\n')}\n${forged}\n`);
-      // However it is cut on its way.
+      // The chunks do not align with the messages.
       for (let at = 0; at < all.length; at += 33_333) {
         await new Promise((resolve) => socket.write(all.subarray(at, at + 33_333), resolve));
       }
-      const come = await node.messages.take(3);
-      expect(come.map(({ from, message }) => [from, encodeMessage(message, peer_address)])).to.eql(
+      const received = await node.messages.take(3);
+      expect(received.map(({ from, message }) => [from, encodeMessage(message, peer_address)])).to.eql(
         texts.map((text) => [PEER, text]),
       );
       expect(await node.drops.next()).to.equal('datagram-forged');
-      expect(await lines.next(), 'a sign that it came').to.equal(shown);
+      expect(await lines.next(), 'the acknowledgement').to.equal(shown);
       expect(connections.all).to.have.length(1);
     });
 
-    it('end a connection that brings a line which no message could fill', async () => {
-      const [, connections, peer] = [await open(SELF), await playedByHand(), await rawUdp(peer_address)];
+    it('closes the connection on a line longer than the maximum message', async () => {
+      const [, connections, peer] = [await open(SELF), await mockPeer(), await rawUdp(peer_address)];
       cleanups.push(() => peer.close());
       await peer.send(self, empty(peer_address, 'abc'));
       const { socket } = await connections.next();
       const closed = new Promise((resolve) => socket.once('close', resolve));
       socket.write('x'.repeat(MAX_MESSAGE_BYTES + 1));
-      await within(closed, 'its end');
+      await within(closed, 'the connection to close');
     });
 
-    it('are not fetched for a stranger, and keep their connection whatever is offered in the peer’s name', async () => {
-      const [node, connections, peer] = [await open(SELF), await playedByHand(), await rawUdp(peer_address)];
-      const stranger = await rawUdp();
+    it('ignores a ticket from an unknown sender, and keeps its connection when a forged ticket fails', async () => {
+      const [node, connections, peer] = [await open(SELF), await mockPeer(), await rawUdp(peer_address)];
+      const unknown_sender = await rawUdp();
       cleanups.push(
         () => peer.close(),
-        () => stranger.close(),
+        () => unknown_sender.close(),
       );
-      await stranger.send(self, empty(peer_address, 'of a stranger'));
+      await unknown_sender.send(self, empty(peer_address, 'of an unknown sender'));
       await node.drops.next();
       await peer.send(self, empty(peer_address, 'good'));
       const good = await connections.next();
       expect(await good.lines.next()).to.contain('"good"');
       good.socket.write(`${empty(peer_address)}\n`);
-      expect(await good.lines.next(), 'a sign that it came').to.contain('"good"');
+      expect(await good.lines.next(), 'the acknowledgement').to.contain('"good"');
       await peer.send(self, empty(peer_address, 'forged'));
       const bad = await connections.next();
       bad.socket.end();
@@ -278,32 +282,32 @@ describe('net: messages that are larger than a frame', () => {
     });
   });
 
-  describe('and than any datagram', () => {
+  describe('larger than any datagram', () => {
     const largest = (entry: number): PeerMessage =>
       acceptRequest(entry, 1, decree('x'.repeat(MAX_LARGE_VALUE_COST)));
 
-    it('go over TCP, also on one machine, and are not said again while they are under way', async () => {
+    it('sends over TCP even on one machine, and does not retransmit a message in flight', async () => {
       const [a, b] = [await open(SELF), await open(PEER)];
       expect(a.socket.reaches(PEER)).to.equal(false);
       while (!a.socket.reaches(PEER)) await a.socket.drain();
       for (let times = 0; times < 3; times++) a.socket.send(PEER, largest(1), true);
       a.socket.send(PEER, largest(2), false);
-      const come = await b.messages.take(2);
-      expect(come.map(({ message }) => 'entry' in message && message.entry)).to.eql([1, 2]);
-      // Nothing has moved for a while: whoever got it didn't heed it.
+      const received = await b.messages.take(2);
+      expect(received.map(({ message }) => 'entry' in message && message.entry)).to.eql([1, 2]);
+      // After this long without progress, the message is sent again.
       a.clock.time_ms += 2_000;
       while (!a.socket.reaches(PEER)) await a.socket.drain();
       a.socket.send(PEER, largest(1), true);
       expect((await b.messages.next()).message).to.have.property('entry', 1);
     });
 
-    it('are dropped while there is no connection, which is told when that lasts', async () => {
+    it('drops messages while there is no connection, and logs it after three seconds', async () => {
       const node = await open(SELF);
       const peer = await rawUdp(peer_address);
       cleanups.push(() => peer.close());
       for (let seconds = 0; seconds <= 3; seconds++) {
         expect(node.lines.all, `after ${seconds} s`).to.be.empty;
-        // It is there, and heard.
+        // The peer is reachable by datagram.
         await peer.send(self, empty(peer_address));
         await node.socket.drain();
         node.socket.send(PEER, largest(seconds), true);
@@ -314,7 +318,7 @@ describe('net: messages that are larger than a frame', () => {
     });
   });
 
-  it('arrive between two agents, whose datagrams of that size do not have to', async () => {
+  it('delivers 50 kB messages in both directions between two agents', async () => {
     const [a, b] = [await open(SELF), await open(PEER)];
     for (let entry = 0; entry < 5; entry++) {
       a.socket.send(PEER, large(entry), true);

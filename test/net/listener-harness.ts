@@ -12,7 +12,7 @@ import {
 } from '../../src/net/clients/client-listener.js';
 import { Inbox, LOOPBACK, rawTcp, recordingLog, type LogLine, type RawTcp } from './support.js';
 
-/** A listener, all that it reports, and a way to connect to it. */
+/** A listener, its recorded events, and a function that connects to it. */
 export interface Harness {
   readonly listener: ClientListener;
   readonly messages: Inbox<{ connection: ClientConnection; message: ClientMessage }>;
@@ -35,7 +35,7 @@ export const request = (no: number, value = 'v'): string =>
 
 export const values = (lines: Record<string, unknown>[]): unknown[] => lines.map(({ value }) => value);
 
-/** Answers every ClientRequest with its own value, and closes when the client has ended. */
+/** Responds to every ClientRequest with its value, and closes the connection when the client ends it. */
 export const echo: Partial<ListenerOptions> = {
   onMessage: (connection, message) => {
     if (message.type === MessageType.ClientRequest)
@@ -44,7 +44,7 @@ export const echo: Partial<ListenerOptions> = {
   onEnded: (connection) => connection.close(),
 };
 
-/** Opens listeners for the tests of a suite, and closes them, and what was connected to them, after each. */
+/** Opens listeners for a suite, and closes them and their clients after each test. */
 export function useListeners(): (options?: Partial<ListenerOptions>) => Promise<Harness> {
   let cleanups: (() => Promise<void> | void)[] = [];
   afterEach(async () => {

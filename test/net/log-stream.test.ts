@@ -13,21 +13,21 @@ import { LogStream, READ_AHEAD_BYTES, SHORT_READ_AHEAD_ENTRIES } from '../../src
 import { MemoryLog, responsesOf } from './app-source.js';
 import type { StreamSink } from '../../src/net/log/stream-sink.js';
 
-/** A reader with room for `room` messages until the test makes more. */
+/** A reader that accepts `capacity` messages until the test calls `drain`. */
 class Sink implements StreamSink {
   readonly got: LogResponse[] = [];
-  room = Infinity;
+  capacity = Infinity;
   flushes = 0;
   #listeners: (() => void)[] = [];
 
   get writable(): boolean {
-    return this.room > 0;
+    return this.capacity > 0;
   }
 
   send(message: Message): void {
     if (message.type !== MessageType.LogResponse) throw new Error(`type ${message.type} in a stream`);
     this.got.push(message);
-    this.room--;
+    this.capacity--;
   }
 
   flush(): void {
@@ -46,8 +46,8 @@ class Sink implements StreamSink {
     return this.#listeners.length;
   }
 
-  drain(room: number): void {
-    this.room = room;
+  drain(capacity: number): void {
+    this.capacity = capacity;
     const listeners = this.#listeners;
     this.#listeners = [];
     for (const listener of listeners) listener();
@@ -58,7 +58,7 @@ class Sink implements StreamSink {
   }
 }
 
-/** Lets everything that is ready happen, batch after batch. */
+/** Runs enough event loop turns to send all available batches. */
 async function settle(turns = 20): Promise<void> {
   for (let turn = 0; turn < turns; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
@@ -81,7 +81,7 @@ function numbers(count: number): string[] {
 }
 
 describe('streaming the log', () => {
-  it('streams to a raw reader every chosen entry as chosen (spec.md, "Learning and catch-up")', async () => {
+  it('sends a raw reader every chosen entry, including no-ops and duplicates (spec.md, "Learning and catch-up")', async () => {
     const log = new MemoryLog().add('a').addNoOp().add('again');
     log.skipped.add(2);
     const { sink } = open(log, 'raw');
@@ -94,7 +94,7 @@ describe('streaming the log', () => {
     ]);
   });
 
-  it('streams to a follower what is executed, and asks for no answer', async () => {
+  it('sends a follower only executed entries, and requests no response', async () => {
     const log = new MemoryLog().add('a').addNoOp().add('again', 'b');
     log.skipped.add(2);
     const { sink, stream } = open(log, 'reader');
@@ -104,7 +104,7 @@ describe('streaming the log', () => {
     expect(stream.next).to.equal(4);
   });
 
-  it('lets a batch for the application leave at once, and nothing else', async () => {
+  it('flushes immediately for the application, but not for other readers', async () => {
     const log = new MemoryLog().add(...numbers(3));
     const sink = new Sink();
     const bookkeeping = new AppStream(entry(0), log);
@@ -117,7 +117,7 @@ describe('streaming the log', () => {
     expect(raw.sink.flushes).to.equal(0);
   });
 
-  it('goes on when more is chosen, and waits for a first entry that is not chosen yet', async () => {
+  it('waits for an entry that is not yet chosen, and resumes as the log grows', async () => {
     const log = new MemoryLog().add('a');
     const { sink, stream } = open(log, 'raw', 2);
     await settle();
@@ -134,7 +134,7 @@ describe('streaming the log', () => {
     expect(sink.entries).to.deep.equal([2, 3, 4]);
   });
 
-  it('never sends what is accepted and not known chosen', async () => {
+  it('never sends an entry that is accepted but not known to be chosen', async () => {
     const log = new MemoryLog().add('a', 'b', 'only accepted');
     log.unchosen = 1;
     const { sink, stream } = open(log, 'raw');
@@ -146,10 +146,10 @@ describe('streaming the log', () => {
     expect(sink.entries).to.deep.equal([0, 1, 2]);
   });
 
-  it('reads ahead one bounded batch, and sends nothing to a full buffer', async () => {
+  it('reads one bounded batch ahead, and sends nothing while the buffer is full', async () => {
     const log = new MemoryLog().add(...numbers(1000));
     const { sink, stream } = open(log, 'reader');
-    sink.room = 3;
+    sink.capacity = 3;
     await settle();
     stream.wake();
     await settle();
@@ -168,10 +168,10 @@ describe('streaming the log', () => {
     expect(sink.entries).to.deep.equal(Array.from({ length: 1000 }, (_, i) => i));
   });
 
-  it('sends a raw reader a batch in one piece, and nothing to a full buffer', async () => {
+  it('sends a raw reader a batch in one write, and nothing while the buffer is full', async () => {
     const log = new MemoryLog().add(...numbers(1000));
     const { sink, stream } = open(log, 'raw');
-    sink.room = 0;
+    sink.capacity = 0;
     await settle();
     stream.wake();
     expect(sink.entries).to.deep.equal([]);
@@ -187,7 +187,7 @@ describe('streaming the log', () => {
     expect(sink.entries).to.deep.equal(Array.from({ length: 1000 }, (_, i) => i));
   });
 
-  it('leaves turns of the loop to others while a reader far behind catches up', async () => {
+  it('sends at most one batch per event loop turn during catch-up', async () => {
     const log = new MemoryLog().add(...numbers(10 * SHORT_READ_AHEAD_ENTRIES));
     const { sink } = open(log, 'raw');
     const seen: number[] = [];
@@ -201,7 +201,7 @@ describe('streaming the log', () => {
     expect(sink.got).to.have.length(10 * SHORT_READ_AHEAD_ENTRIES);
   });
 
-  it('holds an application at its window until it answers', async () => {
+  it("stops at the application's window until it responds", async () => {
     const log = new MemoryLog().add(...numbers(10));
     const sink = new Sink();
     const bookkeeping = new AppStream(entry(0), log, 2);
@@ -222,7 +222,7 @@ describe('streaming the log', () => {
     expect(stream.mode).to.equal('app');
   });
 
-  it('sends nothing after it was stopped, also with a read under way', async () => {
+  it('sends nothing after stop, even if a read is in progress', async () => {
     const log = new MemoryLog().add('a', 'b');
     const { sink, stream } = open(log, 'raw');
     expect(log.reads).to.have.length(1);
@@ -233,7 +233,7 @@ describe('streaming the log', () => {
     expect(sink.got).to.deep.equal([]);
   });
 
-  it('reports a journal that fails, has a hole or gives nothing, once, and stops', async () => {
+  it('reports a read error, a hole or an empty read once, and stops', async () => {
     const reasons: string[] = [];
     const log = new MemoryLog().add('a', 'b');
     log.failure = new Error('EIO');

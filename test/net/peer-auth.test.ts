@@ -6,15 +6,15 @@ import { altered, expectInTable, type Change } from '../support/altered.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually } from '../support/process.js';
 import { unknownKey } from '../../src/net/agents/peer-auth.js';
-import { agreed, Member, type MemberOptions } from './two-members.js';
+import { waitForSeals, Member, type MemberOptions } from './two-members.js';
 
 const text = newKeyLine();
 const old = parseKeyring(text, 'a key file');
 
-/** Starts the first member, or the second. */
+/** Starts member 1 or 2. */
 type Start = (number: 1 | 2, options?: Partial<MemberOptions>) => Promise<Member>;
 
-/** They belong to one test, which ends them. */
+/** Stops the members after each test. */
 function useMembers(): Start {
   let ports: number[];
   const members: Member[] = [];
@@ -29,88 +29,90 @@ function useMembers(): Start {
   };
 }
 
-type Guard = (start: Start) => Promise<void>;
+type Detector = (start: Start) => Promise<void>;
 
-/** The second member has begun anew, and knows nothing of the seals of its earlier life. */
-async function begunAnew(start: Start): Promise<[Member, Member]> {
+/** Restarts the second member, which thereby loses its seals. */
+async function restartSecond(start: Start): Promise<[Member, Member]> {
   const [one, two] = [await start(1), await start(2)];
-  await agreed(one, two);
+  await waitForSeals(one, two);
   await two.stop();
   return [one, await start(2)];
 }
 
-const heardInVain: Guard = async (start) => {
-  const [one, two] = await begunAnew(start);
-  expect(two.hear(one.say('lost'))).to.equal('unknown-seal');
+const reconnectsOnUnknownSeal: Detector = async (start) => {
+  const [one, two] = await restartSecond(start);
+  expect(two.unseal(one.seal('lost'))).to.equal('unknown-seal');
   expect(two.tries).to.equal(1);
-  await agreed(one, two);
+  await waitForSeals(one, two);
 };
 
-const silentAndCut: Guard = async (start) => {
-  const [one, two] = await begunAnew(start);
+const reconnectsOnTimeout: Detector = async (start) => {
+  const [one, two] = await restartSecond(start);
   two.isCut = true;
   one.now_ms = 5_000;
   const { tries } = one;
-  one.trust.renew([one.other], [one.other]);
+  one.auth.renew([one.other], [one.other]);
   expect(one.tries).to.equal(tries + 1);
-  await agreed(one, two);
+  await waitForSeals(one, two);
 };
 
-describe('trust between agents', () => {
+describe('authentication between agents', () => {
   const start = useMembers();
 
-  it('begins by itself, and nothing leaves before in plain text', async () => {
+  it('establishes seals automatically, and sends no plain text before that', async () => {
     const [one, two] = [await start(1), await start(2)];
-    expect(one.say('early')).to.equal(undefined);
-    await agreed(one, two);
-    expect(two.hear(Buffer.from('plain'))).to.equal('unsealed');
+    expect(one.seal('early')).to.equal(undefined);
+    await waitForSeals(one, two);
+    expect(two.unseal(Buffer.from('plain'))).to.equal('unsealed');
   });
 
-  it('comes back to one that has begun anew, as that hears what it can’t open', () => heardInVain(start));
+  it('reconnects when a restarted member receives a datagram with an unknown seal', () =>
+    reconnectsOnUnknownSeal(start));
 
-  it('comes back to one that has begun anew and can’t connect, as it is silent', () => silentAndCut(start));
+  it('reconnects to a restarted member that cannot connect, after it becomes unresponsive', () =>
+    reconnectsOnTimeout(start));
 
-  it('goes over to another key as soon as both have it, and not before', async () => {
+  it('switches to a new key only when both members have it', async () => {
     const [one, two] = [await start(1), await start(2)];
-    await agreed(one, two);
+    await waitForSeals(one, two);
     const both = parseKeyring(withNewKey(text), 'a key file');
-    one.trust.take(both);
-    one.trust.renew([one.other], []);
-    await agreed(one, two);
-    expect(one.trust.keyOf(one.other)).to.equal(old.keys[0].name);
-    two.trust.take(both);
+    one.auth.take(both);
+    one.auth.renew([one.other], []);
+    await waitForSeals(one, two);
+    expect(one.auth.keyOf(one.other)).to.equal(old.keys[0].name);
+    two.auth.take(both);
     await eventually('the new key', () => {
       one.now_ms += 10_000;
-      one.trust.renew([one.other], []);
-      two.hear(one.say('a'));
-      return [one, two].every(({ trust, other }) => trust.keyOf(other) === both.keys[0].name)
+      one.auth.renew([one.other], []);
+      two.unseal(one.seal('a'));
+      return [one, two].every(({ auth, other }) => auth.keyOf(other) === both.keys[0].name)
         ? true
         : undefined;
     });
-    for (const member of [one, two]) member.trust.take({ ...both, keys: [both.keys[0]] });
-    await agreed(one, two);
+    for (const member of [one, two]) member.auth.take({ ...both, keys: [both.keys[0]] });
+    await waitForSeals(one, two);
   });
 
-  it('says on both sides whose key the other one doesn’t know', async () => {
-    const strange = parseKeyring(newKeyLine(), 'another key file');
-    const [one, two] = [await start(1), await start(2, { keyring: strange })];
+  it('reports on both members that the peer lacks the key', async () => {
+    const foreign = parseKeyring(newKeyLine(), 'another key file');
+    const [one, two] = [await start(1), await start(2, { keyring: foreign })];
     for (const [member, keyring] of [
       [one, old],
-      [two, strange],
+      [two, foreign],
     ] as const) {
       const [self, other] = [member.self + 1, member.other + 1];
-      const told = await eventually('a refusal', () => {
-        member.say('a');
-        return member.trust.refusalOf(member.other);
+      const refusal_text = await eventually('a refusal', () => {
+        member.seal('a');
+        return member.auth.refusalOf(member.other);
       });
-      expect(told).to.equal(
+      expect(refusal_text).to.equal(
         `member ${other} does not have the key ${keyring.keys[0].name} of this node (member ${self}): ` +
           'their key files differ, or they belong to different clusters',
       );
     }
   });
 
-  it('says which of the two has the wrong file as soon as others show it', () => {
+  it('names the member with the wrong key file if other members reveal it', () => {
     const refusal = { self: agentIndex(0), peer: agentIndex(1), key_name: 'ab', knowing: [], lacking: [] };
     expect(unknownKey({ ...refusal, knowing: [agentIndex(2)] })).to.match(
       /which member 3 has: copy the key file of this node \(member 1\) to member 2$/,
@@ -120,34 +122,34 @@ describe('trust between agents', () => {
     );
   });
 
-  it('lets plain text pass where peers may have no key yet', async () => {
+  it('allows plain text while peers may not have the key yet', async () => {
     const another = parseKeyring(newKeyLine(), 'another key file');
     const [one, two] = [await start(1, { plain: true }), await start(2, { plain: true, keyring: another })];
-    expect(two.hear(one.say('plain'))).to.equal('plain');
+    expect(two.unseal(one.seal('plain'))).to.equal('plain');
   });
 });
 
-/** Each way back to a peer is gone once, and is missed (docs/reference/mutants.md has the table). */
-const MISTAKES: Readonly<Record<string, { readonly guard: Guard; readonly changes: readonly Change[] }>> = {
+/** Each mutant removes one way to reconnect. docs/reference/mutants.md lists them. */
+const MUTANTS: Readonly<Record<string, { readonly guard: Detector; readonly changes: readonly Change[] }>> = {
   never_reconnects: {
-    guard: heardInVain,
+    guard: reconnectsOnUnknownSeal,
     changes: [['peer.knocked_ms = now_ms;\n      this.#call(from);', 'peer.knocked_ms = now_ms;']],
   },
-  silence_ignored: { guard: silentAndCut, changes: [[' || silent.includes(index)', '']] },
+  silence_ignored: { guard: reconnectsOnTimeout, changes: [[' || silent.includes(index)', '']] },
 };
 
-describe('trust between agents, deliberate mistakes', () => {
+describe('authentication between agents, mutants', () => {
   const start = useMembers();
 
-  for (const [name, { guard, changes }] of Object.entries(MISTAKES)) {
-    it(`${name} is seen`, async () => {
+  for (const [name, { guard, changes }] of Object.entries(MUTANTS)) {
+    it(`detects ${name}`, async () => {
       type Trusting = typeof import('../../src/net/agents/peer-auth.js');
       const { PeerAuth } = await altered<Trusting>(['net/agents/peer-auth'], changes);
-      const mistaken: Start = (number, options) => start(number, { ...options, kind: PeerAuth });
-      const error: unknown = await guard(mistaken).catch((reason: unknown) => reason);
+      const mutated: Start = (number, options) => start(number, { ...options, kind: PeerAuth });
+      const error: unknown = await guard(mutated).catch((reason: unknown) => reason);
       expect(error).to.be.instanceOf(Error).with.property('name', 'AssertionError');
     });
   }
 
-  it('stand in the table of docs/reference/mutants.md', () => expectInTable(Object.keys(MISTAKES)));
+  it('lists its mutants in docs/reference/mutants.md', () => expectInTable(Object.keys(MUTANTS)));
 });

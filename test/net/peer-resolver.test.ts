@@ -4,21 +4,21 @@ import { agentIndex } from '../../src/core/types/ids.js';
 import type { Route } from '../../src/net/agents/peer-table.js';
 import { PeerResolver } from '../../src/net/agents/peer-resolver.js';
 
-/** A node, with a clock and a name server that are set by hand. */
-class Setting {
+/** A `PeerResolver` with a manual clock and a mock name server. */
+class Fixture {
   now_ms = 0;
   moves = 0;
-  looked: string[] = [];
+  lookups: string[] = [];
   readonly notes: string[] = [];
   readonly names = new Map<string, readonly string[]>();
-  readonly places: PeerResolver;
+  readonly resolver: PeerResolver;
 
   constructor(here = '10.0.0.9:1') {
-    this.places = new PeerResolver({
+    this.resolver = new PeerResolver({
       here: readAddress(here)!,
       onMoved: () => this.moves++,
       lookup: (name) => {
-        this.looked.push(name);
+        this.lookups.push(name);
         const found = this.names.get(name);
         const error = Object.assign(new Error('no such name'), { code: 'ENOTFOUND' });
         return found === undefined ? Promise.reject(error) : Promise.resolve(found);
@@ -28,132 +28,132 @@ class Setting {
     });
   }
 
-  /** The members from the second on, as the log names them. */
+  /** Sets the configured addresses of the members, starting with the second. */
   async follow(...members: readonly string[]): Promise<void> {
-    this.places.follow(
+    this.resolver.follow(
       members.map((text, i): Route => ({ index: agentIndex(i + 1), address: readAddress(text)! })),
     );
     await settled();
   }
 
-  /** Nothing is heard of the second member for a while, or of these. */
-  async miss(ms: number, silent: readonly number[] = [1]): Promise<void> {
+  /** Advances the clock and reports the given members as unreachable. */
+  async miss(ms: number, unreachable: readonly number[] = [1]): Promise<void> {
     this.now_ms += ms;
-    this.places.seek(silent.map(agentIndex));
+    this.resolver.seek(unreachable.map(agentIndex));
     await settled();
   }
 
   get found(): string[] {
-    return this.places.found.map(({ index, address }) => `${index} ${formatAddress(address)}`);
+    return this.resolver.found.map(({ index, address }) => `${index} ${formatAddress(address)}`);
   }
 }
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-describe('places of members', () => {
-  it('are never addresses that count on one network only, which some systems answer first', async () => {
-    const setting = new Setting('[::]:1');
-    setting.names.set('db-2', ['fe80::1', '10.0.0.2']);
-    await setting.follow('db-2:7');
-    expect(setting.found).to.deep.equal(['1 10.0.0.2:7']);
-    await setting.miss(60_000);
-    expect(setting.found).to.deep.equal(['1 10.0.0.2:7']);
+describe('peer address resolution', () => {
+  it('ignores link-local addresses, even if the name server returns them first', async () => {
+    const fixture = new Fixture('[::]:1');
+    fixture.names.set('db-2', ['fe80::1', '10.0.0.2']);
+    await fixture.follow('db-2:7');
+    expect(fixture.found).to.deep.equal(['1 10.0.0.2:7']);
+    await fixture.miss(60_000);
+    expect(fixture.found).to.deep.equal(['1 10.0.0.2:7']);
   });
 
-  it('are known at once by number, and by name when it was looked up', async () => {
-    const setting = new Setting();
-    setting.names.set('db-2', ['10.0.0.2']);
-    await setting.follow('db-2:7', '10.0.0.3:7', 'db-4:7');
-    expect(setting.found).to.deep.equal(['1 10.0.0.2:7', '2 10.0.0.3:7']);
-    expect(setting.notes).to.deep.equal(['member-found', 'member-unknown']);
-    // The same members again: nothing is forgotten, nor looked up.
-    setting.looked = [];
-    await setting.follow('db-2:7', '10.0.0.3:7');
-    expect(setting.found).to.deep.equal(['1 10.0.0.2:7', '2 10.0.0.3:7']);
-    expect(setting.looked).to.deep.equal([]);
+  it('uses IP addresses directly and resolves each name once', async () => {
+    const fixture = new Fixture();
+    fixture.names.set('db-2', ['10.0.0.2']);
+    await fixture.follow('db-2:7', '10.0.0.3:7', 'db-4:7');
+    expect(fixture.found).to.deep.equal(['1 10.0.0.2:7', '2 10.0.0.3:7']);
+    expect(fixture.notes).to.deep.equal(['member-found', 'member-unknown']);
+    // Known members keep their addresses without another lookup.
+    fixture.lookups = [];
+    await fixture.follow('db-2:7', '10.0.0.3:7');
+    expect(fixture.found).to.deep.equal(['1 10.0.0.2:7', '2 10.0.0.3:7']);
+    expect(fixture.lookups).to.deep.equal([]);
   });
 
-  it('change when nothing is heard from there and the name leads elsewhere', async () => {
-    const setting = new Setting();
-    setting.names.set('db-2', ['10.0.0.2']);
-    await setting.follow('db-2:7');
-    setting.names.set('db-2', ['10.0.0.12']);
-    expect(setting.moves).to.equal(1);
-    await setting.miss(1_000);
-    expect(setting.found).to.deep.equal(['1 10.0.0.12:7']);
-    expect(setting.moves).to.equal(2);
+  it('resolves the name of an unreachable member again and uses its new address', async () => {
+    const fixture = new Fixture();
+    fixture.names.set('db-2', ['10.0.0.2']);
+    await fixture.follow('db-2:7');
+    fixture.names.set('db-2', ['10.0.0.12']);
+    expect(fixture.moves).to.equal(1);
+    await fixture.miss(1_000);
+    expect(fixture.found).to.deep.equal(['1 10.0.0.12:7']);
+    expect(fixture.moves).to.equal(2);
   });
 
-  it('stay what they were while the name server is gone, which is asked less and less often', async () => {
-    const setting = new Setting();
-    setting.names.set('db-2', ['10.0.0.2']);
-    await setting.follow('db-2:7');
-    setting.names.clear();
-    setting.looked = [];
-    for (let seconds = 0; seconds < 120; seconds++) await setting.miss(1_000);
-    expect(setting.looked).to.have.length(7);
-    expect(setting.found).to.deep.equal(['1 10.0.0.2:7']);
-    expect(setting.notes).to.deep.equal(['member-found', 'member-unknown']);
+  it('keeps the last address and backs off while lookups fail', async () => {
+    const fixture = new Fixture();
+    fixture.names.set('db-2', ['10.0.0.2']);
+    await fixture.follow('db-2:7');
+    fixture.names.clear();
+    fixture.lookups = [];
+    for (let seconds = 0; seconds < 120; seconds++) await fixture.miss(1_000);
+    expect(fixture.lookups).to.have.length(7);
+    expect(fixture.found).to.deep.equal(['1 10.0.0.2:7']);
+    expect(fixture.notes).to.deep.equal(['member-found', 'member-unknown']);
   });
 
-  it('are tried one after the other if a name has several', async () => {
-    const setting = new Setting();
-    setting.names.set('db-2', ['10.0.0.2', '10.0.0.3', 'fd00::2']);
-    await setting.follow('db-2:7');
-    const tried = [setting.found];
+  it('tries each address of a name in turn', async () => {
+    const fixture = new Fixture();
+    fixture.names.set('db-2', ['10.0.0.2', '10.0.0.3', 'fd00::2']);
+    await fixture.follow('db-2:7');
+    const tried = [fixture.found];
     for (const ms of [1_000, 2_000]) {
-      await setting.miss(ms);
-      tried.push(setting.found);
+      await fixture.miss(ms);
+      tried.push(fixture.found);
     }
     expect(tried.flat()).to.deep.equal(['1 10.0.0.2:7', '1 10.0.0.3:7', '1 10.0.0.2:7']);
   });
 
-  it('belong to whoever was found there last, as addresses are given to others', async () => {
-    const setting = new Setting();
-    setting.names.set('db-2', ['10.0.0.2']).set('db-3', ['10.0.0.3']);
-    await setting.follow('db-2:7', 'db-3:7');
-    setting.names.clear();
-    setting.names.set('db-2', ['10.0.0.3']);
-    await setting.miss(1_000, [1, 2]);
-    expect(setting.found).to.deep.equal(['1 10.0.0.3:7']);
+  it('assigns a reused address to the member that resolved to it last', async () => {
+    const fixture = new Fixture();
+    fixture.names.set('db-2', ['10.0.0.2']).set('db-3', ['10.0.0.3']);
+    await fixture.follow('db-2:7', 'db-3:7');
+    fixture.names.clear();
+    fixture.names.set('db-2', ['10.0.0.3']);
+    await fixture.miss(1_000, [1, 2]);
+    expect(fixture.found).to.deep.equal(['1 10.0.0.3:7']);
   });
 
-  it('are not taken from who is heard there by an old entry of a name server', async () => {
-    const setting = new Setting();
-    setting.names.set('db-2', ['10.0.0.2']).set('db-3', ['10.0.0.3']);
-    await setting.follow('db-2:7', 'db-3:7');
-    setting.names.set('db-2', ['10.0.0.3']).delete('db-3');
-    await setting.miss(1_000, [1, 2]);
-    // The second member is back, and the third one is not.
-    setting.names.set('db-3', ['10.0.0.3']);
-    await setting.miss(10_000, [2]);
-    expect(setting.found).to.deep.equal(['1 10.0.0.3:7']);
+  it('does not take an address from a reachable member because of a stale DNS record', async () => {
+    const fixture = new Fixture();
+    fixture.names.set('db-2', ['10.0.0.2']).set('db-3', ['10.0.0.3']);
+    await fixture.follow('db-2:7', 'db-3:7');
+    fixture.names.set('db-2', ['10.0.0.3']).delete('db-3');
+    await fixture.miss(1_000, [1, 2]);
+    // The second member is reachable again, and the third is not.
+    fixture.names.set('db-3', ['10.0.0.3']);
+    await fixture.miss(10_000, [2]);
+    expect(fixture.found).to.deep.equal(['1 10.0.0.3:7']);
   });
 
-  it('are looked up once a second if somebody claims to be there, however long nothing was heard', async () => {
-    const setting = new Setting();
-    setting.names.set('db-2', ['10.0.0.2']);
-    await setting.follow('db-2:7');
-    for (let seconds = 0; seconds < 60; seconds++) await setting.miss(1_000);
-    setting.names.set('db-2', ['10.0.0.12']);
-    setting.now_ms += 1_000;
-    setting.places.claim(agentIndex(1), readAddress('10.0.0.12:7')!);
+  it("bypasses the back-off when a member's message comes from a new address", async () => {
+    const fixture = new Fixture();
+    fixture.names.set('db-2', ['10.0.0.2']);
+    await fixture.follow('db-2:7');
+    for (let seconds = 0; seconds < 60; seconds++) await fixture.miss(1_000);
+    fixture.names.set('db-2', ['10.0.0.12']);
+    fixture.now_ms += 1_000;
+    fixture.resolver.claim(agentIndex(1), readAddress('10.0.0.12:7')!);
     await settled();
-    expect(setting.found).to.deep.equal(['1 10.0.0.12:7']);
+    expect(fixture.found).to.deep.equal(['1 10.0.0.12:7']);
   });
 
-  it('are where somebody says so only if the name leads there', async () => {
-    const setting = new Setting('[::]:1');
-    setting.names.set('db-2', ['fd00::2', '10.0.0.2', 'fd00::3']);
-    await setting.follow('db-2:7');
-    setting.now_ms = 1_000;
-    setting.places.claim(agentIndex(1), readAddress('[fd00::3]:7')!);
+  it("uses the source address of a message only if the member's name resolves to it", async () => {
+    const fixture = new Fixture('[::]:1');
+    fixture.names.set('db-2', ['fd00::2', '10.0.0.2', 'fd00::3']);
+    await fixture.follow('db-2:7');
+    fixture.now_ms = 1_000;
+    fixture.resolver.claim(agentIndex(1), readAddress('[fd00::3]:7')!);
     await settled();
-    expect(setting.found).to.deep.equal(['1 [fd00::3]:7']);
-    setting.now_ms = 5_000;
-    setting.names.set('db-2', ['fd00::3']);
-    setting.places.claim(agentIndex(1), readAddress('[fd00::66]:7')!);
+    expect(fixture.found).to.deep.equal(['1 [fd00::3]:7']);
+    fixture.now_ms = 5_000;
+    fixture.names.set('db-2', ['fd00::3']);
+    fixture.resolver.claim(agentIndex(1), readAddress('[fd00::66]:7')!);
     await settled();
-    expect(setting.found).to.deep.equal(['1 [fd00::3]:7']);
+    expect(fixture.found).to.deep.equal(['1 [fd00::3]:7']);
   });
 });

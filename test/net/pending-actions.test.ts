@@ -11,10 +11,10 @@ import {
   type RequestedActions,
 } from '../../src/net/log/pending-actions.js';
 
-const keysOf = (wishes: PendingActions): string[] => [...wishes.open.keys()];
+const keysOf = (actions: PendingActions): string[] => [...actions.open.keys()];
 
-describe('what a program has wished (spec.md, "Alarms")', () => {
-  it('names a wish by its entry and what it says, wherever it stands in the answer', () => {
+describe('pending actions (spec.md, "Alarms")', () => {
+  it("derives an action's key from its entry and content, regardless of its position in the response", () => {
     const a = { value: 'a', at_ms: 5 };
     const b = { value: 'b', at_ms: 6 };
     const one = new PendingActions();
@@ -23,91 +23,94 @@ describe('what a program has wished (spec.md, "Alarms")', () => {
     other.answered(entry(2), { later: [b, a, b], call: [{ name: 'pay', value: 'a' }] });
     expect(keysOf(one)).to.have.members(keysOf(other)).and.have.length(3);
     // The first digits of the SHA-256 of "pay", NUL and "17", as in spec.md.
-    const said = new PendingActions();
-    said.answered(entry(2), { call: [{ name: 'pay', value: '17' }] });
-    expect(keysOf(said)).to.deep.equal(['2.3af4868b88fae430']);
+    const example = new PendingActions();
+    example.answered(entry(2), { call: [{ name: 'pay', value: '17' }] });
+    expect(keysOf(example)).to.deep.equal(['2.3af4868b88fae430']);
   });
 
-  it('rings an alarm once, at its time, and never before', () => {
-    const wishes = new PendingActions();
-    wishes.answered(entry(0), { later: [{ value: 'a', at_ms: 5 }] });
-    const [of] = keysOf(wishes);
-    expect(wishes.applySystemEntry({ time_ms: 4, of }, 4)).to.equal(undefined);
-    // A clock that was put back: the log is further.
-    expect(wishes.applySystemEntry({ time_ms: 4, of }, 5)).to.deep.equal({ value: 'a' });
-    expect(wishes.applySystemEntry({ time_ms: 5, of }, 5)).to.equal(undefined);
-    expect(wishes.open).to.be.empty;
-    expect(wishes.next_ms).to.equal(undefined);
+  it('delivers an alarm once, and not before its time', () => {
+    const actions = new PendingActions();
+    actions.answered(entry(0), { later: [{ value: 'a', at_ms: 5 }] });
+    const [of] = keysOf(actions);
+    expect(actions.applySystemEntry({ time_ms: 4, of }, 4)).to.equal(undefined);
+    // The leader's clock went backwards, so the log's time is later than the entry's.
+    expect(actions.applySystemEntry({ time_ms: 4, of }, 5)).to.deep.equal({ value: 'a' });
+    expect(actions.applySystemEntry({ time_ms: 5, of }, 5)).to.equal(undefined);
+    expect(actions.open).to.be.empty;
+    expect(actions.next_ms).to.equal(undefined);
   });
 
-  it('moves an alarm, and gives it up: an entry about the one before counts for nothing', () => {
-    const wishes = new PendingActions();
-    wishes.answered(entry(0), { later: [{ value: 'a', at_ms: 5 }] });
-    const [first] = keysOf(wishes);
-    wishes.answered(entry(1), { later: [{ value: 'a', at_ms: 9 }] });
-    expect(wishes.applySystemEntry({ time_ms: 9, of: first }, 9)).to.equal(undefined);
-    expect(wishes.alarms).to.equal(1);
-    expect(wishes.next_ms).to.equal(9);
-    const [second] = keysOf(wishes);
-    wishes.answered(entry(2), { later: [{ value: 'a' }, { value: 'unknown' }] });
-    expect(wishes.applySystemEntry({ time_ms: 9, of: second }, 9)).to.equal(undefined);
-    expect(wishes.alarms).to.equal(0);
+  it('ignores an entry for an alarm that was rescheduled or cancelled', () => {
+    const actions = new PendingActions();
+    actions.answered(entry(0), { later: [{ value: 'a', at_ms: 5 }] });
+    const [first] = keysOf(actions);
+    actions.answered(entry(1), { later: [{ value: 'a', at_ms: 9 }] });
+    expect(actions.applySystemEntry({ time_ms: 9, of: first }, 9)).to.equal(undefined);
+    expect(actions.alarms).to.equal(1);
+    expect(actions.next_ms).to.equal(9);
+    const [second] = keysOf(actions);
+    actions.answered(entry(2), { later: [{ value: 'a' }, { value: 'unknown' }] });
+    expect(actions.applySystemEntry({ time_ms: 9, of: second }, 9)).to.equal(undefined);
+    expect(actions.alarms).to.equal(0);
   });
 
-  it('tells what came of a call, or that its time is over', () => {
-    const wishes = new PendingActions();
+  it("delivers a call's outcome once, or `unknown` after its deadline", () => {
+    const actions = new PendingActions();
     const call = { name: 'pay', value: '17' };
-    wishes.answered(entry(0), { call: [{ ...call, until_ms: 5 }] });
-    wishes.answered(entry(1), { call: [call], later: [{ value: '17', at_ms: 7 }] });
-    const [timed, alarm, patient] = keysOf(wishes);
-    expect(wishes.alarms).to.equal(1);
-    expect(wishes.applySystemEntry({ time_ms: 9, of: patient }, 9)).to.equal(undefined);
-    expect(wishes.applySystemEntry({ time_ms: 9, of: alarm, outcome: 'done' }, 9)).to.equal(undefined);
-    expect(wishes.applySystemEntry({ time_ms: 9, of: timed }, 9)).to.deep.equal({
+    actions.answered(entry(0), { call: [{ ...call, until_ms: 5 }] });
+    actions.answered(entry(1), { call: [call], later: [{ value: '17', at_ms: 7 }] });
+    const [timed, alarm, untimed] = keysOf(actions);
+    expect(actions.alarms).to.equal(1);
+    expect(actions.applySystemEntry({ time_ms: 9, of: untimed }, 9)).to.equal(undefined);
+    expect(actions.applySystemEntry({ time_ms: 9, of: alarm, outcome: 'done' }, 9)).to.equal(undefined);
+    expect(actions.applySystemEntry({ time_ms: 9, of: timed }, 9)).to.deep.equal({
       ...{ value: '17', called: 'pay', outcome: 'unknown' },
     });
-    const done = { time_ms: 9, of: patient, outcome: 'done', answer: 'ch_1' } as const;
-    expect(wishes.applySystemEntry(done, 9)).to.deep.equal({
+    const done = { time_ms: 9, of: untimed, outcome: 'done', answer: 'ch_1' } as const;
+    expect(actions.applySystemEntry(done, 9)).to.deep.equal({
       ...{ value: '17', called: 'pay', outcome: 'done', answer: 'ch_1' },
     });
-    expect(wishes.applySystemEntry(done, 9)).to.equal(undefined);
-    expect(keysOf(wishes)).to.deep.equal([alarm]);
+    expect(actions.applySystemEntry(done, 9)).to.equal(undefined);
+    expect(keysOf(actions)).to.deep.equal([alarm]);
   });
 
-  it('keeps the first round that has begun a call', () => {
-    const wishes = new PendingActions();
-    wishes.answered(entry(0), { call: [{ name: 'pay', value: '17', until_ms: 5 }] });
-    const [of = ''] = keysOf(wishes);
+  it('records the first round in which a call was started', () => {
+    const actions = new PendingActions();
+    actions.answered(entry(0), { call: [{ name: 'pay', value: '17', until_ms: 5 }] });
+    const [of = ''] = keysOf(actions);
     for (const begins of [7, 9])
-      expect(wishes.applySystemEntry({ time_ms: 1, of, begins }, 1)).to.equal(undefined);
-    expect(wishes.open.get(of)).to.include({ begun: 7, until_ms: 5 });
-    expect(wishes.due(5, 9).due).to.deep.equal([wishes.open.get(of)]);
+      expect(actions.applySystemEntry({ time_ms: 1, of, begins }, 1)).to.equal(undefined);
+    expect(actions.open.get(of)).to.include({ begun: 7, until_ms: 5 });
+    expect(actions.due(5, 9).due).to.deep.equal([actions.open.get(of)]);
   });
 
-  it('says what is due in the order of time, and of those at the same time as they were wished', () => {
-    const wishes = new PendingActions();
+  it('returns due actions ordered by time, and then by request order', () => {
+    const actions = new PendingActions();
     const times = [7, 3, 5, 3, 9, 1];
-    times.forEach((at_ms, i) => wishes.answered(entry(i), { later: [{ value: `${i}`, at_ms }] }));
+    times.forEach((at_ms, i) => actions.answered(entry(i), { later: [{ value: `${i}`, at_ms }] }));
     const due = (now_ms: number, most = 9): string[] =>
-      wishes.due(now_ms, most).due.map(({ value }) => value);
+      actions.due(now_ms, most).due.map(({ value }) => value);
     expect(due(0)).to.deep.equal([]);
     expect(due(7)).to.deep.equal(['5', '1', '3', '2', '0']);
     expect(due(7, 2)).to.deep.equal(['5', '1']);
-    expect(wishes.next_ms).to.equal(1);
-    expect(wishes.due(7, 9).next_ms, 'behind these').to.equal(9);
-    expect(wishes.due(9, 9).next_ms).to.equal(undefined);
-    const again = new PendingActions(wishes.open.values());
-    expect(again.due(9, 9)).to.deep.equal(wishes.due(9, 9));
+    expect(actions.next_ms).to.equal(1);
+    expect(actions.due(7, 9).next_ms, 'the next deadline after the due actions').to.equal(9);
+    expect(actions.due(9, 9).next_ms).to.equal(undefined);
+    const again = new PendingActions(actions.open.values());
+    expect(again.due(9, 9)).to.deep.equal(actions.due(9, 9));
   });
 
-  it('does not grow with an alarm that is moved again and again', () => {
-    const wishes = new PendingActions();
-    for (let i = 0; i < 5_000; i++) wishes.answered(entry(i), { later: [{ value: 'a', at_ms: 10_000 + i }] });
-    expect(wishes.deadlines).to.be.below(300);
-    expect(wishes.due(20_000, 9).due.map((wish) => 'at_ms' in wish && wish.at_ms)).to.deep.equal([14_999]);
+  it('uses bounded memory for an alarm that is rescheduled repeatedly', () => {
+    const actions = new PendingActions();
+    for (let i = 0; i < 5_000; i++)
+      actions.answered(entry(i), { later: [{ value: 'a', at_ms: 10_000 + i }] });
+    expect(actions.deadlines).to.be.below(300);
+    expect(actions.due(20_000, 9).due.map((action) => 'at_ms' in action && action.at_ms)).to.deep.equal([
+      14_999,
+    ]);
   });
 
-  it('has one digest for the same wishes, and others for others', () => {
+  it('computes equal digests for equivalent actions and different digests otherwise', () => {
     const a = { value: 'a', at_ms: 5 };
     const b = { value: 'b', at_ms: 6 };
     const call = { name: 'pay', value: 'a' };
@@ -122,15 +125,15 @@ describe('what a program has wished (spec.md, "Alarms")', () => {
     expect(new Set(all.map(digestOfActions)).size).to.equal(all.length);
   });
 
-  it('tell when the next alarm rings, and not until when a call may take', () => {
-    const wishes = new PendingActions();
-    wishes.answered(entry(1), { call: [{ name: 'pay', value: 'a', until_ms: 5 }] });
-    expect([wishes.next_ms, wishes.next_alarm_ms]).to.eql([5, undefined]);
+  it('excludes call deadlines from the time of the next alarm', () => {
+    const actions = new PendingActions();
+    actions.answered(entry(1), { call: [{ name: 'pay', value: 'a', until_ms: 5 }] });
+    expect([actions.next_ms, actions.next_alarm_ms]).to.eql([5, undefined]);
     const later = [9, 7, 8].map((at_ms) => ({ value: `at ${at_ms}`, at_ms }));
-    wishes.answered(entry(2), { later });
-    expect([wishes.next_ms, wishes.next_alarm_ms]).to.eql([5, 7]);
-    wishes.answered(entry(3), { later: [{ value: 'soon', at_ms: 2 }] });
-    expect([wishes.next_ms, wishes.next_alarm_ms]).to.eql([2, 2]);
+    actions.answered(entry(2), { later });
+    expect([actions.next_ms, actions.next_alarm_ms]).to.eql([5, 7]);
+    actions.answered(entry(3), { later: [{ value: 'soon', at_ms: 2 }] });
+    expect([actions.next_ms, actions.next_alarm_ms]).to.eql([2, 2]);
   });
 });
 
@@ -158,7 +161,7 @@ describe('a replay that requests other calls than the log refers to', () => {
     expect(uncertain(['a, trace 2'], doneTwice)).to.eql(['a, trace 2']);
   });
 
-  it('is not confused with a repeated outcome', () => {
+  it('does not treat a repeated outcome as a mismatch', () => {
     expect(uncertain(['b', 'a'], begins)).to.eql([]);
     expect(uncertain(['b', 'a'], doneTwice)).to.eql([]);
   });

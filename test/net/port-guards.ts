@@ -7,28 +7,28 @@ import type { ClientListener, ListenerOptions } from '../../src/net/clients/clie
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { schemaFileOf } from '../schema/files.js';
 import { urlOf } from '../support/project.js';
-import { tokenFor, type Callers, type Speaker, type TestGuard } from './guarded-port.js';
+import { tokenFor, type Callers, type LineClient, type TestGuard } from './guarded-port.js';
 
-/** A listener that says `heard` to each message which it was handed. */
+/** A listener that acknowledges each message that it receives. */
 export interface Port {
   readonly listener: ClientListener;
   readonly guard: TestGuard;
-  readonly heard: MessageType[];
+  readonly received: MessageType[];
 }
 
-/** Makes one; `changes` are those of its guard. */
+/** Opens a port. `changes` override fields of its `TestGuard`. */
 export type OpenPort = (changes?: Partial<TestGuard>, options?: Partial<ListenerOptions>) => Promise<Port>;
 
-/** What a test of a port has: a way to open one, and ways to get there. */
+/** A test of a port, given functions to open it and to connect to it. */
 export type PortGuard = (open: OpenPort, call: Callers) => Promise<void>;
 
-type Asks = readonly [message: object, ...who: readonly (Role | 'nobody')[]];
+type Permission = readonly [message: object, ...roles: readonly Role[]];
 
 const ALL = ['read', 'write', 'app', 'operate'] as const;
 const QUERY = { type: 7, request: { noset: true }, entry: 3 };
 
-/** What may be said, and by whom (spec.md, "Tokens"). Of all other types nobody may say any. */
-const SAID: readonly Asks[] = [
+/** The client messages and the roles that may send each (spec.md, "Tokens"). All other types are forbidden. */
+const PERMISSIONS: readonly Permission[] = [
   [QUERY, ...ALL],
   [{ type: 7, request: { no: 1 }, value: 'x', read: true }, ...ALL],
   [{ type: 7, request: { noset: true }, members: 'list' }, ...ALL],
@@ -40,54 +40,55 @@ const SAID: readonly Asks[] = [
   [{ type: 15 }, 'operate'],
 ];
 
-/** What only nodes say: an example of each other type. */
+/** An example of each type that only nodes send. */
 const NEVER: readonly object[] = MESSAGE_NAMES.filter((name) => {
   const type = MessageType[name];
-  return type !== MessageType.Empty && !SAID.some(([message]) => (message as Typed).type === type);
+  return type !== MessageType.Empty && !PERMISSIONS.some(([message]) => (message as Typed).type === type);
 }).map((name) => {
-  const folder = urlOf(`schema/examples/${schemaFileOf(name).replace('.json', '')}/valid/`);
-  const [file = ''] = readdirSync(folder).sort();
-  return JSON.parse(readFileSync(new URL(file, folder), 'utf8')) as object;
+  const directory = urlOf(`schema/examples/${schemaFileOf(name).replace('.json', '')}/valid/`);
+  const [file = ''] = readdirSync(directory).sort();
+  return JSON.parse(readFileSync(new URL(file, directory), 'utf8')) as object;
 });
 
-/** Draws an Error whoever says it, so that one sees what came before. */
+/** Causes an Error for every role, which marks the end of the responses to the previous message. */
 const MARK = { type: 99 };
 
-/** What a message draws: `heard`, the code of an Error, or nothing. */
-async function drawnBy({ say, lines }: Speaker, message: object): Promise<string[]> {
-  say(message, MARK);
-  const drawn: string[] = [];
+/** Returns the responses to a message: the acknowledgement, an error code, or none. */
+async function responsesTo({ send, lines }: LineClient, message: object): Promise<string[]> {
+  send(message, MARK);
+  const responses: string[] = [];
   for (;;) {
     const { value, error } = (await lines.next()) as { value?: string; error?: string };
-    const what = value ?? error?.split(':')[0] ?? '?';
-    if (what === 'malformed') return drawn;
-    drawn.push(what);
-    if (what === 'too-many-connections') return drawn;
+    const label = value ?? error?.split(':')[0] ?? '?';
+    if (label === 'malformed') return responses;
+    responses.push(label);
+    if (label === 'too-many-connections') return responses;
   }
 }
 
-/** Each type by each role, and by those who show no token. */
+/** Sends each message type with each role and without a token. */
 export const everyTypeByEveryRole: PortGuard = async (open, call) => {
-  const { listener, guard, heard } = await open();
+  const { listener, guard, received } = await open();
   expect(NEVER).to.have.length(MESSAGE_NAMES.length - 6);
-  for (const way of ['plain', 'tls'] as const) {
+  for (const transport of ['plain', 'tls'] as const) {
     for (const role of [undefined, ...ALL]) {
-      const caller = await call[way](listener.address, guard);
-      const ask = async (message: object, isHeard: boolean): Promise<void> => {
-        heard.length = 0;
-        // A few mistakes are one stranger's share.
-        const one = role === undefined ? await call[way](listener.address, guard) : caller;
-        const what = `${way}, ${role}: ${JSON.stringify(message)}`;
-        expect(await drawnBy(one, message), what).to.eql([isHeard ? 'heard' : 'not-allowed']);
-        expect(heard, what).to.eql(isHeard ? [(message as Typed).type] : []);
+      const caller = await call[transport](listener.address, guard);
+      const request = async (message: object, isAccepted: boolean): Promise<void> => {
+        received.length = 0;
+        // An unauthenticated connection is closed after a few errors, so each message gets a new one.
+        const one = role === undefined ? await call[transport](listener.address, guard) : caller;
+        const label = `${transport}, ${role}: ${JSON.stringify(message)}`;
+        expect(await responsesTo(one, message), label).to.eql([isAccepted ? 'received' : 'not-allowed']);
+        expect(received, label).to.eql(isAccepted ? [(message as Typed).type] : []);
       };
       if (role !== undefined) {
-        const shown = await drawnBy(caller, { ...QUERY, token: tokenFor(guard, role) });
-        expect(shown).to.eql(['heard']);
+        const shown = await responsesTo(caller, { ...QUERY, token: tokenFor(guard, role) });
+        expect(shown).to.eql(['received']);
       }
-      expect(await drawnBy(caller, { type: 0 })).to.eql([]);
-      for (const [message, ...who] of SAID) await ask(message, role !== undefined && who.includes(role));
-      for (const message of NEVER) await ask(message, false);
+      expect(await responsesTo(caller, { type: 0 })).to.eql([]);
+      for (const [message, ...roles] of PERMISSIONS)
+        await request(message, role !== undefined && roles.includes(role));
+      for (const message of NEVER) await request(message, false);
     }
   }
 };
@@ -96,25 +97,25 @@ interface Typed {
   readonly type: MessageType;
 }
 
-/** A web page that makes a browser write to the port; the worst is assumed, that nobody has to show a token. */
+/** A web page makes a browser post to the port. The worst case is assumed: no token is required. */
 export const webPage: PortGuard = async (open, call) => {
-  const { listener, guard, heard } = await open({ anonymous: 'operate' });
+  const { listener, guard, received } = await open({ anonymous: 'operate' });
   const body = '{"type":11}\n{"type":7,"request":{"id":65537,"no":1},"value":"x"}\n{"type":15}\n';
   const head = `POST / HTTP/1.1\r\nContent-Type: text/plain\r\nContent-Length: ${body.length}\r\n\r\n`;
-  for (const way of ['plain', 'tls'] as const) {
-    const { socket, lines, closed } = await call[way](listener.address, guard);
+  for (const transport of ['plain', 'tls'] as const) {
+    const { socket, lines, closed } = await call[transport](listener.address, guard);
     socket.write(head + body);
     expect(await lines.next())
       .to.have.property('error')
       .that.matches(/^malformed: this looks like HTTP/);
     await closed;
     expect(lines.all).to.have.length(1);
-    expect(heard).to.eql([]);
+    expect(received).to.eql([]);
   }
 };
 
-/** Those who say nothing, or never end their first message. */
-export const silentStrangers: PortGuard = async (open, call) => {
+/** Connections that never complete their first message. */
+export const idleUnauthenticated: PortGuard = async (open, call) => {
   const { listener, guard } = await open({}, { limits: { max_connections: 4, max_strangers: 8 } });
   for (let i = 0; i < 12; i++) {
     const { socket } = await call.plain(listener.address);
@@ -122,45 +123,45 @@ export const silentStrangers: PortGuard = async (open, call) => {
   }
   for (let i = 0; i < 4; i++) {
     const client = await call.tls(listener.address, guard);
-    const drawn = await drawnBy(client, { ...QUERY, token: tokenFor(guard, 'read') });
-    expect(drawn).to.eql(['heard']);
+    const responses = await responsesTo(client, { ...QUERY, token: tokenFor(guard, 'read') });
+    expect(responses).to.eql(['received']);
   }
   expect([listener.connections, listener.isFull]).to.eql([4, true]);
 };
 
-/** Whose name is taken back while he is connected. */
+/** A token is revoked while its clients are connected. */
 export const revokedMeanwhile: PortGuard = async (open, call) => {
-  const { listener, guard, heard } = await open();
-  const [silent, busy, other] = [
+  const { listener, guard, received } = await open();
+  const [idle, busy, other] = [
     await call.tls(listener.address, guard),
     await call.plain(listener.address),
     await call.plain(listener.address),
   ];
   for (const [one, name] of [
-    [silent, 'billing'],
+    [idle, 'billing'],
     [busy, 'billing'],
     [other, 'shop'],
   ] as const)
-    expect(await drawnBy(one, { ...QUERY, token: tokenFor(guard, 'read', name) })).to.eql(['heard']);
-  heard.length = 0;
+    expect(await responsesTo(one, { ...QUERY, token: tokenFor(guard, 'read', name) })).to.eql(['received']);
+  received.length = 0;
   guard.keyring = { ...guard.keyring, revoked: new Set(['billing']) };
-  busy.say(QUERY);
+  busy.send(QUERY);
   expect(await busy.lines.next()).to.have.property(
     'error',
     'not-allowed: the token of "billing" was revoked',
   );
-  guard.look();
-  expect(await silent.lines.next())
+  guard.poll();
+  expect(await idle.lines.next())
     .to.have.property('error')
     .that.matches(/was revoked$/);
-  await Promise.all([busy.closed, silent.closed]);
-  expect(heard).to.eql([]);
-  expect(await drawnBy(other, QUERY)).to.eql(['heard']);
+  await Promise.all([busy.closed, idle.closed]);
+  expect(received).to.eql([]);
+  expect(await responsesTo(other, QUERY)).to.eql(['received']);
 };
 
-export const HEARD = {
+export const ACKNOWLEDGEMENT = {
   type: MessageType.ClientResponse,
   request: NO_REQUEST,
   entry: entry(0),
-  value: 'heard',
+  value: 'received',
 };

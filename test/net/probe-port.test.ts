@@ -8,18 +8,18 @@ import { freeAddresses, LOOPBACK } from './support.js';
 
 const SELF: Address = { address: LOOPBACK, port: '7001' };
 
-/** Of a network for documentation: nobody is there, and no machine has such an address of its own. */
+/** An address reserved for documentation (RFC 5737), so it is neither local nor reachable. */
 const NOWHERE: Address = { address: '192.0.2.1', port: '7001' };
 
-function ask(peer: Address, self = SELF, timeout_ms = 1_000): Promise<string> {
+function probe(peer: Address, self = SELF, timeout_ms = 1_000): Promise<string> {
   return new Promise((resolve) => probePort(self, peer, resolve, timeout_ms));
 }
 
-describe('net: asking whether somebody listens', () => {
-  it('finds who listens, says nothing to them, and goes', async () => {
+describe('net: port probe', () => {
+  it('reports a listening port, and disconnects without sending data', async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, LOOPBACK, resolve));
-    const heard = new Promise<string>((resolve) => {
+    const received = new Promise<string>((resolve) => {
       server.on('connection', (socket) => {
         let text = '';
         socket.on('data', (chunk: Buffer) => (text += chunk.toString()));
@@ -28,28 +28,28 @@ describe('net: asking whether somebody listens', () => {
       });
     });
     const { port } = server.address() as AddressInfo;
-    expect(await ask({ address: LOOPBACK, port: String(port) })).to.equal('listens');
-    expect(await heard).to.equal('');
+    expect(await probe({ address: LOOPBACK, port: String(port) })).to.equal('listens');
+    expect(await received).to.equal('');
     await new Promise((resolve) => server.close(resolve));
   });
 
-  it('finds a port that nobody listens at', async () => {
+  it('reports a closed port as refused', async () => {
     const [free] = await freeAddresses(1);
-    expect(await ask(free!)).to.equal('refused');
+    expect(await probe(free!)).to.equal('refused');
   });
 
-  it('learns nothing from an address that it can not connect from, or to', async () => {
+  it('reports unknown if the local address cannot be bound or the peer is unreachable', async () => {
     const [free] = await freeAddresses(1);
-    expect(await ask(free!, NOWHERE)).to.equal('unknown');
-    expect(await ask(NOWHERE, SELF, 50)).to.equal('unknown');
+    expect(await probe(free!, NOWHERE)).to.equal('unknown');
+    expect(await probe(NOWHERE, SELF, 50)).to.equal('unknown');
   });
 
-  it('says nothing once it was ended', async () => {
+  it('invokes no callback after it is cancelled', async () => {
     const [free] = await freeAddresses(1);
-    const answers: string[] = [];
-    const end = probePort(SELF, free!, (answer) => answers.push(answer));
+    const results: string[] = [];
+    const end = probePort(SELF, free!, (result) => results.push(result));
     end();
-    expect(await ask(free!), 'asked later, answered').to.equal('refused');
-    expect(answers).to.eql([]);
+    expect(await probe(free!), 'a later probe completes').to.equal('refused');
+    expect(results).to.eql([]);
   });
 });

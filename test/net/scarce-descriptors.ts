@@ -3,7 +3,9 @@ import { entry } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { openClientListener } from '../../src/net/clients/client-listener.js';
 
-/* A process with few file descriptors, started by a test: prints its port, then how many connections are left. */
+/**
+ * A server that a test starts with a low descriptor limit. Prints its port, then its connection count on each close.
+ */
 
 const listener = await openClientListener({
   address: { address: '127.0.0.1', port: '0' },

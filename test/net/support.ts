@@ -9,14 +9,18 @@ import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 
 export { LOOPBACK };
 
-/** Longer than anything here takes on a busy machine, shorter than the test runner's patience. */
-const PATIENCE_MS = 30_000;
+/** Longer than any operation here takes on a busy machine, and shorter than the test timeout. */
+const DEFAULT_TIMEOUT_MS = 30_000;
 
-/** The promise's outcome, or an error that says what was waited for. */
-export async function within<T>(promise: Promise<T>, what: string, timeout_ms = PATIENCE_MS): Promise<T> {
+/** Returns the promise's result, or rejects with `description` after the timeout. */
+export async function within<T>(
+  promise: Promise<T>,
+  description: string,
+  timeout_ms = DEFAULT_TIMEOUT_MS,
+): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(new Error(`waited ${timeout_ms} ms for ${what}`)), timeout_ms);
+    timer = setTimeout(() => reject(new Error(`waited ${timeout_ms} ms for ${description}`)), timeout_ms);
   });
   try {
     return await Promise.race([promise, late]);
@@ -25,15 +29,15 @@ export async function within<T>(promise: Promise<T>, what: string, timeout_ms = 
   }
 }
 
-/** What came, in order, for a test to wait for. */
+/** An ordered queue of received items, for which a test can wait. */
 export class Inbox<T> {
   readonly all: T[] = [];
-  readonly #what: string;
+  readonly #description: string;
   #taken = 0;
   #waiting: (() => void)[] = [];
 
-  constructor(what: string) {
-    this.#what = what;
+  constructor(description: string) {
+    this.#description = description;
   }
 
   push(item: T): void {
@@ -43,9 +47,9 @@ export class Inbox<T> {
     for (const wake of waiting) wake();
   }
 
-  /** The next one that was not taken yet. */
+  /** Returns the next item that has not been taken. */
   async next(): Promise<T> {
-    await this.until(() => this.all.length > this.#taken, `one more of ${this.#what}`);
+    await this.until(() => this.all.length > this.#taken, `one more of ${this.#description}`);
     return this.all[this.#taken++]!;
   }
 
@@ -55,18 +59,18 @@ export class Inbox<T> {
     return items;
   }
 
-  /** Resolves when `done()` holds, looked at whenever something comes. */
-  async until(done: () => boolean, what: string): Promise<void> {
+  /** Resolves when `done()` is true. It is evaluated whenever an item arrives. */
+  async until(done: () => boolean, description: string): Promise<void> {
     while (!done()) {
       await within(
         new Promise<void>((resolve) => this.#waiting.push(resolve)),
-        `${what}; ${this.all.length} of ${this.#what} came`,
+        `${description}; ${this.all.length} of ${this.#description} came`,
       );
     }
   }
 }
 
-/** A clock that stands still until it is told to go on. */
+/** A clock that advances only when the test sets `time_ms`. */
 export class ManualClock {
   time_ms = 1_000;
   readonly now_ms = (): number => this.time_ms;
@@ -85,14 +89,14 @@ export function recordingLog(): { log: Log; lines: Inbox<LogLine> } {
 }
 
 /**
- * Loopback addresses whose ports were free for UDP and TCP a moment ago, sorted as agents are. The system gives none of
- * these ports to a stranger who names none.
+ * Returns sorted loopback addresses whose ports were just free for UDP and TCP. The kernel does not assign these ports
+ * as ephemeral ports.
  */
 export async function freeAddresses(count: number): Promise<Address[]> {
   return (await freePorts(count)).map((port) => ({ address: LOOPBACK, port: String(port) }));
 }
 
-/** A bare datagram socket: a stranger, or a peer played by hand. */
+/** A plain UDP socket, used as a mock peer or an unknown sender. */
 export interface RawUdp {
   readonly datagrams: Inbox<string>;
   readonly address: Address;
@@ -116,12 +120,12 @@ export async function rawUdp(address: Address = { address: LOOPBACK, port: '0' }
   };
 }
 
-/** A bare TCP client. */
+/** A plain TCP client. */
 export interface RawTcp {
   readonly socket: Socket;
-  /** Complete lines that came, parsed. */
+  /** The complete lines received, parsed. */
   readonly lines: Inbox<Record<string, unknown>>;
-  /** The other side closed its direction (or the connection broke). */
+  /** Resolves when the other side ends its direction or the connection breaks. */
   readonly ended: Promise<void>;
   readonly closed: Promise<void>;
   readonly write: (text: string | Uint8Array) => void;
@@ -154,7 +158,7 @@ export function isError(message: Record<string, unknown>, code: ErrorCode): bool
   return message['type'] === 16 && String(message['error']).startsWith(errorText(code, ''));
 }
 
-/** Milliseconds that `run` took. */
+/** Returns the duration of `run` in milliseconds. */
 export async function duration_ms(run: () => Promise<unknown>): Promise<number> {
   const start_ms = performance.now();
   await run();

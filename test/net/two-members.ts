@@ -11,19 +11,19 @@ import { eventually } from '../support/process.js';
 export interface MemberOptions {
   readonly keyring: Keyring;
   readonly plain?: boolean;
-  /** The class by which it trusts: the right one, or one with a mistake. */
+  /** The `PeerAuth` class to use: the real one or a mutant. */
   readonly kind?: typeof PeerAuth;
 }
 
-/** One of two members: its trust in the other one, and the port where that calls. The clock is set by hand. */
+/** One of two members, with its `PeerAuth`, a listener for the peer and a manual clock. */
 export class Member {
   now_ms = 0;
-  /** Whether it can connect to the other one. */
+  /** If set, the member cannot connect to its peer. */
   isCut = false;
-  /** How often it wanted to connect. */
+  /** The number of connection attempts. */
   tries = 0;
   readonly other: AgentIndex;
-  readonly trust: PeerAuth;
+  readonly auth: PeerAuth;
   readonly #server: Server;
   readonly #open = new Set<Socket>();
 
@@ -35,8 +35,8 @@ export class Member {
     this.other = agentIndex(1 - self);
     const here = { address: LOOPBACK, port: String(ports[self]) };
     const now_ms = (): number => this.now_ms;
-    this.trust = new kind({ self, here, keyring, plain, now_ms, log: () => undefined });
-    this.trust.attach((agent) => {
+    this.auth = new kind({ self, here, keyring, plain, now_ms, log: () => undefined });
+    this.auth.attach((agent) => {
       this.tries++;
       return this.isCut ? undefined : { address: LOOPBACK, port: String(ports[agent]) };
     });
@@ -50,7 +50,7 @@ export class Member {
   async #answer(socket: Socket): Promise<void> {
     const isPeer = (name: string): boolean => name === String(this.other + 1);
     const isSelf = (name: string): boolean => name === String(this.self + 1);
-    this.trust.accept(await answerAgent(socket, { keys: this.trust.keyring.keys, isPeer, isSelf }));
+    this.auth.accept(await answerAgent(socket, { keys: this.auth.keyring.keys, isPeer, isSelf }));
   }
 
   async start(): Promise<this> {
@@ -61,27 +61,27 @@ export class Member {
 
   async stop(): Promise<void> {
     if (!this.#server.listening) return;
-    this.trust.stop();
+    this.auth.stop();
     for (const socket of this.#open) socket.destroy();
     this.#server.close();
     await once(this.#server, 'close');
   }
 
-  say(text: string): SealedDatagram | undefined {
-    return this.trust.cover(this.other, Buffer.from(text));
+  seal(text: string): SealedDatagram | undefined {
+    return this.auth.cover(this.other, Buffer.from(text));
   }
 
-  hear(datagram: SealedDatagram | undefined): string {
+  unseal(datagram: SealedDatagram | undefined): string {
     if (datagram === undefined) return 'nothing';
     const bytes = Buffer.isBuffer(datagram) ? datagram : Buffer.concat(datagram);
-    return this.trust.open(this.other, bytes).toString();
+    return this.auth.open(this.other, bytes).toString();
   }
 }
 
-/** Resolves when each hears the other one. */
-export async function agreed(one: Member, two: Member): Promise<void> {
+/** Resolves when each member can open the other's sealed datagrams. */
+export async function waitForSeals(one: Member, two: Member): Promise<void> {
   await eventually('seals on both sides', () => {
-    const heard = [two.hear(one.say('a')), one.hear(two.say('b'))].join();
-    return heard === 'a,b' ? true : undefined;
+    const received = [two.unseal(one.seal('a')), one.unseal(two.seal('b'))].join();
+    return received === 'a,b' ? true : undefined;
   });
 }

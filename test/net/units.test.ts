@@ -3,8 +3,8 @@ import { expect } from 'chai';
 import { listenError } from '../../src/net/common/listen-error.js';
 import { OutputBudget } from '../../src/net/clients/output-budget.js';
 
-describe('net: small parts', () => {
-  it('the output budget is the end of those above their share only', () => {
+describe('net: helpers', () => {
+  it('exceeds the output budget only for a connection above its share when the total is over the limit', () => {
     const budget = new OutputBudget(100);
     for (let i = 0; i < 4; i++) budget.join();
     budget.hold(95);
@@ -17,7 +17,7 @@ describe('net: small parts', () => {
     expect(budget.held_bytes).to.equal(0);
   });
 
-  it('a failed bind says what, where and what to do', () => {
+  it('includes the protocol, the address and a remedy in a bind error', () => {
     const refused = (code: string): string =>
       listenError(Object.assign(new Error('bind'), { code }), 'TCP', { address: '10.0.0.1', port: '80' })
         .message;

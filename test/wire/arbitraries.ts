@@ -7,12 +7,12 @@ import { MAX_ROUND } from '../../src/core/types/limits.js';
 import { MESSAGE_NAMES, MESSAGES, MessageType, type Message } from '../../src/core/types/message.js';
 import { textOf } from '../../src/core/types/value.js';
 
-/** Any message of any type that the codec can be given, for properties. */
+/** Generators of messages of every type, for property tests. */
 
 const counter = fc.oneof(fc.constantFrom(0, 1, Number.MAX_SAFE_INTEGER), fc.maxSafeNat());
 const aRound = fc.oneof(fc.constant(0), fc.integer({ min: 0, max: MAX_ROUND - 1 })).map(round);
 
-/** Any sequence of UTF-16 units at all: lone surrogates, controls, separators, byte order marks. */
+/** Any sequence of UTF-16 code units, including lone surrogates, controls, separators and byte order marks. */
 export const anyString = fc.oneof(
   fc.constant(''),
   fc
@@ -32,7 +32,7 @@ export const anyString = fc.oneof(
   ),
 );
 
-/** Values with escapes and pieces of messages among them, as of applications that speak JSON, as often as any. */
+/** Values of which half contain escapes and message fragments, as the values of JSON applications do. */
 export const valueLike = fc.oneof(
   fc
     .array(
@@ -45,7 +45,7 @@ export const valueLike = fc.oneof(
   anyString,
 );
 
-/** A few changes of a text: places, what is put there, and whether it takes a character's place. */
+/** Up to three edits of a text: the positions, the inserted strings, and whether they replace a character. */
 export const edits = fc.record({
   pieces: fc.array(
     fc.tuple(
@@ -61,11 +61,11 @@ export function edited(
   text: string,
   { pieces, replaces }: { pieces: [number, string][]; replaces: boolean },
 ): string {
-  for (const [place, piece] of pieces) {
-    const at = place % (text.length + 1);
+  for (const [position, piece] of pieces) {
+    const at = position % (text.length + 1);
     text = text.slice(0, at) + piece + text.slice(replaces ? at + 1 : at);
   }
-  // As bytes can say it: half of a character is none.
+  // The round trip through UTF-8 replaces lone surrogates.
   return Buffer.from(text).toString();
 }
 
@@ -81,8 +81,8 @@ const aRequest: fc.Arbitrary<Request> = fc.oneof(
   fc.record({ id: counter.map(clientId), no: counter.map(requestNumber), noset: fc.boolean() }),
 );
 
-/** Whatever a field can hold. */
-function anyHeld(field: Field): fc.Arbitrary<unknown> {
+/** Generates any valid value of a field. */
+function anyFieldValue(field: Field): fc.Arbitrary<unknown> {
   switch (field.kind) {
     case 'number':
       return field.most === Number.MAX_SAFE_INTEGER ? counter : fc.oneof(fc.constant(field.least), aRound);
@@ -109,32 +109,32 @@ function anyHeld(field: Field): fc.Arbitrary<unknown> {
     case 'request':
       return aRequest;
     case 'list':
-      return fc.array(anyHolder(field.fields), { maxLength: 3 });
+      return fc.array(anyRecord(field.fields), { maxLength: 3 });
     case 'object':
-      return anyHolder(field.fields).map((held) =>
-        held.round === NO_ROUND ? { round: NO_ROUND, value: '', request: NO_REQUEST } : held,
+      return anyRecord(field.fields).map((content) =>
+        content.round === NO_ROUND ? { round: NO_ROUND, value: '', request: NO_REQUEST } : content,
       );
   }
 }
 
-/** Whether it is no zero value. */
-function isSomething(held: unknown): boolean {
-  return Array.isArray(held) ? held.length > 0 : Boolean(held);
+/** Whether the value differs from its type's zero value. */
+function isNonZero(content: unknown): boolean {
+  return Array.isArray(content) ? content.length > 0 : Boolean(content);
 }
 
-function anyHolder(fields: Fields): fc.Arbitrary<Record<string, unknown>> {
-  const held = Object.entries(fields).map(([name, field]) => {
-    const any = anyHeld(field);
-    return [name, 'optional' in field ? any.filter(isSomething) : any] as const;
+function anyRecord(fields: Fields): fc.Arbitrary<Record<string, unknown>> {
+  const content = Object.entries(fields).map(([name, field]) => {
+    const any = anyFieldValue(field);
+    return [name, 'optional' in field ? any.filter(isNonZero) : any] as const;
   });
   const requiredKeys = Object.keys(fields).filter((name) => !('optional' in (fields[name] ?? {})));
-  return fc.record(Object.fromEntries(held), { requiredKeys, noNullPrototype: true });
+  return fc.record(Object.fromEntries(content), { requiredKeys, noNullPrototype: true });
 }
 
-/** One arbitrary per type, by its number. */
+/** One generator per message type, indexed by type number. */
 export const messagesByType: readonly fc.Arbitrary<Message>[] = MESSAGE_NAMES.map((name) =>
-  anyHolder(MESSAGES[name]).map((held) => {
-    const message = { type: MessageType[name], ...held } as Message;
+  anyRecord(MESSAGES[name]).map((content) => {
+    const message = { type: MessageType[name], ...content } as Message;
     if (message.type !== MessageType.Accepted) return message;
     return { ...message, preceding: Math.min(message.preceding, message.entry) };
   }),
@@ -142,7 +142,7 @@ export const messagesByType: readonly fc.Arbitrary<Message>[] = MESSAGE_NAMES.ma
 
 export const anyMessage: fc.Arbitrary<Message> = fc.oneof(...messagesByType);
 
-/** The same message with its value parsed. */
-export function parsed<Said extends Message>(message: Said): Said {
+/** Returns the message with its value decoded to a string. */
+export function parsed<M extends Message>(message: M): M {
   return 'value' in message ? { ...message, value: textOf(message.value) } : message;
 }

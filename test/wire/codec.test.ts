@@ -30,16 +30,16 @@ function refused(text: string): Extract<Decoded, { ok: false }> {
   return result;
 }
 
-describe('codec: what is encoded is decoded', () => {
+describe('codec: round trip', () => {
   messagesByType.forEach((messages, type) => {
-    it(`${MESSAGE_NAMES[type]!} comes back equal, from anyone who may send it`, () => {
+    it(`decodes an encoded ${MESSAGE_NAMES[type]!} unchanged, for any valid sender`, () => {
       fc.assert(
         fc.property(messages, fc.option(anAddress, { nil: undefined }), (message, sender) => {
           const from = isPeerMessage(message) ? (sender ?? SELF) : sender;
           const line = encodeMessage(message, from);
           expect(line).not.to.match(/[\n\r]/);
           expect(decodeMessage(line)).to.deep.equal({ ok: true, message, from });
-          // Through bytes as well: a lone surrogate must not become U+FFFD on the way.
+          // A lone surrogate must also survive UTF-8 encoding without becoming U+FFFD.
           expect(decodeMessage(Buffer.from(line, 'utf8').toString('utf8'))).to.deep.equal({
             ok: true,
             message,
@@ -51,7 +51,7 @@ describe('codec: what is encoded is decoded', () => {
     });
   });
 
-  it('leaves zero values out, but no object where one is required', () => {
+  it('omits zero values, but keeps required objects', () => {
     const zero = { request: NO_REQUEST, entry: entry(0), round: round(0) };
     const nothing = { round: NO_ROUND, value: '', request: NO_REQUEST };
     const cases: [Message, string][] = [
@@ -77,7 +77,7 @@ describe('codec: what is encoded is decoded', () => {
     expect(encodeMessage({ type: MessageType.Empty }, undefined)).to.equal('{}');
   });
 
-  it('sends the entry in both places once a request is bound to it', () => {
+  it('writes the entry both at the top level and in the request', () => {
     const request = { id: clientId(65_537), no: requestNumber(3), noset: false };
     const bound = { request, entry: entry(5), value: 'v' };
     const types = [MessageType.ClientResponse, MessageType.LogResponse, MessageType.AppResponse] as const;
@@ -95,7 +95,7 @@ describe('codec: what is encoded is decoded', () => {
     expect(JSON.parse(encodeMessage(accept, SELF))).to.not.have.nested.property('request.value');
   });
 
-  it("sends a client's value in its request", () => {
+  it("writes a client's value inside its request", () => {
     const request = { id: clientId(65_537), no: requestNumber(3), noset: false };
     const message: Message = { type: MessageType.ClientRequest, request, entry: entry(0), value: 'v' };
     expect(encodeMessage(message, undefined)).to.equal(
@@ -103,7 +103,7 @@ describe('codec: what is encoded is decoded', () => {
     );
   });
 
-  it('lets no agent send without its name', () => {
+  it('throws when a peer message has no sender', () => {
     const message: Message = {
       type: MessageType.Prepare,
       request: NO_REQUEST,
@@ -114,18 +114,18 @@ describe('codec: what is encoded is decoded', () => {
   });
 });
 
-describe('codec: entry and value stand in two places', () => {
+describe('codec: entry and value at the top level and in the request', () => {
   const prepare = (rest: string) => `{"type":1,${PEER},${rest}}`;
   const entryIn = (text: string) => (decoded(text) as { entry?: number }).entry;
 
-  it('takes entry from either, and 0 where it is absent from both', () => {
+  it('reads the entry from either location, and defaults to 0', () => {
     expect(entryIn(prepare('"request":{}'))).to.equal(0);
     expect(entryIn(prepare('"request":{},"entry":5'))).to.equal(5);
     expect(entryIn(prepare('"request":{"entry":5}'))).to.equal(5);
     expect(entryIn(prepare('"request":{"entry":5},"entry":5'))).to.equal(5);
   });
 
-  it('refuses two that differ, a spelled out 0 included', () => {
+  it('rejects two different entries, even if one is an explicit 0', () => {
     expect(refused(prepare('"request":{"entry":5,"id":7,"no":8},"entry":6'))).to.deep.equal({
       ok: false,
       code: 'malformed',
@@ -144,7 +144,7 @@ describe('codec: entry and value stand in two places', () => {
     });
   });
 
-  it("takes a client's value from either, and refuses two that differ", () => {
+  it("reads a client's value from either location, and rejects two different values", () => {
     for (const text of [
       '{"type":7,"request":{"value":"v"}}',
       '{"type":7,"value":"v"}',
@@ -158,18 +158,18 @@ describe('codec: entry and value stand in two places', () => {
     );
   });
 
-  it("ignores request.value in agents' messages: the value travels at the top level", () => {
+  it('ignores request.value in peer messages', () => {
     expect(decoded(`{"type":4,${PEER},"request":{"value":7},"value":"v"}`)).to.have.property('value', 'v');
   });
 
-  it('reads nothing out of "nothing accepted"', () => {
+  it('ignores the value and request of a roundvalue with round -1', () => {
     const text = `{"type":2,${PEER},"request":{},"roundvalue":{"round":-1,"value":"v","request":{"id":7}}}`;
     expect(decoded(text)).to.have.deep.property('roundvalue', { round: -1, value: '', request: NO_REQUEST });
   });
 });
 
 describe('codec: the sender', () => {
-  it('is unknown when a client leaves it out, in whole or in half', () => {
+  it('is undefined if a client omits the address, the port or both', () => {
     for (const sender of [
       '',
       ',"fromaddress":"","fromport":""',
@@ -181,7 +181,7 @@ describe('codec: the sender', () => {
     expect(decodeMessage(`{"type":11,${PEER}}`)).to.deep.include({ ok: true, from: SELF });
   });
 
-  it('is required of agents', () => {
+  it('is required in peer messages', () => {
     for (let type = 1; type <= 6; type++) {
       const rest = `"request":{},"roundvalue":{}}`;
       expect(refused(`{"type":${type},"fromport":"7001",${rest}`).text).to.match(/^fromaddress is missing/);
@@ -192,7 +192,7 @@ describe('codec: the sender', () => {
   });
 });
 
-describe('codec: what is refused, and how it is said', () => {
+describe('codec: rejected messages and their errors', () => {
   const cases: [string, string][] = [
     ['{"type":7,"request":{"no":"7"}}', 'request.no must be an integer from 0 to 9007199254740991, got "7"'],
     [
@@ -233,7 +233,7 @@ describe('codec: what is refused, and how it is said', () => {
     });
   }
 
-  it('names the request as far as it can be read', () => {
+  it('includes the request in the error if it is valid', () => {
     const no = { id: 7, no: 8, noset: true };
     expect(refused('{"type":7,"request":{"id":7,"no":8,"noset":true,"value":9}}').request).to.deep.equal(no);
     expect(refused('{"type":"7","request":{"id":7,"no":8,"noset":true}}').request).to.deep.equal(no);
@@ -244,7 +244,7 @@ describe('codec: what is refused, and how it is said', () => {
     }
   });
 
-  it('repeats nothing long and nothing that a terminal obeys', () => {
+  it('truncates long input and escapes control characters in the error', () => {
     const nasty = '\u001b[31m\u009b31m\u202e\u0007\u007f';
     for (const text of [
       JSON.stringify({ type: 7, request: { no: nasty } }),
@@ -254,16 +254,16 @@ describe('codec: what is refused, and how it is said', () => {
       nasty.repeat(1000),
       `{"${nasty}`,
     ]) {
-      const { text: said } = refused(text);
-      expect(said).to.match(/^[\x20-\x7e…]+$/);
-      expect(said.length).to.be.below(900);
+      const { text: error_text } = refused(text);
+      expect(error_text).to.match(/^[\x20-\x7e…]+$/);
+      expect(error_text.length).to.be.below(900);
     }
     expect(refused(JSON.stringify({ type: 7, request: { no: 'x'.repeat(1000) } })).text).to.equal(
       `request.no must be an integer from 0 to 9007199254740991, got "${'x'.repeat(40)}…" (1000 characters)`,
     );
   });
 
-  it('repeats no secret, nor a piece of one', () => {
+  it('includes no part of a token in the error', () => {
     const token = 'pxt1.write.billing.0.4f1c2a9e.q83vEjRWeJCrze8SNFZ4kA';
     for (const text of [
       `{"type":"${token}"}`,
@@ -273,13 +273,14 @@ describe('codec: what is refused, and how it is said', () => {
       `{"token":"${token}" "type":11}`,
       `{"token":"${token}`,
     ]) {
-      const said = refused(text).text;
-      for (let at = 0; at + 6 <= token.length; at++) expect(said).to.not.include(token.slice(at, at + 6));
-      expect(said).to.include('a secret');
+      const error_text = refused(text).text;
+      for (let at = 0; at + 6 <= token.length; at++)
+        expect(error_text).to.not.include(token.slice(at, at + 6));
+      expect(error_text).to.include('a secret');
     }
   });
 
-  it('refuses a value that no log may hold, and names the request', () => {
+  it('rejects a value above the maximum size and identifies the request', () => {
     const request = (value: string) => JSON.stringify({ type: 7, request: { id: 7, no: 8, value } });
     expect(decoded(request('x'.repeat(MAX_LARGE_VALUE_COST))))
       .to.have.property('value')
@@ -291,7 +292,7 @@ describe('codec: what is refused, and how it is said', () => {
       .and.to.include(String(MAX_LARGE_VALUE_COST));
   });
 
-  it(`refuses more than ${MAX_NESTING} levels, whatever they are made of, and counts no bracket in a string`, () => {
+  it(`rejects more than ${MAX_NESTING} levels of nesting, and ignores brackets in strings`, () => {
     const nested = (levels: number) => `{"type":11,"x":${'['.repeat(levels - 1)}${']'.repeat(levels - 1)}}`;
     expect(decoded(nested(MAX_NESTING))).to.have.property('type', 11);
     const text = `nested more than ${MAX_NESTING} levels deep`;
@@ -310,12 +311,12 @@ describe('codec: the longest message fits into a datagram', () => {
   const from = { address: '255.255.255.255', port: '65535' };
   const request = { id: clientId(N), no: requestNumber(N), noset: true };
 
-  /** The most wasteful way to write the four types: every field, a space behind each colon and comma. */
-  function wordiest(value: string): string[] {
+  /** The longest encoding of the four types: every field is present, with a space after each colon and comma. */
+  function longestEncodings(value: string): string[] {
     const sender = { fromaddress: from.address, fromport: from.port };
-    const asked = { id: N, no: N, entry: N, noset: false };
-    const common = { ...sender, request: asked, entry: N, round: N };
-    const roundvalue = { round: N, value, request: asked };
+    const full_request = { id: N, no: N, entry: N, noset: false };
+    const common = { ...sender, request: full_request, entry: N, round: N };
+    const roundvalue = { round: N, value, request: full_request };
     const messages: object[] = [
       { type: 2, ...common, roundvalue, length: N, committed: N },
       { type: 3, ...common, roundvalue, promised: N, ...leader },
@@ -325,8 +326,8 @@ describe('codec: the longest message fits into a datagram', () => {
     return messages.map((message) => JSON.stringify(message).replace(/([:,])(?=["{\dtf])/g, '$1 '));
   }
 
-  it('MESSAGE_OVERHEAD_BYTES is what the wordiest encoder needs beside an empty value', () => {
-    expect(Math.max(...wordiest('').map((text) => text.length))).to.equal(MESSAGE_OVERHEAD_BYTES);
+  it('sets MESSAGE_OVERHEAD_BYTES to the longest encoding of a message with an empty value', () => {
+    expect(Math.max(...longestEncodings('').map((text) => text.length))).to.equal(MESSAGE_OVERHEAD_BYTES);
   });
 
   const at = { request, entry: entry(N), round: round(MAX_ROUND - 1) };
@@ -365,13 +366,13 @@ describe('codec: the longest message fits into a datagram', () => {
       const escapedAll = [...Array(value.length).keys()]
         .map((i) => worstEscape(value.charCodeAt(i)))
         .join('');
-      for (const text of wordiest('')) {
+      for (const text of longestEncodings('')) {
         expect(text.length + escapedAll.length).to.be.at.most(MAX_DATAGRAM_BYTES);
       }
     });
   }
 
-  /** As encoders that escape all they may write it: ASCII only, slashes, markup and DEL escaped. */
+  /** Escapes like the most verbose encoders, which escape non-ASCII characters, slashes, markup and DEL. */
   function worstEscape(unit: number): string {
     const character = String.fromCharCode(unit);
     if ('"\\/'.includes(character)) return `\\${character}`;

@@ -26,13 +26,13 @@ function pack(texts: readonly string[], target_bytes?: number): Buffer[] {
   return datagrams;
 }
 
-function takenApart(bytes: Uint8Array): string[] {
+function splitTexts(bytes: Uint8Array): string[] {
   const split = splitDatagram(bytes);
   if (!split.ok) throw new Error(split.reason);
   return textsOf(split);
 }
 
-describe('datagram: taking apart', () => {
+describe('datagram: splitting', () => {
   const cases: [string, string, string[]][] = [
     ['one object', '{"type":11}', ['{"type":11}']],
     ['one object and a newline', '{"type":11}\n', ['{"type":11}']],
@@ -43,12 +43,12 @@ describe('datagram: taking apart', () => {
   ];
   for (const [name, datagram, texts] of cases) {
     it(name, () => {
-      expect(takenApart(Buffer.from(datagram))).to.deep.equal(texts);
+      expect(splitTexts(Buffer.from(datagram))).to.deep.equal(texts);
     });
   }
 
   for (const empty of ['', '\n', ' \r\n\t\n']) {
-    it(`refuses ${JSON.stringify(empty)}, which holds nothing`, () => {
+    it(`rejects ${JSON.stringify(empty)} as empty`, () => {
       expect(splitDatagram(Buffer.from(empty))).to.deep.equal({ ok: false, reason: 'empty' });
     });
   }
@@ -60,19 +60,19 @@ describe('datagram: taking apart', () => {
     [0xf0, 0x9f, 0x98],
     [0xc0, 0x80],
   ]) {
-    it(`refuses ${Buffer.from(bytes).toString('hex')}, which isn't UTF-8`, () => {
+    it(`rejects ${Buffer.from(bytes).toString('hex')} as invalid UTF-8`, () => {
       expect(splitDatagram(Uint8Array.from(bytes))).to.deep.equal({ ok: false, reason: 'not valid UTF-8' });
     });
   }
 
-  it('reads a view into a larger buffer only as far as it reaches', () => {
+  it('reads only the bytes of a view into a larger buffer', () => {
     const large = new TextEncoder().encode('garbage{}garbage');
-    expect(takenApart(large.subarray(7, 9))).to.deep.equal(['{}']);
+    expect(splitTexts(large.subarray(7, 9))).to.deep.equal(['{}']);
   });
 });
 
 describe('datagram: packing', () => {
-  it('gives back every message, in order, in datagrams within the target', () => {
+  it('preserves all messages and their order, in datagrams within the target size', () => {
     fc.assert(
       fc.property(
         fc.array(anyMessage, { maxLength: 40 }),
@@ -81,9 +81,9 @@ describe('datagram: packing', () => {
           const texts = messages.map((message) => encodeMessage(message, SELF));
           const datagrams = pack(texts, target);
           for (const datagram of datagrams) {
-            expect(datagram.length <= target || takenApart(datagram).length === 1).to.equal(true);
+            expect(datagram.length <= target || splitTexts(datagram).length === 1).to.equal(true);
           }
-          const back = datagrams.flatMap((datagram) => takenApart(datagram));
+          const back = datagrams.flatMap((datagram) => splitTexts(datagram));
           expect(back).to.deep.equal(texts);
           expect(back.map((text) => decodeMessage(text))).to.deep.equal(
             messages.map((message) => ({ ok: true, message, from: SELF })),
@@ -94,29 +94,29 @@ describe('datagram: packing', () => {
     );
   });
 
-  it('fills a datagram to the last byte and not beyond', () => {
+  it('fills a datagram up to exactly the target size', () => {
     expect(pack(['aaaa', 'bbbb'], 9).map(String)).to.deep.equal(['aaaa\nbbbb']);
     expect(pack(['aaaa', 'bbbb'], 8).map(String)).to.deep.equal(['aaaa', 'bbbb']);
     expect(pack(['é', 'é'], 5).map(String)).to.deep.equal(['é\né']);
     expect(pack(['é', 'é'], 4).map(String)).to.deep.equal(['é', 'é']);
   });
 
-  it('sends what is longer than the target alone, and keeps the order', () => {
+  it('sends a message above the target size in its own datagram, in order', () => {
     const long = 'x'.repeat(COALESCED_BYTES + 1);
     expect(pack(['a', 'b', long, 'c', 'd']).map(String)).to.deep.equal(['a\nb', long, 'c\nd']);
   });
 
-  it('fills datagrams to another size from where it is told to', () => {
+  it('applies a new target size to subsequent messages', () => {
     const packer = new DatagramPacker(10);
     for (const text of ['aaaa', 'bbbb']) expect(packer.add(text)).to.equal(undefined);
     packer.resize(4);
-    expect(packer.add('c')?.toString(), 'what was joined before').to.equal('aaaa\nbbbb');
+    expect(packer.add('c')?.toString(), 'the messages packed before the resize').to.equal('aaaa\nbbbb');
     expect(packer.add('ddd')?.toString()).to.equal('c');
     expect(packer.flush()?.toString()).to.equal('ddd');
     expect(() => packer.resize(0)).to.throw(RangeError);
   });
 
-  it('makes what is broadcast once, and what differs for each', () => {
+  it('reuses the buffer for an identical datagram, and creates a new one otherwise', () => {
     const joiner = new DatagramJoiner();
     const send = (...texts: string[]): Buffer | undefined => {
       const packer = new DatagramPacker(COALESCED_BYTES, joiner);
@@ -128,14 +128,14 @@ describe('datagram: packing', () => {
     for (const others of [['{"a":1}'], ['{"a":1}', '{"b":3}'], ['{"a":1}', '{"b":2}', '{}']]) {
       expect(send(...others)?.toString()).to.equal(others.join('\n'));
     }
-    expect(first?.toString(), 'as it was sent').to.equal('{"a":1}\n{"b":2}');
+    expect(first?.toString(), 'the first buffer is unchanged').to.equal('{"a":1}\n{"b":2}');
   });
 
-  it('gives nothing back when nothing waits', () => {
+  it('returns nothing when flushed while empty', () => {
     expect(new DatagramPacker().flush()).to.equal(undefined);
   });
 
-  it('aims at nothing that no datagram holds', () => {
+  it('rejects a target size outside the valid range', () => {
     for (const target of [0, -1, MAX_DATAGRAM_BYTES + 1, Number.NaN]) {
       expect(() => new DatagramPacker(target), String(target)).to.throw(RangeError);
     }

@@ -32,14 +32,14 @@ async function read(chunks: readonly Uint8Array[], max_line_bytes = MAX_LINE_BYT
 
 const bytewise = (bytes: Buffer): Buffer[] => [...bytes].map((byte) => Buffer.from([byte]));
 
-/** A name, what is received, what is read of it. */
+/** A name, the received bytes and the expected frames. */
 type Case = [name: string, received: string | Buffer, expected: Framed[]];
 
 const A = '{"type":11}';
 const B = '{"type":7,"request":{"no":1,"value":"}{][\\"\\\\"}}';
 const object = (bytes: number) => `{"x":"${'y'.repeat(bytes - 8)}"}`;
 
-/** Cases that leave nothing unfinished: they read the same with anything behind them. */
+/** Cases that end at a message boundary, so appended data does not change their result. */
 const COMPLETE: Case[] = [
   ['nothing', '', []],
   ['one object on a line', `${A}\n`, [text(A)]],
@@ -52,33 +52,33 @@ const COMPLETE: Case[] = [
   ['brackets and quotes in strings', `${B}${B}\n`, [text(B), text(B)]],
   ['an escaped backslash at the end of a string', '{"a":"\\\\"}{}\n', [text('{"a":"\\\\"}'), text('{}')]],
   ['multibyte characters', '{"é":"漢😀\u2028"}\n', [text('{"é":"漢😀\u2028"}')]],
-  ['a value that looks like a mark of ours', '{"a":"+"}\n', [text('{"a":"+"}')]],
+  ['a value that looks like an internal marker', '{"a":"+"}\n', [text('{"a":"+"}')]],
   [
     'words, numbers, arrays: each with its line',
     'hello you\n7\n[{"type":11}]\n',
     [text('hello you'), text('7'), text('[{"type":11}]')],
   ],
   [
-    'words that look like marks of ours',
+    'words that look like internal markers',
     '+\ntoo-long\n-\n\u0001\n',
     [text('+'), text('too-long'), text('-'), text('\u0001')],
   ],
-  ['garbage behind an object', `${A} garbage\n${A}\n`, [text(A), text('garbage'), text(A)]],
+  ['garbage after an object', `${A} garbage\n${A}\n`, [text(A), text('garbage'), text(A)]],
   ['a brace too many', `${A}}\n${A}\n`, [text(A), text('}'), text(A)]],
   ['brackets that do not match', `{"a":]\n${A}\n`, [text('{"a":]'), text(A)]],
   ['a newline inside an object', `{"type":\n11}\n${A}\n`, [BROKEN, text('11}'), text(A)]],
   ['a newline inside a string', `{"a":"x\ny"}\n${A}\n`, [BROKEN, text('y"}'), text(A)]],
-  ['a newline behind a backslash', `{"a":"x\\\ny"}\n${A}\n`, [BROKEN, text('y"}'), text(A)]],
+  ['a newline after a backslash', `{"a":"x\\\ny"}\n${A}\n`, [BROKEN, text('y"}'), text(A)]],
   ['an object over several lines', `{\n"type": 11\n}\n`, [BROKEN, text('"type": 11'), text('}')]],
   ['a byte order mark', `\ufeff${A}\n${A}\n`, [text(A), text(A)]],
   [
-    'byte order marks between texts, as in files put together',
+    'byte order marks between texts, as in concatenated files',
     `\ufeff\n\ufeff ${A}\ufeff${A}\n\ufeff\ufeffword\n`,
     [text(A), text(A), text('word')],
   ],
   ['a byte order mark in a string', '{"\ufeff":1}\n', [text('{"\ufeff":1}')]],
   [
-    'what begins as a byte order mark',
+    'a partial byte order mark',
     Buffer.concat([Buffer.from([0xef, 0xbb]), Buffer.from(`${A}\n\uffee{}\n${A}\n`)]),
     [UTF8, text('\uffee{}'), text(A)],
   ],
@@ -121,11 +121,11 @@ const COMPLETE: Case[] = [
   ['nothing but blanks, more than the longest line', ' '.repeat(1000) + A, [text(A)]],
 ];
 
-/** Cases that only the end of the stream decides. */
+/** Cases whose result depends on the end of the stream. */
 const UNFINISHED_CASES: Case[] = [
   ['an object cut off', `${A}\n{"type":`, [text(A), UNFINISHED]],
   ['an object cut off in a string', '{"a":"x', [UNFINISHED]],
-  ['an object cut off behind a backslash', '{"a":"x\\', [UNFINISHED]],
+  ['an object cut off after a backslash', '{"a":"x\\', [UNFINISHED]],
   ['a word without a newline', `${A}\nhello`, [text(A), text('hello')]],
   ['a line too long without a newline', 'x'.repeat(1000), [TOO_LONG]],
   ['a bare opening brace', '{', [UNFINISHED]],
@@ -136,13 +136,13 @@ const UNFINISHED_CASES: Case[] = [
 describe('framing', () => {
   for (const [name, received, expected] of [...COMPLETE, ...UNFINISHED_CASES]) {
     const bytes = Buffer.from(received as string);
-    it(`${name}: whole`, async () => {
+    it(`${name}: in one chunk`, async () => {
       expect(await read([bytes])).to.deep.equal(expected);
     });
     it(`${name}: byte by byte`, async () => {
       expect(await read(bytewise(bytes))).to.deep.equal(expected);
     });
-    it(`${name}: cut in two anywhere`, async () => {
+    it(`${name}: split in two at any offset`, async () => {
       for (let at = 1; at < bytes.length; at += bytes.length > 200 ? 37 : 1) {
         expect(await read([bytes.subarray(0, at), bytes.subarray(at)]), `cut at ${at}`).to.deep.equal(
           expected,
@@ -160,7 +160,7 @@ describe('framing', () => {
     });
   }
 
-  it('delivers a complete object before any newline or end', async () => {
+  it('delivers a complete object without waiting for a newline', async () => {
     const reader = createLineReader({ max_line_bytes: MAX_LINE_BYTES });
     for (const received of [A, B, `${A} `]) {
       const delivered = once(reader, 'data');
@@ -171,7 +171,7 @@ describe('framing', () => {
     await once(reader, 'close');
   });
 
-  it('says that a line is too long while it still comes, and only once', async () => {
+  it('reports an overlong line once, before it ends', async () => {
     const reader = createLineReader({ max_line_bytes: MAX_LINE_BYTES });
     const delivered = once(reader, 'data');
     reader.write('x'.repeat(MAX_LINE_BYTES + 1));
@@ -183,14 +183,14 @@ describe('framing', () => {
     reader.destroy();
   });
 
-  it('reads a thousand messages in a segment', async () => {
+  it('reads a thousand messages from one chunk', async () => {
     const lines = Array.from({ length: 1000 }, (_, i) => `{"type":7,"request":{"no":${i}}}`);
     const expected = lines.map(text);
     expect(await read([Buffer.from(lines.join('\n'))])).to.deep.equal(expected);
     expect(await read([Buffer.from(lines.join(''))])).to.deep.equal(expected);
   });
 
-  it('survives a hundred thousand brackets', async () => {
+  it('rejects a hundred thousand opening brackets and reads the next message', async () => {
     for (const bomb of ['['.repeat(100_000), '{'.repeat(100_000), '{"a":'.repeat(100_000)]) {
       expect(await read([Buffer.from(`${bomb}\n${A}\n`)])).to.deep.equal([TOO_LONG, text(A)]);
     }
@@ -198,16 +198,16 @@ describe('framing', () => {
     expect(await read([Buffer.from(`${bomb}\n${A}\n`)], 1_000_000)).to.deep.equal([BROKEN, text(A)]);
   });
 
-  it('keeps no more of an endless line than the longest line', async () => {
+  it('uses bounded memory for a line that never ends', async () => {
     const max_line_bytes = 1_000_000;
     const chunk = Buffer.alloc(65_536, 'x');
     const before_bytes = process.memoryUsage().arrayBuffers;
-    const chunks = Array.from({ length: 1500 }, () => chunk); // 98 MB, the same buffer again and again
+    const chunks = Array.from({ length: 1500 }, () => chunk); // 98 MB from one reused buffer
     expect(await read(chunks, max_line_bytes)).to.have.length(1);
     expect(process.memoryUsage().arrayBuffers - before_bytes).to.be.below(32_000_000);
   });
 
-  it('reads a long line that comes in small pieces in linear time', async () => {
+  it('reads a long line that arrives in small chunks in linear time', async () => {
     const line = object(400_000);
     const bytes = Buffer.from(`${line}\n`);
     const pieces = Array.from({ length: Math.ceil(bytes.length / 16) }, (_, i) =>

@@ -11,18 +11,18 @@ import { edited, edits, messagesByType } from './arbitraries.js';
 const PEER = { address: '127.0.0.1', port: '7001' };
 const reader = new LeadershipCheckReader(PEER);
 
-const probes = fc
+const checks = fc
   .tuple(
     fc.oneof(fc.nat(), fc.nat({ max: Number.MAX_SAFE_INTEGER - FIRST_CHECK_ENTRY })),
     fc.oneof(fc.nat(), fc.nat({ max: MAX_ROUND - 1 })),
     fc.boolean(),
   )
-  .map(([n, r, isAsked]) => {
+  .map(([n, r, isRequest]) => {
     const probed = { entry: entry(FIRST_CHECK_ENTRY + n), round: round(r) };
-    return isAsked ? prepareOf(probed) : confirmationOf(probed);
+    return isRequest ? prepareOf(probed) : confirmationOf(probed);
   });
 
-/** What is taken is what the codec reads, of the one who has sent it. */
+/** Asserts that any message that the fast path reads equals the codec's result, including the sender. */
 function expectSame(text: string): void {
   const taken = reader.read(Buffer.from(text));
   if (taken === undefined) return;
@@ -30,21 +30,21 @@ function expectSame(text: string): void {
   expect(isPlainCheck(taken)).to.equal(true);
 }
 
-describe('wire, probes and their answers', () => {
-  it('are read from their bytes as the codec reads them', () => {
+describe('wire, fast path for leadership checks', () => {
+  it('reads checks and confirmations exactly as the codec does', () => {
     fc.assert(
-      fc.property(probes, (probe) => {
-        expect(reader.read(Buffer.from(encodeMessage(probe, PEER)))).to.deep.equal(probe);
-        expectSame(encodeMessage(probe, PEER));
+      fc.property(checks, (check) => {
+        expect(reader.read(Buffer.from(encodeMessage(check, PEER)))).to.deep.equal(check);
+        expectSame(encodeMessage(check, PEER));
       }),
     );
   });
 
-  it('are left to the codec when anything about them is different', () => {
+  it('agrees with the codec or falls back to it, for other and edited messages', () => {
     const others = fc.oneof(messagesByType[MessageType.Prepare]!, messagesByType[MessageType.Promise]!);
     fc.assert(fc.property(others, (message) => expectSame(encodeMessage(message, PEER))));
     fc.assert(
-      fc.property(probes, edits, (probe, changes) => expectSame(edited(encodeMessage(probe, PEER), changes))),
+      fc.property(checks, edits, (check, changes) => expectSame(edited(encodeMessage(check, PEER), changes))),
       { numRuns: 2000 },
     );
   });

@@ -8,16 +8,20 @@ import { messagesByType } from './arbitraries.js';
 
 const SENDER = { address: '127.0.0.1', port: '7001' };
 
-/** What a line reader and the codec make of a stream. */
-function plainly(chunks: readonly Buffer[], max_line_bytes: number): Decoded[] {
+/** The reference result: `LineReader` followed by the codec. */
+function referenceRead(chunks: readonly Buffer[], max_line_bytes: number): Decoded[] {
   const lines = new LineReader({ max_line_bytes });
   const framed: Framed[] = chunks.flatMap((chunk) => lines.read(chunk));
   framed.push(...lines.end());
   return framed.map((one) => (one.ok ? decodeMessage(one.text) : { ...one, request: NO_REQUEST }));
 }
 
-/** The same by the reader, which is asked for a message now and then. */
-function read(chunks: readonly Buffer[], max_line_bytes: number, asked: (i: number) => number): Decoded[] {
+/** Reads the chunks with `MessageReader`, taking up to `countAfter(i)` messages after chunk `i`. */
+function read(
+  chunks: readonly Buffer[],
+  max_line_bytes: number,
+  countAfter: (i: number) => number,
+): Decoded[] {
   const reader = new MessageReader({ max_line_bytes });
   const read: Decoded[] = [];
   const take = (most: number): void => {
@@ -30,7 +34,7 @@ function read(chunks: readonly Buffer[], max_line_bytes: number, asked: (i: numb
   };
   chunks.forEach((chunk, i) => {
     reader.put(chunk);
-    take(asked(i));
+    take(countAfter(i));
   });
   reader.end();
   take(Infinity);
@@ -38,12 +42,12 @@ function read(chunks: readonly Buffer[], max_line_bytes: number, asked: (i: numb
   return read;
 }
 
-/** As clients and applications say it: these lines are read without becoming texts. */
+/** Typical client and application lines, which the fast path reads without decoding the value. */
 const usual = fc
   .tuple(fc.nat(), fc.nat(), fc.string({ minLength: 1 }), fc.boolean())
-  .map(([id, no, value, asks]) =>
+  .map(([id, no, value, isRequest]) =>
     JSON.stringify(
-      asks
+      isRequest
         ? { type: 7, request: { id: id + 1, no: no + 1, value } }
         : { type: 14, request: { id: id + 1, no: 1 }, entry: no + 1, value },
     ),
@@ -57,11 +61,11 @@ const message = fc.oneof(
     .map((one) => encodeMessage(one, SENDER)),
 );
 
-/** What was read, whether its value was or not. */
+/** Normalizes raw and decoded values for comparison. */
 const plain = (all: readonly Decoded[]): unknown =>
   all.map((one) => (one.ok ? { ...one, message: JSON.parse(JSON.stringify(one.message)) as unknown } : one));
 
-/** Pieces of a stream: messages, what looks like one, what can't be read, and what stands between. */
+/** Parts of a stream: messages, near-messages, invalid bytes and separators. */
 const piece = fc.oneof(
   { weight: 6, arbitrary: message.map((text) => Buffer.from(`${text}\n`)) },
   { weight: 2, arbitrary: message.map((text) => Buffer.from(text)) },
@@ -87,7 +91,7 @@ const piece = fc.oneof(
   { weight: 1, arbitrary: fc.uint8Array({ maxLength: 8 }).map((bytes) => Buffer.from(bytes)) },
 );
 
-/** What a stream may begin with. */
+/** Valid beginnings of a stream. */
 const beginning = fc.constantFrom('{', '{}', '\ufeff{}', ' \r\n\t{"type":11}\n', '\n\ufeff\n{"type":11}\n');
 
 function cutAt(bytes: Buffer, cuts: readonly number[]): Buffer[] {
@@ -95,22 +99,22 @@ function cutAt(bytes: Buffer, cuts: readonly number[]): Buffer[] {
   return at.slice(1).map((end, i) => bytes.subarray(at[i], end));
 }
 
-/** A stream, cut somewhere. */
+/** A stream split into chunks at random offsets. */
 const stream = fc
   .tuple(beginning, fc.array(piece, { maxLength: 30 }), fc.array(fc.nat(), { maxLength: 12 }))
   .map(([first, pieces, cuts]) => {
     return cutAt(Buffer.concat([Buffer.from(first), ...pieces]), cuts);
   });
 
-describe('wire, the reader of messages', () => {
-  it('reads what a line reader and the codec read, however the stream is cut', () => {
+describe('wire, MessageReader', () => {
+  it('returns the same messages as LineReader and the codec, for any chunk boundaries', () => {
     let raw = 0;
     const property = fc.property(
       stream,
       fc.constantFrom(40, 200, 100_000),
       fc.nat(5),
       (chunks, max_line_bytes, often) => {
-        const expected = plainly(chunks, max_line_bytes);
+        const expected = referenceRead(chunks, max_line_bytes);
         const found = read(chunks, max_line_bytes, (i) => (i * 7) % (often + 1));
         expect(plain(found)).to.deep.equal(plain(expected));
         for (const one of found)
@@ -118,10 +122,10 @@ describe('wire, the reader of messages', () => {
       },
     );
     fc.assert(property, { numRuns: 2000 });
-    expect(raw, 'lines that did not become texts').to.be.above(200);
+    expect(raw, 'lines read by the fast path').to.be.above(200);
   });
 
-  it('puts long texts together, wherever they are cut', () => {
+  it('reassembles long messages for any chunk boundaries', () => {
     const length = fc.integer({ min: 4000, max: 40_000 });
     fc.assert(
       fc.property(fc.array(length, { minLength: 1, maxLength: 3 }), fc.array(fc.nat()), (lengths, cuts) => {
@@ -134,14 +138,14 @@ describe('wire, the reader of messages', () => {
         expect(plain(found)).to.deep.equal(plain(texts.map((text) => decodeMessage(text))));
         expect(
           Buffer.concat(chunks).equals(Buffer.concat(before)),
-          'nothing is written into chunks',
+          'the input chunks are unchanged',
         ).to.equal(true);
       }),
     );
   });
 
-  it('takes each of very many lines that must be looked into as fast as one of few', function () {
-    // Looking at what waits behind each would take minutes.
+  it('reads 200,000 buffered lines in linear time', function () {
+    // Scanning the remaining input for each line would take minutes.
     this.timeout(10_000);
     const lines = 200_000;
     const reader = new MessageReader({ max_line_bytes: 1024 * 1024 });
@@ -151,13 +155,13 @@ describe('wire, the reader of messages', () => {
     expect(taken).to.equal(lines);
   });
 
-  it('counts what waits, and forgets it', () => {
+  it('counts pending messages and discards them on clear', () => {
     const reader = new MessageReader({ max_line_bytes: 1000 });
     reader.put(Buffer.from('{"type":11}\n{"type":11}{"type":11}\n{"type'));
     expect(reader.waiting).to.equal(3);
     reader.take();
     reader.take();
-    expect(reader.waiting, 'the second of a line').to.equal(1);
+    expect(reader.waiting, 'the second message of a line').to.equal(1);
     reader.clear();
     expect([reader.waiting, reader.take()]).to.deep.equal([0, undefined]);
     reader.put(Buffer.from('":11}\n'));

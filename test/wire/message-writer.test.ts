@@ -12,7 +12,7 @@ import { parsed } from './arbitraries.js';
 const SELF = { address: '127.0.0.1', port: '7001' };
 const WRITER = new MessageWriter(SELF);
 
-/** Numbers of all lengths, zero among them. */
+/** Numbers with any count of digits, including zero. */
 const number = (max = Number.MAX_SAFE_INTEGER): fc.Arbitrary<number> =>
   fc.tuple(fc.nat({ max: 16 }), fc.maxSafeNat()).map(([digits, n]) => Math.min(max, n % 10 ** digits));
 
@@ -36,24 +36,24 @@ function raw(value: string): RawValue {
 }
 
 describe('wire: messages with raw values', () => {
-  it('are written to the byte as the codec writes them, unless a number is left out', () => {
+  it('writes the same bytes as the codec, or falls back to it if a field is omitted', () => {
     let left = 0;
     fc.assert(
       fc.property(numbers, values, ({ id, no, at, r, committed, noset }, value) => {
         const request = { id, no, noset };
-        const [said, numbers] = [
+        const [fields, numbers] = [
           { request, entry: at, value: raw(value) },
           { round: r, committed },
         ];
         for (const message of [
-          { type: MessageType.AcceptRequest, ...said, ...numbers },
-          { type: MessageType.Accepted, ...said, round: r, preceding: committed },
-          { type: MessageType.LogResponse, ...said },
-          { type: MessageType.ClientResponse, ...said },
-          { type: MessageType.LogResponse, ...said, read: true },
-          { type: MessageType.ClientResponse, ...said, read: true },
-          { type: MessageType.LogResponse, ...said, time_ms: r + 1 },
-          { type: MessageType.LogResponse, ...said, read: true, time_ms: r + 1 },
+          { type: MessageType.AcceptRequest, ...fields, ...numbers },
+          { type: MessageType.Accepted, ...fields, round: r, preceding: committed },
+          { type: MessageType.LogResponse, ...fields },
+          { type: MessageType.ClientResponse, ...fields },
+          { type: MessageType.LogResponse, ...fields, read: true },
+          { type: MessageType.ClientResponse, ...fields, read: true },
+          { type: MessageType.LogResponse, ...fields, time_ms: r + 1 },
+          { type: MessageType.LogResponse, ...fields, read: true, time_ms: r + 1 },
         ] as const) {
           const text = encodeMessage(parsed<Message>(message), SELF);
           expect(encodeMessage(message, SELF)).to.equal(text);
@@ -73,11 +73,11 @@ describe('wire: messages with raw values', () => {
     expect(left).to.be.below(12_000);
   });
 
-  it('are the codec’s business where the value is a text', () => {
+  it('falls back to the codec for a string value', () => {
     expect(WRITER.writeRaw(acceptRequest(3, 1, decree('x')))).to.equal(undefined);
   });
 
-  it('share datagrams and lines with texts', () => {
+  it('joins raw and encoded messages into datagrams and lines', () => {
     const message = { ...acceptRequest(3, 1, decree('')), value: raw('x') };
     const text = encodeMessage(message, SELF);
     const messages = ['{"type":1}', WRITER.writeRaw(message)!, '漢'];

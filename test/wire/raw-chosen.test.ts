@@ -23,7 +23,7 @@ function read(line: string, after = ''): RawMessage | undefined {
   return reader.readLine(Buffer.concat([BEFORE, Buffer.from(line + after)]), BEFORE.length);
 }
 
-/** What was taken is what the codec reads, and what it would write. */
+/** Asserts that the message equals the codec's result, and that the codec encodes it to the same text. */
 function expectSame(taken: RawMessage, text: string): void {
   const decoded = decodeMessage(text);
   if (!decoded.ok || decoded.message.type !== MessageType.LogResponse) return expect.fail(`taken: ${text}`);
@@ -41,8 +41,8 @@ function responseOf(value: string, no = 3, id = 65_537, at = 7): LogResponse {
   return { type: MessageType.LogResponse, request, entry: at as LogResponse['entry'], value };
 }
 
-describe('wire: a chosen entry from the bytes of its line', () => {
-  it('is what the codec reads, or is left to it', () => {
+describe('wire: fast path for LogResponses', () => {
+  it('agrees with the codec or falls back to it', () => {
     let taken = 0;
     fc.assert(
       fc.property(responses, (message) => {
@@ -57,7 +57,7 @@ describe('wire: a chosen entry from the bytes of its line', () => {
     expect(taken).to.be.above(200);
   });
 
-  it('is taken whenever it is as usual', () => {
+  it('reads every message in the usual encoding', () => {
     for (const value of [
       'x',
       'put key value',
@@ -72,7 +72,7 @@ describe('wire: a chosen entry from the bytes of its line', () => {
       );
   });
 
-  it('is never taken from a text that says anything else, or says it otherwise', () => {
+  it('never disagrees with the codec on an edited message', () => {
     fc.assert(
       fc.property(responses, edits, (message, changes) => {
         const text = edited(encodeMessage(message, PEER), changes);
@@ -85,14 +85,14 @@ describe('wire: a chosen entry from the bytes of its line', () => {
     );
   });
 
-  it('is left alone as long as some of its line is missing', () => {
+  it('reads nothing from an incomplete line', () => {
     const text = encodeMessage(responseOf('a "quoted" value'), PEER);
     for (let length = 0; length <= text.length; length++)
       expect(read(text.slice(0, length)), `${length}`).to.equal(undefined);
     expect(read(`${text}\n`)).to.not.equal(undefined);
   });
 
-  it('is left to the codec if it comes from somebody else, asks for nothing, or is written in another way', () => {
+  it('falls back to the codec for another sender, a noset request or another encoding', () => {
     fc.assert(
       fc.property(anAddress, (other) => {
         fc.pre(other.address !== PEER.address || other.port !== PEER.port);

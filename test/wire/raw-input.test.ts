@@ -8,7 +8,7 @@ import { anyString, messagesByType } from './arbitraries.js';
 
 const input = new InputReader();
 
-/** What is read of the bytes must be what the codec reads; true if anything was. */
+/** Asserts that the fast path agrees with the codec. Returns whether it read the text. */
 function agrees(text: string): boolean {
   const around = Buffer.from(`{"type":7}\n${text}\n{"type":14}`);
   const raw = input.read(around, 11, 11 + Buffer.byteLength(text));
@@ -18,7 +18,7 @@ function agrees(text: string): boolean {
   return true;
 }
 
-/** Pieces of messages, in any order, any number of times, with mistakes among them. */
+/** Valid and invalid fragments of messages. */
 const piece = fc.oneof(
   fc.constantFrom(
     ...[
@@ -79,7 +79,7 @@ const shuffled = fc
   .tuple(fc.constantFrom(7, 14), fc.array(piece, { maxLength: 12 }))
   .map(([type, pieces]) => `{"type":${type},${pieces.join('')}`);
 
-/** A text with one change somewhere. */
+/** The text with one random edit. */
 const changed = (text: string) =>
   fc
     .tuple(fc.nat(text.length), fc.nat(1), fc.oneof(piece, fc.constantFrom('', '1', 'x')))
@@ -88,12 +88,14 @@ const changed = (text: string) =>
     });
 
 const request = (value: string): string => JSON.stringify({ type: 7, request: { no: 1, value } });
-const answer = (value: string): string =>
+const response = (value: string): string =>
   JSON.stringify({ type: 14, request: { id: 1, no: 1 }, entry: 1, value });
 
-describe('wire: what clients and applications say, from its bytes', () => {
-  it('is never read otherwise than the codec does, whatever is put together', () => {
-    const usual = fc.tuple(fc.constantFrom(request, answer), anyString).map(([say, value]) => say(value));
+describe('wire: fast path for client and application input', () => {
+  it('never disagrees with the codec on randomly assembled input', () => {
+    const usual = fc
+      .tuple(fc.constantFrom(request, response), anyString)
+      .map(([encode, value]) => encode(value));
     const encoded = fc
       .constantFrom(MessageType.ClientRequest, MessageType.AppResponse)
       .chain((type) => messagesByType[type]!.map((message) => encodeMessage(message, undefined)));
@@ -107,17 +109,17 @@ describe('wire: what clients and applications say, from its bytes', () => {
     expect(read).to.be.greaterThan(100);
   });
 
-  it('is taken with any value that can be admitted, and with no other', () => {
+  it('reads a value up to the datagram limit, and falls back to the codec above it', () => {
     const sixes = Math.floor(MAX_VALUE_COST / 6);
     const most = ['x'.repeat(MAX_VALUE_COST), 'é'.repeat(sixes), '漢'.repeat(sixes), '\n'.repeat(sixes)];
     for (const value of most)
-      for (const say of [request, answer]) {
-        expect(agrees(say(value)), value.slice(0, 9)).to.equal(true);
-        expect(agrees(say(`${value}<`)), `more than ${value.slice(0, 9)}`).to.equal(false);
+      for (const encode of [request, response]) {
+        expect(agrees(encode(value)), value.slice(0, 9)).to.equal(true);
+        expect(agrees(encode(`${value}<`)), `more than ${value.slice(0, 9)}`).to.equal(false);
       }
   });
 
-  it('is left to the codec where it is no UTF-8', () => {
+  it('falls back to the codec for invalid UTF-8', () => {
     const line = Buffer.from(request('aéb'));
     expect(input.read(line, 0, line.length)?.value.text).to.equal('aéb');
     line[line.indexOf('b"')] = 0xc3;

@@ -33,14 +33,14 @@ function requestOf(value: string, { id = 65_537, no = 3, at = 7, r = 2, committe
   } as AcceptRequest;
 }
 
-/** The only line of a datagram. */
+/** Reads a datagram with a single line. */
 function read(text: string): RawMessage | undefined {
   const lines = reader.readAll(Buffer.from(text));
   if (lines !== undefined) expect(lines).to.have.length(1);
   return lines?.[0];
 }
 
-/** What was taken is what the codec reads, and what it would write. */
+/** Asserts that the message equals the codec's result, and that the codec encodes it to the same text. */
 function expectSame(taken: RawMessage, text: string): void {
   const decoded = decodeMessage(text);
   if (!decoded.ok || decoded.message.type !== MessageType.AcceptRequest) return expect.fail(`taken: ${text}`);
@@ -51,8 +51,8 @@ function expectSame(taken: RawMessage, text: string): void {
   expect(taken.value.length).to.be.within(message.value.length, 3 * message.value.length + 2);
 }
 
-describe('wire: AcceptRequests from the bytes of their datagram', () => {
-  it('are what the codec reads, or are left to it', () => {
+describe('wire: fast path for AcceptRequests', () => {
+  it('agrees with the codec or falls back to it', () => {
     let taken = 0;
     fc.assert(
       fc.property(requests, (message) => {
@@ -67,7 +67,7 @@ describe('wire: AcceptRequests from the bytes of their datagram', () => {
     expect(taken).to.be.above(200);
   });
 
-  it('are taken whenever they are as usual, in the first reign too', () => {
+  it('reads every message in the usual encoding, also in round 0', () => {
     for (const value of [
       'x',
       'put key value',
@@ -83,7 +83,7 @@ describe('wire: AcceptRequests from the bytes of their datagram', () => {
         }
   });
 
-  it('are taken from a datagram that holds many', () => {
+  it('reads several messages from one datagram', () => {
     const texts = ['a', 'b "quoted"', 'c'].map((value, i) =>
       encodeMessage(requestOf(value, { at: 7 + i, no: 3 + i }), LEADER),
     );
@@ -92,7 +92,7 @@ describe('wire: AcceptRequests from the bytes of their datagram', () => {
     lines.forEach((line, i) => expectSame(line, texts[i] ?? ''));
   });
 
-  it('are left to the codec all together, if there is anything else in the datagram', () => {
+  it('falls back to the codec for the entire datagram if it contains anything else', () => {
     const usual = encodeMessage(requestOf('x'), LEADER);
     for (const other of [
       '',
@@ -111,7 +111,7 @@ describe('wire: AcceptRequests from the bytes of their datagram', () => {
     expect(reader.readAll(Buffer.from(`${usual}\n${usual}`))).to.have.length(2);
   });
 
-  it('are left to the codec if agents would have made two datagrams of one', () => {
+  it('falls back to the codec for a datagram larger than any that an agent packs', () => {
     const line = encodeMessage(requestOf('x'), LEADER);
     const most = Math.floor((WIDE_BYTES + 1) / (line.length + 1));
     const many = (n: number): Buffer => Buffer.from(Array<string>(n).fill(line).join('\n'));
@@ -119,7 +119,7 @@ describe('wire: AcceptRequests from the bytes of their datagram', () => {
     expect(reader.readAll(many(most + 1))).to.equal(undefined);
   });
 
-  it('are never taken from a text that says anything else, or says it otherwise', () => {
+  it('never disagrees with the codec on an edited message', () => {
     fc.assert(
       fc.property(requests, edits, (message, changes) => {
         const text = edited(encodeMessage(message, LEADER), changes);
@@ -130,14 +130,14 @@ describe('wire: AcceptRequests from the bytes of their datagram', () => {
     );
   });
 
-  it('are left alone if some of the line is missing', () => {
+  it('reads nothing from an incomplete line', () => {
     const text = encodeMessage(requestOf('a "quoted" value'), LEADER);
     for (let length = 0; length < text.length; length++)
       expect(read(text.slice(0, length)), `${length}`).to.equal(undefined);
     expect(read(text)).to.not.equal(undefined);
   });
 
-  it('are left to the codec if they come from somebody else, or are written in another way', () => {
+  it('falls back to the codec for another sender or another encoding', () => {
     fc.assert(
       fc.property(anAddress, (other) => {
         fc.pre(other.address !== LEADER.address || other.port !== LEADER.port);
@@ -166,12 +166,12 @@ describe('wire: AcceptRequests from the bytes of their datagram', () => {
       expect(read(text), text).to.equal(undefined);
   });
 
-  it('are answered by votes that are read in the same way', () => {
+  it('reads Accepted messages in agreement with the codec, too', () => {
     const votes = new RawReader(templateOf(MessageType.Accepted, LEADER));
     let taken = 0;
     fc.assert(
-      fc.property(requests, fc.nat({ max: 200 }), edits, (asked, preceding, changes) => {
-        const { request, entry, round, value } = asked;
+      fc.property(requests, fc.nat({ max: 200 }), edits, (proposal, preceding, changes) => {
+        const { request, entry, round, value } = proposal;
         const vote: Accepted = { type: MessageType.Accepted, request, entry, round, value, preceding };
         const text = encodeMessage(vote, LEADER);
         for (const line of [text, edited(text, changes)]) {

@@ -8,7 +8,7 @@ import { messagesByType, parsed } from './arbitraries.js';
 
 const input = new InputReader();
 
-/** As clients send them, with any text as value; and any others. */
+/** Typical client requests with any value, and arbitrary ClientRequests. */
 const requests = fc.oneof(
   fc
     .tuple(fc.nat(), fc.nat(), fc.oneof(fc.string(), fc.string({ unit: 'binary' })))
@@ -19,14 +19,14 @@ const requests = fc.oneof(
   messagesByType[MessageType.ClientRequest] as fc.Arbitrary<ClientRequest>,
 );
 
-/** Reads a line that stands between others. */
+/** Reads a line that is surrounded by other lines. */
 function read(line: string): RawMessage | undefined {
   const before = '{"type":11}\n';
   const bytes = Buffer.from(`${before}${line}\n{"type":15}\n`);
   return input.read(bytes, before.length, before.length + Buffer.byteLength(line));
 }
 
-/** What was taken is what the codec reads. */
+/** Asserts that the message equals the codec's result. */
 function expectSame(taken: RawMessage, line: string): void {
   const decoded = decodeMessage(line);
   if (!decoded.ok || decoded.message.type !== MessageType.ClientRequest) return expect.fail(`taken: ${line}`);
@@ -37,15 +37,15 @@ function expectSame(taken: RawMessage, line: string): void {
   expect(length).to.be.within(value.length, 3 * value.length + 2);
 }
 
-describe('wire: ClientRequests from the bytes of their line', () => {
-  it('are what the codec reads, or are left to it', () => {
+describe('wire: fast path for ClientRequests', () => {
+  it('agrees with the codec or falls back to it', () => {
     let taken = 0;
     fc.assert(
       fc.property(requests, fc.boolean(), (message, hasId) => {
         const { id, no } = message.request;
         const request = { ...(hasId && { id }), no, value: message.value };
-        const asked = { type: 7, request };
-        const lines = [asked, { ...asked, read: true }].map((one) => JSON.stringify(one));
+        const minimal = { type: 7, request };
+        const lines = [minimal, { ...minimal, read: true }].map((one) => JSON.stringify(one));
         for (const line of [encodeMessage(message, undefined), ...lines]) {
           const found = read(line);
           if (found === undefined) continue;
@@ -58,7 +58,7 @@ describe('wire: ClientRequests from the bytes of their line', () => {
     expect(taken).to.be.above(200);
   });
 
-  it('are taken whenever they are as usual, with an id or without', () => {
+  it('reads every request in the usual encoding, with or without an id', () => {
     for (const value of [
       'x',
       'put key value',
@@ -96,11 +96,11 @@ describe('wire: ClientRequests from the bytes of their line', () => {
     '{"type":8,"request":{"no":1,"value":"x"}}',
   ];
   for (const line of left)
-    it(`are left to the codec if they are like ${line.slice(0, 60)}`, () => {
+    it(`falls back to the codec for ${line.slice(0, 60)}`, () => {
       expect(read(line)).to.equal(undefined);
     });
 
-  it('keep nothing in memory of what they came with, and stand together', () => {
+  it('copies small requests out of the input chunk into adjacent memory', () => {
     const line = '{"type":7,"request":{"no":1,"value":"small"}}';
     const chunk = Buffer.from(`${line}\n${line}\n${'{}\n'.repeat(10_000)}`);
     const [first, second] = [0, line.length + 1].map((start) => {
@@ -110,6 +110,6 @@ describe('wire: ClientRequests from the bytes of their line', () => {
     });
     expect(first!.bytes).to.not.equal(chunk);
     expect(second!.bytes).to.equal(first!.bytes);
-    expect(second!.message_start, 'behind a newline').to.equal(first!.message_end + 1);
+    expect(second!.message_start, 'after a newline').to.equal(first!.message_end + 1);
   });
 });

@@ -12,15 +12,15 @@ const SELF = { address: '10.0.0.1', port: '7001' };
 const OTHER = { address: '10.0.0.2', port: '7002' };
 
 const votes = messagesByType[MessageType.AcceptRequest] as fc.Arbitrary<AcceptRequest>;
-/** Of entries: nothing else is ever learnt. */
+/** Only responses that carry an entry are ever learned. */
 const responses = (messagesByType[MessageType.LogResponse] as fc.Arbitrary<LogResponse>).map(
   ({ type, request, entry, value }): LogResponse => ({ type, request, entry, value }),
 );
 
-/** Values that look like what stands around them. */
+/** Values that resemble the surrounding message syntax. */
 const TRICKY = ['', '"', '\\', '},"entry":7', ',"round":3', ',"value":"', '"}', '𝄞é\u0000', '{"request":{}}'];
 
-/** Each with an odd value as often as with its own. */
+/** Mixes the generated messages with variants that have unusual values. */
 function withOddValues<T extends { readonly value: Value; readonly entry: number }>(
   messages: fc.Arbitrary<T>,
 ): fc.Arbitrary<T> {
@@ -36,7 +36,7 @@ function withOddValues<T extends { readonly value: Value; readonly entry: number
   );
 }
 
-/** The line that is cut out of a text in the midst of others, behind one that was cut out before. */
+/** Relays `text` from the middle of a buffer, optionally after `before`, and returns the resulting line. */
 function relayed(text: string, at: number, before?: string): string | undefined {
   const lines = new RelayedLines(new MessageWriter(SELF), 10);
   if (before !== undefined) expect(pass(lines, before, at)).to.equal(true);
@@ -51,10 +51,10 @@ function relayed(text: string, at: number, before?: string): string | undefined 
 }
 
 function pass(lines: RelayedLines, text: string, at: number): boolean {
-  const [before, message, behind] = ['{"type":4}\n', text, '\n{"type":4,"request":{}}'].map((part) =>
+  const [before, message, after] = ['{"type":4}\n', text, '\n{"type":4,"request":{}}'].map((part) =>
     Buffer.from(part),
   );
-  const bytes = Buffer.concat([before!, message!, behind!]);
+  const bytes = Buffer.concat([before!, message!, after!]);
   return lines.pass(bytes, before!.length, before!.length + message!.length, entryOf(at));
 }
 
@@ -62,12 +62,12 @@ function responseTo({ request, entry, value }: AcceptRequest | LogResponse): str
   return encodeMessage({ type: MessageType.LogResponse, request, entry, value }, SELF);
 }
 
-describe('wire: passing on a decree without reading it', () => {
+describe('wire: relaying a decree without decoding it', () => {
   for (const [verdict, messages] of [
     ['accepted', withOddValues(votes).map((vote) => ({ ...vote, committed: entryOf(0) }))],
     ['learnt', withOddValues(responses)],
   ] as const)
-    it(`gives what reading and writing would, for everything ${verdict}, as the journal holds it`, () => {
+    it(`produces the same line as decoding and encoding, for any ${verdict} record of the journal`, () => {
       let cut = 0;
       fc.assert(
         fc.property<[AcceptRequest | LogResponse]>(messages, (message) => {
@@ -94,7 +94,7 @@ describe('wire: passing on a decree without reading it', () => {
       expect(cut).to.be.above(500);
     });
 
-  it('leaves to be read what is not of that shape, or of another entry', () => {
+  it('declines a text with another shape or another entry', () => {
     const request = { id: 65_537, no: 3, noset: false } as AcceptRequest['request'];
     const vote = { type: MessageType.AcceptRequest, request, entry: entryOf(7), round: 1, value: 'v' };
     const text = encodeMessage({ ...vote, committed: entryOf(0) } as AcceptRequest, OTHER);

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { literalCost } from '../../src/core/types/limits.js';
 import { costOfLiteral, LONG_BYTES, Scanner } from '../../src/wire/bytes/scan.js';
 
-/** What JSON.stringify writes of any text, without the quotes. */
+/** Characters for the contents of string literals as JSON.stringify writes them. */
 const unit = fc.constantFrom(...Array.from('abc ~!/<>&"\\\n\t\r\b\f\x7f\x80é߿ࠀ漢'), '😀');
 const parts = fc.oneof(
   fc.string({ unit }),
@@ -11,22 +11,22 @@ const parts = fc.oneof(
 );
 const literal = fc.array(parts, { maxLength: 5 }).map((texts) => JSON.stringify(texts.join('')).slice(1, -1));
 
-/** What can't stand in such a string. */
+/** Sequences that end the scan of a literal. */
 const stop = fc.constantFrom('"', '\n', '\u0000', '\u001f', '\\x', '\\u0041');
 
 for (const [how, scanner] of [
   ['many bytes at a time', new Scanner()],
   ['one by one, without WebAssembly', new Scanner(null)],
 ] as const) {
-  describe(`long strings, gone over ${how}`, () => {
-    it('end where a byte can’t stand in them, wherever that is', () => {
+  describe(`scanning long strings ${how}`, () => {
+    it('stops at the first byte that is not allowed in the literal', () => {
       fc.assert(
         fc.property(fc.nat(20), literal, stop, literal, (before, text, end, rest) => {
           const bytes = Buffer.from(`${' '.repeat(before)}${text}${end}${rest}`);
-          const place = before + Buffer.byteLength(text);
+          const offset = before + Buffer.byteLength(text);
           expect(scanner.scan(bytes, before, bytes.length)).to.eql({
-            end: place,
-            cost: literalCost(bytes, before, place),
+            end: offset,
+            cost: literalCost(bytes, before, offset),
             // oxlint-disable-next-line no-control-regex
             is_ascii: /^[\x00-\x7f]*$/.test(text),
           });
@@ -34,7 +34,7 @@ for (const [how, scanner] of [
       );
     });
 
-    it('go on behind an escape that was cut in two, and never behind their end', () => {
+    it('continues after an escape that spans two blocks, and never reads past the end', () => {
       for (const length of [4095, 4096, 4097, 20_479, 20_480, 53_248, 200_000]) {
         const bytes = Buffer.from(`${'x'.repeat(length)}\\n${'y'.repeat(length)}"zzz`);
         expect(scanner.scan(bytes, 0, bytes.length).end, String(length)).to.equal(2 * length + 2);
@@ -46,7 +46,7 @@ for (const [how, scanner] of [
 }
 
 describe('the cost of long strings', () => {
-  it('is what they cost byte by byte', () => {
+  it('equals the cost computed byte by byte', () => {
     fc.assert(
       fc.property(literal, (text) => {
         const bytes = Buffer.from(text + text.padEnd(LONG_BYTES, '/'));

@@ -21,7 +21,7 @@ import type { Recorder } from '../../../src/server/recorder/recorder.js';
 import { PAGE_ROUTES, stateRoutes, viewRoutes } from '../../../src/server/http/node-routes.js';
 import { serveHttp, type HttpServer } from '../../../src/server/http/server.js';
 import type { AgentStatus } from '../../../src/server/monitoring/status.js';
-import { fromAfar, testGuard, tokenFor, type TestGuard } from '../../net/guarded-port.js';
+import { fakeRemoteAddress, testGuard, tokenFor, type TestGuard } from '../../net/guarded-port.js';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 
 interface Described {
@@ -447,7 +447,7 @@ describe('server: requests over HTTP', () => {
     expect(await codes({ ...as('write'), origin: 'http://evil.example' })).to.eql([403]);
     const states = ['/status', '/cluster', '/metrics', '/recording'].map((path) => ['GET', path] as const);
     expect(await codes({}, states)).to.eql([401]);
-    const callBack = fromAfar();
+    const callBack = fakeRemoteAddress();
     try {
       expect(await codes(as('write'), [...ALL, ...states])).to.eql([403]);
     } finally {

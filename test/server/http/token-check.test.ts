@@ -7,7 +7,7 @@ import { authorityCertificate } from '../../../src/keys/certificate.js';
 import { serveHttp, type HttpServer } from '../../../src/server/http/server.js';
 import { stateRoutes } from '../../../src/server/http/node-routes.js';
 import type { AgentStatus } from '../../../src/server/monitoring/status.js';
-import { fromAfar, testGuard, tokenFor, type TestGuard } from '../../net/guarded-port.js';
+import { fakeRemoteAddress, testGuard, tokenFor, type TestGuard } from '../../net/guarded-port.js';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 
 interface Answer {
@@ -90,7 +90,7 @@ describe('server: status over HTTP, with a key', () => {
   });
 
   it('tells other machines yes or no in plain text, and the rest over TLS only', async () => {
-    const callBack = fromAfar();
+    const callBack = fakeRemoteAddress();
     try {
       expect(await get('/healthz', 'plain')).to.have.property('code', 200);
       const error = 'this node requires TLS for connections from other machines';

@@ -3,25 +3,25 @@ import { expect } from 'chai';
 import { Bag, USUAL, type Odds } from '../support/bag.js';
 import { SeededRandom } from '../support/random.js';
 
-/** Runs a bag and says with which seed it failed. */
-function runBag(seed: number, agents: number, deliveries: number, odds: Odds): Bag {
-  const bag = new Bag(new SeededRandom(seed), agents, odds);
+/** Runs a random network, and adds the seed to any failure. */
+function runNetwork(seed: number, agents: number, deliveries: number, odds: Odds): Bag {
+  const network = new Bag(new SeededRandom(seed), agents, odds);
   try {
-    bag.run(deliveries);
+    network.run(deliveries);
   } catch (error) {
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
     throw new Error(
-      `with SEED=${seed}, ${agents} agents, after ${bag.counts.deliveries} deliveries: ${text}`,
+      `with SEED=${seed}, ${agents} agents, after ${network.counts.deliveries} deliveries: ${text}`,
       { cause: error },
     );
   }
-  return bag;
+  return network;
 }
 
-/** `SEED=…` runs another one. */
+/** Set `SEED` to run a different seed. */
 const FIRST_SEED = Number(process.env['SEED'] ?? 20260731);
 
-describe('core, random bag of messages (docs/explanation/safety-proof.md)', function () {
+describe('core, random message delivery (docs/explanation/safety-proof.md)', function () {
   this.timeout(60_000);
 
   const runs: Bag[] = [];
@@ -32,14 +32,14 @@ describe('core, random bag of messages (docs/explanation/safety-proof.md)', func
     ['2 agents', 2, 10_000, USUAL],
     ['4 agents', 4, 20_000, { ...USUAL, fresh: 0.7 }],
     ['3 agents that compact their logs', 3, 40_000, { ...USUAL, compact: 0.1, stream: 0.03 }],
-    ['3 agents, and others that come and go', 3, 40_000, { ...USUAL, members: 0.01 }],
-    ['1 agent at first', 1, 20_000, { ...USUAL, members: 0.01, compact: 0.05 }],
+    ['3 agents with membership changes', 3, 40_000, { ...USUAL, members: 0.01 }],
+    ['a cluster that starts with 1 agent', 1, 20_000, { ...USUAL, members: 0.01, compact: 0.05 }],
   ];
   for (const [name, agents, deliveries, odds] of worlds) {
     it(`stays safe over ${deliveries} deliveries among ${name}`, () => {
-      const bag = runBag(FIRST_SEED, agents, deliveries, odds);
-      runs.push(bag);
-      const { counts, watch } = bag;
+      const network = runNetwork(FIRST_SEED, agents, deliveries, odds);
+      runs.push(network);
+      const { counts, watch } = network;
       if (process.env['SHOW'] !== undefined) console.log(name, counts, watch.seen, watch.chosen.size);
       expect(watch.chosen.size, 'entries chosen').to.be.above(20);
       expect(counts.reigns, 'changes of leader').to.be.above(3);
@@ -49,40 +49,41 @@ describe('core, random bag of messages (docs/explanation/safety-proof.md)', func
     });
   }
 
-  it('was not empty: all that makes Paxos hard came up in these runs', () => {
-    const sum = (count: (bag: Bag) => number): number => runs.reduce((total, bag) => total + count(bag), 0);
+  it('covers no-ops, catch-up, step-downs, lost records, snapshots and batches across these runs', () => {
+    const sum = (count: (network: Bag) => number): number =>
+      runs.reduce((total, network) => total + count(network), 0);
     expect(runs).to.have.length(worlds.length);
     expect(
-      sum((bag) => bag.watch.seen.no_ops_chosen),
+      sum((network) => network.watch.seen.no_ops_chosen),
       'no-ops chosen',
     ).to.be.above(0);
     expect(
-      sum((bag) => bag.counts.no_ops),
+      sum((network) => network.counts.no_ops),
       'no-ops proposed',
     ).to.be.above(0);
     expect(
-      sum((bag) => bag.counts.learnt),
-      'entries learnt by catch-up',
+      sum((network) => network.counts.learnt),
+      'entries learned by catch-up',
     ).to.be.above(0);
     expect(
-      sum((bag) => bag.counts.abdications),
-      'reigns ended by others',
+      sum((network) => network.counts.abdications),
+      'step-downs',
     ).to.be.above(20);
     expect(
-      sum((bag) => bag.counts.records_lost),
+      sum((network) => network.counts.records_lost),
       'records lost in crashes',
     ).to.be.above(20);
     expect(
-      sum((bag) => bag.counts.answers),
-      'answers to clients',
+      sum((network) => network.counts.answers),
+      'responses to clients',
     ).to.be.above(100);
     expect(
-      sum((bag) => bag.counts.installed),
-      'snapshots taken over',
+      sum((network) => network.counts.installed),
+      'snapshots installed',
     ).to.be.above(5);
     expect(
-      sum((bag) => bag.counts.at_once),
-      'messages that came at once',
+      sum((network) => network.counts.at_once),
+      'messages delivered in batches',
     ).to.be.above(1_000);
   });
 });

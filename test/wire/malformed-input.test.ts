@@ -8,7 +8,7 @@ import { anyMessage } from './arbitraries.js';
 
 const SELF = { address: '10.0.0.1', port: '7001' };
 
-/** JSON texts in the place of a client's value, and the value that must come back; undefined: refused. */
+/** JSON texts for a client's value, and the decoded value, or undefined if it must be rejected. */
 const VALUES: [name: string, json: string, expected: string | undefined][] = [
   ['empty', '""', ''],
   ['a blank', '" "', ' '],
@@ -54,7 +54,7 @@ const VALUES: [name: string, json: string, expected: string | undefined][] = [
   ['right-to-left override', '"\u202e"', '\u202e'],
 ];
 
-/** JSON texts in the place of a request's number, and the number that must come back; undefined: refused. */
+/** JSON texts for a request number, and the decoded number, or undefined if it must be rejected. */
 const NUMBERS: [json: string, expected: number | undefined][] = [
   ['0', 0],
   ['-0', 0],
@@ -97,7 +97,7 @@ const NUMBERS: [json: string, expected: number | undefined][] = [
   ['{}', undefined],
 ];
 
-/** Whole texts, and the message that must come out; undefined: refused. */
+/** Complete texts, and the decoded message, or undefined if it must be rejected. */
 const NOTHING = { id: 0, no: 0, noset: false };
 const HELLO = { type: 11, request: NOTHING };
 const TEXTS: [name: string, text: string, expected: object | undefined][] = [
@@ -110,7 +110,7 @@ const TEXTS: [name: string, text: string, expected: object | undefined][] = [
   ['a no-break space before it', '\u00a0{"type":11}', undefined],
   ['a form feed before it', '\f{"type":11}', undefined],
   ['a comment', '{"type":11/*x*/}', undefined],
-  ['a comment behind it', '{"type":11}//x', undefined],
+  ['a comment after it', '{"type":11}//x', undefined],
   ['a comma too many', '{"type":11,}', undefined],
   ['a comma too early', '{,"type":11}', undefined],
   ['two commas', '{"type":11,,"x":1}', undefined],
@@ -145,7 +145,7 @@ const TEXTS: [name: string, text: string, expected: object | undefined][] = [
   ],
   ['toJSON', '{"type":11,"toJSON":{"type":15}}', HELLO],
   ['two objects', '{"type":11}{"type":11}', undefined],
-  ['garbage behind it', '{"type":11}x', undefined],
+  ['garbage after it', '{"type":11}x', undefined],
   ['a brace too many', '{"type":11}}', undefined],
   ['a brace too few', '{"type":11', undefined],
   ['an array around it', '[{"type":11}]', undefined],
@@ -168,7 +168,7 @@ const TEXTS: [name: string, text: string, expected: object | undefined][] = [
   ['unknown fields of every kind', '{"type":11,"a":null,"b":[1,{}],"c":1e400,"d":"\\ud800","e":-1.5}', HELLO],
 ];
 
-describe('hostile JSON is refused, or comes back equal', () => {
+describe('unusual JSON is either rejected or decoded exactly', () => {
   for (const [name, json, expected] of VALUES) {
     it(`a value: ${name}`, () => {
       const result = decodeMessage(`{"type":7,"request":{"id":7,"value":${json}}}`);
@@ -184,7 +184,7 @@ describe('hostile JSON is refused, or comes back equal', () => {
       const result = decodeMessage(`{"type":7,"request":{"no":${json}}}`);
       if (expected === undefined) return void expect(result).to.include({ ok: false, code: 'malformed' });
       if (!result.ok) throw new Error(result.text);
-      // Chai's deep equality tells 0 from −0.
+      // Chai's deep equality distinguishes 0 from −0.
       expect(result.message).to.have.deep.property('request', { id: 0, no: expected, noset: false });
     });
   }
@@ -199,7 +199,7 @@ describe('hostile JSON is refused, or comes back equal', () => {
     });
   }
 
-  it('leaves Object.prototype as it was', () => {
+  it('does not modify Object.prototype', () => {
     const before = Reflect.ownKeys(Object.prototype);
     for (const [, text] of TEXTS) decodeMessage(text);
     expect(Reflect.ownKeys(Object.prototype)).to.deep.equal(before);
@@ -207,7 +207,7 @@ describe('hostile JSON is refused, or comes back equal', () => {
   });
 });
 
-/** A change to some bytes: replaced, put in, taken out, or a bit flipped. */
+/** A mutation that replaces, inserts, removes or repeats bytes, or flips a bit. */
 const aMutation = fc.record({
   at: fc.nat(500),
   kind: fc.constantFrom('replace', 'insert', 'remove', 'flip', 'repeat'),
@@ -239,7 +239,7 @@ const mutated = fc
     mutations.reduce(mutate, Buffer.from(messages.map((message) => encodeMessage(message, SELF)).join('\n'))),
   );
 
-/** Whatever was taken can be said again and is the same. */
+/** Asserts that an accepted text survives a round trip, and that an error text is printable. */
 function checkDecoded(text: string): void {
   const result = decodeMessage(text);
   if (!result.ok) {
@@ -260,7 +260,7 @@ async function frame(chunks: readonly Uint8Array[], max_line_bytes = 1000): Prom
 }
 
 describe('fuzzing', () => {
-  it('decodeMessage takes or refuses mutated messages, and never throws', () => {
+  it('decodeMessage accepts or rejects mutated messages, and never throws', () => {
     fc.assert(
       fc.property(mutated, (bytes) => {
         for (const text of bytes.toString('utf8').split('\n')) checkDecoded(text);
@@ -269,7 +269,7 @@ describe('fuzzing', () => {
     );
   });
 
-  it('decodeMessage takes or refuses any JSON in any field', () => {
+  it('decodeMessage accepts or rejects any JSON in any field, and never throws', () => {
     const names = [
       'type',
       'request',
@@ -296,7 +296,7 @@ describe('fuzzing', () => {
     );
   });
 
-  it('splitDatagram takes or refuses any bytes', () => {
+  it('splitDatagram accepts or rejects any bytes, and never throws', () => {
     fc.assert(
       fc.property(fc.oneof(mutated, fc.uint8Array({ maxLength: 200 })), (bytes) => {
         const split = splitDatagram(bytes);
@@ -307,7 +307,7 @@ describe('fuzzing', () => {
     );
   });
 
-  it('framing reads any bytes alike, however they are cut', async () => {
+  it('framing gives the same result for any bytes regardless of chunk boundaries', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.oneof(mutated, fc.uint8Array({ maxLength: 200 })),
@@ -319,16 +319,16 @@ describe('fuzzing', () => {
             chunks.push(bytes.subarray(at, at + size));
             at += size;
           }
-          const whole = await frame([bytes]);
-          expect(await frame(chunks)).to.deep.equal(whole);
-          for (const framed of whole) if (framed.ok) checkDecoded(framed.text);
+          const unsplit = await frame([bytes]);
+          expect(await frame(chunks)).to.deep.equal(unsplit);
+          for (const framed of unsplit) if (framed.ok) checkDecoded(framed.text);
         },
       ),
       { numRuns: 1500, seed: 74 },
     );
   });
 
-  it('framing delivers every message that a newline or nothing at all separates', async () => {
+  it('framing delivers every message, with or without white space between them', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(anyMessage, { maxLength: 5 }),

@@ -9,16 +9,16 @@ import { ask, hello } from '../support/make.js';
 import { SeededRandom } from '../support/random.js';
 import type { CoreNode } from '../../tools/lab/core-node.js';
 
-/** Long enough for the longest back-off, a few tries, and catching up. */
+/** Covers the longest back-off, several campaigns and catch-up. */
 const HEALING_MS = 30_000;
 
-/** Past this, one more leader every second would be a quarrel without end. */
-const MAX_REIGNS_WHILE_HEALING = 12;
+/** More terms than this indicate that elections do not converge. */
+const MAX_TERMS_WHILE_HEALING = 12;
 
-/** Whether something will make this agent act again, though nobody speaks to it. */
-function isAwake({ state, timers }: CoreNode): boolean {
+/** Whether the agent has a timer that makes it act again even if it receives no message. */
+function hasPendingTimer({ state, timers }: CoreNode): boolean {
   const { reign, candidate } = state.proposer;
-  // Alone it waits for nobody but its disk.
+  // A single voter waits only for its disk.
   if ((reign ?? candidate)?.electorate.voters.length === 1) return true;
   if (reign !== undefined) return timers.has('heartbeat') && timers.has('progress') && timers.has('accept');
   if (candidate !== undefined) return timers.has('try') && timers.has('prepare');
@@ -27,8 +27,8 @@ function isAwake({ state, timers }: CoreNode): boolean {
 }
 
 /**
- * Chaos first, then healing with the first `down` agents dead; returns what is left of it. With `older`, that one goes back to the
- * first release, and the others give up all of the log that they can.
+ * Runs with faults, crashes the first `down` agents, and then runs without faults. If `older` is given, that agent is
+ * downgraded to the first release and the others compact their logs.
  */
 function heal(
   seed: number,
@@ -38,21 +38,21 @@ function heal(
   older?: AgentIndex,
 ): { bag: Bag; world: HealedWorld } {
   const random = new SeededRandom(seed);
-  const bag = new Bag(random, agents, odds);
-  bag.onStep = (node) => {
-    if (!isAwake(node)) throw new Error(`agent ${node.self} sleeps for ever`);
+  const network = new Bag(random, agents, odds);
+  network.onStep = (node) => {
+    if (!hasPendingTimer(node)) throw new Error(`agent ${node.self} has no pending timer`);
   };
-  bag.run(200 + random.below(1500));
-  for (const node of bag.nodes.slice(0, down)) node.crash();
-  if (older !== undefined) for (const node of bag.nodes) if (node.self !== older) giveUpLog(node);
-  const world = new HealedWorld(bag.nodes, random, older);
-  bag.onSent = (sent) => world.sent(sent);
+  network.run(200 + random.below(1500));
+  for (const node of network.nodes.slice(0, down)) node.crash();
+  if (older !== undefined) for (const node of network.nodes) if (node.self !== older) compactLog(node);
+  const world = new HealedWorld(network.nodes, random, older);
+  network.onSent = (sent) => world.sent(sent);
   world.begin();
   world.run(HEALING_MS);
-  return { bag, world };
+  return { bag: network, world };
 }
 
-function giveUpLog(node: CoreNode): void {
+function compactLog(node: CoreNode): void {
   node.flush();
   node.save();
   node.compact(node.snapshots.at(-1));
@@ -66,12 +66,12 @@ function expectHealthy(nodes: readonly CoreNode[]): CoreNode {
   const reign = leader.state.proposer.reign!.round;
   for (const { self, state } of nodes) {
     expect(state.learner.committed, `commit index of ${self}`).to.equal(leader.state.learner.committed);
-    // What only a dead reign's minority accepted may lie beyond the log's end; of this reign all is chosen.
+    // Values accepted by a minority in an earlier term may remain beyond the commit index, but none of this term.
     const open = [...state.acceptor.accepted].filter(
       ([e, { round }]) => e >= state.learner.committed && round === reign,
     );
-    expect(open, `left open at ${self}`).to.be.empty;
-    expect(state.catchup.source, `stream of ${self}`).to.equal(undefined);
+    expect(open, `uncommitted entries on ${self}`).to.be.empty;
+    expect(state.catchup.source, `catch-up source of ${self}`).to.equal(undefined);
     if (self !== leader.self) expect(state.election.leader, `leader of ${self}`).to.equal(leader.self);
   }
   return leader;
@@ -80,9 +80,7 @@ function expectHealthy(nodes: readonly CoreNode[]): CoreNode {
 function expectNoTraces({ self, state }: CoreNode): void {
   const { connections, bound, proposed, queue, patient, answers } = state.clients;
   const left = [connections, bound, proposed, patient, answers.waiters].map(({ size }) => size);
-  expect([...left, queue.length], `what ${self} keeps of clients that are gone`).to.deep.equal([
-    0, 0, 0, 0, 0, 0,
-  ]);
+  expect([...left, queue.length], `state of closed connections on ${self}`).to.deep.equal([0, 0, 0, 0, 0, 0]);
   expect(state.proposer.own_votes, `own votes of ${self}`).to.have.length(0);
 }
 
@@ -97,12 +95,12 @@ function logOne(
   world.did(leader, leader.step({ type: 'client', connection, message: ask(1, value) }));
   world.did(leader, leader.step({ type: 'client-closed', connection }));
   world.run(1000);
-  expect(leader.state.learner.committed, 'one request more').to.equal(before + 1);
+  expect(leader.state.learner.committed, 'one more request is committed').to.equal(before + 1);
 }
 
 const FIRST_SEED = Number(process.env['SEED'] ?? 417);
 
-describe('core, healing (spec.md, "Liveness")', function () {
+describe('core, convergence after faults (spec.md, "Liveness")', function () {
   this.timeout(60_000);
 
   const worlds: [string, number, number, number][] = [
@@ -113,13 +111,13 @@ describe('core, healing (spec.md, "Liveness")', function () {
     ['2 agents', 2, 0, 20],
   ];
   for (const [name, agents, down, runs] of worlds) {
-    it(`brings ${name} to one leader and one log, from ${runs} states that chaos left`, () => {
+    it(`converges to one leader and one log with ${name}, in ${runs} random runs`, () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + runs; seed++) {
         try {
-          const { bag, world } = heal(seed, agents, down, USUAL);
-          const up = bag.nodes.slice(down);
+          const { bag: network, world } = heal(seed, agents, down, USUAL);
+          const up = network.nodes.slice(down);
           const leader = expectHealthy(up);
-          expect(world.counts.reigns, 'reigns while healing').to.be.at.most(MAX_REIGNS_WHILE_HEALING);
+          expect(world.counts.reigns, 'terms after the faults ended').to.be.at.most(MAX_TERMS_WHILE_HEALING);
           logOne(world, leader, connectionId(1_000_000));
           for (const node of up) expectNoTraces(node);
         } catch (error) {
@@ -130,27 +128,31 @@ describe('core, healing (spec.md, "Liveness")', function () {
     });
   }
 
-  it('brings those who vote to one leader and one log, however members have come and gone', () => {
+  it('converges to one leader and one log among the voters after random membership changes', () => {
     let changes = 0;
     for (let seed = FIRST_SEED; seed < FIRST_SEED + 40; seed++) {
-      const { bag, world } = heal(seed, 1 + (seed % 3), 0, { ...USUAL, members: 0.05, compact: 0.02 });
-      const memberships = bag.nodes.map(({ state }) => state.learner.membership);
+      const { bag: network, world } = heal(seed, 1 + (seed % 3), 0, {
+        ...USUAL,
+        members: 0.05,
+        compact: 0.02,
+      });
+      const memberships = network.nodes.map(({ state }) => state.learner.membership);
       const { generation, voters } = memberships.reduce((a, b) => (a.no > b.no ? a : b));
       changes += generation;
-      const leader = expectHealthy(bag.nodes.filter(({ self }) => voters.includes(self)));
+      const leader = expectHealthy(network.nodes.filter(({ self }) => voters.includes(self)));
       logOne(world, leader, connectionId(1_000_000));
     }
     expect(changes, 'changes of voters').to.be.above(40);
   });
 
-  /** Heals clusters of which one member has gone back to the first release. Returns how often that one came to lead. */
+  /** Runs clusters with one member downgraded to the first release. Returns how often that member became leader. */
   function serveBesideOlder(): number {
     let led = 0;
     for (let seed = FIRST_SEED; seed < FIRST_SEED + 30; seed++) {
       const older = agentIndex(seed % 3);
-      const { bag, world } = heal(seed, 3, 0, USUAL, older);
-      // It may lack for ever what the others have in snapshots only.
-      const others = bag.nodes.filter(
+      const { bag: network, world } = heal(seed, 3, 0, USUAL, older);
+      // The downgraded member may never get the entries that the others have only in snapshots.
+      const others = network.nodes.filter(
         ({ self, state }) => self !== older || state.proposer.reign !== undefined,
       );
       const leader = expectHealthy(others);
@@ -160,8 +162,8 @@ describe('core, healing (spec.md, "Liveness")', function () {
     return led;
   }
 
-  it('finds a leader that can serve beside a member that has gone back to the first release', () => {
-    expect(serveBesideOlder(), 'reigns of the older one').to.be.above(0);
+  it('elects a working leader when one member has been downgraded to the first release', () => {
+    expect(serveBesideOlder(), 'terms led by the downgraded member').to.be.above(0);
     expect(() => withMutant('releases_taken_for_one', serveBesideOlder)).to.throw();
   });
 });

@@ -7,34 +7,34 @@ import { MessageType } from '../../src/core/types/message.js';
 import { accepted, acceptRequest, agent, ask, config, connection, decree, hello } from '../support/make.js';
 import { OneAgent } from '../support/one-agent.js';
 
-const from = (who: number, message: (Event & { type: 'message' })['message']): Event => ({
+const from = (sender: number, message: (Event & { type: 'message' })['message']): Event => ({
   type: 'message',
-  from: agent(who),
+  from: agent(sender),
   message,
 });
 
 const sent = (effects: readonly Effect[]): unknown[] =>
   effects.flatMap((effect) => (effect.type === 'send' ? [{ to: effect.to, message: effect.message }] : []));
 
-describe('core, what came at once (docs/explanation/internals.md)', () => {
-  it('is accepted and learnt as if it had come one after the other, and answered at once', () => {
+describe('core, batched events (docs/explanation/internals.md)', () => {
+  it('reaches the same state as with single events, and sends one vote for the batch', () => {
     const requests = [0, 1, 2, 3, 4].map((e) =>
       from(1, acceptRequest(e, 1, decree(`v${e}`, 65537, e + 1), e)),
     );
     const [single, several] = [newAgent(config(0)), newAgent(config(0))];
     const one_by_one = requests.flatMap((event) => step(single, event));
-    const at_once = step(several, { type: 'several', events: requests });
+    const batched = step(several, { type: 'several', events: requests });
 
     const votes = [0, 1, 2, 3, 4].map((e) => accepted(e, 1, decree(`v${e}`, 65537, e + 1)));
     expect(sent(one_by_one)).to.eql(votes.map((message) => ({ to: 1, message })));
-    expect(sent(at_once)).to.eql([{ to: 1, message: { ...votes[4], preceding: 4 } }]);
+    expect(sent(batched)).to.eql([{ to: 1, message: { ...votes[4], preceding: 4 } }]);
     expect(JSON.stringify(several.acceptor)).to.equal(JSON.stringify(single.acceptor));
     expect(several.learner.committed).to.equal(4);
     expect(several.learner.sessions).to.eql(single.learner.sessions);
     expect([...several.learner.chosen]).to.eql([...single.learner.chosen]);
   });
 
-  it('starts the leader’s time anew once', () => {
+  it('resets the leader timer once per batch', () => {
     const state = newAgent(config(0));
     const votes = [0, 1, 2].map((e) => from(1, acceptRequest(e, 1, decree(`v${e}`, 65537, e + 1))));
     const effects = step(state, { type: 'several', events: votes });
@@ -43,12 +43,12 @@ describe('core, what came at once (docs/explanation/internals.md)', () => {
     ]);
   });
 
-  it('writes the commit index down before what it accepts, and lets nothing leave before its record', () => {
+  it('persists the commit index before the accepted values, and sends the vote after both', () => {
     const state = newAgent(config(0));
     const e = (at: number, committed: number): Event =>
       from(1, acceptRequest(at, 1, decree(`v${at}`, 65537, at + 1), committed));
     step(state, e(0, 0));
-    step(state, e(1, 1)); // it learns that entry 0 is chosen behind its record
+    step(state, e(1, 1)); // Entry 0 is committed after this record is written.
     const order = step(state, { type: 'several', events: [e(2, 2), e(3, 2)] }).flatMap((effect) => {
       if (effect.type === 'persist') return [`${effect.record.verdict} at ${effect.position}`];
       return effect.type === 'send' ? [`send after ${effect.after}`] : [];
@@ -57,16 +57,16 @@ describe('core, what came at once (docs/explanation/internals.md)', () => {
     expect(state.learner.committed).to.equal(2);
   });
 
-  it('is answered at once only as far as it is without a hole, of one round, and new', () => {
+  it('combines votes only for consecutive new entries of one round', () => {
     const state = newAgent(config(0));
     step(state, from(1, acceptRequest(4, 1, decree('v4'))));
-    const asked = [
+    const proposals = [
       ...[0, 1, 3].map((e) => acceptRequest(e, 1, decree(`v${e}`))),
-      acceptRequest(4, 1, decree('v4')), // again
+      acceptRequest(4, 1, decree('v4')), // a duplicate
       acceptRequest(5, 1, decree('v5')),
       ...[6, 7].map((e) => acceptRequest(e, 4, decree(`v${e}`))),
     ];
-    const effects = step(state, { type: 'several', events: asked.map((message) => from(1, message)) });
+    const effects = step(state, { type: 'several', events: proposals.map((message) => from(1, message)) });
     const votes = effects.flatMap((effect) => {
       if (effect.type !== 'send' || effect.message.type !== MessageType.Accepted) return [];
       const { entry: last, round, preceding } = effect.message;
@@ -81,7 +81,7 @@ describe('core, what came at once (docs/explanation/internals.md)', () => {
     ]);
   });
 
-  it('counts for each entry that a vote covers, and for none besides', () => {
+  it('counts a combined vote for exactly the entries that it covers', () => {
     const one = new OneAgent().lead().client(1, hello());
     one.fast_disk = false;
     for (const no of [1, 2, 3, 4]) one.client(1, ask(no, `v${no}`));
@@ -99,7 +99,7 @@ describe('core, what came at once (docs/explanation/internals.md)', () => {
     expect(in_flight.values().map(({ votes }) => votes)).to.eql([2, 2, 2, 2]);
   });
 
-  it('moves the commit index once over all that a datagram of votes chooses', () => {
+  it('advances the commit index once for a batch of votes', () => {
     const one = new OneAgent().lead().client(1, hello());
     for (const no of [1, 2, 3]) one.client(1, ask(no, `v${no}`));
     const { in_flight, round } = one.state.proposer.reign!;
@@ -113,7 +113,7 @@ describe('core, what came at once (docs/explanation/internals.md)', () => {
     expect(answers.map((answer) => ('value' in answer ? answer.value : answer))).to.eql(['v1', 'v2', 'v3']);
   });
 
-  it('answers each request of a client that says no more once, and then closes its connection', () => {
+  it('responds once to each request of a half-closed connection, and then closes it', () => {
     const one = new OneAgent(0, 3, { has_app: true }).lead();
     one.step({ type: 'app-attached', first: entry(0) });
     for (const no of [1, 2, 3]) one.log(`v${no}`, no);

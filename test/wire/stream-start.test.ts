@@ -4,7 +4,7 @@ import { MessageReader } from '../../src/wire/stream/message-reader.js';
 
 const HELLO = '{"type":11}';
 
-/** What is read of a stream, and whether it is one of messages. */
+/** Returns the decoded messages, and whether the stream was detected as another protocol. */
 function read(...chunks: readonly (string | Buffer)[]): { read: Decoded[]; isForeign: boolean } {
   const reader = new MessageReader({ max_line_bytes: 1000 });
   for (const chunk of chunks) reader.put(Buffer.from(chunk as string));
@@ -17,10 +17,10 @@ function read(...chunks: readonly (string | Buffer)[]): { read: Decoded[]; isFor
 const bytewise = (text: string | Buffer): Buffer[] =>
   [...Buffer.from(text as string)].map((byte) => Buffer.from([byte]));
 
-describe('wire, how a stream begins (spec.md, "Encoding")', () => {
-  /** What comes, and what is said of it when it comes in one piece. */
+describe('wire, the start of a stream (spec.md, "Encoding")', () => {
+  /** Input in another protocol, and the expected error when it arrives in one chunk. */
   const FOREIGN: Readonly<Record<string, readonly [string | Buffer, RegExp]>> = {
-    'a form that a page sends': [
+    'an HTTP form post': [
       `POST / HTTP/1.1\r\nHost: 127.0.0.1:7001\r\nContent-Type: text/plain\r\n\r\n${HELLO}\n{"type":15}\n`,
       /^this looks like HTTP/,
     ],
@@ -28,17 +28,20 @@ describe('wire, how a stream begins (spec.md, "Encoding")', () => {
       `GET http://127.0.0.1:7001/ HTTP/1.1\r\n\r\n${HELLO}`,
       /^this looks like HTTP/,
     ],
-    'a question of HTTP/2': ['PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', /^this looks like HTTP/],
-    'an answer of HTTP': [`HTTP/1.1 400 Bad Request\r\n\r\n${HELLO}`, /^this looks like HTTP/],
-    'the hello of TLS': [Buffer.from([0x16, 3, 1, 2, 0, 1, 0]), /^this looks like TLS/],
+    'an HTTP/2 preface': ['PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', /^this looks like HTTP/],
+    'an HTTP response': [`HTTP/1.1 400 Bad Request\r\n\r\n${HELLO}`, /^this looks like HTTP/],
+    'a TLS ClientHello': [Buffer.from([0x16, 3, 1, 2, 0, 1, 0]), /^this looks like TLS/],
     'UTF-16 with its mark': [Buffer.from(`\ufeff${HELLO}\n`, 'utf16le'), /^this looks like UTF-16/],
     'an array': [`[${HELLO}]\n${HELLO}\n`, /^this is not a message/],
     'a comment': [`# requests\n${HELLO}\n`, /^this is not a message/],
-    'a text behind white space and a mark': [`\r\n \ufeff\thello\n${HELLO}\n`, /^this is not a message/],
+    'text after white space and a byte order mark': [
+      `\r\n \ufeff\thello\n${HELLO}\n`,
+      /^this is not a message/,
+    ],
     'half a byte order mark': [Buffer.from([0xef, 0xbb, 0x7b, 0x7d]), /^this is not a message/],
   };
-  for (const [name, [text, says]] of Object.entries(FOREIGN)) {
-    it(`${name}: is refused once, and nothing behind it is read`, () => {
+  for (const [name, [text, pattern]] of Object.entries(FOREIGN)) {
+    it(`rejects a stream that starts with ${name} once, and reads nothing after it`, () => {
       for (const chunks of [[text], bytewise(text)]) {
         const { read: all, isForeign } = read(...chunks, `\n${HELLO}\n`);
         expect(all).to.have.length(1);
@@ -47,7 +50,7 @@ describe('wire, how a stream begins (spec.md, "Encoding")', () => {
       }
       expect(read(text).read[0])
         .to.have.property('text')
-        .that.matches(says)
+        .that.matches(pattern)
         .and.matches(/start with an object/);
     });
   }
@@ -60,7 +63,7 @@ describe('wire, how a stream begins (spec.md, "Encoding")', () => {
     'a byte order mark on a line of its own': `\ufeff\r\n${HELLO}`,
   };
   for (const [name, text] of Object.entries(MESSAGES)) {
-    it(`${name}: begins a stream of messages, in which other lines are refused one by one`, () => {
+    it(`accepts a stream that starts with ${name}, and rejects later invalid lines individually`, () => {
       for (const chunks of [[text], bytewise(text)]) {
         const { read: all, isForeign } = read(...chunks, `\nhello\n${HELLO}\n`);
         expect(all.slice(-3).map(({ ok }) => ok)).to.deep.equal([true, false, true]);
@@ -69,7 +72,7 @@ describe('wire, how a stream begins (spec.md, "Encoding")', () => {
     });
   }
 
-  it('with nothing: is no fault', () => {
+  it('reports no error for an empty stream', () => {
     for (const nothing of ['', '\n\n', '\ufeff'])
       expect(read(nothing)).to.deep.equal({ read: [], isForeign: false });
   });

@@ -21,54 +21,56 @@ import {
 } from '../support/make.js';
 import { OneAgent } from '../support/one-agent.js';
 
-/** The number that a client is told when it goes on with a session over a new connection. */
+/** Resumes session `id` on connection `n` and returns the next request number from the response. */
 function next(one: OneAgent, id = 1, n = 77): RequestNumber | undefined {
   const [reply] = one.client(n, hello(id)).replies(n);
   return reply !== undefined && 'request' in reply ? reply.request.no : undefined;
 }
 
-/** An agent that was told by others, as it came to lead, how far the log is chosen and what follows. */
+/**
+ * Returns a new leader whose Promises reported the commit index `committed`, followed by the accepted decrees `tail`.
+ */
 function leaderAfter(committed: number, ...tail: ReturnType<typeof decree>[]): OneAgent {
   const one = new OneAgent(1).stand();
   const { round } = one.state.proposer.candidate!;
   const length = committed + tail.length;
-  tail.forEach((what, i) => {
-    one.message(0, promise(committed + i, round, { roundvalue: accepted_at(0, what), length, committed }));
+  tail.forEach((logged, i) => {
+    one.message(0, promise(committed + i, round, { roundvalue: accepted_at(0, logged), length, committed }));
   });
   if (tail.length === 0) one.message(0, promise(committed, round, { length, committed }));
   expect(one.state.proposer.reign?.gap).to.equal(committed);
   return one;
 }
 
-/** What the journal gives back to the last `load`. */
-function loaded(one: OneAgent, what: ReturnType<typeof decree>): OneAgent {
+/** Completes the last `load` effect with the given decree. */
+function loaded(one: OneAgent, logged: ReturnType<typeof decree>): OneAgent {
   const [load] = one.of('load');
-  expect(load, 'a look into the journal').to.not.equal(undefined);
+  expect(load, 'a load effect').to.not.equal(undefined);
   return one.step({
     type: 'loaded',
-    stored: { entry: load!.entry, round: 0 as never, decree: what },
+    stored: { entry: load!.entry, round: 0 as never, decree: logged },
     retry: load!.retry,
   });
 }
 
-describe('core, numbers of a session (spec.md, "Exactly-once execution")', () => {
-  describe('the next unused one, told to who goes on with a session', () => {
-    it('is 1 in a session that has used none', () => {
+describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
+  describe('the next request number of a resumed session', () => {
+    it('is 1 if the session has sent no request', () => {
       const one = new OneAgent(0).lead().client(1, hello());
       expect(next(one)).to.equal(1);
     });
 
-    it('lies above what was executed, in whatever order', () => {
+    it('exceeds every executed number, regardless of execution order', () => {
       const one = new OneAgent(0).lead().log('x', 7).log('y', 3);
       expect(next(one)).to.equal(8);
     });
 
-    it('lies above what is under way, whoever asked for it', () => {
+    it('exceeds the numbers in flight from the previous connection', () => {
       const one = new OneAgent(0).lead().log('x', 1).client(1, ask(2, 'y'));
       expect(next(one)).to.equal(3);
     });
 
-    it('lies above what waits for a place in the log', () => {
+    it('exceeds the numbers of queued requests', () => {
       const one = new OneAgent(0).lead();
       for (let no = 1; no <= MAX_ENTRIES_IN_FLIGHT; no++)
         one.client(100 + (no >> 6), hello()).client(100 + (no >> 6), ask(no, 'x'));
@@ -78,24 +80,24 @@ describe('core, numbers of a session (spec.md, "Exactly-once execution")', () =>
       expect(next(one, request.id)).to.equal(42);
     });
 
-    it('lies above what is forgotten', () => {
+    it('exceeds the evicted numbers', () => {
       const one = new OneAgent(0).lead();
       for (let no = 1; no <= MAX_NUMBERS_PER_SESSION + 5; no++) one.log('x', no);
       expect(next(one)).to.equal(MAX_NUMBERS_PER_SESSION + 6);
     });
 
-    it('lies above what the leader proposes again for those before it', () => {
+    it('exceeds the numbers of requests inherited from earlier leaders', () => {
       const one = leaderAfter(0, decree('x', 1, 5), decree('y', 1, 4));
       expect(next(one)).to.equal(6);
     });
 
-    it('is no number that can’t be written', () => {
+    it('never exceeds the maximum safe integer', () => {
       const one = new OneAgent(0).lead().log('x', Number.MAX_SAFE_INTEGER);
       expect(next(one)).to.equal(Number.MAX_SAFE_INTEGER);
       expect(one.client(77, ask(Number.MAX_SAFE_INTEGER, 'y')).told(77)[0]).to.match(/: number-reused$/);
     });
 
-    it('is told when the leader has what it lacks of the past; who begins anew needn’t wait', () => {
+    it('is sent only after the leader has caught up, while a new session starts immediately', () => {
       const one = leaderAfter(2);
       expect(next(one)).to.equal(undefined);
       expect(one.client(77, ask(9, 'z')).told(77)).to.be.empty;
@@ -103,20 +105,21 @@ describe('core, numbers of a session (spec.md, "Exactly-once execution")', () =>
       expect(one.fetched(0, 0, decree('x', 1, 5)).told(77), 'one entry is still missing').to.be.empty;
       const [greeting] = one.fetched(0, 1, decree('y', 1, 8)).replies(77);
       expect(greeting).to.have.nested.property('request.no', 9);
-      expect(one.state.proposer.reign!.in_flight.get(entry(2))?.decree.value, 'what came behind').to.equal(
-        'z',
-      );
+      expect(
+        one.state.proposer.reign!.in_flight.get(entry(2))?.decree.value,
+        'the queued request is proposed',
+      ).to.equal('z');
       expect(one.state.clients.patient.size).to.equal(0);
     });
 
-    it('of a session that began in this reign is told at once', () => {
+    it('is sent immediately for a session created in the current term', () => {
       const one = leaderAfter(2).client(1, hello());
       const { id } = (one.replies()[0] as { request: { id: number } }).request;
       one.client(1, ask(1, 'x'));
       expect(next(one, id)).to.equal(2);
     });
 
-    it('is not waited for without end', () => {
+    it('is replaced by a no-leader error if catch-up does not finish before the timeout', () => {
       const one = leaderAfter(2);
       next(one);
       one.client(77, ask(9, 'z'));
@@ -126,8 +129,8 @@ describe('core, numbers of a session (spec.md, "Exactly-once execution")', () =>
     });
   });
 
-  describe('one that was used before, for another value', () => {
-    it('is refused when that was executed, and nothing is logged', () => {
+  describe('a request number reused for a different value', () => {
+    it('is rejected without a log entry if the first request was executed', () => {
       const one = new OneAgent(0).lead().log('x', 1).client(1, ask(1, 'other'));
       expect(one.told()).to.deep.equal(['1: number-reused']);
       expect(one.replies()[0])
@@ -137,7 +140,7 @@ describe('core, numbers of a session (spec.md, "Exactly-once execution")', () =>
       expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: x at 0']);
     });
 
-    it('is refused whatever became of the answer', () => {
+    it('is rejected even if the first response is no longer cached', () => {
       const one = new OneAgent(0, 3, { has_app: true })
         .lead()
         .step({ type: 'app-attached', first: entry(1) });
@@ -145,20 +148,20 @@ describe('core, numbers of a session (spec.md, "Exactly-once execution")', () =>
       expect(one.client(1, ask(1, 'other')).told()).to.deep.equal(['1: number-reused']);
     });
 
-    it('is refused for an empty value, and an empty one for another', () => {
+    it('is rejected if either value is empty', () => {
       const one = new OneAgent(0).lead().log('x', 1).log('', 2);
       expect(one.client(1, ask(1, '')).told()).to.deep.equal(['1: number-reused']);
       expect(one.client(1, ask(2, 'x')).told()).to.deep.equal(['2: number-reused']);
       expect(one.client(1, ask(2, '')).told()).to.deep.equal(['2:  at 1']);
     });
 
-    it('is refused once that is executed which is under way', () => {
+    it('is rejected as soon as the first request, still in flight, is committed', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       expect(one.client(1, ask(1, 'other')).client(1, ask(1, 'x')).effects).to.be.empty;
       expect(one.accept(0, 'x', 1, 1).told()).to.deep.equal(['1: number-reused', '1: x at 0', '1: x at 0']);
     });
 
-    it('is refused before the application answers, which others wait for', () => {
+    it("is rejected without waiting for the application's response to the first request", () => {
       const one = new OneAgent(0, 3, { has_app: true })
         .lead()
         .step({ type: 'app-attached', first: entry(0) });
@@ -169,7 +172,7 @@ describe('core, numbers of a session (spec.md, "Exactly-once execution")', () =>
       ]);
     });
 
-    it('leaves nobody waiting for the application when the first has given up', () => {
+    it("leaves no waiter for the application's response if the first request has timed out", () => {
       const one = new OneAgent(0, 3, { has_app: true })
         .lead()
         .step({ type: 'app-attached', first: entry(0) });
@@ -179,7 +182,7 @@ describe('core, numbers of a session (spec.md, "Exactly-once execution")', () =>
       expect(one.state.clients.answers.waiters.size).to.equal(0);
     });
 
-    it('is refused when both waited for a place in the log', () => {
+    it('is rejected if both requests were queued', () => {
       const one = new OneAgent(0).lead();
       for (let i = 0; i < MAX_ENTRIES_IN_FLIGHT; i++) {
         const n = 100 + (i >> 6);
@@ -198,7 +201,7 @@ describe('core, numbers of a session (spec.md, "Exactly-once execution")', () =>
       ]);
     });
 
-    it('is refused after a look into the journal for what is in no memory any more', () => {
+    it('is rejected after loading the first request from the journal', () => {
       const one = new OneAgent(0).lead();
       for (let no = 1; no <= RETAINED_ENTRIES + 1; no++) one.log(`v${no}`, no, 1 + (no >> 7));
       const { session } = one.state.clients.connections.get(connection(1))!;
@@ -210,21 +213,21 @@ describe('core, numbers of a session (spec.md, "Exactly-once execution")', () =>
       expect(one.state.clients.connections.get(connection(1))!.outstanding).to.equal(0);
     });
 
-    it('is refused when its own entry is passed over, since an earlier one holds the number', () => {
-      for (const [value, told] of [
+    it('is rejected if its entry is skipped because an earlier entry has the same number', () => {
+      for (const [value, expected] of [
         ['other', '1: number-reused'],
         ['x', '1: x at 1'],
       ] as const) {
         const one = new OneAgent(0).lead().client(1, hello()).client(2, hello()).client(2, ask(1, 'first'));
-        // A later leader's entry is learnt ahead of one that is missing: nothing tells yet that it is executed.
+        // An entry of a later leader is learned beyond a hole, so the session table does not contain it yet.
         one.state.catchup.source = agent(1);
         one.fetched(1, 1, decree('x', 1, 1)).client(1, ask(1, value));
         one.message(1, accepted(2, 0, decree(value, 1, 1)));
-        expect(one.accept(0, 'first', 2, 1).told()).to.deep.equal([told]);
+        expect(one.accept(0, 'first', 2, 1).told()).to.deep.equal([expected]);
       }
     });
 
-    it('is never said of a number that is forgotten', () => {
+    it('gets session-expired instead of number-reused if the number has been evicted', () => {
       const one = new OneAgent(0).lead();
       for (let no = 1; no <= MAX_NUMBERS_PER_SESSION + 1; no++) one.log('x', no);
       for (const value of ['x', 'other'])
@@ -232,7 +235,7 @@ describe('core, numbers of a session (spec.md, "Exactly-once execution")', () =>
     });
   });
 
-  it('are told from each other without parsing their values', () => {
+  it('is detected without parsing either value', () => {
     const one = new OneAgent(0).lead().client(1, hello());
     class Unparsed extends RawValue {
       override get text(): string {
@@ -252,8 +255,8 @@ describe('core, numbers of a session (spec.md, "Exactly-once execution")', () =>
     expect(one.client(1, raw('"x"')).replies()[0]).to.have.property('type', 8);
   });
 
-  it('of whom another leader’s entry took the place get no answer to that', () => {
-    // More is inherited than has a place in flight, and the last of it turns out to be chosen otherwise.
+  it("gets leadership-lost if another leader's decree was chosen for the inherited entry", () => {
+    // The inherited entries exceed the in-flight limit, and a no-op turns out to be chosen for the last one.
     const tail = Array.from({ length: MAX_ENTRIES_IN_FLIGHT + 1 }, (_, i) => decree(`v${i}`, 1, i + 1));
     const one = leaderAfter(0, ...tail);
     const last = MAX_ENTRIES_IN_FLIGHT;

@@ -6,7 +6,7 @@ import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
 import { InputReader, type RawMessage } from '../../src/wire/bytes/raw-reader.js';
 import { messagesByType, parsed } from './arbitraries.js';
 
-/** As applications answer, with any text as value; and any others. */
+/** Typical application responses with any value, and arbitrary AppResponses. */
 const responses = fc.oneof(
   fc
     .tuple(fc.nat(), fc.nat(), fc.nat(), fc.oneof(fc.string(), fc.string({ unit: 'binary' })))
@@ -17,26 +17,26 @@ const responses = fc.oneof(
   messagesByType[MessageType.AppResponse] as fc.Arbitrary<AppResponse>,
 );
 
-/** Reads a line that stands between others. */
+/** Reads a line that is surrounded by other lines. */
 function read(line: string): RawMessage | undefined {
   const before = '{"type":11}\n';
   const bytes = Buffer.from(`${before}${line}\n{"type":15}\n`);
   return new InputReader().read(bytes, before.length, before.length + Buffer.byteLength(line));
 }
 
-/** The line as the kits of `clients` write it: the entry stands outside of the request only. */
+/** Encodes a response as the SDKs in `clients` do, with the entry only at the top level. */
 const plainest = ({ request: { id, no }, entry: at, value }: AppResponse): string =>
   JSON.stringify({ type: 14, request: { id, no }, entry: at, value });
 
-describe('wire: AppResponses from the bytes of their line', () => {
-  it('are what the codec reads, or are left to it', () => {
+describe('wire: fast path for AppResponses', () => {
+  it('agrees with the codec or falls back to it', () => {
     let taken = 0;
     fc.assert(
       fc.property(responses, (message) => {
-        const answer = { ...message, read: true };
+        const read_response = { ...message, read: true };
         for (const line of [
           plainest(message),
-          ...[message, answer].map((one) => encodeMessage(one, undefined)),
+          ...[message, read_response].map((one) => encodeMessage(one, undefined)),
         ]) {
           const found = read(line);
           if (found === undefined) continue;
@@ -63,7 +63,7 @@ describe('wire: AppResponses from the bytes of their line', () => {
     usual.replace(',"entry"', ', "entry"'),
     `${usual}{}`,
   ];
-  it('are left to the codec if they are anything else', () => {
+  it('reads the usual encoding, and falls back to the codec for any other', () => {
     for (const value of ['x', 'é漢😀\u2028', 'x'.repeat(11_000)])
       expect(parsed(read(usual.replace('"x"', JSON.stringify(value)))!)).to.include({ entry: 7, value });
     expect(parsed(read(usual.replace('"x"', '"x","read":true'))!)).to.include({
