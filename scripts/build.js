@@ -29,6 +29,10 @@ const PROGRAM = ['src', 'tools', 'clients/typescript'];
 /** The scripts of package.json that form the build, with their inputs and one output. */
 const STEPS = {
   compile: { reads: [...PROGRAM, 'bench', 'test', 'tsconfig.json'], makes: 'dist/src/cli/paxosd.js' },
+  instrument: {
+    reads: [...PROGRAM, 'bench', 'test', 'scripts/instrument.js'],
+    makes: 'dist/instrumented/src/index.js',
+  },
   checks: { reads: ['schema', 'scripts/compile-schemas.js'], makes: 'dist/checks.cjs' },
   scan: { reads: ['src/wire/bytes/scan.wat', 'scripts/compile-scan.js'], makes: 'dist/scan.cjs' },
   native: { reads: ['scripts/copy-native.js'], makes: 'dist/native/LICENSE.txt' },

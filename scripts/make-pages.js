@@ -1,19 +1,49 @@
 /**
- * Inlines the bundled script and style of each page into one self-contained file in
- * `dist/pages`. Its Content Security Policy allows only that script, and connections only to its own origin.
+ * Bundles the script and style of each page into one self-contained file in `dist/pages`. Its Content
+ * Security Policy allows only that script, and connections only to its own origin.
  */
 import { createHash } from 'node:crypto';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { delimiter, relative } from 'node:path';
+import process from 'node:process';
+import { instrument, INSTRUMENTED_FILES } from '../dist/tools/mutants/instrument.js';
 
-const BUNDLES = 'dist/pages/bundles';
+// Without development dependencies, esbuild and preact are on NODE_PATH, which `import` ignores.
+const { build } = createRequire(import.meta.url)('esbuild');
 
 const SOURCES = { live: 'src/pages/live', lab: 'tools/lab/page' };
 
+/** The laboratory runs the core with a switch for each mutant. */
+const MUTANTS = {
+  name: 'mutants',
+  setup({ onLoad }) {
+    onLoad({ filter: /\.ts$/ }, ({ path }) => {
+      const file = relative('.', path);
+      if (!INSTRUMENTED_FILES.has(file)) return undefined;
+      return { contents: instrument(file, readFileSync(file, 'utf8')), loader: 'ts' };
+    });
+  },
+};
+
 const hashOf = (text) => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
 
+mkdirSync('dist/pages', { recursive: true });
 for (const [name, source] of Object.entries(SOURCES)) {
-  const script = readFileSync(`${BUNDLES}/${name}/main.js`, 'utf8').trimEnd();
-  const style = readFileSync(`${BUNDLES}/${name}/main.css`, 'utf8').trimEnd();
+  const { outputFiles } = await build({
+    entryPoints: [`${source}/main.tsx`],
+    outdir: 'dist/pages',
+    write: false,
+    bundle: true,
+    minify: true,
+    format: 'esm',
+    target: 'es2022',
+    nodePaths: process.env.NODE_PATH?.split(delimiter),
+    plugins: name === 'lab' ? [MUTANTS] : [],
+  });
+  const [script, style] = ['.js', '.css'].map((end) =>
+    outputFiles.find(({ path }) => path.endsWith(end)).text.trimEnd(),
+  );
   const policy = [
     "default-src 'none'",
     `script-src ${hashOf(script)}`,
@@ -40,4 +70,3 @@ for (const [name, source] of Object.entries(SOURCES)) {
   );
   writeFileSync(`dist/pages/${name}.html`, page);
 }
-rmSync(BUNDLES, { recursive: true });

@@ -1,6 +1,6 @@
 import { onAcceptRequest, onPrepare } from './safety/acceptor.js';
 import { expireRequests } from './clients/request-timeouts.js';
-import { respondTooEarly, onApplied, restoreResponses } from './clients/responses.js';
+import { onApplied, restoreResponses } from './clients/responses.js';
 import * as application from './clients/application.js';
 import * as catchup from './liveness/catchup.js';
 import {
@@ -53,7 +53,6 @@ import {
   type Prepare,
   type Promise,
 } from './types/message.js';
-import { mutants } from './types/mutants.js';
 import { sendNack } from './liveness/nack.js';
 import { isLeftBehind } from './state/releases.js';
 import { Outbox } from './state/outbox.js';
@@ -98,7 +97,7 @@ export function newAgent(config: AgentConfig): AgentState {
  * there, and has the complete log before it starts.
  */
 function startsWithLaterMembers({ joined, self }: AgentConfig): boolean {
-  return joined !== undefined && joined.no > 0 && !joined.voters.includes(self) && !mutants.members_of_later;
+  return joined !== undefined && joined.no > 0 && !joined.voters.includes(self);
 }
 
 /** Initializes a new agent at the start of a compacted journal, from the snapshot that precedes it. */
@@ -284,7 +283,7 @@ function hasNewerGeneration(
   { learner }: AgentState,
   { generation = 0 }: { readonly generation?: number },
 ): boolean {
-  return generation > learner.membership.generation && !mutants.promised_unread;
+  return generation > learner.membership.generation;
 }
 
 /**
@@ -300,7 +299,6 @@ function roundsMayCollide(
 
 /** Only a Nack for an active round counts. A Nack without `promised` only identifies a leader. */
 function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack): void {
-  if (mutants.nack_confirms_probe && isLeadershipCheck(m.entry)) return reads.onCheckResponse(agent, from, m);
   const { candidate, reign } = agent.proposer;
   if (hasNewerGeneration(agent, m)) catchup.onNewerMembership(agent, out, from);
   const isOutstanding = m.round === candidate?.round || m.round === reign?.round;
@@ -465,7 +463,7 @@ function onTimer(agent: AgentState, out: Outbox, timer: TimerName): void {
       return election.onLeaderTimeout(agent, out);
     case 'election':
       if (election.liveLeader(agent) !== undefined) return;
-      if (agent.catchup.installs && !mutants.leader_installs) return election.scheduleElection(agent, out);
+      if (agent.catchup.installs) return election.scheduleElection(agent, out);
       return startElection(agent, out);
     case 'try':
       return onCampaignTimer(agent, out);
@@ -514,7 +512,6 @@ function afterEvent(agent: AgentState, out: Outbox): void {
   else if (decided === 'lost') stepDownAndWait(agent, out, 'too many voters follow another leader');
 
   proposer.proposeInherited(agent, out);
-  if (mutants.response_before_earlier) respondTooEarly(agent, out);
   const { deciding, skips } = agent.learner;
   for (const folded of advance(agent.learner)) {
     forgetProposed(agent, folded.decree);

@@ -14,7 +14,6 @@ import type { AgentState } from './state/state.js';
 import { agentIndex, type AgentIndex } from './types/ids.js';
 import type { Heartbeat } from './types/message.js';
 import type { ConfigurationEntry } from './types/configuration.js';
-import { mutants } from './types/mutants.js';
 import { runsActiveVersion } from './state/versions.js';
 import { outranks } from './types/round.js';
 
@@ -50,9 +49,9 @@ export function isQuiesced(agent: AgentState): boolean {
  */
 export function mayConfigure(agent: AgentState, { app, skip }: ConfigurationEntry): boolean {
   // A client may already have received the response to that entry.
-  if (skip !== undefined && hasExecuted(agent, skip) && !mutants.skip_past_executed) return false;
+  if (skip !== undefined && hasExecuted(agent, skip)) return false;
   if (app?.from === undefined) return !isHandingOver(agent);
-  return isQuiesced(agent) || !runsActiveVersion(agent) || mutants.version_taken_in_between;
+  return isQuiesced(agent) || !runsActiveVersion(agent);
 }
 
 /** Cancels a transfer that has no successor yet, so that the leader resumes proposing. */
@@ -72,8 +71,7 @@ export function advance(agent: AgentState, out: Outbox): void {
     const leader = knownLeader(agent);
     if (leader !== undefined) end(agent, out, leader);
   } else if (!handover.finished && reign !== undefined) {
-    const isDone = isFinished(reign) && !hasPendingResponses(agent);
-    if (isDone || mutants.proposes_while_handing_over) finish(agent, out);
+    if (isFinished(reign) && !hasPendingResponses(agent)) finish(agent, out);
   }
 }
 

@@ -9,7 +9,6 @@ import { heartbeatOf } from './types/heartbeat.js';
 import type { AgentIndex } from './types/ids.js';
 import { indexOf } from './types/membership.js';
 import type { AcceptRequest, Heartbeat } from './types/message.js';
-import { mutants } from './types/mutants.js';
 import * as proposer from './safety/proposer.js';
 import type { Outbox } from './state/outbox.js';
 import type { AgentState } from './state/state.js';
@@ -55,7 +54,7 @@ export function startElection(agent: AgentState, out: Outbox): void {
  * "Tiebreaker"). Does nothing unless that is safe now.
  */
 export function campaignAlone(agent: AgentState, out: Outbox, generation: number): void {
-  const isCurrent = generation === agent.learner.membership.generation || mutants.claim_outlives_generation;
+  const isCurrent = generation === agent.learner.membership.generation;
   if (!isCurrent || whyNoClaim(agent) !== undefined || election.isUsingClaim(agent)) return;
   if (agent.obstacle?.bars === true || agent.catchup.installs) return;
   if (election.isHandingOver(agent)) stepDown(agent, out, 'its successor has failed');
@@ -134,7 +133,7 @@ export function becomeLeader(agent: AgentState, out: Outbox): void {
 
 export function stepDownAndWait(agent: AgentState, out: Outbox, reason: string): void {
   const { reign, candidate } = agent.proposer;
-  if ((reign === undefined && candidate === undefined) || mutants.leader_installs) return;
+  if (reign === undefined && candidate === undefined) return;
   stepDown(agent, out, reason);
   if (candidate !== undefined) dropCampaign(agent, out);
   out.setTimer('leader', agent.config.leader_timeout_ms);

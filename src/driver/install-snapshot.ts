@@ -1,7 +1,6 @@
 import type { AgentState } from '../core/state/state.js';
 import { formatAfterSnapshot } from '../core/types/configuration.js';
 import type { Event } from '../core/types/event.js';
-import { mutants } from '../core/types/mutants.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import type { Journal } from '../journal/journal.js';
 
@@ -21,7 +20,6 @@ export async function installSnapshot(
   { state, journal, dispatch }: Installing,
 ): Promise<void> {
   dispatch({ type: 'compacted', first: state.learner.committed });
-  if (mutants.installed_before_base) dispatch({ type: 'installed', snapshot });
   await journal.compact(snapshot.entry, formatAfterSnapshot(snapshot));
   dispatch({ type: 'installed', snapshot });
 }

@@ -2,7 +2,6 @@ import type { AgentState } from '../core/state/state.js';
 import { FORMAT, type ConfigurationEntry } from '../core/types/configuration.js';
 import type { Event } from '../core/types/event.js';
 import type { AgentIndex } from '../core/types/ids.js';
-import { mutants } from '../core/types/mutants.js';
 import { quorumSize } from '../core/types/quorum.js';
 import type { After } from './ports.js';
 
@@ -53,7 +52,7 @@ export class LargeValueTransport {
     // A later term requests the transport again.
     if (state.proposer.reign === undefined) return;
     const isAgreed = state.learner.configuration !== undefined;
-    const refusal = isAgreed || mutants.releases_unasked ? undefined : whyNotAll(FORMAT);
+    const refusal = isAgreed ? undefined : whyNotAll(FORMAT);
     const reached = this.#reached();
     if (refusal !== undefined || (isAgreed && reached)) return dispatch({ type: 'way', refusal });
     this.#cancel = after(POLL_INTERVAL_MS, () => this.#poll());

@@ -16,7 +16,6 @@ import {
 } from '../core/types/ids.js';
 import { textOf, type Value } from '../core/types/value.js';
 import { addressAt } from '../core/types/membership.js';
-import { mutants } from '../core/types/mutants.js';
 import { MessageType, type ClientConnectRequest, type ClientRequest } from '../core/types/message.js';
 import type { Driver } from './driver.js';
 import type { ClientPort, ReplyGate } from './ports.js';
@@ -243,10 +242,6 @@ export class Watches {
     this.#size++;
     this.#watched_bytes += value.length;
     this.#new.push({ watcher, seen });
-    if (mutants.watch_unconfirmed) {
-      watcher.least = entryOf(0);
-      this.#poller.want(value);
-    }
     this.#confirm();
   }
 

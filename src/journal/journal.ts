@@ -3,7 +3,6 @@ import { FIRST_FORMAT, FORMAT, formatFor, NEWEST_FORMAT } from '../core/types/co
 import { JournalSummaryBuilder } from '../core/types/journal-summary.js';
 import { position, type Entry, type Position } from '../core/types/ids.js';
 import { formatAddress, sameAddress, compareAddresses, type Address } from '../core/types/address.js';
-import { mutants } from '../core/types/mutants.js';
 import type { JournalSummary, JournalRecord, StoredEntry } from '../core/types/record.js';
 import type { Encoded } from '../wire/bytes/message-writer.js';
 import { readBase, writeBase, type Base } from './base.js';
@@ -302,8 +301,7 @@ class GroupCommitJournal implements Journal {
     // If nothing was written yet, as on a new member, the first segment stays the same.
     const begun = ledger.neededFrom(first) ?? base;
     await this.raise(format);
-    const before = mutants.base_of_now ? this.contents.facts : begun.before;
-    await writeBase(storage, directory, this.members, { ...begun, before, first });
+    await writeBase(storage, directory, this.members, { ...begun, first });
     this.first = first;
     index.forgetBelow(first);
     ledger.forgetBefore(begun.segment);

@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { entry as entryOf, type Entry } from '../core/types/ids.js';
-import { mutants } from '../core/types/mutants.js';
 import { NEWLINE } from '../journal/format.js';
 import { JournalError } from '../journal/journal-error.js';
 import { hasCode } from '../common/errors.js';
@@ -69,7 +68,7 @@ export async function writeNodePart(storage: Storage, path: string, contents: Co
       if (bytes >= CHUNK_BYTES) await flush();
     }
     await flush();
-    if (!mutants.snapshot_not_durable) await file.sync();
+    await file.sync();
   } finally {
     await file.close();
   }

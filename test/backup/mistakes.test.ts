@@ -100,7 +100,7 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
   rebuilt_at_same_rounds: { change: [JUMP, 'RECOVERED_ROUND_JUMP + 1'], check: checkRounds },
 };
 
-describe('mistakes in what is kept on disks (docs/reference/mutants.md)', () => {
+describe('mistakes in what is kept on disks (tools/mutants/README.md)', () => {
   it('are none in the sources as they are', async () => {
     const right = new Map(Object.values(MISTAKES).map(({ check, change }) => [check, change[0]]));
     for (const [check, text] of right) await check([text, text]);
@@ -116,5 +116,5 @@ describe('mistakes in what is kept on disks (docs/reference/mutants.md)', () => 
     });
   }
 
-  it('stand in the table of docs/reference/mutants.md', () => expectInTable(Object.keys(MISTAKES)));
+  it('stand in the table of tools/mutants/README.md', () => expectInTable(Object.keys(MISTAKES)));
 });

@@ -1,10 +1,20 @@
 import { expect } from 'chai';
 import { readFile } from 'node:fs/promises';
+import { namesOf } from '../../tools/mutants/switches.js';
+import { TABLE } from '../../tools/mutants/table.js';
 import { PROJECT } from '../support/project.js';
+import { filesBelow, read } from './source-files.js';
 
 describe('the bundle', () => {
   it('is ASCII, so that V8 stores its source with one byte per character', async () => {
     const source = await readFile(`${PROJECT}dist/main.js`, 'utf8');
     expect(source.match(/[\u0080-\uffff].{0,40}/g)).to.equal(null);
+  });
+
+  it('contains no mutant switch, and neither does src', () => {
+    const pattern = new RegExp(`\\b(${['mutants', ...namesOf(TABLE)].join('|')})\\b`);
+    const files = ['dist/main.js', 'dist/replica.js', ...filesBelow('src', '.ts')];
+    expect(files.filter((file) => pattern.test(read(file)))).to.deep.equal([]);
+    expect(read('dist/instrumented/src/core/types/quorum.js')).to.match(pattern);
   });
 });

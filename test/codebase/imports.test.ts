@@ -52,7 +52,8 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   // Runs in browsers, so it must not depend on Node.js.
   pages: ['core'],
   'tools/replay': ['core', 'common', 'recording', 'driver'],
-  'tools/lab': ['core', 'recording', 'pages', 'tools/replay'],
+  'tools/mutants': [],
+  'tools/lab': ['core', 'recording', 'pages', 'tools/replay', 'tools/mutants'],
   'tools/conform': ['core', 'wire'],
   'tools/load': ['core', 'keys', 'net'],
   top: ['core', 'common', 'wire', 'journal', 'net', 'cluster', 'app', 'server'],
@@ -202,7 +203,11 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
       ),
     ];
     const modules = rows.map(([, module = '', may = '']) => [module, may.split(', ')] as const);
-    const documented = { core: ['nothing'], 'tools/conform': ['core types', 'wire'] };
+    const documented = {
+      core: ['nothing'],
+      'tools/mutants': ['nothing'],
+      'tools/conform': ['core types', 'wire'],
+    };
     const all = { ...MAY_IMPORT, ...documented, cli: ['any module'] };
     expect({ top: MAY_IMPORT['top'], ...Object.fromEntries(modules) }).to.deep.equal(all);
     const inner = [

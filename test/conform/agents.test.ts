@@ -1,7 +1,7 @@
 import { build } from 'esbuild';
 import { AgentSuite } from '../../tools/conform/agents/role.js';
 import { AGENT_CHECKS, agentSuite } from '../../tools/conform/agents/suite.js';
-import type { Mutant } from '../../src/core/types/mutants.js';
+import type { Mutant } from '../../tools/mutants/switches.js';
 import { EVERY, some } from '../faults/support/mode.js';
 import { isOnPath } from '../support/process.js';
 import { PROJECT } from '../support/project.js';
@@ -15,7 +15,7 @@ import {
   type MutantCase,
 } from './support.js';
 
-/** Mutants of the core that are externally observable (docs/reference/mutants.md). */
+/** Mutants of the core that are externally observable (tools/mutants/README.md). */
 const MUTANTS: readonly (MutantCase & readonly [Mutant, ...unknown[]])[] = [
   [
     'taken_taken_for_above',
@@ -59,18 +59,24 @@ const NOT_DURABLE = (
 
 /** A single-file bundle of the node, which halves the startup time. */
 const BUNDLE = 'node-bundle.mjs';
+const INSTRUMENTED_BUNDLE = 'instrumented-node-bundle.mjs';
 
 describe('paxosd conform agent', () => {
   before(async () => {
-    await build({
-      entryPoints: [`${PROJECT}test/conform/node.ts`],
-      outfile: `${PROJECT}dist/test/conform/${BUNDLE}`,
-      bundle: true,
-      packages: 'external',
-      platform: 'node',
-      format: 'esm',
-      target: 'node20',
-    });
+    for (const [folder, bundle] of [
+      ['dist', BUNDLE],
+      ['dist/instrumented', INSTRUMENTED_BUNDLE],
+    ] as const) {
+      await build({
+        entryPoints: [`${PROJECT}${folder}/test/conform/node.js`],
+        outfile: `${PROJECT}dist/test/conform/${bundle}`,
+        bundle: true,
+        packages: 'external',
+        platform: 'node',
+        format: 'esm',
+        target: 'node20',
+      });
+    }
   });
 
   it('passes all checks for a node', () => {
@@ -86,7 +92,11 @@ describe('paxosd conform agent', () => {
 
   it('reports the clause that a faulty agent violates', () =>
     expectDetected(some(2, MUTANTS), (mutant) =>
-      agentSuite({ command: program(BUNDLE, mutant), init: [], timeout_ms: 2 * SHORT_TIMEOUT_MS }),
+      agentSuite({
+        command: program(INSTRUMENTED_BUNDLE, mutant),
+        init: [],
+        timeout_ms: 2 * SHORT_TIMEOUT_MS,
+      }),
     ));
 
   it('detects an agent that journals nothing', () =>

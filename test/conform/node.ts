@@ -1,10 +1,10 @@
 /** A node for the conformance suite: `node node.js [MUTANT…]`. Creates its data directory if necessary. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { mutants, type Mutant } from '../../src/core/types/mutants.js';
+import { enableMutants, type Mutant } from '../../tools/mutants/switches.js';
 import { createAgent, initialise, parseAddress } from '../../src/index.js';
 
-for (const mutant of process.argv.slice(2)) mutants[mutant as Mutant] = true;
+enableMutants(process.argv.slice(2) as Mutant[]);
 
 const { PAXOS_SELF = '', PAXOS_PEERS = '', PAXOS_DIR = '' } = process.env;
 const data_dir = join(PAXOS_DIR, 'data');

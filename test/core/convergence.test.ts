@@ -2,12 +2,13 @@ import { expect } from 'chai';
 
 import { agentIndex, connectionId, type AgentIndex, type ConnectionId } from '../../src/core/types/ids.js';
 import { MAX_VOTED_LENGTH } from '../../src/core/types/limits.js';
-import { withMutant } from '../../src/core/types/mutants.js';
+import { withMutant } from '../../tools/mutants/switches.js';
 import { Bag, USUAL, type Odds } from '../support/bag.js';
 import { HealedWorld } from '../support/healed.js';
 import { ask, hello } from '../support/make.js';
 import { SeededRandom } from '../support/random.js';
 import type { CoreNode } from '../../tools/lab/core-node.js';
+import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 /** Covers the longest back-off, several campaigns and catch-up. */
 const HEALING_MS = 30_000;
@@ -162,8 +163,10 @@ describe('core, convergence after faults (spec.md, "Liveness")', function () {
     return led;
   }
 
-  it('elects a working leader when one member has been downgraded to the first release', () => {
+  itWithMutants('elects a working leader when one member has been downgraded to the first release', () => {
     expect(serveBesideOlder(), 'terms led by the downgraded member').to.be.above(0);
     expect(() => withMutant('releases_taken_for_one', serveBesideOlder)).to.throw();
   });
 });
+
+await loadMutantTests(import.meta.url);

@@ -6,12 +6,13 @@ import {
 } from '../../src/core/types/configuration.js';
 import { entry } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
-import { withMutant } from '../../src/core/types/mutants.js';
+import { withMutant } from '../../tools/mutants/switches.js';
 import type { Snapshot } from '../../src/core/types/snapshot.js';
 import { snapshotOf } from '../../src/core/safety/installation.js';
 import { wasExecuted } from '../../src/core/safety/learner.js';
 import { accepted, ask, hello } from '../support/make.js';
 import { OneAgent } from '../support/one-agent.js';
+import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 const APP = { has_app: true, app_follows: true };
 const CLUSTER = { cluster: '00', format: 3 };
@@ -106,7 +107,7 @@ describe('core, skipped entries', () => {
   /** Whether the leader proposes to skip an entry to which its application has responded. */
   const skipsExecutedEntry = (): boolean => log(answered(leaderWithPendingEntries(), 1), skipping(1, 1));
 
-  it('refuses to skip an entry that the application has executed', () => {
+  itWithMutants('refuses to skip an entry that the application has executed', () => {
     expect(skipsExecutedEntry()).to.equal(false);
     expect(withMutant('skip_past_executed', skipsExecutedEntry)).to.equal(true);
   });
@@ -115,3 +116,5 @@ describe('core, skipped entries', () => {
     expect(formatFor(decreeOfConfiguration(skipping(1, 1)))).to.equal(3);
   });
 });
+
+await loadMutantTests(import.meta.url);

@@ -7,7 +7,7 @@ import { firstMembers } from '../../src/core/types/membership.js';
 import type { AgentState } from '../../src/core/state/state.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { decreeOfSystemEntry, type SystemEntry } from '../../src/core/types/system-entry.js';
-import { withMutant } from '../../src/core/types/mutants.js';
+import { withMutant } from '../../tools/mutants/switches.js';
 import {
   acceptRequest,
   accepted,
@@ -21,6 +21,7 @@ import {
   promise,
 } from '../support/make.js';
 import { OneAgent } from '../support/one-agent.js';
+import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 const APP = { has_app: true, app_follows: true };
 const CLUSTER = { cluster: '00', format: 3 };
@@ -202,7 +203,7 @@ describe('core, application versions', () => {
     expect(remembered()).to.deep.equal(['old', 'old']);
   });
 
-  it('detects each mutant of the version rules', () => {
+  itWithMutants('detects each mutant of the version rules', () => {
     expect(withMutant('version_unread', proposedUnread)).to.be.above(0);
     expect(withMutant('members_forget_version', remembered)).to.deep.equal([undefined, 'old']);
     expect(withMutant('snapshot_names_no_version', remembered)).to.deep.equal(['old', undefined]);
@@ -213,3 +214,5 @@ describe('core, application versions', () => {
     ).to.equal(true);
   });
 });
+
+await loadMutantTests(import.meta.url);

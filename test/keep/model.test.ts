@@ -1,9 +1,11 @@
 import { expect } from 'chai';
-import { readFileSync } from 'node:fs';
-import { MUTANTS, mutants, withMutant, type Mutant } from '../../src/keep/common/mutants.js';
+import { namesOf, withMutant } from '../../tools/mutants/switches.js';
+import { REPLICATION_MUTANTS } from '../../tools/mutants/table.js';
 import { Counters } from '../simulator/report/counters.js';
-import { urlOf } from '../support/project.js';
 import { ENOUGH_SEEDS, run, unseen, type Options } from './model/run.js';
+import { itWithMutants, loadMutantTests } from '../support/mutants.js';
+
+type Mutant = keyof typeof REPLICATION_MUTANTS;
 
 /** Of these a mistake has to show in one. */
 const CANDIDATES = 400;
@@ -71,28 +73,20 @@ describe('keep, model', function () {
   });
 
   for (const [mutant, rule] of Object.entries(BREAKS) as [Mutant, string][]) {
-    it(`sees ${mutant}`, () => {
+    itWithMutants(`sees ${mutant}`, () => {
       const seed = withMutant(mutant, () => findSeed(rule));
       if (seed === undefined) expect.fail(`${mutant} breaks ${rule} in none of ${CANDIDATES} runs`);
       expect(run(seed).violation?.message).to.equal(undefined);
     });
   }
 
-  it('has clients that notice by themselves when something is lost or taken back', () => {
-    const easy = MUTANTS.filter((mutant) => !HARDLY_SEEN.includes(mutant));
+  itWithMutants('has clients that notice by themselves when something is lost or taken back', () => {
+    const easy = namesOf(REPLICATION_MUTANTS).filter((mutant) => !HARDLY_SEEN.includes(mutant));
     const unnoticed = easy.filter(
       (mutant) => withMutant(mutant, () => findSeed('seen', { only_clients: true })) === undefined,
     );
     expect(unnoticed).to.deep.equal([]);
   });
-
-  it('is tried with every mistake, and docs/reference/mutants.md names what breaks', () => {
-    expect(Object.keys(BREAKS)).to.have.members(MUTANTS);
-    expect(Object.values(mutants)).to.not.include(true);
-    const rows = readFileSync(urlOf('docs/reference/mutants.md'), 'utf8').split('\n');
-    for (const [mutant, rule] of Object.entries(BREAKS)) {
-      const row = rows.find((line) => line.startsWith(`| \`${mutant}\``));
-      expect(row ?? '', mutant).to.match(new RegExp(`\\| ${rule} \\|$`));
-    }
-  });
 });
+
+await loadMutantTests(import.meta.url);

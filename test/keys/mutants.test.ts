@@ -14,7 +14,7 @@ interface Mistake {
 
 const SERVER = '...OPTIONS,\n      handshakeTimeout: timeout_ms,';
 
-/** Each guard of the room is gone once, and is missed (docs/reference/mutants.md has the table). */
+/** Each guard of the room is gone once, and is missed (tools/mutants/README.md has the table). */
 const MISTAKES: Readonly<Record<string, Mistake>> = {
   one_tls_server: {
     guard: guards.wrongKeyWithOtherSuite,
@@ -86,5 +86,5 @@ describe('keys, deliberate mistakes', () => {
     });
   }
 
-  it('stand in the table of docs/reference/mutants.md', () => expectInTable(Object.keys(MISTAKES)));
+  it('stand in the table of tools/mutants/README.md', () => expectInTable(Object.keys(MISTAKES)));
 });

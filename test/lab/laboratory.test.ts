@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { Laboratory } from '../../tools/lab/laboratory.js';
+import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 const FREE = '> cluster 3\n> start all\n';
 
@@ -118,7 +119,7 @@ describe('laboratory', () => {
     expect(seen(lab)).to.equal(before);
   });
 
-  it('tells what is unsafe, and goes on, once a mistake is switched on', () => {
+  itWithMutants('tells what is unsafe, and goes on, once a mistake is switched on', () => {
     const lab = opened(`> mistake commit_at_acceptor\n${FREE}> elect 0\n> client ann 0 connect\n`);
     lab.do('client ann request no=1 value=x');
     expect(lab.violations).to.deep.equal([
@@ -128,3 +129,5 @@ describe('laboratory', () => {
     expect(lab.violations).to.be.empty;
   });
 });
+
+await loadMutantTests(import.meta.url);

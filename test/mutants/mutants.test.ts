@@ -1,21 +1,22 @@
 import { expect } from 'chai';
 import { readdirSync, readFileSync } from 'node:fs';
-import { mutants, MUTANTS, withMutant, type Mutant } from '../../src/core/types/mutants.js';
+import { mutants, namesOf, withMutant, withMutantAsync, type Mutant } from '../../tools/mutants/switches.js';
+import { PROTOCOL_MUTANTS } from '../../tools/mutants/table.js';
 import type { Plan } from '../simulator/world/plan.js';
-import { simulate, type RunResult } from '../simulator/simulation.js';
+import { simulate } from '../simulator/simulation.js';
 import { Bag, USUAL } from '../support/bag.js';
 import { SeededRandom } from '../support/random.js';
 import { Scenario } from '../../tools/lab/scenario.js';
 import { urlOf } from '../support/project.js';
+import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 /**
  * Each deliberate mistake of the core is seen by a net, and nothing is wrong there without it: so the nets have no hole of
- * that shape (docs/reference/mutants.md has the table). The plans in `plans` are runs of the simulator, named after their mutants.
+ * that shape (tools/mutants/table.ts has the table). The plans in `plans` are runs of the simulator, named after their mutants.
  */
 
 const PLANS = urlOf('test/mutants/plans/');
 const SCENARIOS = urlOf('test/scenarios/');
-const TABLE = urlOf('docs/reference/mutants.md');
 
 /** Seeds that a plan gets: every change of the core moves the chances of a run about. */
 const CANDIDATES = 100;
@@ -205,11 +206,6 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   state_on_one_disk: 'test/app/upgrade/cutover.test.ts',
 };
 
-/** What the table says of it: what it breaks, or where that is seen. */
-function where(mutant: Mutant): string {
-  return SIMULATED[mutant] ?? TOLD[mutant]?.scenario ?? ELSEWHERE[mutant] ?? 'random-network';
-}
-
 function storedPlan(mutant: Mutant): Plan {
   return JSON.parse(readFileSync(new URL(`${mutant}.json`, PLANS), 'utf8')) as Plan;
 }
@@ -219,19 +215,9 @@ async function deadlyPlan(mutant: Mutant, breaks: string): Promise<Plan | undefi
   const plan = storedPlan(mutant);
   for (let i = 0; i < CANDIDATES; i++) {
     const candidate = { ...plan, seed: plan.seed + i };
-    if ((await simulateWith(mutant, candidate)).failure?.kind === breaks) return candidate;
+    if ((await withMutantAsync(mutant, () => simulate(candidate))).failure?.kind === breaks) return candidate;
   }
   return undefined;
-}
-
-/** As `withMutant`, for what takes more than one turn of the event loop. */
-async function simulateWith(mutant: Mutant, plan: Plan): Promise<RunResult> {
-  mutants[mutant] = true;
-  try {
-    return await simulate(plan);
-  } finally {
-    mutants[mutant] = false;
-  }
 }
 
 /** A bag of messages among agents that come and go. */
@@ -265,9 +251,9 @@ function tell({ scenario, upto, then }: Told): void {
 describe('mutants', function () {
   this.timeout(60_000);
 
-  it('are all looked for, and rest when nobody looks', () => {
+  itWithMutants('are all looked for, and rest when nobody looks', () => {
     const found = [SIMULATED, TOLD, DRAWN, ELSEWHERE].flatMap((some) => Object.keys(some));
-    expect(found).to.have.members(MUTANTS);
+    expect(found).to.have.members(namesOf(PROTOCOL_MUTANTS));
     for (const [mutant, test] of Object.entries(ELSEWHERE))
       expect(readFileSync(urlOf(test), 'utf8'), test).to.include(`'${mutant}'`);
     expect(readdirSync(PLANS)).to.have.members(Object.keys(SIMULATED).map((mutant) => `${mutant}.json`));
@@ -276,16 +262,8 @@ describe('mutants', function () {
     expect(Object.values(mutants)).to.not.include(true);
   });
 
-  it('stand in the table of docs/reference/mutants.md, with what they break', () => {
-    const rows = readFileSync(TABLE, 'utf8').split('\n');
-    for (const mutant of MUTANTS) {
-      const row = rows.find((line) => line.startsWith(`| \`${mutant}\``));
-      expect(row ?? '', mutant).to.include(where(mutant));
-    }
-  });
-
   for (const [mutant, breaks] of Object.entries(SIMULATED) as [Mutant, string][]) {
-    it(`${mutant} is seen in a simulated cluster`, async () => {
+    itWithMutants(`${mutant} is seen in a simulated cluster`, async () => {
       const plan = await deadlyPlan(mutant, breaks);
       if (plan === undefined) expect.fail(`survives ${CANDIDATES} seeds of its plan`);
       expect((await simulate(plan)).failure?.message).to.equal(undefined);
@@ -293,16 +271,18 @@ describe('mutants', function () {
   }
 
   for (const [mutant, told] of Object.entries(TOLD) as [Mutant, Told][]) {
-    it(`${mutant} is seen in a scenario`, () => {
+    itWithMutants(`${mutant} is seen in a scenario`, () => {
       expect(() => withMutant(mutant, () => tell(told))).to.throw(told.breaks);
       tell(told);
     });
   }
 
   for (const [mutant, breaks] of Object.entries(DRAWN) as [Mutant, RegExp][]) {
-    it(`${mutant} is seen in a bag of messages`, () => {
+    itWithMutants(`${mutant} is seen in a bag of messages`, () => {
       // The same bag is whole without it.
       draw(deadlyBag(mutant, breaks));
     });
   }
 });
+
+await loadMutantTests(import.meta.url);

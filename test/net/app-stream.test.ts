@@ -5,10 +5,11 @@ import { NO_REQUEST, type Request } from '../../src/core/types/decree.js';
 import type { LoggedTime } from '../../src/core/state/learner-state.js';
 import { clientId, entry, requestNumber } from '../../src/core/types/ids.js';
 import { MessageType, type AppResponse } from '../../src/core/types/message.js';
-import { withMutant } from '../../src/core/types/mutants.js';
+import { withMutant } from '../../tools/mutants/switches.js';
 import { AppStream, MAX_UNANSWERED_ENTRIES } from '../../src/net/log/app-stream.js';
 import { LogTime } from '../../src/net/log/log-time.js';
 import { MemoryLog } from './app-source.js';
+import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 function answer(at: number, request: Request = NO_REQUEST): AppResponse {
   return { type: MessageType.AppResponse, request, entry: entry(at), value: `answer ${at}` };
@@ -49,7 +50,7 @@ describe('an application\'s log stream (spec.md, "Applications")', () => {
     expect(stream.firstUnanswered).to.equal(undefined);
   });
 
-  it('attaches the logged time, which never decreases, if the application requests it', () => {
+  itWithMutants('attaches the logged time, which never decreases, if the application requests it', () => {
     const log = new MemoryLog()
       .add('a')
       .addSystemEntry({ time_ms: 2_000 })
@@ -87,16 +88,19 @@ describe('an application\'s log stream (spec.md, "Applications")', () => {
     expect(wrong).to.deep.equal([2_000, 2_000, 1_000, 3_000]);
   });
 
-  it('requests a response even for an evicted request if the application can request actions', () => {
-    const log = new MemoryLog().add('old');
-    log.forgotten.add(0);
-    const time = { logged: { began_ms: 1, now_ms: 1 }, time_ms: 1, obstacle: undefined };
-    const offered = (): boolean | undefined =>
-      new AppStream(entry(0), log, undefined, new LogTime(time, undefined)).offer(log.stored(0))?.request
-        .noset;
-    expect(offered()).to.equal(false);
-    expect(withMutant('silent_entries_unanswered', offered)).to.equal(true);
-  });
+  itWithMutants(
+    'requests a response even for an evicted request if the application can request actions',
+    () => {
+      const log = new MemoryLog().add('old');
+      log.forgotten.add(0);
+      const time = { logged: { began_ms: 1, now_ms: 1 }, time_ms: 1, obstacle: undefined };
+      const offered = (): boolean | undefined =>
+        new AppStream(entry(0), log, undefined, new LogTime(time, undefined)).offer(log.stored(0))?.request
+          .noset;
+      expect(offered()).to.equal(false);
+      expect(withMutant('silent_entries_unanswered', offered)).to.equal(true);
+    },
+  );
 
   it('accepts responses only in log order', () => {
     const log = new MemoryLog().add('a', 'b', 'c', 'd');
@@ -180,3 +184,5 @@ describe('an application\'s log stream (spec.md, "Applications")', () => {
     );
   });
 });
+
+await loadMutantTests(import.meta.url);

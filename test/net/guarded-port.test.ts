@@ -376,7 +376,7 @@ interface Mutant {
   readonly changes: readonly Change[];
 }
 
-/** Each mutant removes one check of the port. docs/reference/mutants.md lists them. */
+/** Each mutant removes one check of the port. tools/mutants/README.md lists them. */
 const MUTANTS: Readonly<Record<string, Mutant>> = {
   any_first_byte: {
     guard: guards.webPage,
@@ -413,5 +413,5 @@ describe('a port with a cluster key, mutants', () => {
     });
   }
 
-  it('lists its mutants in docs/reference/mutants.md', () => expectInTable(Object.keys(MUTANTS)));
+  it('lists its mutants in tools/mutants/README.md', () => expectInTable(Object.keys(MUTANTS)));
 });

@@ -129,7 +129,7 @@ describe('authentication between agents', () => {
   });
 });
 
-/** Each mutant removes one way to reconnect. docs/reference/mutants.md lists them. */
+/** Each mutant removes one way to reconnect. tools/mutants/README.md lists them. */
 const MUTANTS: Readonly<Record<string, { readonly guard: Detector; readonly changes: readonly Change[] }>> = {
   never_reconnects: {
     guard: reconnectsOnUnknownSeal,
@@ -151,5 +151,5 @@ describe('authentication between agents, mutants', () => {
     });
   }
 
-  it('lists its mutants in docs/reference/mutants.md', () => expectInTable(Object.keys(MUTANTS)));
+  it('lists its mutants in tools/mutants/README.md', () => expectInTable(Object.keys(MUTANTS)));
 });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 
 import { Scenario } from '../../tools/lab/scenario.js';
 import { PROJECT } from '../support/project.js';
+import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 /**
  * Runs the scenarios beside this file: each is a text of prose, commands (`> …`) and, indented under each command, what
@@ -43,12 +44,15 @@ for (const [title, folder] of Object.entries(FOLDERS))
     });
 
     for (const name of names) {
-      it(name.replace(/\.txt$/, '').replaceAll('-', ' '), () => {
-        const file = join(folder, name);
-        const text = readFileSync(file, 'utf8');
+      const file = join(folder, name);
+      const text = readFileSync(file, 'utf8');
+      const declare = text.includes('> mistake ') ? itWithMutants : it;
+      declare(name.replace(/\.txt$/, '').replaceAll('-', ' '), () => {
         const replayed = replay(text);
         if (process.env['REWRITE'] !== undefined && replayed !== text) writeFileSync(file, replayed);
         else expect(replayed).to.equal(text);
       });
     }
   });
+
+await loadMutantTests(import.meta.url);

@@ -1,9 +1,10 @@
 import { expect } from 'chai';
-import { mutants, type Mutant } from '../../src/core/types/mutants.js';
+import { withMutantAsync } from '../../tools/mutants/switches.js';
 import { EVERY } from '../faults/support/mode.js';
 import { generatePairPlan } from './generate-pair.js';
-import { simulate, type RunResult } from './simulation.js';
+import { simulate } from './simulation.js';
 import { CALM_DISK, CALM_NETWORK, type Plan } from './world/plan.js';
+import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 /** An armed pair that is partitioned. Node 1 reaches the bucket only after node 0 has won. */
 const PARTITION: Plan = {
@@ -61,15 +62,6 @@ const OUTAGE: Plan = {
   ],
 };
 
-async function simulateWith(mutant: Mutant, plan: Plan): Promise<RunResult> {
-  mutants[mutant] = true;
-  try {
-    return await simulate(plan);
-  } finally {
-    mutants[mutant] = false;
-  }
-}
-
 describe('simulator: two machines', function () {
   this.timeout(120_000);
 
@@ -93,7 +85,9 @@ describe('simulator: two machines', function () {
     ['spent_claim_stays', OUTAGE, /^liveness.*must be renewed/],
     ['sole_voter_must_be_armed', OUTAGE, /^liveness.*at its readmission/],
   ] as const)
-    it(`fails with ${mutant}`, async () => {
-      expect((await simulateWith(mutant, plan)).failure?.message).to.match(failure);
+    itWithMutants(`fails with ${mutant}`, async () => {
+      expect((await withMutantAsync(mutant, () => simulate(plan))).failure?.message).to.match(failure);
     });
 });
+
+await loadMutantTests(import.meta.url);

@@ -9,8 +9,9 @@ import {
 } from '../../src/core/collections/sessions.js';
 import { clientId, entry, requestNumber } from '../../src/core/types/ids.js';
 import { MAX_NUMBERS_PER_SESSION, MAX_SESSIONS } from '../../src/core/types/limits.js';
-import { withMutant } from '../../src/core/types/mutants.js';
+import { withMutant } from '../../tools/mutants/switches.js';
 import { linesOf, SnapshotReader } from '../../src/snapshots/text.js';
+import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 /** A table with all the sessions that there may be, of which the first has forgotten some of its numbers, and was used last. */
 function fullTable(): SessionTable {
@@ -66,8 +67,10 @@ describe('snapshots, sessions (spec.md, "Exactly-once execution")', () => {
   it('decide every request as the log before them would', expectSame);
 
   for (const mutant of ['floors_not_saved', 'sessions_saved_by_id'] as const) {
-    it(`are told from those that ${mutant} makes`, () => {
+    itWithMutants(`are told from those that ${mutant} makes`, () => {
       expect(() => withMutant(mutant, expectSame)).to.throw('to deeply equal');
     });
   }
 });
+
+await loadMutantTests(import.meta.url);

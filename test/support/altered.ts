@@ -55,9 +55,9 @@ export async function altered<Modules>(
   return (await import(`data:text/javascript;base64,${text}`)) as Modules;
 }
 
-/** That docs/reference/mutants.md has a row for each of these mistakes. */
+/** That tools/mutants/README.md has a row for each of these mistakes. */
 export function expectInTable(mistakes: readonly string[]): void {
-  const rows = readFileSync(urlOf('docs/reference/mutants.md'), 'utf8').split('\n');
+  const rows = readFileSync(urlOf('tools/mutants/README.md'), 'utf8').split('\n');
   const lost = mistakes.filter((name) => !rows.some((row) => row.startsWith(`| \`${name}\` |`)));
   expect(lost).to.eql([]);
 }

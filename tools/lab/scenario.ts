@@ -2,7 +2,8 @@ import type { ClientReply, Effect } from '../../src/core/types/effect.js';
 import { TIMER_NAMES, type Event, type TimerName } from '../../src/core/types/event.js';
 import { entry, position, readTicket } from '../../src/core/types/ids.js';
 import type { ClientConnectRequest, ClientRequest } from '../../src/core/types/message.js';
-import { MUTANTS, withMutants, type Mutant } from '../../src/core/types/mutants.js';
+import { namesOf, withMutants, type Mutant } from '../mutants/switches.js';
+import { PROTOCOL_MUTANTS } from '../mutants/table.js';
 import { InvariantError } from '../../src/core/state/invariants.js';
 import { settings, tokenize, type Tokens } from './command.js';
 import { CoreNode } from './core-node.js';
@@ -193,7 +194,7 @@ export class Scenario {
    * Enables or disables a mutant of the core. While any is enabled, violations are reported without throwing.
    */
   #mistake([name, off]: Tokens): void {
-    const mistake = MUTANTS.find((one) => one === name);
+    const mistake = namesOf(PROTOCOL_MUTANTS).find((one) => one === name);
     if (mistake === undefined) throw new ScenarioError(`there is no mistake "${name ?? ''}"`);
     if (off === 'off') this.#mutants.delete(mistake);
     else this.#mutants.add(mistake);

@@ -3,7 +3,6 @@ import type { AppRead } from '../../core/types/effect.js';
 import { entry, type Entry } from '../../core/types/ids.js';
 import type { AppResponse, ClientApp, Greeting } from '../../core/types/message.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
-import { mutants } from '../../core/types/mutants.js';
 import type { CommandOptions } from '../../process/app-command.js';
 import { AppProcess, type AppProcessCallbacks, type AppProcessOptions } from './runner/app-process.js';
 import type { LoadFile } from '../../net/log/app-files.js';
@@ -581,8 +580,7 @@ export class Application {
     const lacks = (this.#source?.committed() ?? 0) - (next ?? 0);
     const isReady = state === 'connected' && busy === undefined && lacks < MAX_LACKING_ENTRIES;
     // An incorrect state must not reach other nodes.
-    const isRight = !this.waits || mutants.waiting_saves;
-    return isReady && saves && isRight && this.answers.difference === undefined;
+    return isReady && saves && !this.waits && this.answers.difference === undefined;
   }
 
   /**

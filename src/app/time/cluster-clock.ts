@@ -1,6 +1,5 @@
 import type { LoggedTime } from '../../core/state/learner-state.js';
 import type { AgentIndex } from '../../core/types/ids.js';
-import { mutants } from '../../core/types/mutants.js';
 import { quorumSize } from '../../core/types/quorum.js';
 
 /** Clocks within this distance agree. Clocks synchronized by NTP do, and users do not notice a second. */
@@ -107,8 +106,7 @@ export class ClusterClock {
    */
   #set(at_ms: number): void {
     this.#polled_ms = at_ms;
-    const { self } = this.#options;
-    const voters = mutants.own_clock_believed ? [self] : this.#options.voters();
+    const voters = this.#options.voters();
     const known = voters.flatMap((voter) => this.#aheadOf(voter, at_ms) ?? []).sort((a, b) => a - b);
     const agreeing = largestGroup(known);
     const quorum = quorumSize(voters.length);

@@ -5,7 +5,6 @@ import type { VersionChange } from '../../core/types/app-version.js';
 import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
 import type { Event } from '../../core/types/event.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
-import { mutants } from '../../core/types/mutants.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { After } from '../../driver/ports.js';
 import { describeError } from '../../common/errors.js';
@@ -321,10 +320,7 @@ export class Cutover {
 
   #isMajority(members: number): boolean {
     const { voters } = this.#options.state.learner.membership;
-    return (
-      members + countYielding(this.#options.voters()) >=
-      (mutants.state_on_one_disk ? 1 : quorumSize(voters.length))
-    );
+    return members + countYielding(this.#options.voters()) >= quorumSize(voters.length);
   }
 
   /** Logs the version as active and waits until the entry is chosen. */

@@ -2,9 +2,7 @@ import { snapshotOf } from '../../core/safety/installation.js';
 import type { AgentState } from '../../core/state/state.js';
 import { FORMAT, type Configuration } from '../../core/types/configuration.js';
 import type { Event } from '../../core/types/event.js';
-import { saveTable } from '../../core/collections/sessions.js';
 import type { Entry, Position } from '../../core/types/ids.js';
-import { mutants } from '../../core/types/mutants.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
 import { describeError } from '../../common/errors.js';
 import type { Journal } from '../../journal/journal.js';
@@ -232,8 +230,7 @@ export class SnapshotScheduler {
     try {
       const open = await app.save(entry, draft.app_file);
       await durable(known);
-      const table = mutants.table_of_later ? saveTable(state.learner.sessions) : undefined;
-      const saved = await snapshots.finish(draft, { ...snapshot, open, ...table });
+      const saved = await snapshots.finish(draft, { ...snapshot, open });
       const ms = Math.round(now_ms() - began_ms);
       log('info', 'snapshot', 'snapshot saved', { entry, bytes: stateBytes(saved), ms });
       return entry;

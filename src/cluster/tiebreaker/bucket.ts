@@ -1,7 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { describeError } from '../../common/errors.js';
 import type { RequestOptions } from '../../backup/store/object-store.js';
-import { mutants } from '../../core/types/mutants.js';
 import {
   claimKeys,
   claimRequests,
@@ -103,10 +102,6 @@ export class Bucket {
         throw new Error(describeError(failure ?? 'the store did not return the claim'));
       return step.value;
     });
-    if (outcome === 'won' && mutants.claim_deleted)
-      await Promise.allSettled(
-        claimKeys(target).map((key) => this.#options.store.delete(key, this.#request)),
-      );
     return outcome ?? 'unknown';
   }
 

@@ -1,5 +1,3 @@
-import { mutants } from '../../core/types/mutants.js';
-
 /** The claim of one generation by one voter (spec.md, "Tiebreaker rules", T3). Members are given by id. */
 export interface Claim {
   readonly marker: string;
@@ -45,22 +43,19 @@ export function claimKeys({
 export function* claimRequests(claim: Claim): Generator<ClaimRequest, ClaimOutcome, ClaimResponse> {
   const [key, own_flag, peer_flag] = claimKeys(claim);
   const body = String(claim.self);
-  const early = mutants.flag_read_first ? yield { method: 'get', key: peer_flag } : undefined;
   if (claim.is_conditional) {
-    const put = yield { method: 'put', key, body, if_absent: !mutants.claim_unconditional };
-    if (put.kind !== 'stored' && !(put.kind === 'failed' && mutants.claim_timeout_is_success)) {
+    const put = yield { method: 'put', key, body, if_absent: true };
+    if (put.kind !== 'stored') {
       // The object may be this node's own, from a request whose response was lost.
       const holder = yield { method: 'get', key };
       if (holder.kind !== 'found') return 'unknown';
       if (holder.body !== body) return 'lost';
     }
   }
-  if (!mutants.claim_without_flags) {
-    const put = yield { method: 'put', key: own_flag, body, if_absent: false };
-    if (put.kind !== 'stored') return 'unknown';
-    const rival = early ?? (yield { method: 'get', key: peer_flag });
-    if (rival.kind !== 'missing') return rival.kind === 'found' ? 'lost' : 'unknown';
-  }
+  const put = yield { method: 'put', key: own_flag, body, if_absent: false };
+  if (put.kind !== 'stored') return 'unknown';
+  const rival = yield { method: 'get', key: peer_flag };
+  if (rival.kind !== 'missing') return rival.kind === 'found' ? 'lost' : 'unknown';
   const marker = yield { method: 'get', key: markerKey(claim.marker) };
   if (marker.kind === 'failed') return 'unknown';
   return marker.kind === 'found' && marker.body === claim.marker ? 'won' : 'no-marker';

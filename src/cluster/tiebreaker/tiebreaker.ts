@@ -5,7 +5,6 @@ import type { AgentState } from '../../core/state/state.js';
 import { NEWEST_FORMAT, type ConfigurationEntry } from '../../core/types/configuration.js';
 import type { Event } from '../../core/types/event.js';
 import { indexOf, type Member, type Membership } from '../../core/types/membership.js';
-import { mutants } from '../../core/types/mutants.js';
 import type { After } from '../../driver/ports.js';
 import { ConditionWaiter } from '../common/condition-waiter.js';
 import { OptionError } from '../common/options.js';
@@ -294,7 +293,7 @@ export class Tiebreaker {
     const { reign } = this.#options.state.proposer;
     const { generation, no, tiebreaker, members } = this.#membership;
     if (reign === undefined || reign.configures > no) return;
-    if (reign.electorate.generation !== generation && !mutants.armed_by_old_leader) return;
+    if (reign.electorate.generation !== generation) return;
     const [other, peer] = [this.#other, this.#peer];
     if (other === undefined || peer === undefined || tiebreaker === undefined) return this.#logNewMarker();
     if (reign.electorate.is_claim === true) {
@@ -306,8 +305,7 @@ export class Tiebreaker {
     if (peer.tiebreaker.bucket !== this.#digest) return;
     // A voter that is leaving would be removed instead of demoted.
     if (other.leaving === undefined && !members.some(({ leaving }) => leaving === true)) {
-      if (this.#isSpent(peer) && !mutants.spent_claim_stays)
-        return this.#demote(other, 'the claim must be renewed');
+      if (this.#isSpent(peer)) return this.#demote(other, 'the claim must be renewed');
       if (this.#new_marker !== undefined) return this.#demote(other, 'the tiebreaker is being replaced');
     }
     if (tiebreaker.armed !== true && this.#marker !== undefined) this.#logTiebreaker(this.#marker);

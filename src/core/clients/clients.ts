@@ -29,7 +29,6 @@ import {
   type ClientConnectRequest,
   type ClientRequest,
 } from '../types/message.js';
-import { mutants } from '../types/mutants.js';
 import { unusedNumber } from './numbers.js';
 import { isProposingPaused, drainSystemEntries } from './system-entries.js';
 import { servesReads, admitRead, awaitsReadHandler } from './reads.js';
@@ -203,8 +202,7 @@ function lacksNumbers(agent: ClientContext, message: ClientConnectRequest | Clie
 function issueId(reign: LeaderState): ClientId {
   reign.issued++;
   assertInvariant(reign.issued < CLIENT_IDS_PER_ROUND, 'a leader gives out ids of its own round');
-  const round = mutants.sessions_keyed_by_node ? 0 : reign.round;
-  return (round * CLIENT_IDS_PER_ROUND + reign.issued) as ClientId;
+  return (reign.round * CLIENT_IDS_PER_ROUND + reign.issued) as ClientId;
 }
 
 /** Whether the leader needs a new round before it can issue another session id. */
@@ -476,14 +474,9 @@ function whyUnproposed(
  * then redirects them. The redirect is definite for each of them (spec.md, "Leadership transfer").
  */
 export function keepUnproposed(agent: ClientContext, out: Outbox): void {
-  const { queue, reads, answers, said } = agent.clients;
+  const { queue, reads, said } = agent.clients;
   said.length = 0;
   const asked: Kept[] = queue.splice(0);
-  if (mutants.proposed_redirected) {
-    for (const waiter of [...answers.waiters.values()].flat())
-      asked.push({ ...waiter, decree: waiter.asked });
-    answers.waiters.clear();
-  }
   // Prepend in reverse, so that they stay in order and ahead of the messages already waiting on the
   // connection.
   for (const { connection, decree, ticks } of asked.reverse())

@@ -1,5 +1,4 @@
 import { requestNumber, type ClientId, type RequestNumber } from '../types/ids.js';
-import { mutants } from '../types/mutants.js';
 import { greatestNumber } from '../collections/sessions.js';
 import type { AgentState } from '../state/state.js';
 
@@ -8,7 +7,6 @@ import type { AgentState } from '../state/state.js';
  * executed, forgotten, in flight or queued (spec.md, "Sessions"). Capped at the largest safe integer.
  */
 export function unusedNumber(agent: Pick<AgentState, 'learner' | 'clients'>, id: ClientId): RequestNumber {
-  if (mutants.numbers_begin_anew) return requestNumber(1);
   const { proposed, queue } = agent.clients;
   let greatest = Math.max(greatestNumber(agent.learner.sessions, id), proposed.get(id)?.keys().at(-1) ?? 0);
   for (const { decree } of queue) if (decree.id === id && decree.no > greatest) greatest = decree.no;

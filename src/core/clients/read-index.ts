@@ -1,7 +1,6 @@
 import { round, type AgentIndex } from '../types/ids.js';
 import { MAX_READS_SUBMITTED } from '../types/limits.js';
 import { nameOf } from '../types/address.js';
-import { mutants } from '../types/mutants.js';
 import { heartbeatOf } from '../types/heartbeat.js';
 import { knownLeader } from '../liveness/election.js';
 import type { Outbox } from '../state/outbox.js';
@@ -28,7 +27,7 @@ export function requestReadIndex(agent: ReadIndexContext, out: Outbox): void {
   if (reads.question !== undefined || reads.waiting.length === 0 || reads.asked.size >= MAX_READS_SUBMITTED)
     return;
   if (knownLeader(agent) === undefined) return;
-  if (!mutants.question_number_reused) reads.questions++;
+  reads.questions++;
   const ready = reads.waiting.splice(0, MAX_READS_SUBMITTED - reads.asked.size);
   reads.question = { no: reads.questions, reads: ready, sent: 0 };
   sendReadIndexRequest(agent, out, reads.question);
@@ -82,7 +81,6 @@ export function onReadIndexRequest(agent: ReadIndexContext, out: Outbox, from: A
     return out.ignore('not-leading', 'ignoring a read index request because this node is not the leader', {
       from,
     });
-  if (mutants.question_unprobed) return sendReadIndex(agent, out, from, no);
   agent.clients.reads.asking.set(from, no);
 }
 

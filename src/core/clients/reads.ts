@@ -17,10 +17,8 @@ import {
   type Heartbeat,
   type Prepare,
 } from '../types/message.js';
-import { mutants } from '../types/mutants.js';
-import { hasVoteOf, NO_VOTES, outcome, withVoteOf, withVoter, type Voters } from '../types/quorum.js';
+import { hasVoteOf, NO_VOTES, outcome, withVoteOf, type Voters } from '../types/quorum.js';
 import { isHandingOver } from '../liveness/election.js';
-import { nextNonVoter } from '../safety/proposer.js';
 import { prepareOf } from '../types/leadership-check.js';
 import { isForgotten } from '../collections/sessions.js';
 import type { Outbox } from '../state/outbox.js';
@@ -149,7 +147,7 @@ function isConfirmed(
 function startCheck(agent: ReadContext, out: Outbox, reign: LeaderState): void {
   const { config, clients } = agent;
   const { reads } = clients;
-  if (!mutants.probe_number_reused) reads.probes++;
+  reads.probes++;
   const index = indexOf(agent, reign);
   const ready = reads.waiting.splice(0, MAX_READS_SUBMITTED - reads.asked.size);
   const isAhead = ready.length > 0 && servesReads(agent) && agent.learner.committed >= index;
@@ -173,7 +171,6 @@ function startCheck(agent: ReadContext, out: Outbox, reign: LeaderState): void {
  * responds only to committed entries; earlier leaders may have responded to the entries that it inherited.
  */
 function indexOf({ learner }: ReadContext, { gap, inherited }: LeaderState): Entry {
-  if (mutants.inherited_not_awaited) return learner.committed;
   return entryOf(Math.max(learner.committed, gap + inherited.length));
 }
 
@@ -231,9 +228,7 @@ export function onCheckResponse(
   const { probe } = agent.clients.reads;
   const { reign } = agent.proposer;
   if (probe?.entry !== entry || reign?.round !== round) return;
-  probe.votes = mutants.probe_votes_per_message
-    ? withVoter(probe.votes, nextNonVoter(probe.votes))
-    : withVoteOf(probe.votes, reign.electorate, from);
+  probe.votes = withVoteOf(probe.votes, reign.electorate, from);
 }
 
 /**
@@ -244,8 +239,7 @@ export function restartCheck({ clients }: Pick<ReadContext, 'clients'>): void {
   if (reads.probe === undefined) return;
   // A response that the application has produced or will produce may be stale in the new term. A new ticket
   // discards it.
-  const reissue = (read: Read): Read =>
-    mutants.said_in_earlier_reign ? read : { ...read, ticket: readTicket(++reads.tickets), said: undefined };
+  const reissue = (read: Read): Read => ({ ...read, ticket: readTicket(++reads.tickets), said: undefined });
   reads.waiting.unshift(...[...reads.probe.reads.values()].map(reissue));
   reads.asking = new Map([...reads.probe.asking, ...reads.asking]);
   reads.probe = undefined;
@@ -298,7 +292,7 @@ function confirm(
 
 function submitReads(out: Outbox, index: Entry, wanted: readonly Read[]): void {
   if (wanted.length === 0) return;
-  out.push({ type: 'read', index: mutants.read_before_applied ? entryOf(0) : index, reads: wanted });
+  out.push({ type: 'read', index, reads: wanted });
 }
 
 export function onReadAnswered(
@@ -313,9 +307,7 @@ export function onReadAnswered(
   if (read !== undefined) {
     asked.delete(ticket);
     respondToRead(agent, out, read, answer);
-  } else if (early !== undefined && mutants.unconfirmed_read_answered)
-    respondToRead(agent, out, early, answer);
-  else if (early !== undefined) early.said = { answer };
+  } else if (early !== undefined) early.said = { answer };
   // Otherwise the read has timed out, or the term has ended.
 }
 

@@ -13,7 +13,6 @@ import {
 import { MAX_REQUESTS_PER_CLIENT } from '../types/limits.js';
 import { MessageType, type ClientRequest } from '../types/message.js';
 import { fail, settle, startTicking, TICKS_PER_TIMEOUT } from './connections.js';
-import { mutants } from '../types/mutants.js';
 import { unusedNumber } from './numbers.js';
 import type { Outbox } from '../state/outbox.js';
 import type { AgentState } from '../state/state.js';
@@ -69,10 +68,6 @@ export function answerQuery(
     const text = `entry ${entry} has been compacted; the log of this node starts at entry ${first}`;
     return fail(agent, out, connection.name, request, 'compacted', text, first);
   }
-  const accepted = agent.acceptor.accepted.get(entry);
-  if (mutants.query_from_accepted && accepted !== undefined) {
-    return respond(agent, out, connection.name, request, entry, accepted.decree.value);
-  }
   if (!isCommitted(agent, entry)) {
     const text = `entry ${entry} is not known to be chosen on this node, whose commit index is ${agent.learner.committed}`;
     return fail(agent, out, connection.name, request, 'not-known-chosen', text, entry);
@@ -117,7 +112,7 @@ export function respondToDuplicate(
   }
   const executed = chosenDecree(agent, entry);
   assertInvariant(executed !== undefined, 'an executed entry is in memory, or was loaded', { entry });
-  if (isSame(asked, executed)) respondFromEntry(agent, out, connection, executed, entry);
+  if (sameDecree(asked, executed)) respondFromEntry(agent, out, connection, executed, entry);
   else refuseReused(agent, out, connection, asked, entry);
 }
 
@@ -185,10 +180,6 @@ export function restoreResponses(agent: ResponseContext, answers: Snapshot['answ
   for (const [entry, answer, wishes] of answers) if (!given.has(entry)) given.keep(entry, answer, wishes);
 }
 
-function isSame(asked: Decree, executed: Decree): boolean {
-  return mutants.other_value_answered || sameDecree(asked, executed);
-}
-
 function refuseReused(
   agent: ResponseContext,
   out: Outbox,
@@ -232,17 +223,6 @@ function sendResponse(
   if (value !== undefined) return respond(agent, out, connection, request, entry, value);
   const text = `the request was executed at entry ${entry}; the application's response is too large to send`;
   fail(agent, out, connection, request, 'answer-too-large', text, entry);
-}
-
-/** Mutant: responds to a chosen entry although an earlier entry is missing. */
-export function respondTooEarly(agent: ResponseContext, out: Outbox): void {
-  for (const [entry, waiters] of [...agent.clients.answers.waiters]) {
-    const decree = chosenDecree(agent, entry);
-    if (decree === undefined) continue;
-    agent.clients.answers.waiters.delete(entry);
-    for (const { connection, asked } of waiters)
-      respond(agent, out, connection, requestOf(asked), entry, decree.value);
-  }
 }
 
 /** Handles an applied entry. Its waiters get a response now, or keep waiting for the application. */
@@ -295,7 +275,7 @@ function matchesWaiter(
     fail(agent, out, connection, requestOf(asked), 'leadership-lost', text);
     return false;
   }
-  if (verdict.kind !== 'new' || isSame(asked, decree)) return true;
+  if (verdict.kind !== 'new' || sameDecree(asked, decree)) return true;
   refuseReused(agent, out, connection, asked, entry);
   return false;
 }

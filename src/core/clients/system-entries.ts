@@ -5,7 +5,6 @@ import type { AgentState } from '../state/state.js';
 import { runsActiveVersion, knowsVersion } from '../state/versions.js';
 import type { Decree } from '../types/decree.js';
 import { MAX_ENTRIES_IN_FLIGHT } from '../types/limits.js';
-import { mutants } from '../types/mutants.js';
 import { systemEntryOf } from '../types/system-entry.js';
 
 /**
@@ -14,11 +13,7 @@ import { systemEntryOf } from '../types/system-entry.js';
  * also pauses unless it knows that its own application runs the active version.
  */
 export function isProposingPaused(agent: AgentState): boolean {
-  return !runsActiveVersion(agent) || !knowsVersion(agent) || isLeaving(agent);
-}
-
-function isLeaving(agent: AgentState): boolean {
-  return isHandingOver(agent) && !mutants.proposes_while_handing_over;
+  return !runsActiveVersion(agent) || !knowsVersion(agent) || isHandingOver(agent);
 }
 
 /**
@@ -45,7 +40,7 @@ function isTime(decree: Decree): boolean {
 export function drainSystemEntries(agent: AgentState, out: Outbox): void {
   const { said } = agent.clients;
   const { reign } = agent.proposer;
-  if (said.length === 0 || reign === undefined || !isSettled(reign) || isLeaving(agent)) return;
+  if (said.length === 0 || reign === undefined || !isSettled(reign) || isHandingOver(agent)) return;
   const isHeld = isProposingPaused(agent);
   while (hasCapacity(reign)) {
     const [decree] = said;

@@ -1,7 +1,6 @@
 import { EntryMap } from './entry-map.js';
 import { MAX_NUMBERS_PER_SESSION, MAX_SESSIONS } from '../types/limits.js';
 import type { ClientId, Entry, RequestNumber } from '../types/ids.js';
-import { mutants } from '../types/mutants.js';
 import type { SavedSession, Snapshot } from '../types/snapshot.js';
 
 /**
@@ -57,7 +56,6 @@ export function newSessionTable(): SessionTable {
 export function saveTable(table: SessionTable): Pick<Snapshot, 'sessions' | 'floor'> {
   table.shared++;
   const known = [...table.sessions];
-  if (mutants.sessions_saved_by_id) known.sort(([a], [b]) => a - b);
   return { floor: table.floor, sessions: { [Symbol.iterator]: () => saved(known) } };
 }
 
@@ -68,8 +66,7 @@ export function shareTable(table: SessionTable): SessionTable {
 }
 
 function* saved(known: readonly (readonly [ClientId, Session])[]): Generator<SavedSession, void> {
-  for (const [id, { entries, floor }] of known)
-    yield { id, floor: mutants.floors_not_saved ? -1 : floor, numbers: [...entries].flat() };
+  for (const [id, { entries, floor }] of known) yield { id, floor, numbers: [...entries].flat() };
 }
 
 export function restoreTable({ sessions, floor }: Pick<Snapshot, 'sessions' | 'floor'>): SessionTable {
@@ -113,7 +110,7 @@ export function applyRequest(
   entry: Entry,
 ): RequestLookup {
   const known = lookUpRequest(table, id, no);
-  if (known.kind !== 'new' && !mutants.duplicate_executed) return known;
+  if (known.kind !== 'new') return known;
   const session = ownSession(table, id);
   if (table.latest !== id) {
     table.sessions.delete(id);

@@ -2,10 +2,9 @@ import { isFull, keep, type Acceptance } from '../collections/acceptances.js';
 import { decreeOf, sameDecree, type Decree } from '../types/decree.js';
 import { entry as entryOf, NO_ROUND, type AgentIndex, type Entry, type Round } from '../types/ids.js';
 import { assertInvariant } from '../state/invariants.js';
-import { chosenDecree, isCompacted, isKnownChosen, learnChosen, markIfNotified } from './learner.js';
+import { chosenDecree, isCompacted, isKnownChosen, markIfNotified } from './learner.js';
 import { ACCEPT_WINDOW_ENTRIES, isLeadershipCheck, MAX_PROMISE_BYTES, promiseCost } from '../types/limits.js';
 import { MessageType, type AcceptRequest, type Prepare, type RoundValue } from '../types/message.js';
-import { mutants } from '../types/mutants.js';
 import type { Outbox } from '../state/outbox.js';
 import { confirmationOf, NOTHING } from '../types/leadership-check.js';
 import { fitsDatagram, fitsLog, textOf } from '../types/value.js';
@@ -54,7 +53,7 @@ export function onPrepare(
  * changes").
  */
 export function isFenced({ fence }: AcceptorState, { generation = 0 }: Pick<Prepare, 'generation'>): boolean {
-  return generation < fence && !mutants.unfenced;
+  return generation < fence;
 }
 
 /**
@@ -91,8 +90,7 @@ export function recordPromise(
   acceptor.promised = { round, owner };
   acceptor.fence = Math.max(acceptor.fence, generation);
   const record = { verdict: 'promised', round, owner, entry } as const;
-  const isPlain = generation === 0 || mutants.fence_not_durable;
-  const at = out.persist(isPlain ? record : { ...record, generation });
+  const at = out.persist(generation === 0 ? record : { ...record, generation });
   agent.journal.promised = at;
   return at;
 }
@@ -118,8 +116,8 @@ function acceptanceAt(agent: AcceptorContext, entry: Entry): { round: Round; dec
 }
 
 function roundValue(r: Round, decree: Decree): RoundValue {
-  const noset = decree.noset && !mutants.no_op_without_noset;
-  return { round: r, value: textOf(decree.value), request: { id: decree.id, no: decree.no, noset } };
+  const { id, no, noset } = decree;
+  return { round: r, value: textOf(decree.value), request: { id, no, noset } };
 }
 
 /**
@@ -134,20 +132,18 @@ function sendPromises(
   first: RoundValue,
 ): void {
   const { acceptor, learner } = agent;
-  const length = mutants.promise_for_one_entry ? 0 : acceptor.length;
+  const { length } = acceptor;
   const send = (entry: Entry, roundvalue: RoundValue, alone: boolean): void => {
     const { committed } = learner;
     const { request, round } = m;
     out.send(to, { type: MessageType.Promise, request, entry, round, roundvalue, length, committed }, alone);
   };
   send(m.entry, first, true);
-  if (mutants.promise_for_one_entry) return;
   let bytes = 0;
   for (let e = Math.max(m.entry, learner.committed); e < length && bytes < MAX_PROMISE_BYTES; e++) {
     if (e === m.entry) continue;
     const reported = report(agent, entryOf(e), m.round);
     if (reported === undefined) return;
-    if (mutants.holes_unreported && reported.round === NO_ROUND) continue;
     send(entryOf(e), reported, false);
     bytes += promiseCost(reported.value);
   }
@@ -201,7 +197,7 @@ export function onAcceptRequest(
     );
     return undefined;
   }
-  if (isKnownChosen(agent, m.entry) && !isChosen(agent, m.entry, decree) && !mutants.accept_over_chosen) {
+  if (isKnownChosen(agent, m.entry) && !isChosen(agent, m.entry, decree)) {
     out.note('warn', 'chosen-otherwise', 'a deposed leader proposed a different value for a chosen entry', {
       entry: m.entry,
       round: m.round,
@@ -245,7 +241,6 @@ export function recordAcceptance(
   keepAcceptance(agent, entry, record);
   if (agent.acceptor.promised !== promised) agent.journal.promised = at;
   markIfNotified(agent, entry);
-  if (mutants.commit_at_acceptor) learnChosen(agent.learner, entry, decree);
   return at;
 }
 
@@ -256,8 +251,7 @@ export function keepAcceptance(agent: AcceptorContext, entry: Entry, acceptance:
   assertInvariant(comparison === 'above' || comparison === 'held', 'nothing is accepted below a promise', {
     entry,
   });
-  if (comparison === 'above' && !mutants.accept_without_raising)
-    acceptor.promised = { round: acceptance.round, owner: acceptance.owner };
+  if (comparison === 'above') acceptor.promised = { round: acceptance.round, owner: acceptance.owner };
   acceptor.length = Math.max(acceptor.length, entry + 1);
   if (entry >= learner.retained) keep(acceptor, entry, acceptance);
 }

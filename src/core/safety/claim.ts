@@ -4,7 +4,6 @@ import { configurationOf, type ConfigurationEntry } from '../types/configuration
 import type { Decree } from '../types/decree.js';
 import type { AgentIndex } from '../types/ids.js';
 import { votersOf, type Membership } from '../types/membership.js';
-import { mutants } from '../types/mutants.js';
 import { sameTiebreaker } from '../types/tiebreaker.js';
 
 /**
@@ -22,7 +21,7 @@ export function whyNoClaim(agent: ClaimContext): ClaimObstacle | undefined {
   if (membership.voters.length !== 2 || !membership.voters.includes(self) || is_membership_ahead)
     return 'not-one-of-two';
   if (!isEligible(membership, self)) return 'not-armed';
-  return hasPendingChange(agent) && !mutants.claim_ignores_pending_change ? 'pending-change' : undefined;
+  return hasPendingChange(agent) ? 'pending-change' : undefined;
 }
 
 /**
@@ -31,8 +30,8 @@ export function whyNoClaim(agent: ClaimContext): ClaimObstacle | undefined {
  */
 export function isEligible({ tiebreaker }: Membership, voter: AgentIndex): boolean {
   if (tiebreaker === undefined) return false;
-  const wasSole = tiebreaker.sole === voter + 1 && !mutants.sole_voter_must_be_armed;
-  return tiebreaker.armed === true || wasSole || mutants.claims_unarmed;
+  const wasSole = tiebreaker.sole === voter + 1;
+  return tiebreaker.armed === true || wasSole;
 }
 
 /**
@@ -66,7 +65,7 @@ export function mayLog(
   const { voters, tiebreaker: logged } = learner.membership;
   if (electorate.is_claim === true) {
     if (list === undefined || tiebreaker !== undefined) return false;
-    return votersOf(list.members).join() === String(config.self) || mutants.claim_term_adds_voter;
+    return votersOf(list.members).join() === String(config.self);
   }
   if (tiebreaker === undefined) return true;
   return (

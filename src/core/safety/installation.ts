@@ -5,7 +5,6 @@ import type { AgentState } from '../state/state.js';
 import type { Configuration } from '../types/configuration.js';
 import type { Entry } from '../types/ids.js';
 import type { JournalSummary } from '../types/record.js';
-import { mutants } from '../types/mutants.js';
 import { higher } from '../types/round.js';
 import type { Snapshot } from '../types/snapshot.js';
 import { compact } from './learner.js';
@@ -20,11 +19,10 @@ export function snapshotOf(
   assertInvariant(!learner.is_membership_ahead, 'a snapshot contains the membership as of its entry', {
     entry,
   });
-  const named = mutants.snapshot_names_no_version ? undefined : deciding;
   const application = {
-    deciding: named,
+    deciding,
     ...(skips.length > 0 && { skips }),
-    ...(time !== undefined && !mutants.time_not_saved && { time_ms: time.now_ms }),
+    ...(time !== undefined && { time_ms: time.now_ms }),
   };
   return { entry, configuration, ...application, membership, ...saveTable(learner.sessions), answers };
 }

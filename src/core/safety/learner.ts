@@ -5,7 +5,6 @@ import { isNoOp, sameDecree, type Decree } from '../types/decree.js';
 import { entry as entryOf, type Entry } from '../types/ids.js';
 import { assertInvariant } from '../state/invariants.js';
 import { RETAINED_ENTRIES, RETAINED_VALUE_LENGTH, WITNESS_RETAINED_VALUE_LENGTH } from '../types/limits.js';
-import { mutants } from '../types/mutants.js';
 import { systemEntryOf } from '../types/system-entry.js';
 import type { Outbox } from '../state/outbox.js';
 import { outranks } from '../types/round.js';
@@ -121,7 +120,7 @@ export function markIfNotified(agent: Learning, entry: Entry): void {
   const acceptance = acceptor.accepted.get(entry);
   if (acceptance === undefined) return;
   const isCovered = acceptance.round === notice.round && acceptance.owner === notice.from;
-  if (!isCovered && !mutants.notice_of_any_round) return;
+  if (!isCovered) return;
   learnChosen(learner, entry, acceptance.decree);
 }
 
@@ -163,13 +162,12 @@ function applyTime(learner: LearnerState, decree: Decree): void {
 /** Applies a configuration entry. Of several entries with the same number, only the first takes effect. */
 function applyConfiguration(learner: LearnerState, entry: Entry, decree: Decree): void {
   const configuration = configurationOf(decree);
-  const { membership, configured } = learner;
+  const { membership } = learner;
   if (configuration === undefined) return;
   const { no, list, app, skip, tiebreaker, cluster, format } = configuration;
-  const isRival = no === configured && mutants.last_change_counts;
-  if (isRival || isNext(learner, no)) {
+  if (isNext(learner, no)) {
     // An added member starts with a later membership, but still needs the other fields of earlier entries.
-    if (isRival || no > membership.no) {
+    if (no > membership.no) {
       const changed = list === undefined ? { ...membership, no } : changeMembers(membership, list);
       if (changed === undefined) return;
       const arms = tiebreaker !== undefined && list === undefined;
@@ -178,7 +176,6 @@ function applyConfiguration(learner: LearnerState, entry: Entry, decree: Decree)
     learner.configured = no;
     if (no >= membership.no) learner.is_membership_ahead = false;
     if (app !== undefined) learner.deciding = { ...app, at: entry };
-    else if (mutants.members_forget_version) learner.deciding = undefined;
     if (skip !== undefined) markSkipped(learner, skip, entry);
   }
   if (no > learner.membership.no) return;

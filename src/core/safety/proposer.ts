@@ -13,7 +13,6 @@ import {
 import { assertInvariant } from '../state/invariants.js';
 import { isKnownChosen, learnChosen } from './learner.js';
 import {
-  MAX_AGENTS,
   MAX_ENTRIES_IN_FLIGHT,
   MAX_LARGE_LENGTH_IN_FLIGHT,
   MAX_PROMISE_BYTES,
@@ -31,19 +30,8 @@ import {
   type RoundValue,
   unusedIds,
 } from '../types/message.js';
-import { mutants } from '../types/mutants.js';
 import type { Outbox } from '../state/outbox.js';
-import {
-  hasVoteOf,
-  hasVoter,
-  NO_VOTES,
-  othersSuffice,
-  outcome,
-  withVoteOf,
-  withVoter,
-  type Outcome,
-  type Voters,
-} from '../types/quorum.js';
+import { hasVoteOf, NO_VOTES, othersSuffice, outcome, withVoteOf, type Outcome } from '../types/quorum.js';
 import { fitsDatagram } from '../types/value.js';
 import { higher, nextOwnRound, outranks, compareToPromise } from '../types/round.js';
 import type { AgentState } from '../state/state.js';
@@ -74,8 +62,7 @@ export function startCampaign(agent: ProposerContext, out: Outbox, is_claim = fa
   const place = voters.indexOf(config.self);
   assertInvariant(place >= 0, 'only voters start elections');
   const seen = higher(higher(agent.seen, acceptor.promised.round), proposer.used);
-  const isUnasked = mutants.leader_at_round_zero && seen === NO_ROUND;
-  const round = isUnasked ? (0 as Round) : nextOwnRound(place, voters.length, seen);
+  const round = nextOwnRound(place, voters.length, seen);
   const first = learner.committed;
   proposer.used = round;
   agent.seen = round;
@@ -84,7 +71,7 @@ export function startCampaign(agent: ProposerContext, out: Outbox, is_claim = fa
     electorate: is_claim ? { generation, voters: [config.self], is_claim } : { generation, voters },
     first,
     reports: new Map(),
-    complete: isUnasked ? ((2 ** voters.length - 1) as Voters) : NO_VOTES,
+    complete: NO_VOTES,
     against: NO_VOTES,
     own_promise: undefined,
     progress: false,
@@ -137,7 +124,7 @@ function firstMissing(candidate: Candidate, known: Report): Entry {
 }
 
 function isComplete(candidate: Candidate, known: Report): boolean {
-  return mutants.omitted_read_as_none || firstMissing(candidate, known) >= known.length;
+  return firstMissing(candidate, known) >= known.length;
 }
 
 /**
@@ -146,7 +133,7 @@ function isComplete(candidate: Candidate, known: Report): boolean {
  */
 export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex, m: Promise): boolean {
   const { candidate } = agent.proposer;
-  if (candidate === undefined || (candidate.round !== m.round && !mutants.stale_promise_counted)) {
+  if (candidate === undefined || candidate.round !== m.round) {
     out.ignore('stale-promise', 'ignoring a Promise for a round that is no longer active', {
       from,
       round: m.round,
@@ -159,7 +146,7 @@ export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex,
   const isNew = !reported.values.has(m.entry);
   reported.values.set(m.entry, m.roundvalue);
   const length = Math.max(m.length, accepted_here ? m.entry + 1 : 0);
-  reported.length = Math.max(reported.length, mutants.length_read_as_empty ? 0 : length);
+  reported.length = Math.max(reported.length, length);
   if (m.committed > reported.committed) reported.committed = m.committed;
   if (isNew && m.entry !== reported.asked) reported.drawn += promiseCost(m.roundvalue.value);
 
@@ -205,7 +192,6 @@ function promiseLast(agent: ProposerContext, out: Outbox, candidate: Candidate):
 function ownValues(agent: ProposerContext, candidate: Candidate): Map<Entry, RoundValue> {
   const { acceptor } = agent;
   const values = new Map<Entry, RoundValue>();
-  if (mutants.claim_drops_accepted && candidate.electorate.is_claim === true) return values;
   for (let e: number = highestCommitted(candidate); e < acceptor.length; e++) {
     const reported = report(agent, entryOf(e), candidate.round);
     if (reported !== undefined) values.set(entryOf(e), reported);
@@ -223,7 +209,7 @@ export function campaignOutcome(agent: ProposerContext): Outcome {
   const { candidate } = agent.proposer;
   if (candidate === undefined) return 'open';
   const own = candidate.own_promise;
-  const ownCounts = own !== undefined && (own <= agent.journal.durable || mutants.promise_not_durable);
+  const ownCounts = own !== undefined && own <= agent.journal.durable;
   const { electorate, complete, against } = candidate;
   const inFavour = ownCounts ? withVoteOf(complete, electorate, agent.config.self) : complete;
   const decided = outcome(electorate.voters.length, inFavour, against);
@@ -265,7 +251,6 @@ export function beginTerm(agent: ProposerContext): LeaderState {
 
 /** The value reported with the highest round, or a no-op if none was reported. */
 function valueToPropose(candidate: Candidate, entry: Entry): Decree {
-  if (mutants.most_votes_for_highest_round) return mostReported(candidate, entry);
   let best: RoundValue | undefined;
   for (const known of candidate.reports.values()) {
     const reported = known.values.get(entry);
@@ -273,19 +258,6 @@ function valueToPropose(candidate: Candidate, entry: Entry): Decree {
     if (best === undefined || outranks(reported.round, best.round)) best = reported;
   }
   return best === undefined ? NO_OP : decreeOf(best.request, best.value);
-}
-
-/** Mutant: picks the value that most acceptors report. */
-function mostReported(candidate: Candidate, entry: Entry): Decree {
-  const counts = new Map<string, { decree: Decree; votes: number }>();
-  for (const known of candidate.reports.values()) {
-    const reported = known.values.get(entry);
-    if (reported === undefined || !outranks(reported.round, NO_ROUND)) continue;
-    const decree = decreeOf(reported.request, reported.value);
-    const key = JSON.stringify(decree);
-    counts.set(key, { decree, votes: (counts.get(key)?.votes ?? 0) + 1 });
-  }
-  return [...counts.values()].sort((a, b) => b.votes - a.votes)[0]?.decree ?? NO_OP;
 }
 
 /** Proposes the inherited entries while there is capacity. Entries known to be chosen are skipped. */
@@ -329,9 +301,7 @@ export function configure(agent: ProposerContext, out: Outbox, configuration: Co
   const { reign } = agent.proposer;
   const { membership, committed } = agent.learner;
   if (reign === undefined || reign.configures >= configuration.no) return;
-  const isExempt =
-    mutants.two_changes_in_reign || (mutants.armed_by_old_leader && 'tiebreaker' in configuration);
-  const isOutdated = reign.electorate.generation !== membership.generation && !isExempt;
+  const isOutdated = reign.electorate.generation !== membership.generation;
   if (configuration.no !== membership.no + 1 || isOutdated) return;
   // The inherited entries may include a configuration entry, so they must be committed first.
   if (committed < reign.gap + reign.inherited.length || !hasCapacity(reign)) return;
@@ -361,8 +331,6 @@ function propose(
   const { round } = reign;
   const position = recordAcceptance(agent, out, entry, { round, owner: agent.config.self, decree });
   agent.proposer.own_votes.push({ position: position as Position, round, entry });
-  const proposal = reign.in_flight.get(entry);
-  if (mutants.reply_before_fsync && proposal) countVote(agent, reign, entry, proposal, agent.config.self);
 }
 
 /** Removes a proposal whose entry is chosen. */
@@ -425,24 +393,13 @@ function countVote(
   proposal: InflightProposal,
   voter: AgentIndex,
 ): boolean {
-  const electorate = mutants.new_voters_in_old_reign ? agent.learner.membership : reign.electorate;
-  proposal.votes =
-    mutants.duplicates_counted && hasVoteOf(proposal.votes, electorate, voter)
-      ? withVoter(proposal.votes, nextNonVoter(proposal.votes))
-      : withVoteOf(proposal.votes, electorate, voter);
+  const { electorate } = reign;
+  proposal.votes = withVoteOf(proposal.votes, electorate, voter);
   if (outcome(electorate.voters.length, proposal.votes) !== 'won') return false;
   removeInflight(reign, entry, proposal);
   if (agent.learner.committed >= reign.gap) reign.gained++;
   learnChosen(agent.learner, entry, proposal.decree);
   return true;
-}
-
-/** For mutants: the index of a voter that has not voted. */
-export function nextNonVoter(votes: Voters): number {
-  let place = 0;
-  // Duplicates are unbounded, but the number of agents is not.
-  while (place < MAX_AGENTS - 1 && hasVoter(votes, place)) place++;
-  return place;
 }
 
 /** Counts the local acceptances up to the durable position as votes. */
@@ -472,8 +429,7 @@ export function agreesWithProposals(
   const { reign } = agent.proposer;
   if (reign === undefined) return true;
   const proposal = reign.in_flight.get(entry);
-  if (proposal !== undefined && !sameDecree(proposal.decree, decree))
-    return mutants.notice_after_foreign_learn;
+  if (proposal !== undefined && !sameDecree(proposal.decree, decree)) return false;
   if (proposal !== undefined) removeInflight(reign, entry, proposal);
   reign.gained++;
   return true;

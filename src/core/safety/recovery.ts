@@ -1,7 +1,6 @@
 import { keepAcceptance } from './acceptor.js';
 import { assertInvariant } from '../state/invariants.js';
 import { advance, evict, learnChosen } from './learner.js';
-import { mutants } from '../types/mutants.js';
 import type { JournalRecord } from '../types/record.js';
 import { higher } from '../types/round.js';
 import type { AgentState } from '../state/state.js';
@@ -15,7 +14,6 @@ export function recover(agent: AgentState, record: JournalRecord): void {
   const { acceptor, learner, proposer } = agent;
   switch (record.verdict) {
     case 'used':
-      if (mutants.round_reused_after_restart) return;
       assertInvariant(record.round > proposer.used, 'a round is spent once', { round: record.round });
       proposer.used = record.round;
       agent.seen = higher(agent.seen, record.round);

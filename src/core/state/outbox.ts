@@ -5,7 +5,6 @@ import type { TimerName } from '../types/event.js';
 import { position, type AgentIndex, type ConnectionId, type Entry, type Position } from '../types/ids.js';
 import { MAX_VOTED_LENGTH } from '../types/limits.js';
 import { MessageType, type Accepted, type AcceptRequest, type PeerMessage } from '../types/message.js';
-import { mutants } from '../types/mutants.js';
 import type { JournalRecord } from '../types/record.js';
 import { fitsDatagram } from '../types/value.js';
 import { isOlder } from './releases.js';
@@ -48,7 +47,7 @@ export class Outbox {
   /** Journals the commit index if it has advanced since it was last written. */
   persistCommitted(): void {
     const { learner } = this.agent;
-    if (learner.committed === learner.recorded || mutants.commit_index_not_durable) return;
+    if (learner.committed === learner.recorded) return;
     learner.recorded = learner.committed;
     this.append({ verdict: 'committed', committed: learner.committed });
   }
@@ -82,7 +81,7 @@ export class Outbox {
    */
   vote(to: AgentIndex, asked: AcceptRequest): void {
     const { joint } = this;
-    if (joint?.to === to && joint.last.round === asked.round && isNext(joint.last.entry, asked.entry)) {
+    if (joint?.to === to && joint.last.round === asked.round && asked.entry === joint.last.entry + 1) {
       joint.last = asked;
       return;
     }
@@ -168,8 +167,4 @@ export class Outbox {
   ignore(code: string, text: string, details?: Details): void {
     this.note('debug', code, text, details);
   }
-}
-
-function isNext(last: Entry, entry: Entry): boolean {
-  return mutants.vote_over_a_hole ? entry > last : entry === last + 1;
 }

@@ -1,5 +1,4 @@
 import type { AgentIndex, Entry } from '../types/ids.js';
-import { mutants } from '../types/mutants.js';
 import { fitsDatagram } from '../types/value.js';
 import type { AgentState } from './state.js';
 
@@ -10,7 +9,7 @@ type Known = Pick<AgentState, 'learner' | 'older'>;
  * Whether a member currently runs a release without snapshots, large values and votes that omit their value.
  */
 export function isOlder({ older }: Pick<AgentState, 'older'>, agent: AgentIndex): boolean {
-  return older?.includes(agent) === true && !mutants.releases_taken_for_one;
+  return older?.includes(agent) === true;
 }
 
 /**

@@ -1,5 +1,4 @@
 import { isActiveVersion } from '../types/app-version.js';
-import { mutants } from '../types/mutants.js';
 import type { AgentState } from './state.js';
 
 /**
@@ -16,6 +15,6 @@ export function runsActiveVersion({ learner, clients }: Pick<AgentState, 'learne
  */
 export function knowsVersion({ config, learner, proposer }: AgentState): boolean {
   const { reign } = proposer;
-  if (!config.has_app || reign === undefined || mutants.version_unread) return true;
+  if (!config.has_app || reign === undefined) return true;
   return learner.committed >= reign.gap + reign.inherited.length;
 }

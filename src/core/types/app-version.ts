@@ -1,5 +1,4 @@
 import type { Entry } from './ids.js';
-import { mutants } from './mutants.js';
 
 /**
  * The part of a configuration entry that activates an application version (spec.md, "Application versions").
@@ -27,9 +26,7 @@ export function isActiveVersion(
   deciding: Pick<VersionChange, 'version'> | undefined,
   own: string | undefined,
 ): boolean {
-  return (
-    deciding === undefined || own === undefined || own === deciding.version || mutants.any_version_decides
-  );
+  return deciding === undefined || own === undefined || own === deciding.version;
 }
 
 /**
@@ -37,7 +34,7 @@ export function isActiveVersion(
  * `state`.
  */
 export function mayBegin({ from, at }: ActiveVersion, state: Entry): boolean {
-  return from === undefined || state === from || state > at || mutants.older_state_answers;
+  return from === undefined || state === from || state > at;
 }
 
 /** Explains that no available snapshot satisfies `mayBegin`. */

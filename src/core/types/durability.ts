@@ -1,6 +1,5 @@
 import { isLeadershipCheck } from './limits.js';
 import { MessageType, type PeerMessage } from './message.js';
-import { mutants } from './mutants.js';
 
 /**
  * Which records must be on disk before a message may be sent (spec.md, "Durability"). The switch is
@@ -16,10 +15,9 @@ export function mustBeDurable(message: PeerMessage): 'everything' | 'promise' | 
     case MessageType.Nack: // the promise and the acceptance that it reports
       return 'everything';
     case MessageType.Promise: // the promise, the acceptances and the commit index that it reports
-      if (mutants.promise_not_durable) return 'nothing';
       return isLeadershipCheck(message.entry) ? 'promise' : 'everything';
     case MessageType.Accepted: // the acceptance
-      return mutants.acceptance_not_durable ? 'nothing' : 'everything';
+      return 'everything';
     case MessageType.AcceptRequest: // the local vote counts only once durable
     case MessageType.Heartbeat: // the commit index covers only what a quorum holds
       return 'nothing';

@@ -1,6 +1,5 @@
 import { formatAddress, readAddress, type Address } from './address.js';
 import { agentIndex, type AgentIndex } from './ids.js';
-import { mutants } from './mutants.js';
 import { disarm, readTiebreaker, type LoggedTiebreaker } from './tiebreaker.js';
 
 /**
@@ -68,7 +67,7 @@ export function changeMembers(before: Membership, { next, members }: MemberList)
   const changes =
     voters.filter((one) => !before.voters.includes(one)).length +
     before.voters.filter((one) => !voters.includes(one)).length;
-  if (voters.length === 0 || (changes > 1 && !mutants.two_voters_at_once)) return undefined;
+  if (voters.length === 0 || changes > 1) return undefined;
   const changed = { no: before.no + 1, generation: before.generation + changes, next, members, voters };
   const { tiebreaker } = before;
   if (tiebreaker === undefined) return changed;

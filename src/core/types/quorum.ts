@@ -1,6 +1,5 @@
 import type { AgentIndex } from './ids.js';
 import type { Electorate } from './membership.js';
-import { mutants } from './mutants.js';
 
 /** The only place where majorities are counted. Each voter has one bit, so no voter can count twice. */
 
@@ -11,7 +10,7 @@ export const NO_VOTES = 0 as Voters;
 
 /** Half of the agents, plus one (spec.md, "Roles"). */
 export function quorumSize(agents: number): number {
-  return Math.floor(agents / 2) + (mutants.quorum_one_short ? 0 : 1);
+  return Math.floor(agents / 2) + 1;
 }
 
 export function withVoter(voters: Voters, place: number): Voters {

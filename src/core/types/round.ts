@@ -1,5 +1,4 @@
 import { MAX_ROUND, MAX_ROUND_JUMP } from './limits.js';
-import { mutants } from './mutants.js';
 import { NO_ROUND, round, type AgentIndex, type Round } from './ids.js';
 
 /**
@@ -27,8 +26,7 @@ export type RoundComparison = 'above' | 'held' | 'taken' | 'below';
 export function compareToPromise(promised: Promised, r: Round, from: AgentIndex): RoundComparison {
   if (r > promised.round) return 'above';
   if (r < promised.round) return 'below';
-  if (promised.owner === from) return mutants.held_taken_for_below ? 'below' : 'held';
-  return mutants.taken_taken_for_above ? 'held' : 'taken';
+  return promised.owner === from ? 'held' : 'taken';
 }
 
 /**

@@ -1,5 +1,3 @@
-import { mutants } from './mutants.js';
-
 /** The bucket that decides which of two voters may continue alone (spec.md, "Tiebreaker"). */
 export interface Tiebreaker {
   readonly url: string;
@@ -25,13 +23,9 @@ export function arm({ url, marker }: Tiebreaker, voters: readonly number[]): Log
 }
 
 /** Applies a change of voters (T1). `before` holds the indices of the previous voters. */
-export function disarm(
-  { url, marker, armed }: LoggedTiebreaker,
-  before: readonly number[],
-): LoggedTiebreaker {
+export function disarm({ url, marker }: LoggedTiebreaker, before: readonly number[]): LoggedTiebreaker {
   const [first = 0] = before;
-  const stays = mutants.armed_survives_change && armed && { armed };
-  return { url, marker, ...(before.length === 1 && { sole: first + 1 }), ...stays };
+  return { url, marker, ...(before.length === 1 && { sole: first + 1 }) };
 }
 
 /** Parses the `tiebreaker` of a configuration entry or a stored membership; undefined if it is invalid. */

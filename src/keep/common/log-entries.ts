@@ -1,5 +1,4 @@
 import { MAX_LARGE_VALUE_COST } from '../../core/types/limits.js';
-import { mutants } from './mutants.js';
 
 /**
  * The state that results from applying the replication log (docs/explanation/sqlite-replication.md). An epoch
@@ -200,7 +199,7 @@ function applyHold(epochs: Epochs, hold: Hold): Applied {
   const files = is_directory ? epochs.files : (hold.files ?? 1);
   const isMine = epoch === epochs.epoch && node === epochs.node && session === epochs.session;
   if (isMine) return unchanged(epochs, counts(epochs));
-  const isNext = epoch === epochs.epoch + 1 || (mutants.epoch_begins_twice && epoch === epochs.epoch);
+  const isNext = epoch === epochs.epoch + 1;
   const hasAll = epochs.epoch === 0 || files === epochs.files;
   const { has_files, has_tree } = epochs;
   if (!isNext || !hasAll || (has_tree && !is_directory)) return unchanged(epochs, over(epochs));
@@ -214,22 +213,17 @@ function applyHold(epochs: Epochs, hold: Hold): Applied {
     files,
     ...flagsOf({ is_directory, has_tree }),
   };
-  const action = mutants.unfinished_parts_stay ? undefined : ({ type: 'begin' } as const);
-  return { epochs: begun, answer: counts(begun), action };
+  return { epochs: begun, answer: counts(begun), action: { type: 'begin' } };
 }
 
 /** R2: a chunk is accepted only in its epoch, from the primary's session, and in sequence. */
 function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
   const { epoch, no, is_last, content, file = 0 } = part;
   if (file >= (epochs.is_directory ? 1 : epochs.files)) return unchanged(epochs, over(epochs));
-  const isHolder = session === epochs.session || mutants.any_session_counts;
-  const isEarlier = mutants.earlier_epoch_counts && epoch < epochs.epoch;
-  if (!(epoch === epochs.epoch && isHolder) && !isEarlier) return unchanged(epochs, over(epochs));
-  if (!isEarlier && !mutants.order_unchecked) {
-    // A retry of the last accepted chunk, whose response was lost.
-    if (no === epochs.no) return unchanged(epochs, counts(epochs));
-    if (no !== epochs.no + 1) return unchanged(epochs, over(epochs));
-  }
+  if (epoch !== epochs.epoch || session !== epochs.session) return unchanged(epochs, over(epochs));
+  // A retry of the last accepted chunk, whose response was lost.
+  if (no === epochs.no) return unchanged(epochs, counts(epochs));
+  if (no !== epochs.no + 1) return unchanged(epochs, over(epochs));
   const next = {
     ...epochs,
     no: epochs.no + 1,

@@ -10,7 +10,6 @@ import {
 import { checksumOfBlocks } from '../../common/block-checksum.js';
 import { hasCode } from '../../common/errors.js';
 import { changedRuns, nextRead } from '../../common/holes.js';
-import { directoryMutants as mutants } from '../common/mutants.js';
 import type { Work } from '../common/work.js';
 import { writeAt } from '../sqlite/pages.js';
 import { PIECE_BYTES } from '../store/contents.js';
@@ -92,7 +91,6 @@ export class FileWriter {
       this.#rounded.delete(node);
     }
     if (node.content === undefined && !(yield* this.#compare(node, path, stats, inode))) return false;
-    if (mutants.rollback_by_stamp && !this.#deltas.has(node)) node.content = contentOf(node.id, inode);
     // D9: a write would also change a hard link outside the directory.
     if (stats.nlink > node.links.length) return false;
     if (this.#deltas.has(node)) return yield* this.#write(node, path, constants.O_RDWR);

@@ -1,5 +1,4 @@
 import { closeSync, fdatasyncSync, fstatSync, type BigIntStats } from 'node:fs';
-import { directoryMutants as mutants } from '../common/mutants.js';
 import type { Work } from '../common/work.js';
 import type { Database, Databases } from './databases.js';
 import type { FileReader, Source } from './file-reader.js';
@@ -106,7 +105,7 @@ export class Round {
   #findSilent(changed: readonly Node[], others: readonly Node[]): void {
     const { open, silent } = this.#context;
     for (const node of changed) silent.delete(node);
-    for (const node of mutants.mappings_ignored ? [] : others) {
+    for (const node of others) {
       if (!open.mayHaveWriter(node)) continue;
       const unseen = open.isTracked(node) ? undefined : this.#readMappings().unseen_writes;
       const cause = this.#mappingOf(node) === true ? 'it has a writable memory mapping' : unseen;
@@ -215,7 +214,6 @@ export class Round {
   validate(is_fresh: boolean, is_still_stopped: boolean): Node | undefined {
     const isProven = (node: Node): boolean =>
       (is_still_stopped && this.#compared.has(node)) || (is_fresh && this.#confirmed.has(node));
-    if (mutants.cut_unvalidated) return undefined;
     return findChanged(this.#context, is_fresh ? this.#last_wal : undefined, isProven);
   }
 }

@@ -1,7 +1,6 @@
 import { closeSync, constants, fstatSync, opendirSync, readlinkSync, type BigIntStats } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { KeepError } from '../common/errors.js';
-import { directoryMutants as mutants } from '../common/mutants.js';
 import type { Work } from '../common/work.js';
 import { MAX_MTIME_MS, PERMISSION_BITS, type Attributes, type FileType } from '../store/records.js';
 import { isSharedMemory } from './ignore.js';
@@ -90,7 +89,7 @@ export class Scanner {
   #list(directory: Node, fd: number): void {
     const { tree } = this.#options;
     tree.watches.add(directory, fd);
-    const names = mutants.new_directory_unlisted ? [] : list(`/proc/self/fd/${fd}`);
+    const names = list(`/proc/self/fd/${fd}`);
     tree.unlisted.delete(directory);
     this.attributes.set(directory, attributesOf('directory', fstatSync(fd, { bigint: true })));
     for (const name of [...names, ...(directory.entries?.keys() ?? [])]) tree.markName(directory, name);

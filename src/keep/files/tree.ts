@@ -1,6 +1,5 @@
 import type { BigIntStats } from 'node:fs';
 import { KeepError } from '../common/errors.js';
-import { directoryMutants as mutants } from '../common/mutants.js';
 import { ROOT } from '../store/inode-table.js';
 import type { FileType } from '../store/records.js';
 import type { IgnoreRules } from './ignore.js';
@@ -250,7 +249,6 @@ export class Tree {
 
   /** D4: every directory is listed again, and every file is checked as if it had been opened. */
   #noteOverflow(): void {
-    if (mutants.overflow_unnoticed) return;
     this.has_overflowed = true;
     this.markSubtree(this.root);
     for (const node of this.nodes) if (node.type === 'file') this.opened?.set(node, true);

@@ -1,5 +1,4 @@
 import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
-import { directoryMutants as mutants } from '../common/mutants.js';
 import type { Work } from '../common/work.js';
 import { FrameChain } from '../sqlite/frame-chain.js';
 import { FRAME, FRAME_HEADER_BYTES, frameOffset, WAL_HEADER_BYTES } from '../sqlite/wal-frames.js';
@@ -122,7 +121,7 @@ export class WalTracker {
   #begin(pages: Pages, is_gapless: boolean): void {
     if (this.#baseline !== undefined) this.#earlier.push(this.#pages);
     this.#pages = pages;
-    if (!(is_gapless && this.#is_counting) && !mutants.missed_frames_unnoticed) this.#is_complete = false;
+    if (!is_gapless || !this.#is_counting) this.#is_complete = false;
   }
 
   /** Returns the page size if the WAL's header belongs to the generation of `sample`. */

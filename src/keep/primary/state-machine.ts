@@ -1,5 +1,4 @@
 import { NO_EPOCH, formatEpochCheck, parseResponse, formatHold, type Epochs } from '../common/log-entries.js';
-import { mutants } from '../common/mutants.js';
 
 /**
  * Decides on each node whether the managed program runs there, and when its output is released. R3 to R7
@@ -299,12 +298,12 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
 function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): void {
   const { primary, node, session } = state;
   if (primary !== undefined && epochs.epoch > primary.epoch) endEpoch(state, out);
-  const isMine = epochs.node === node && (epochs.session === session || mutants.earlier_life_holds);
+  const isMine = epochs.node === node && epochs.session === session;
   if (!isMine || epochs.epoch <= state.last_held) return;
   state.last_held = epochs.epoch;
   state.primary = {
     epoch: epochs.epoch,
-    is_first: !epochs.has_files || mutants.own_files_read,
+    is_first: !epochs.has_files,
     stage: 'waiting',
     no: 0,
     output: 0,
@@ -374,7 +373,7 @@ function advancePrimary(state: ProgramState, out: ProgramEffect[]): void {
   const { primary, program } = state;
   if (primary === undefined) return;
   // R7: the output and writes of an earlier run belong to no current epoch.
-  if (primary.stage === 'waiting' && (program === 'none' || mutants.earlier_program_stays)) {
+  if (primary.stage === 'waiting' && program === 'none') {
     primary.stage = 'preparing';
     out.push({ type: 'prepare', epoch: primary.epoch, is_first: primary.is_first });
   }
@@ -462,17 +461,13 @@ function onResponse(
 ): void {
   const { primary, call } = state;
   const answer = parseResponse(text);
-  if (call?.ask === ask) {
-    state.call = undefined;
-    if (mutants.copy_not_awaited && answer?.type === 'counts')
-      onEpoch(state, out, { ...state.epochs, ...call });
-  }
+  if (call?.ask === ask) state.call = undefined;
   if (primary === undefined) return;
   const isLater = answer?.type === 'over' && answer.epoch > primary.epoch;
-  if (isLater && !mutants.end_ignored) return endEpoch(state, out);
+  if (isLater) return endEpoch(state, out);
   if (!isAwaited(primary, ask)) return;
   const isOver = answer?.type !== 'counts' || answer.epoch !== primary.epoch;
-  if (isOver && !mutants.end_ignored) return endEpoch(state, out);
+  if (isOver) return endEpoch(state, out);
   onAccepted(state, out, primary, is_latest);
 }
 
@@ -500,7 +495,6 @@ function onFailed(state: ProgramState, out: ProgramEffect[], ask: number): void 
   const { primary, call } = state;
   if (call?.ask === ask) state.call = undefined;
   if (primary === undefined || !isAwaited(primary, ask)) return;
-  if (mutants.error_counts) return onAccepted(state, out, primary, false);
   scheduleRetry(out, primary);
 }
 
@@ -609,17 +603,14 @@ function onPolled(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
   const { parts, is_latest, is_partial = false } = polled;
   if (primary.round === undefined) return;
   const { output } = primary;
-  const is_blocked =
-    parts === 'blocked' ? !mutants.blocked_poll_releases : is_partial && !mutants.staged_data_releases;
+  const is_blocked = parts === 'blocked' || is_partial;
   primary.is_due ||= is_partial;
-  const covers_all = is_latest || mutants.later_words_unchecked;
   const { round } = primary;
   round.is_blocked = is_blocked;
   round.is_partial = is_partial;
-  if (covers_all) round.output = round.ends = output;
+  if (is_latest) round.output = round.ends = output;
   const waits = !is_blocked && round.output > primary.released;
-  if (mutants.answer_not_awaited) out.push({ type: 'release', upto: round.output });
-  if (parts !== 'blocked' && parts > 0 && !(mutants.commits_not_awaited && waits)) {
+  if (parts !== 'blocked' && parts > 0) {
     round.parts = parts;
     return sendPart(state, out, primary, round);
   }
@@ -649,7 +640,7 @@ function sendPart(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
  */
 function isAwaited({ round }: PrimaryState, ask: number): boolean {
   if (round === undefined || round.type === 'poll') return false;
-  return round.ask === ask || (mutants.late_answer_counts && round.type === 'ask');
+  return round.ask === ask;
 }
 
 /**
@@ -670,8 +661,7 @@ function onAcknowledged(
     primary.no++;
     if (++round.part < round.parts) return sendPart(state, out, primary, round);
   }
-  const covered = is_latest || mutants.later_words_unchecked ? round.ends : round.output;
-  const upto = mutants.earlier_question_counts ? primary.output : covered;
+  const upto = is_latest ? round.ends : round.output;
   if (!round.is_blocked && upto > primary.released) {
     primary.released = upto;
     out.push({ type: 'release', upto });
@@ -698,6 +688,6 @@ function scheduleRetry(out: ProgramEffect[], primary: PrimaryState): void {
 function retry(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   const { round } = primary;
   if (round === undefined || round.ask !== undefined) return;
-  if (round.type === 'ask' || mutants.other_change_repeated) poll(state, out, primary);
+  if (round.type === 'ask') poll(state, out, primary);
   else sendPart(state, out, primary, round);
 }

@@ -14,7 +14,6 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { OBJECT_LIST_MAGIC, objectName, objectsDirectory, parseObjectName } from '../../snapshots/objects.js';
 import { linesOf, piecesOf } from '../common/lines.js';
 import { loadEpochs, saveEpochs, type Epochs } from '../common/log-entries.js';
-import { directoryMutants as mutants } from '../common/mutants.js';
 import { runSliced } from '../common/work.js';
 import { DamagedReplicaError, type Content } from './contents.js';
 import { copyWithHoles } from './copy.js';
@@ -98,7 +97,7 @@ function share(id: number, content: Content, from: string, to: string): boolean 
   } catch {
     return false;
   }
-  if (!mutants.snapshot_object_overwritten) content.sharing = 'linked';
+  content.sharing = 'linked';
   return true;
 }
 

@@ -1,7 +1,6 @@
 import { appendFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { linesOf } from '../common/lines.js';
-import { directoryMutants as mutants } from '../common/mutants.js';
 import { Contents } from './contents.js';
 import { databaseInode, FIRST_FREE_INODE, InodeTable, ROOT, type Inode } from './inode-table.js';
 import {
@@ -80,7 +79,7 @@ export class Store {
    * databases of `--keep FILE` become inodes that the transaction can name.
    */
   begin(databases: number): void {
-    if (!mutants.staged_bytes_stay) this.#dropStaged();
+    this.#dropStaged();
     this.#dropSpool();
     if (this.has_tree) return;
     this.contents.sweep();

@@ -3,7 +3,6 @@ import { configurationOf } from '../../core/types/configuration.js';
 import { isNoOp, NO_REQUEST, type Decree, type Request } from '../../core/types/decree.js';
 import { NO_CLIENT, entry as toEntry, type Entry } from '../../core/types/ids.js';
 import { MessageType, type AppResponse, type LogResponse } from '../../core/types/message.js';
-import { mutants } from '../../core/types/mutants.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
 import { systemEntryOf, type SystemEntry } from '../../core/types/system-entry.js';
 import type { StoredEntry } from '../../core/types/record.js';
@@ -173,14 +172,14 @@ export class AppStream {
 
   /** The actions pending at `next`, to be stored with a snapshot. */
   get open(): readonly PendingAction[] {
-    return mutants.wishes_not_saved ? [] : [...this.wishes.open.values()];
+    return [...this.wishes.open.values()];
   }
 
   /**
    * Whether the entry concerns a pending action and must wait for all earlier responses (spec.md, "Alarms").
    */
   mustWait(stored: StoredEntry): boolean {
-    if (this.is_settled || mutants.due_before_answers) return false;
+    if (this.is_settled) return false;
     const { own, void_from } = this.#read(stored);
     return own?.of !== undefined || void_from !== undefined;
   }
@@ -212,7 +211,7 @@ export class AppStream {
       this.#remember(entry, 'gap');
       return undefined;
     }
-    const mayBeSilent = this.#time === undefined || mutants.silent_entries_unanswered;
+    const mayBeSilent = this.#time === undefined;
     const noset = mayBeSilent && !this.#source.isRemembered(entry, decree);
     const request: Request = { id: decree.id, no: decree.no, noset };
     if (noset) this.#remember(entry, 'silent');

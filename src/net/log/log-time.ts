@@ -1,6 +1,5 @@
 import type { LoggedTime } from '../../core/state/learner-state.js';
 import type { Entry } from '../../core/types/ids.js';
-import { mutants } from '../../core/types/mutants.js';
 import type { SystemEntry } from '../../core/types/system-entry.js';
 
 /**
@@ -48,7 +47,7 @@ export class LogTime {
 
   /** Advances the time to that of a system entry. */
   pass({ time_ms }: SystemEntry): void {
-    this.#latest_ms = mutants.time_goes_back ? time_ms : Math.max(this.entry_ms, time_ms);
+    this.#latest_ms = Math.max(this.entry_ms, time_ms);
   }
 
   /** The time of the next entry. */

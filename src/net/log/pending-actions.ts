@@ -4,7 +4,6 @@ import { Heap } from '../../core/collections/heap.js';
 import type { Entry } from '../../core/types/ids.js';
 import { MAX_LARGE_VALUE_COST, MAX_SCHEDULED_ACTIONS } from '../../core/types/limits.js';
 import type { AppResponse, LogResponse } from '../../core/types/message.js';
-import { mutants } from '../../core/types/mutants.js';
 import {
   BEGUN_BEFORE,
   entryOfKey,
@@ -162,10 +161,10 @@ export class PendingActions {
       this.#begin(action, begins);
       return undefined;
     }
-    const isDue = deadlineOf(action) <= time_ms || mutants.rings_early;
+    const isDue = deadlineOf(action) <= time_ms;
     if (isAlarm(action)) {
       if (outcome !== undefined || !isDue) return undefined;
-      if (!mutants.own_entry_counts_twice) this.#close(of);
+      this.#close(of);
       return { value: action.value };
     }
     if (outcome === undefined && !isDue) return undefined;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { NO_REQUEST } from '../../../src/core/types/decree.js';
 import { connectionId, entry, readTicket, type ReadTicket } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
-import { withMutant } from '../../../src/core/types/mutants.js';
+import { withMutant } from '../../../tools/mutants/switches.js';
 import { ApplicationMetadata } from '../../../src/journal/application-metadata.js';
 import { disk } from '../../../src/journal/storage.js';
 import type { ClientConnection } from '../../../src/net/clients/client-listener.js';
@@ -14,6 +14,7 @@ import type { Dispatcher } from '../../../src/app/runtime/dispatcher.js';
 import { MemoryLog } from '../../net/app-source.js';
 import type { Event } from '../../../src/core/types/event.js';
 import type { AppProcessCallbacks } from '../../../src/app/runtime/runner/app-process.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 describe('server, application', () => {
   it('has a version once it was checked, also where it connects by itself', async () => {
@@ -203,9 +204,11 @@ describe('server, application', () => {
     expect(limits).to.deep.equal([600_000, undefined]);
   });
 
-  it('saves no state while another version decides', () => {
+  itWithMutants('saves no state while another version decides', () => {
     expect(canSave('old')).to.equal(true);
     expect(canSave('new')).to.equal(false);
     expect(withMutant('waiting_saves', () => canSave('new'))).to.equal(true);
   });
 });
+
+await loadMutantTests(import.meta.url);

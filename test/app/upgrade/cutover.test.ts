@@ -2,11 +2,12 @@ import { expect } from 'chai';
 import type { Event } from '../../../src/core/types/event.js';
 import { entry, type Entry } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
-import { mutants, type Mutant } from '../../../src/core/types/mutants.js';
+import { withMutantAsync } from '../../../tools/mutants/switches.js';
 import { Cutover } from '../../../src/app/upgrade/cutover.js';
 import type { StandbyReport, VoterVersion } from '../../../src/app/upgrade/version-step.js';
 import { accepted, agent } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 /** The leader of three nodes, which runs `old`; the others accept all that it proposes. */
 class Harness {
@@ -205,14 +206,8 @@ describe('server, another version takes over', () => {
     expect(harness.failure).to.equal(undefined);
   });
 
-  it('would be seen to do so with a state that one member has', async () => {
-    const mistake: Mutant = 'state_on_one_disk';
-    mutants[mistake] = true;
-    try {
-      expect(await takeOver()).to.deep.equal(['new', 'new']);
-    } finally {
-      mutants[mistake] = false;
-    }
+  itWithMutants('would be seen to do so with a state that one member has', async () => {
+    expect(await withMutantAsync('state_on_one_disk', takeOver)).to.deep.equal(['new', 'new']);
   });
 
   it('names no version that the process here may have changed by itself', async () => {
@@ -223,3 +218,5 @@ describe('server, another version takes over', () => {
     expect(await harness.hear(undefined, undefined)).to.equal('old');
   });
 });
+
+await loadMutantTests(import.meta.url);

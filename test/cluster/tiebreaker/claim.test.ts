@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { withMutant } from '../../../src/core/types/mutants.js';
+import { withMutant } from '../../../tools/mutants/switches.js';
 import {
   claimRequests,
   markerKey,
@@ -7,6 +7,7 @@ import {
   type ClaimRequest,
   type ClaimResponse,
 } from '../../../src/cluster/tiebreaker/claim.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 interface Store {
   readonly condition: 'atomic' | 'ignored' | 'unsupported';
@@ -114,7 +115,9 @@ describe('the claim of a generation, in every interleaving', function () {
     ['claim_without_flags', IGNORING],
     ['flag_read_first', IGNORING],
   ] as const)
-    it(`has two winners with ${mutant}`, () => {
+    itWithMutants(`has two winners with ${mutant}`, () => {
       expect(withMutant(mutant, () => winners(store))).to.include('AB');
     });
 });
+
+await loadMutantTests(import.meta.url);

@@ -6,14 +6,14 @@
  *   while a client is being answered, `timer` instead of what is due.
  * - `FAULT_CLOCK=MS`: the wall clock jumps by so much, back and forth, as long as the process lives.
  * - `FAULT_AHEAD=FILE`: the wall clock is so many milliseconds ahead as stand in the file, whenever that changes.
- * - `FAULT_MUTANTS=NAME,…`: these deliberate mistakes are made (`src/core/types/mutants.ts`).
+ * - `FAULT_MUTANTS=NAME,…`: these deliberate mistakes are made (`tools/mutants/table.ts`).
  * - `FAULT_STALL=MS`: at each SIGUSR2 the event loop stands still for so long.
  * - `FAULT_SEND_BUFFER=BYTES`: what the system has as `net.core.wmem_max`.
  */
 import { Socket as UdpSocket } from 'node:dgram';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { mutants, type Mutant } from '../../../src/core/types/mutants.js';
+import { enableMutants, type Mutant } from '../../../tools/mutants/switches.js';
 
 /** Applications inherit the environment; they are not meant. */
 const isNode = process.argv[1]?.endsWith('paxosd.js') === true;
@@ -98,7 +98,7 @@ function limitSendBuffers(max_bytes: number): void {
 if (isNode) {
   const { FAULT_THROW, FAULT_ONCE, FAULT_CLOCK, FAULT_AHEAD, FAULT_STALL, FAULT_MUTANTS, FAULT_SEND_BUFFER } =
     process.env;
-  for (const name of FAULT_MUTANTS?.split(',') ?? []) mutants[name as Mutant] = true;
+  enableMutants((FAULT_MUTANTS?.split(',') ?? []) as Mutant[]);
   const [place, passage] = FAULT_THROW?.split(':') ?? [];
   if (place !== undefined && FAULT_ONCE !== undefined) throwAt(place as Place, Number(passage), FAULT_ONCE);
   if (FAULT_CLOCK !== undefined) jump(Number(FAULT_CLOCK));

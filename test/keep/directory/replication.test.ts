@@ -6,6 +6,7 @@ import { libc } from '../../../src/common/linux.js';
 import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
 import { changeSomething, generator, linkSomething } from './operations.js';
 import { describeTree, itDetecting, usePair, type Machine } from './support.js';
+import { loadMutantTests } from '../../support/mutants.js';
 
 const MIB = 2 ** 20;
 const SEEDS = Number(process.env['DIRECTORY_SEEDS'] ?? 2);
@@ -457,3 +458,5 @@ describe('keep, directory: replication', function () {
     expect(await pair.cut().catch(String)).to.include('moved, deleted or replaced');
   });
 });
+
+await loadMutantTests(import.meta.url);

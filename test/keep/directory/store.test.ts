@@ -9,6 +9,7 @@ import { Contents } from '../../../src/keep/store/contents.js';
 import { decodeRecords, encodeRecords, type ChangeRecord } from '../../../src/keep/store/records.js';
 import { parseObjectName } from '../../../src/snapshots/objects.js';
 import { describeTree, itDetecting, Pair, usePair } from './support.js';
+import { loadMutantTests } from '../../support/mutants.js';
 
 const inode = (id: number, type: 'file' | 'directory' | 'symlink', target = ''): ChangeRecord => ({
   kind: 'inode',
@@ -215,3 +216,5 @@ describe('keep, directory: the store', function () {
     expect(Object.keys(pair.primary.displaced('before-1'))).to.deep.equal(['file']);
   });
 });
+
+await loadMutantTests(import.meta.url);

@@ -12,7 +12,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { formatChunk, formatHold } from '../../../src/keep/common/log-entries.js';
-import { directoryMutants } from '../../../src/keep/common/mutants.js';
+import { withMutantAsync } from '../../../tools/mutants/switches.js';
+import type { DIRECTORY_MUTANTS } from '../../../tools/mutants/table.js';
+import { itWithMutants } from '../../support/mutants.js';
 import { runSliced } from '../../../src/keep/common/work.js';
 import type { Cut } from '../../../src/keep/files/capture.js';
 import { raw } from '../../../src/keep/files/paths.js';
@@ -239,18 +241,16 @@ export function usePair(): () => Pair {
 /** Declares a test, and one that the same scenario fails with each mutant. */
 export function itDetecting(
   title: string,
-  mistakes: (keyof typeof directoryMutants)[],
+  mistakes: (keyof typeof DIRECTORY_MUTANTS)[],
   scenario: () => Promise<void>,
 ): void {
   it(title, scenario);
   for (const mistake of mistakes) {
-    it(`detects ${mistake}`, async () => {
-      directoryMutants[mistake] = true;
-      const error = await scenario().then(
+    itWithMutants(`detects ${mistake}`, async () => {
+      const error = await withMutantAsync(mistake, scenario).then(
         () => undefined,
         (thrown: unknown) => thrown as Error,
       );
-      directoryMutants[mistake] = false;
       if (error?.name !== 'AssertionError') throw error ?? new Error(`the scenario passes with ${mistake}`);
     });
   }

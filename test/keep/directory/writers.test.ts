@@ -8,6 +8,7 @@ import { createInterface } from 'node:readline';
 import { itIfEvery } from '../../faults/support/mode.js';
 import { needsPython } from '../../support/python.js';
 import { describeTree, itDetecting, usePair, type Pair } from './support.js';
+import { loadMutantTests } from '../../support/mutants.js';
 
 const MIB = 2 ** 20;
 
@@ -261,3 +262,5 @@ for n in itertools.count(1):
     },
   );
 });
+
+await loadMutantTests(import.meta.url);

@@ -7,7 +7,7 @@ import {
   type ProgramEvent,
   type ProgramTimer,
 } from '../../../src/keep/primary/state-machine.js';
-import { mutants } from '../../../src/keep/common/mutants.js';
+import { mutants } from '../../../tools/mutants/switches.js';
 import type { ScheduledEvent } from '../../simulator/world/schedule.js';
 import type { Copy } from './copy.js';
 import { writeChange, type Message } from './judge.js';

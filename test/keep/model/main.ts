@@ -1,5 +1,7 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { MUTANTS, withMutant, type Mutant } from '../../../src/keep/common/mutants.js';
+import { IS_INSTRUMENTED, namesOf, withMutant, type Mutant } from '../../../tools/mutants/switches.js';
+import { REPLICATION_MUTANTS } from '../../../tools/mutants/table.js';
+import { instrumentedUrl } from '../../support/mutants.js';
 import { commit } from '../../simulator/commit.js';
 import { Counters } from '../../simulator/report/counters.js';
 import { run, unseen, type Result } from './run.js';
@@ -65,8 +67,11 @@ const options = new Command('sim:keep')
   .option('--seeds <n>', 'how many seeds to run', parseWhole, 1_000)
   .option('--first <seed>', 'the first of them', parseWhole, 1)
   .option('--seed <seed>', 'run this seed only, and print every event', parseWhole)
-  .addOption(new Option('--mistake <name>', 'with this deliberate mistake').choices(MUTANTS))
+  .addOption(
+    new Option('--mistake <name>', 'with this deliberate mistake').choices(namesOf(REPLICATION_MUTANTS)),
+  )
   .parse()
   .opts<Options>();
 if (options.mistake === undefined) main(options);
-else withMutant(options.mistake, () => main(options));
+else if (IS_INSTRUMENTED) withMutant(options.mistake, () => main(options));
+else await import(instrumentedUrl(import.meta.url));

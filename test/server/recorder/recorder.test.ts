@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { newAgent } from '../../../src/core/agent.js';
 import { DEFAULT_TIMES, type AgentState } from '../../../src/core/state/state.js';
 import { agentIndex, position } from '../../../src/core/types/ids.js';
-import { withMutant } from '../../../src/core/types/mutants.js';
+import { withMutant } from '../../../tools/mutants/switches.js';
 import { Replay } from '../../../tools/replay/replay.js';
 import { readRecording, writeRecording } from '../../../src/recording/text.js';
 import { newRedaction } from '../../../src/recording/redact.js';
@@ -13,6 +13,7 @@ import { FlightRecorder } from '../../../src/server/recorder/flight-recorder.js'
 import { Recorder } from '../../../src/server/recorder/recorder.js';
 import { replayAll, textOf } from '../../recording/support.js';
 import { BusyLeader, GROUP } from './busy-leader.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 /** As small as it gets: a few thousand events go round it. */
 const SMALL_BYTES = 1024 * 1024;
@@ -89,7 +90,7 @@ describe('server: the flight recorder', () => {
     expect(replayAll(recording).differences).to.deep.equal([]);
   });
 
-  it('finds the first effect that differs', () => {
+  itWithMutants('finds the first effect that differs', () => {
     const { recorders } = recordBusy(3);
     const [, follower] = recorders.values();
     const recording = readRecording(textIn(follower!));
@@ -172,3 +173,5 @@ describe('server: the flight recorder', () => {
     });
   });
 });
+
+await loadMutantTests(import.meta.url);

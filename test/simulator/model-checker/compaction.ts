@@ -2,7 +2,7 @@ import { snapshotOf } from '../../../src/core/safety/installation.js';
 import type { Event } from '../../../src/core/types/event.js';
 import { sameDecree } from '../../../src/core/types/decree.js';
 import type { Entry } from '../../../src/core/types/ids.js';
-import { mutants } from '../../../src/core/types/mutants.js';
+import { mutants } from '../../../tools/mutants/switches.js';
 import type { JournalSummary, JournalRecord } from '../../../src/core/types/record.js';
 import { NOTHING_PROMISED } from '../../../src/core/types/round.js';
 import type { Snapshot } from '../../../src/core/types/snapshot.js';

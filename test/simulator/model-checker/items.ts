@@ -11,7 +11,7 @@ import {
 import { isLeadershipCheck } from '../../../src/core/types/limits.js';
 import type { Electorate } from '../../../src/core/types/membership.js';
 import { MessageType, type Nack, type PeerMessage } from '../../../src/core/types/message.js';
-import { mutants } from '../../../src/core/types/mutants.js';
+import { mutants } from '../../../tools/mutants/switches.js';
 import type { Snapshot } from '../../../src/core/types/snapshot.js';
 import { textOf } from '../../../src/core/types/value.js';
 import type { Bounds } from './bounds.js';

@@ -2,13 +2,14 @@ import { expect } from 'chai';
 import { configurationOf } from '../../../src/core/types/configuration.js';
 import type { Decree } from '../../../src/core/types/decree.js';
 import { entry } from '../../../src/core/types/ids.js';
-import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
+import { withMutant, type Mutant } from '../../../tools/mutants/switches.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import type { Bounds } from './bounds.js';
 import { ModelChecker } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED } from './protocol.js';
 import { foundBehind, leads, preset, type Wanted } from '../../support/explored.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 /** What an agent has accepted at an entry, and at which round. */
 function held(agent: AgentState | undefined, e: number): { round: number; decree: Decree } | undefined {
@@ -80,9 +81,11 @@ describe('explorer: members that come and go', function () {
     ['promised_unread', replaced, [], /the fence never exceeds the applied generation of voters/],
   ];
   for (const [mutant, bounds, landmarks, what] of MUTANTS) {
-    it(`sees ${mutant.replaceAll('_', ' ')}`, () => {
+    itWithMutants(`sees ${mutant.replaceAll('_', ' ')}`, () => {
       const found = withMutant(mutant, () => foundBehind(bounds, landmarks));
       expect(found.violation?.what).to.match(what);
     });
   }
 });
+
+await loadMutantTests(import.meta.url);

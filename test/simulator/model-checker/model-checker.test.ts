@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
+import { withMutant, type Mutant } from '../../../tools/mutants/switches.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import type { Bounds, Reduction } from './bounds.js';
 import { decreeKey } from './items.js';
@@ -7,6 +7,7 @@ import { ModelChecker, type Result } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED, type Protocol } from './protocol.js';
 import { preset } from '../../support/explored.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 function explored(bounds: Bounds, reduction: Reduction = 'full'): [ModelChecker, Result] {
   const explorer = new ModelChecker(bounds, reduction);
@@ -190,9 +191,11 @@ describe('explorer: it is not blind', function () {
     ['quorum_one_short', 'alone-3-1-2', /is proposed where .* is chosen|has two owners/],
   ];
   for (const [mutant, name, what] of MUTANTS) {
-    it(`sees ${mutant.replaceAll('_', ' ')}`, () => {
+    itWithMutants(`sees ${mutant.replaceAll('_', ' ')}`, () => {
       const result = withMutant(mutant, () => new ModelChecker(preset(name)).run());
       expect(result.violation?.what).to.match(what);
     });
   }
 });
+
+await loadMutantTests(import.meta.url);

@@ -1,11 +1,12 @@
 import { expect } from 'chai';
-import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
+import { withMutant, type Mutant } from '../../../tools/mutants/switches.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import type { Bounds } from './bounds.js';
 import { ModelChecker } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED, type Protocol } from './protocol.js';
 import { foundBehind, knows, leads, preset, type Wanted } from '../../support/explored.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 const hasReadOnce: Wanted = (agents) => {
   const reads = agents[0]?.clients.reads;
@@ -101,7 +102,7 @@ describe('explorer: snapshots and reads', function () {
     ['question_unprobed', { ...five, reads: 1, reads_anywhere: true }, ASKING_DEPOSED, BLIND],
   ];
   for (const [mutant, bounds, landmarks, what] of MUTANTS) {
-    it(`sees ${mutant.replaceAll('_', ' ')}`, () => {
+    itWithMutants(`sees ${mutant.replaceAll('_', ' ')}`, () => {
       const found = withMutant(mutant, () => foundBehind(bounds, landmarks));
       expect(found.violation?.what).to.match(what);
     });
@@ -143,3 +144,5 @@ describe('explorer: snapshots and reads', function () {
     expect(result.violation?.what).to.match(/loses what it has accepted at entry 1/);
   });
 });
+
+await loadMutantTests(import.meta.url);

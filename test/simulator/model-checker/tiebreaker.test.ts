@@ -1,8 +1,9 @@
 import { expect } from 'chai';
-import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
+import { withMutant, type Mutant } from '../../../tools/mutants/switches.js';
 import type { Bounds } from './bounds.js';
 import { ModelChecker } from './model-checker.js';
 import { foundBehind, preset, type Wanted } from '../../support/explored.js';
+import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 const areArmed: Wanted = (agents) =>
   agents.every(({ learner }) => learner.membership.tiebreaker?.armed === true);
@@ -34,8 +35,10 @@ describe('model checker: two voters with a tiebreaker', function () {
     });
 
   for (const [mutant, bounds, ...landmarks] of MUTANTS)
-    it(`finds a violation with ${mutant}`, () => {
+    itWithMutants(`finds a violation with ${mutant}`, () => {
       const { violation } = withMutant(mutant, () => foundBehind(bounds, landmarks));
       expect(violation?.what).to.match(/is chosen|two values are chosen|among older voters/);
     });
 });
+
+await loadMutantTests(import.meta.url);

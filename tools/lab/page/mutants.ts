@@ -1,4 +1,4 @@
-import type { Mutant } from '../../../src/core/types/mutants.js';
+import type { Mutant } from '../../mutants/switches.js';
 
 /**
  * The mutants whose violations a reader can trigger interactively. The others require snapshots, reads or

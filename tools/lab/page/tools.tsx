@@ -1,6 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { MUTANTS } from '../../../src/core/types/mutants.js';
+import { namesOf } from '../../mutants/switches.js';
+import { PROTOCOL_MUTANTS } from '../../mutants/table.js';
 import { freeText, isWorkbench, type Bench, type Workbench } from './bench.js';
 import { LESSONS } from './lessons/index.js';
 import { MUTANT_DESCRIPTIONS } from './mutants.js';
@@ -180,6 +181,9 @@ function Open({ bench, onClose }: DialogProps): JSX.Element {
 
 function MutantsDialog({ bench, onClose }: DialogProps<Workbench>): JSX.Element {
   const { mistakes } = bench.lab.scenario;
+  const offered = namesOf(PROTOCOL_MUTANTS).filter(
+    (mutant) => mutant in MUTANT_DESCRIPTIONS || mistakes.has(mutant),
+  );
   return (
     <Dialog title="Mutants" onClose={onClose}>
       <p>
@@ -187,7 +191,7 @@ function MutantsDialog({ bench, onClose }: DialogProps<Workbench>): JSX.Element 
         the log is affected. The lessons under “Bugs that lose a value” show examples.
       </p>
       <ul class="mistakes">
-        {MUTANTS.filter((mutant) => mutant in MUTANT_DESCRIPTIONS || mistakes.has(mutant)).map((mutant) => (
+        {offered.map((mutant) => (
           <li key={mutant}>
             <label>
               <input

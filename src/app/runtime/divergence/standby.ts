@@ -1,7 +1,6 @@
 import { ResponseCache } from '../../../core/collections/response-cache.js';
 import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
 import type { Value } from '../../../core/types/value.js';
-import { mutants } from '../../../core/types/mutants.js';
 import { printable } from '../../../common/logging.js';
 import { digestOf, TOO_LARGE } from './digests.js';
 import { differenceAt, type Difference } from './response-check.js';
@@ -133,7 +132,7 @@ export class Standby {
     const silent = silent_from ?? Infinity;
     for (const [entry, given] of life.waiting) {
       const digest = this.told.get(entry);
-      if (digest === 0 && entry < silent && !mutants.unknown_is_alike) continue;
+      if (digest === 0 && entry < silent) continue;
       life.waiting.delete(entry);
       if (digest === 0) continue;
       life.compared++;

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 import { entry } from '../../../../src/core/types/ids.js';
-import { withMutant } from '../../../../src/core/types/mutants.js';
+import { withMutant } from '../../../../tools/mutants/switches.js';
 import { ResponseCache } from '../../../../src/core/collections/response-cache.js';
 import { digestAt, digestOf } from '../../../../src/app/runtime/divergence/digests.js';
 import { Standby } from '../../../../src/app/runtime/divergence/standby.js';
 import { MemoryRecord } from '../memory-record.js';
+import { itWithMutants, loadMutantTests } from '../../../support/mutants.js';
 
 /** Up to where an application has answered alike that waits from entry 0 on. Nobody knows what clients were told about entry 1. */
 function agreed(silent_from: number | undefined, ...answers: readonly string[]): number {
@@ -71,7 +72,9 @@ describe('server, an application that waits to take over', () => {
     expect(standby.crashed_at).to.equal(undefined);
   });
 
-  it('would be seen to take over with an answer that nobody knows', () => {
+  itWithMutants('would be seen to take over with an answer that nobody knows', () => {
     expect(withMutant('unknown_is_alike', () => agreed(undefined, 'a', 'b', 'c'))).to.equal(3);
   });
 });
+
+await loadMutantTests(import.meta.url);

@@ -150,7 +150,7 @@ const goneAtOnce: Guard = async (owning) => {
   expect(heard).to.eql([]);
 };
 
-/** Each guard of the private port is gone once, and is missed (docs/reference/mutants.md has the table). */
+/** Each guard of the private port is gone once, and is missed (tools/mutants/README.md has the table). */
 const MISTAKES: Readonly<Record<string, { readonly guard: Guard; readonly changes: readonly Change[] }>> = {
   owner_unchecked: {
     guard: onlyOwnProcesses,
@@ -171,5 +171,5 @@ describe('who has connected over the loopback, deliberate mistakes', () => {
     });
   }
 
-  it('stand in the table of docs/reference/mutants.md', () => expectInTable(Object.keys(MISTAKES)));
+  it('stand in the table of tools/mutants/README.md', () => expectInTable(Object.keys(MISTAKES)));
 });

@@ -1,0 +1,30 @@
+/** Copies the compiled code to `dist/instrumented`, with a switch for each mutant (tools/mutants/README.md). */
+import { transformSync } from 'esbuild';
+import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import process from 'node:process';
+import { instrument, INSTRUMENTED_FILES } from '../dist/tools/mutants/instrument.js';
+
+const COPY = 'dist/instrumented';
+
+for (const folder of ['src', 'tools', 'clients', 'bench', 'test']) {
+  for (const name of readdirSync(`dist/${folder}`, { recursive: true })) {
+    if (!name.endsWith('.js')) continue;
+    mkdirSync(dirname(`${COPY}/${folder}/${name}`), { recursive: true });
+    copyFileSync(`dist/${folder}/${name}`, `${COPY}/${folder}/${name}`);
+  }
+}
+
+for (const file of INSTRUMENTED_FILES) {
+  try {
+    const source = instrument(file, existsSync(file) ? readFileSync(file, 'utf8') : undefined);
+    const { code } = transformSync(source, {
+      loader: 'ts',
+      sourcefile: `${file} with tools/mutants/table.ts`,
+    });
+    writeFileSync(`${COPY}/${file.replace(/\.ts$/, '.js')}`, code);
+  } catch (error) {
+    process.stderr.write(`${error.message}\n`);
+    process.exitCode = 1;
+  }
+}

@@ -1,0 +1,55 @@
+/** Applies the table of mutants to source text. */
+import { TABLE, type Row } from './table.js';
+
+const SWITCHES = 'tools/mutants/switches.ts';
+
+const PATCHES = Object.entries<Row>(TABLE).flatMap(([name, [, ...patches]]) =>
+  patches.map(([file, match, replacement]) => ({ name, file: `src/${file}.ts`, match, replacement })),
+);
+
+/** The files that differ in the instrumented copy, relative to the project. */
+export const INSTRUMENTED_FILES: ReadonlySet<string> = new Set([
+  SWITCHES,
+  ...PATCHES.map(({ file }) => file),
+]);
+
+/** Any whitespace matches any other, so that reformatting does not invalidate a row. */
+function findAll(text: string, match: string): RegExpExecArray[] {
+  const pattern = match.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&').replace(/\s+/g, '\\s+');
+  return [...text.matchAll(new RegExp(pattern || '^', 'g'))];
+}
+
+/**
+ * Returns the text of one of `INSTRUMENTED_FILES` with all its patches; `text` is undefined if the file does
+ * not exist. Throws if a row is stale. Patches only insert, so their matches may overlap.
+ */
+export function instrument(file: string, text: string | undefined): string {
+  if (file === SWITCHES) return (text ?? '').replace('IS_INSTRUMENTED = false', 'IS_INSTRUMENTED = true');
+  const insertions: (readonly [offset: number, code: string])[] = [];
+  const errors: string[] = [];
+  for (const { name, match, replacement } of PATCHES.filter((patch) => patch.file === file)) {
+    const [found, ...others] = text === undefined ? [] : findAll(text, match);
+    if (found === undefined || others.length > 0) {
+      const count = found === undefined ? 0 : others.length + 1;
+      const cause =
+        text === undefined
+          ? `${file} does not exist. Change the row to the file that now has the code`
+          : `"${match}" occurs ${count} times in ${file}. Change the row to a text that occurs exactly once`;
+      errors.push(
+        `tools/mutants/table.ts: the row ${name} is stale: ${cause} (see tools/mutants/README.md).`,
+      );
+      continue;
+    }
+    const [before = '', after = ''] = replacement.replaceAll('$on', `mutants.${name}`).split('$&');
+    insertions.push([found.index, before], [found.index + found[0].length, after]);
+  }
+  if (text === undefined || errors.length > 0) throw new Error(errors.join('\n'));
+  const root = '../'.repeat(file.split('/').length - 1);
+  let result = `import { mutants } from '${root}tools/mutants/switches.js';`;
+  let copied = 0;
+  for (const [offset, code] of insertions.sort(([a], [b]) => a - b)) {
+    result += text.slice(copied, offset) + code;
+    copied = offset;
+  }
+  return result + text.slice(copied);
+}

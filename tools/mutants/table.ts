@@ -1,0 +1,640 @@
+/** The deliberate bugs that the tests must detect. README.md explains how to add and update a row. */
+
+/**
+ * Inserts code around the only occurrence of `match` in `src/FILE.ts`, or at the start of the file if `match`
+ * is empty. In `replacement`, `$&` is the matched text and `$on` is true while the mutant is enabled.
+ */
+export type Patch = readonly [file: string, match: string, replacement: string];
+
+export type Row = readonly [description: string, ...patches: Patch[]];
+
+/** Bugs in consensus, storage, applications and the tiebreaker. Scenario files refer to these names. */
+export const PROTOCOL_MUTANTS = {
+  promise_not_durable: [
+    'A Promise is sent, and the local one counts, before its record is on disk.',
+    ['core/types/durability', 'case MessageType.Promise:', "$& if ($on) return 'nothing';"],
+    ['core/safety/proposer', 'own <= agent.journal.durable', '($on || $&)'],
+  ],
+  acceptance_not_durable: [
+    'An Accepted is sent before its record is on disk.',
+    ['core/types/durability', 'case MessageType.Accepted:', "$& if ($on) return 'nothing';"],
+  ],
+  accept_without_raising: [
+    'Accepting does not raise the promise.',
+    ['core/safety/acceptor', ') acceptor.promised = { round: acceptance', '&& !$on $&'],
+  ],
+  held_taken_for_below: [
+    'A round promised to the sender itself is refused: `>` instead of `>=`.',
+    ['core/types/round', "'held' :", "$on ? 'below' : $&"],
+  ],
+  taken_taken_for_above: [
+    'A round promised to another agent is accepted: `>=` instead of `>`.',
+    ['core/types/round', "'held' :", "$& $on ? 'held' :"],
+  ],
+  most_votes_for_highest_round: [
+    'The value that most acceptors report is proposed again, not the one of the highest round.',
+    [
+      'core/safety/proposer',
+      'let best',
+      `if ($on) {
+          const counts = new Map<string, { decree: Decree; votes: number }>();
+          for (const { values } of candidate.reports.values()) {
+            const reported = values.get(entry);
+            if (reported === undefined || !outranks(reported.round, NO_ROUND)) continue;
+            const decree = decreeOf(reported.request, reported.value);
+            const key = JSON.stringify(decree);
+            counts.set(key, { decree, votes: (counts.get(key)?.votes ?? 0) + 1 });
+          }
+          return [...counts.values()].sort((a, b) => b.votes - a.votes)[0]?.decree ?? NO_OP;
+        } $&`,
+    ],
+  ],
+  promise_for_one_entry: [
+    'A promise reports only the requested entry.',
+    ['core/safety/acceptor', 'acceptor; const send', '$on ? { length: 0 } : $&'],
+  ],
+  round_reused_after_restart: [
+    'A used round is not recovered after a restart.',
+    ['core/safety/recovery', "case 'used':", '$& if ($on) return;'],
+  ],
+  vote_over_a_hole: [
+    'A merged vote also covers entries in between that were not accepted.',
+    [
+      'core/state/outbox',
+      'asked.entry === joint.last.entry + 1',
+      '($on ? asked.entry > joint.last.entry : $&)',
+    ],
+  ],
+  duplicates_counted: [
+    'A vote that arrives twice counts twice.',
+    ['core/safety/proposer', '', "import { MAX_AGENTS as BITS } from '../types/limits.js';"],
+    [
+      'core/safety/proposer',
+      'withVoteOf(proposal.votes',
+      `$on && hasVoteOf(proposal.votes, electorate, voter)
+          ? ((proposal.votes | (proposal.votes + 1)) % 2 ** BITS) as typeof NO_VOTES : $&`,
+    ],
+  ],
+  commit_at_acceptor: [
+    'An acceptor treats every value that it accepts as chosen.',
+    ['core/safety/acceptor', '', "import { learnChosen } from './learner.js';"],
+    [
+      'core/safety/acceptor',
+      'markIfNotified(agent, entry);',
+      '$& if ($on) learnChosen(agent.learner, entry, decree);',
+    ],
+  ],
+  stale_promise_counted: [
+    'A Promise for an earlier round counts.',
+    ['core/safety/proposer', '|| candidate.round !== m.round', '$& && !$on'],
+  ],
+  query_from_accepted: [
+    'A query returns a value that is only accepted.',
+    [
+      'core/clients/responses',
+      'if (!isCommitted(agent, entry)) {',
+      `const accepted = $on && agent.acceptor.accepted.get(entry);
+        if (accepted) return respond(agent, out, connection.name, request, entry, accepted.decree.value); $&`,
+    ],
+  ],
+  quorum_one_short: [
+    'Half of the agents are a quorum.',
+    ['core/types/quorum', '/ 2) + 1', '$& - ($on ? 1 : 0)'],
+  ],
+  leader_at_round_zero: [
+    'A new agent leads in round 0 without an election.',
+    ['core/safety/proposer', 'nextOwnRound(', '$on && seen === NO_ROUND ? (0 as Round) : $&'],
+    [
+      'core/safety/proposer',
+      'complete: NO_VOTES,',
+      '$& ...($on && seen === NO_ROUND && { complete: (2 ** voters.length - 1) as typeof NO_VOTES }),',
+    ],
+  ],
+  sessions_keyed_by_node: [
+    'Session ids are unique per leader only.',
+    ['core/clients/clients', '* CLIENT_IDS_PER_ROUND', '$& * ($on ? 0 : 1)'],
+  ],
+  reply_before_fsync: [
+    'The local vote counts before it is on disk.',
+    [
+      'core/safety/proposer',
+      'as Position, round, entry });',
+      `$& const early = $on && reign.in_flight.get(entry);
+        if (early) countVote(agent, reign, entry, early, agent.config.self);`,
+    ],
+  ],
+  notice_after_foreign_learn: [
+    'A term continues after a different decree was learned for an entry that it proposed.',
+    ['core/safety/proposer', 'proposal.decree, decree)) return', '$& $on ||'],
+  ],
+  omitted_read_as_none: [
+    'An entry that was not reported yet is treated as having no acceptance.',
+    ['core/safety/proposer', '>= known.length', '$& || $on'],
+  ],
+  length_read_as_empty: [
+    "A Promise's `length` is read as that of an empty log.",
+    ['core/safety/proposer', 'max(reported.length,', '$& $on ? 0 :'],
+  ],
+  holes_unreported: [
+    'Holes are not reported.',
+    ['core/safety/acceptor', 'send(entryOf(e)', 'if ($on && reported.round === NO_ROUND) continue; $&'],
+  ],
+  leader_installs: [
+    'An agent keeps leading, or campaigns, while it installs a snapshot.',
+    ['core/agent', 'if (agent.catchup.installs', '$& && !$on'],
+    ['core/leadership', '&& candidate === undefined', '$& || $on'],
+  ],
+  base_of_now: [
+    'The journal base stores the current summary instead of the summary at that point of the journal.',
+    ['journal/journal', '...begun,', '$& ...($on && { before: this.contents.facts }),'],
+  ],
+  installed_before_base: [
+    'An agent continues after an installed snapshot before the journal base is written.',
+    [
+      'driver/install-snapshot',
+      'await journal.compact(',
+      "if ($on) dispatch({ type: 'installed', snapshot }); $&",
+    ],
+  ],
+  snapshot_not_durable: [
+    'A snapshot is not flushed before the log is compacted.',
+    ['snapshots/files', 'await file.sync()', 'if (!$on) $&'],
+  ],
+  table_of_later: [
+    'A snapshot contains the session table as of the time when the application finished saving.',
+    [
+      'cluster/snapshots/snapshot-scheduler',
+      '',
+      "import { saveTable } from '../../core/collections/sessions.js';",
+    ],
+    [
+      'cluster/snapshots/snapshot-scheduler',
+      '...snapshot,',
+      '$& ...($on && saveTable(state.learner.sessions)),',
+    ],
+  ],
+  floors_not_saved: [
+    'A snapshot omits the floor of each session.',
+    ['core/collections/sessions', 'yield { id, floor,', '$& ...($on && { floor: -1 }),'],
+  ],
+  sessions_saved_by_id: [
+    'A snapshot orders sessions by id instead of by last entry.',
+    ['core/collections/sessions', '= [...table.sessions]', '$&.sort(([a], [b]) => ($on ? a - b : 0))'],
+  ],
+  commit_index_not_durable: [
+    'The commit index is never journaled.',
+    ['core/state/outbox', '=== learner.recorded', '$& || $on'],
+  ],
+  response_before_earlier: [
+    'A response is sent when its entry is chosen although an earlier entry is not.',
+    [
+      'core/clients/responses',
+      '',
+      `export function respondTooEarly(agent: ResponseContext, out: Outbox): void {
+          for (const [entry, waiters] of [...agent.clients.answers.waiters]) {
+            const decree = chosenDecree(agent, entry);
+            if (decree === undefined) continue;
+            agent.clients.answers.waiters.delete(entry);
+            for (const { connection, asked } of waiters)
+              respond(agent, out, connection, requestOf(asked), entry, decree.value);
+          }
+        }`,
+    ],
+    ['core/agent', '', "import { respondTooEarly } from './clients/responses.js';"],
+    ['core/agent', 'proposeInherited(agent, out);', '$& if ($on) respondTooEarly(agent, out);'],
+  ],
+  no_op_without_noset: [
+    'A no-op is reported without `noset`.',
+    ['core/safety/acceptor', 'request: { id, no, noset', '$&: noset && !$on'],
+  ],
+  notice_of_any_round: [
+    'A commit notification applies to acceptances of any round.',
+    ['core/safety/learner', '!isCovered', '$& && !$on'],
+  ],
+  accept_over_chosen: [
+    'A value is accepted for an entry that has a different chosen value.',
+    ['core/safety/acceptor', '&& !isChosen(', '&& !$on $&'],
+  ],
+  duplicate_executed: [
+    'A second request with the same number is executed again.',
+    ['core/collections/sessions', "!== 'new'", '$& && !$on'],
+  ],
+  other_value_answered: [
+    'A different value with a used request number gets the original response.',
+    ['core/clients/responses', 'sameDecree(asked, executed)', '$on || $&'],
+    ['core/clients/responses', '|| sameDecree(', '|| $on $&'],
+  ],
+  numbers_begin_anew: [
+    'A resumed session restarts its request numbers at 1.',
+    ['core/clients/numbers', 'const { proposed', 'if ($on) return requestNumber(1); $&'],
+  ],
+  probe_number_reused: [
+    'A leadership check for later reads reuses the previous number.',
+    ['core/clients/reads', 'reads.probes++', 'if (!$on) $&'],
+  ],
+  probe_votes_per_message: [
+    'A duplicate response to a leadership check counts twice.',
+    ['core/clients/reads', '', "import { MAX_AGENTS as BITS } from '../types/limits.js';"],
+    [
+      'core/clients/reads',
+      'probe.votes =',
+      '$& $on ? ((probe.votes | (probe.votes + 1)) % 2 ** BITS) as Voters :',
+    ],
+  ],
+  nack_confirms_probe: [
+    'A Nack confirms a leadership check.',
+    [
+      'core/agent',
+      'm: Nack): void {',
+      '$& if ($on && isLeadershipCheck(m.entry)) return reads.onCheckResponse(agent, from, m);',
+    ],
+  ],
+  inherited_not_awaited: [
+    'A new leader serves reads before its inherited entries are committed.',
+    ['core/clients/reads', 'gap + inherited.length', '$on ? 0 : $&'],
+  ],
+  unconfirmed_read_answered: [
+    'The response to a read is sent before its leadership check completes.',
+    [
+      'core/clients/reads',
+      'if (early !== undefined)',
+      '$& if ($on) respondToRead(agent, out, early, answer); else',
+    ],
+  ],
+  question_number_reused: [
+    'A read index request for later reads reuses the previous number.',
+    ['core/clients/read-index', 'reads.questions++', 'if (!$on) $&'],
+  ],
+  question_unprobed: [
+    'A leader responds to a read index request without a leadership check.',
+    [
+      'core/clients/read-index',
+      'agent.clients.reads.asking.set(',
+      'if ($on) return sendReadIndex(agent, out, from, no); $&',
+    ],
+  ],
+  read_before_applied: [
+    'A read is submitted before the application has reached the read index.',
+    ['core/clients/reads', "'read', index,", '$& ...($on && { index: entryOf(0) }),'],
+  ],
+  proposes_while_handing_over: [
+    'A leader keeps proposing during a transfer and asks its successor to campaign immediately.',
+    ['core/handover', ') finish(', '|| $on $&'],
+    ['core/clients/system-entries', 'isHandingOver(agent);', '!$on && $&'],
+    ['core/clients/system-entries', 'isHandingOver(agent))', '!$on && $&'],
+  ],
+  said_in_earlier_reign: [
+    'A read response produced in one term is sent after a leadership check of the next term.',
+    ['core/clients/reads', '({ ...read, ticket', '$on ? read : $&'],
+  ],
+  proposed_redirected: [
+    'A client whose request was proposed is redirected like one whose request was not.',
+    [
+      'core/clients/clients',
+      'Kept[] = queue.splice(0);',
+      `$& if ($on) {
+          const { waiters } = agent.clients.answers;
+          for (const waiter of [...waiters.values()].flat()) asked.push({ ...waiter, decree: waiter.asked });
+          waiters.clear();
+        }`,
+    ],
+  ],
+  unfenced: [
+    'An agent that has promised in a new generation of voters also promises in an older one.',
+    ['core/safety/acceptor', '< fence', '$& && !$on'],
+  ],
+  fence_not_durable: [
+    'The fence is lost in a crash.',
+    ['core/safety/acceptor', 'generation === 0', '$& || $on'],
+  ],
+  two_voters_at_once: [
+    'Two voters may be added or removed at a time.',
+    ['core/types/membership', 'changes > 1', '$& && !$on'],
+  ],
+  two_changes_in_reign: [
+    'A leader logs a second change of voters without being re-elected after the first.',
+    ['core/safety/proposer', '|| isOutdated', '$& && !$on'],
+  ],
+  new_voters_in_old_reign: [
+    'The votes of a term are counted among the new voters as soon as a change is applied.',
+    ['core/safety/proposer', 'reign; proposal.votes', '$on ? { electorate: agent.learner.membership } : $&'],
+  ],
+  last_change_counts: [
+    'Of two competing changes, the last one takes effect instead of the first.',
+    ['core/safety/learner', 'isNext(learner, no)', '$& || ($on && no === learner.configured)'],
+    ['core/safety/learner', 'no > membership.no', '$& || ($on && no === learner.configured)'],
+  ],
+  promised_unread: [
+    'An agent promises in a membership that it has not applied.',
+    ['core/agent', '> learner.membership.generation', '$& && !$on'],
+  ],
+  members_of_later: [
+    'An added member stores its initial membership in a snapshot of an earlier entry.',
+    ['core/agent', 'joined.no > 0', '$& && !$on'],
+  ],
+  releases_taken_for_one: [
+    'Members on an older release are treated as running this one.',
+    ['core/state/releases', 'includes(agent) === true', '$& && !$on'],
+  ],
+  any_version_decides: [
+    'An application responds regardless of its version.',
+    ['core/types/app-version', 'own === undefined', '$& || $on'],
+  ],
+  older_state_answers: [
+    'An application of the active version responds regardless of the state that it started from.',
+    ['core/types/app-version', 'state === from', '$& || $on'],
+  ],
+  version_unread: [
+    'A new leader admits requests before it knows the active version.',
+    ['core/state/versions', '!config.has_app', '$& || $on'],
+  ],
+  version_taken_in_between: [
+    'A version cutover happens while requests are still admitted.',
+    ['core/handover', 'return isQuiesced(agent)', '$& || $on'],
+  ],
+  skip_past_executed: [
+    'An entry is skipped although an application has executed it.',
+    ['core/handover', '&& hasExecuted(', '&& !$on $&'],
+  ],
+  snapshot_names_no_version: [
+    'A snapshot omits the active version.',
+    ['core/safety/installation', '...(skips.length', '...($on && { deciding: undefined }), $&'],
+  ],
+  members_forget_version: [
+    'A membership change clears the active version.',
+    ['core/safety/learner', '...app, at: entry };', '$& else if ($on) learner.deciding = undefined;'],
+  ],
+  waiting_saves: [
+    'A standby version saves its state.',
+    [
+      'app/runtime/application',
+      'return isReady && saves',
+      'if ($on) return isReady && saves && this.answers.difference === undefined; $&',
+    ],
+  ],
+  unknown_is_alike: [
+    'If the responses that clients received are unknown, another version is assumed to match them.',
+    ['app/runtime/divergence/standby', 'entry < silent', '$& && !$on'],
+  ],
+  state_on_one_disk: [
+    'A version becomes active as soon as one member has its starting state.',
+    ['app/upgrade/cutover', 'quorumSize(voters.length)', '($on ? 1 : $&)'],
+  ],
+  releases_unasked: [
+    'A leader opens the large-value transport without checking that all members support it.',
+    ['driver/large-value-transport', '? undefined : whyNotAll', '|| $on $&'],
+  ],
+  watch_unconfirmed: [
+    'A watch is served from local state without a read index from the leader.',
+    [
+      'driver/watches',
+      '#new.push({ watcher, seen });',
+      '$& if ($on) { watcher.least = entryOf(0); this.#poller.want(value); }',
+    ],
+  ],
+  time_goes_back: [
+    'An application receives the last logged time instead of the highest.',
+    ['net/log/log-time', 'Math.max(this.entry_ms, time_ms', '$on ? time_ms : $&'],
+  ],
+  own_clock_believed: [
+    'A leader logs the time of its own clock.',
+    ['app/time/cluster-clock', 'const voters =', '$& $on ? [this.#options.self] :'],
+  ],
+  time_not_saved: ['A snapshot omits the time.', ['core/safety/installation', '&& { time_ms', '&& !$on $&']],
+  own_entry_counts_twice: [
+    'An alarm stays pending after it has fired.',
+    ['net/log/pending-actions', 'this.#close(of); return { value: action.value }', 'if (!$on) $&'],
+  ],
+  rings_early: [
+    'An alarm entry takes effect regardless of the time.',
+    ['net/log/pending-actions', 'isDue =', '$& $on ||'],
+  ],
+  due_before_answers: [
+    'An alarm is delivered before the application has responded to all earlier entries.',
+    ['net/log/app-stream', 'if (this.is_settled', '$& || $on'],
+  ],
+  wishes_not_saved: [
+    "Pending alarms and calls are not saved with the application's state.",
+    ['net/log/app-stream', '[...this.wishes.open', '$on ? [] : $&'],
+  ],
+  silent_entries_unanswered: [
+    'Responses that no client waits for are not requested again, although they scheduled actions.',
+    ['net/log/app-stream', 'mayBeSilent =', '$& $on ||'],
+  ],
+  claims_unarmed: [
+    'A voter uses a claim before it has applied the arming entry.',
+    ['core/safety/claim', '|| wasSole', '$& || $on'],
+  ],
+  armed_survives_change: [
+    'The tiebreaker stays armed after a change of voters.',
+    ['core/types/tiebreaker', 'disarm({', '$& armed,'],
+    ['core/types/tiebreaker', '...(before.length', '...($on && armed && { armed }), $&'],
+  ],
+  armed_by_old_leader: [
+    'A leader elected by earlier voters arms the tiebreaker.',
+    ['core/safety/proposer', '|| isOutdated', "$& && !($on && 'tiebreaker' in configuration)"],
+    ['cluster/tiebreaker/tiebreaker', 'electorate.generation !== generation', '$& && !$on'],
+  ],
+  sole_voter_must_be_armed: [
+    'The former sole voter waits for an arming entry.',
+    ['core/safety/claim', 'voter + 1', '$& && !$on'],
+  ],
+  claim_timeout_is_success: [
+    'A claim request that timed out counts as successful.',
+    ['cluster/tiebreaker/claim', "put.kind !== 'stored') {", "!($on && put.kind === 'failed') && $&"],
+  ],
+  claim_without_flags: [
+    'A claim relies on the conditional PUT alone.',
+    ['cluster/tiebreaker/claim', "const put = yield { method: 'put', key: own_flag", 'if (!$on) { $&'],
+    ['cluster/tiebreaker/claim', 'const marker =', '} $&'],
+  ],
+  flag_read_first: [
+    'A claimant reads the flag of its peer before it writes its own.',
+    [
+      'cluster/tiebreaker/claim',
+      'if (claim.is_conditional)',
+      "const early = $on && (yield { method: 'get', key: peer_flag }); $&",
+    ],
+    ['cluster/tiebreaker/claim', 'rival =', '$& early ? early :'],
+  ],
+  claim_unconditional: [
+    'The claim is written without `If-None-Match`.',
+    ['cluster/tiebreaker/claim', 'if_absent: true', '$& && !$on'],
+  ],
+  claim_deleted: [
+    'The winner deletes the claim and its flag afterwards.',
+    [
+      'cluster/tiebreaker/bucket',
+      'return outcome ??',
+      `if ($on && outcome === 'won')
+          await Promise.allSettled(claimKeys(target).map((key) => this.#options.store.delete(key, this.#request))); $&`,
+    ],
+  ],
+  claim_outlives_generation: [
+    'A claim is used in a later generation.',
+    ['core/leadership', 'isCurrent =', '$& $on ||'],
+  ],
+  claim_ignores_pending_change: [
+    'A claim is used although a change of voters is accepted and not applied.',
+    ['core/safety/claim', "? 'pending-change'", '&& !$on $&'],
+  ],
+  claim_drops_accepted: [
+    'A claim term does not propose the accepted entries again.',
+    [
+      'core/safety/proposer',
+      '= new Map<Entry, RoundValue>();',
+      '$& if ($on && candidate.electorate.is_claim === true) return values;',
+    ],
+  ],
+  claim_term_adds_voter: [
+    'A claim term logs any change of voters.',
+    ['core/safety/claim', '=== String(config.self)', '$& || $on'],
+  ],
+  spent_claim_stays: [
+    'Two voters stay in a generation whose claim is taken.',
+    ['cluster/tiebreaker/tiebreaker', 'if (this.#isSpent(peer)', '$& && !$on'],
+  ],
+} satisfies Record<string, Row>;
+
+/** Violations of the rules in docs/explanation/sqlite-replication.md, which the replication model detects. */
+export const REPLICATION_MUTANTS = {
+  epoch_begins_twice: [
+    'R1: two epochs start with the same number.',
+    ['keep/common/log-entries', '=== epochs.epoch + 1', '$& || ($on && epoch === epochs.epoch)'],
+  ],
+  earlier_epoch_counts: [
+    'R2: a chunk of an earlier epoch is accepted.',
+    ['keep/common/log-entries', 'if (epoch !== epochs.epoch ||', 'if (!$on || epoch >= epochs.epoch) { $&'],
+    ['keep/common/log-entries', 'const next =', '} $&'],
+  ],
+  any_session_counts: [
+    'R2: a chunk is accepted from any session.',
+    ['keep/common/log-entries', '!== epochs.session', '$& && !$on'],
+  ],
+  order_unchecked: [
+    'R2: a chunk is accepted out of sequence, including a duplicate after later chunks.',
+    ['keep/common/log-entries', 'no === epochs.no', '$& && !$on'],
+    ['keep/common/log-entries', '!== epochs.no + 1', '$& && !$on'],
+  ],
+  unfinished_parts_stay: [
+    'An incomplete changeset of an earlier epoch becomes part of the next changeset.',
+    ['keep/common/log-entries', '(begun), action:', '$& $on ? undefined :'],
+  ],
+  copy_not_awaited: [
+    "R3: the program starts on the log's response, before the local replica has reached the epoch.",
+    [
+      'keep/primary/state-machine',
+      'if (primary === undefined) return; const isLater',
+      `if ($on && call?.ask === ask && answer?.type === 'counts')
+          onEpoch(state, out, { ...state.epochs, ...call }); $&`,
+    ],
+  ],
+  earlier_life_holds: [
+    'R3: a restarted node resumes the epoch from before its restart.',
+    ['keep/primary/state-machine', 'epochs.session === session', '($& || $on)'],
+  ],
+  answer_not_awaited: [
+    "R4: output is released after the poll, without waiting for the log's response.",
+    [
+      'keep/primary/state-machine',
+      "if (parts !== 'blocked'",
+      "if ($on) out.push({ type: 'release', upto: round.output }); $&",
+    ],
+  ],
+  earlier_question_counts: [
+    'R4: output buffered after an epoch check is released by the response to that check.',
+    ['keep/primary/state-machine', 'const upto =', '$& $on ? primary.output :'],
+  ],
+  commits_not_awaited: [
+    'R4: only the epoch is checked although there are unreplicated commits.',
+    ['keep/primary/state-machine', '&& parts > 0', '$& && !($on && waits)'],
+  ],
+  later_words_unchecked: [
+    'R4: output buffered after a poll is released with its round although there are later commits.',
+    ['keep/primary/state-machine', ') round.output =', '|| $on $&'],
+    ['keep/primary/state-machine', '? round.ends', '|| $on $&'],
+  ],
+  late_answer_counts: [
+    'R4: a late response to an abandoned epoch check is used for the current one.',
+    ['keep/primary/state-machine', 'round.ask === ask', "$& || ($on && round.type === 'ask')"],
+  ],
+  blocked_poll_releases: [
+    'R4: a poll that could not determine the commits is treated as one that found none.',
+    ['keep/primary/state-machine', "parts === 'blocked' ||", "$on && parts === 'blocked' ? false : $&"],
+  ],
+  error_counts: [
+    'R4: a failed request is treated as accepted.',
+    [
+      'keep/primary/state-machine',
+      '|| !isAwaited(primary, ask)) return;',
+      '$& if ($on) return onAccepted(state, out, primary, false);',
+    ],
+  ],
+  other_change_repeated: [
+    'A retry includes later commits under the same sequence number.',
+    ['keep/primary/state-machine', "round.type === 'ask') poll(", '$on || $&'],
+  ],
+  own_files_read: [
+    'R5: the program starts on the files left by an earlier epoch.',
+    ['keep/primary/state-machine', 'is_first: !epochs.has_files', '$& || $on'],
+  ],
+  end_ignored: [
+    'R6: output is still released after the log has reported the end of the epoch.',
+    ['keep/primary/state-machine', 'if (isLater', '$& && !$on'],
+    ['keep/primary/state-machine', 'if (isOver', '$& && !$on'],
+  ],
+  earlier_program_stays: [
+    'R7: a new run starts before the previous one has exited.',
+    [
+      'keep/primary/state-machine',
+      "'waiting' && program === 'none'",
+      "$& || ($on && primary.stage === 'waiting')",
+    ],
+  ],
+  staged_data_releases: [
+    'D5: a round that only staged data releases output.',
+    ['keep/primary/state-machine', '|| is_partial', '$& && !$on'],
+  ],
+} satisfies Record<string, Row>;
+
+/** Violations of the rules in docs/explanation/directory-replication.md, which tests on real files detect. */
+export const DIRECTORY_MUTANTS = {
+  staged_bytes_stay: [
+    'D5: bytes that an earlier epoch staged remain in the store.',
+    ['keep/store/store', 'begin(databases: number): void {', '$& if (!$on)'],
+  ],
+  cut_unvalidated: [
+    'D2: a round counts as a cut although files changed while it was read.',
+    ['keep/files/round', 'return findChanged(', 'if ($on) return undefined; $&'],
+  ],
+  overflow_unnoticed: [
+    'D4: lost events cause no rescan.',
+    ['keep/files/tree', '#noteOverflow(): void {', '$& if ($on) return;'],
+  ],
+  new_directory_unlisted: [
+    'D3: a new directory is watched but not listed.',
+    ['keep/files/scanner', 'list(`/proc', '$on ? [] : $&'],
+  ],
+  mappings_ignored: [
+    'D12: files with a writable shared mapping are compared only after an event.',
+    ['keep/files/round', '!open.mayHaveWriter(node)) continue', '$on || $&'],
+  ],
+  missed_frames_unnoticed: [
+    'D7: checkpointed pages are taken from the frames that were seen, although some were missed.',
+    ['keep/files/wal-tracker', 'if (!is_gapless', 'if (!$on) $&'],
+  ],
+  rollback_by_stamp: [
+    'D8: a file with an unchanged stamp is reused although the store has a later version.',
+    [
+      'keep/files/file-writer',
+      'if (stats.nlink >',
+      'if ($on && !this.#deltas.has(node)) node.content = contentOf(node.id, inode); $&',
+    ],
+  ],
+  snapshot_object_overwritten: [
+    'D10: a write to the store also changes the snapshot object that shares the file.',
+    ['keep/store/manifest', "content.sharing = 'linked'; return true", 'if (!$on) $&'],
+  ],
+} satisfies Record<string, Row>;
+
+export const TABLE = { ...PROTOCOL_MUTANTS, ...REPLICATION_MUTANTS, ...DIRECTORY_MUTANTS };
