@@ -3,10 +3,9 @@ import { join } from 'node:path';
 import type { Address, AgentStatus } from '../src/index.js';
 import type { AppPlace } from '../src/cluster/common/options.js';
 import { BenchNode } from './node.js';
-import { makeKey, type BenchKey } from './key.js';
 import { LOOPBACK } from './paths.js';
 import { freePorts } from './ports.js';
-import { cpu_us, rss_bytes } from './proc.js';
+import { cpu_us } from './proc.js';
 import { until } from './wait.js';
 
 /** Long enough for an application to replay a long log. */
@@ -27,8 +26,6 @@ export interface ClusterOptions {
   readonly app_on?: AppPlace;
   /** Flags that replace the key-value application. `folder` is the cluster's directory. */
   readonly runs?: (node: number, folder: string) => readonly string[];
-  /** Whether to create a cluster key (`BenchCluster.key`). */
-  readonly hasKey?: boolean;
   /** Additional environment variables for the nodes and their applications. */
   readonly env?: Readonly<Record<string, string>>;
   /** Parent of the data directories. */
@@ -56,12 +53,10 @@ let clusters_made = 0;
 /** A new cluster of real nodes on this machine, by default with the key-value application. */
 export class BenchCluster {
   readonly nodes: readonly BenchNode[];
-  readonly key: BenchKey | undefined;
   readonly folder: string;
 
-  private constructor(nodes: readonly BenchNode[], folder: string, key: BenchKey | undefined) {
+  private constructor(nodes: readonly BenchNode[], folder: string) {
     this.nodes = nodes;
-    this.key = key;
     this.folder = folder;
   }
 
@@ -71,8 +66,7 @@ export class BenchCluster {
     const ports = await freePorts(2 * options.nodes);
     const address = (port: number | undefined): Address => ({ address: LOOPBACK, port: String(port) });
     const addresses = ports.slice(0, options.nodes).map(address);
-    const { app_on = 'leader', hasKey = false, env = {}, profile_folder } = options;
-    const key = hasKey ? await makeKey(folder) : undefined;
+    const { app_on = 'leader', env = {}, profile_folder } = options;
     const nodes = addresses.map(
       (own, i) =>
         new BenchNode({
@@ -84,13 +78,11 @@ export class BenchCluster {
           flags: [
             ...(options.runs?.(i, folder) ?? ['--app', 'kvapp', '--app-on', app_on]),
             ...['--max-connections', String(MAX_CONNECTIONS)],
-            ...(key === undefined ? [] : ['--key', key.file]),
           ],
-          credentials: key?.credentials,
           node_flags: profile_folder === undefined ? [] : profilingInto(profile_folder),
         }),
     );
-    const cluster = new BenchCluster(nodes, folder, key);
+    const cluster = new BenchCluster(nodes, folder);
     try {
       await Promise.all(nodes.map((node) => node.init()));
       await cluster.startAll();
@@ -134,14 +126,6 @@ export class BenchCluster {
     });
   }
 
-  /** Waits until the leader's application has received the entire log. Call it without load. */
-  async replayed(): Promise<void> {
-    await until('an application that has replayed the log', REPLAY_TIMEOUT_MS, async () => {
-      const { entries } = (await this.roles()).status;
-      return entries.applied === entries.chosen ? true : undefined;
-    });
-  }
-
   /** Waits until every node's application has caught up, apart from entries in flight. */
   async ready(): Promise<void> {
     await until('applications that have the log', REPLAY_TIMEOUT_MS, async () => {
@@ -165,14 +149,6 @@ export function clusterCpu({ leader, followers, status }: Roles): ClusterCpu {
     leader: cpu_us(leader.pid),
     followers: followers.reduce((sum, node) => sum + cpu_us(node.pid), 0),
     app: cpu_us(appPid(status)),
-  };
-}
-
-export function clusterRss({ leader, followers, status }: Roles): ClusterCpu {
-  return {
-    leader: rss_bytes(leader.pid),
-    followers: Math.max(0, ...followers.map((node) => rss_bytes(node.pid))),
-    app: rss_bytes(appPid(status)),
   };
 }
 

@@ -6,7 +6,6 @@ import {
   type ClusterOptions,
   type Roles,
 } from './cluster.js';
-import type { EchoProcess } from './echo-process.js';
 import type { Baseline } from './baseline.js';
 import type { Generator } from './generator.js';
 import { cpu_us } from './proc.js';
@@ -21,7 +20,6 @@ export interface Context {
   /** Directory for CPU profiles. Undefined if profiling is off. */
   readonly profile_folder: string | undefined;
   readonly baseline: Baseline;
-  readonly echo: EchoProcess;
   readonly generator: Generator;
   /** Reports progress. Must be called `Measure.steps` times. */
   readonly step: (text: string) => void;
@@ -30,23 +28,8 @@ export interface Context {
   /** Starts a new cluster, which the caller must remove. */
   readonly freshCluster: (
     nodes?: number,
-    options?: Pick<ClusterOptions, 'app_on' | 'env' | 'hasKey' | 'runs'>,
+    options?: Pick<ClusterOptions, 'app_on' | 'env' | 'runs'>,
   ) => Promise<BenchCluster>;
-  /** Returns the shared cluster with a long log, and samples of its growth. Created on first use. */
-  readonly longHistory: () => Promise<LongHistory>;
-}
-
-export interface LongHistory {
-  readonly cluster: BenchCluster;
-  readonly series: readonly HistoryPoint[];
-}
-
-/** Resource usage of a cluster at one log length. */
-export interface HistoryPoint {
-  readonly at_ms: number;
-  readonly entries: number;
-  readonly rss: ClusterCpu;
-  readonly cpu: ClusterCpu;
 }
 
 /** A measurement that `--only` can select. */
@@ -85,9 +68,12 @@ export async function warmCluster(context: Context, nodes?: number): Promise<Ben
 }
 
 /** Runs an unmeasured load on a newly started cluster. */
-export async function warmUp(context: Context, cluster: BenchCluster, most_ms = Infinity): Promise<void> {
-  const measure_ms = Math.min(context.scale.compile_ms, most_ms);
-  const plan = { ...closedLoop(context, cluster, PIPELINED), warm_up_ms: 0, measure_ms };
+export async function warmUp(context: Context, cluster: BenchCluster): Promise<void> {
+  const plan = {
+    ...closedLoop(context, cluster, PIPELINED),
+    warm_up_ms: 0,
+    measure_ms: context.scale.compile_ms,
+  };
   await context.generator.run(plan);
 }
 

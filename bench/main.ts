@@ -1,4 +1,4 @@
-/** `npm run bench`: benchmarks a local cluster of real nodes, and writes results.md and plots. */
+/** `npm run bench`: benchmarks a local cluster of real nodes, and writes results.md. */
 import { join } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { PROJECT } from './paths.js';
@@ -19,15 +19,13 @@ interface Flags {
 }
 
 const EXAMPLES = `
-Measurements: closed (the next six together), ${measureNames(USUAL).join(', ')}.
+Measurements: ${measureNames().join(', ')}.
 
 Examples:
-  npm run bench                                                everything, in about an hour
-  npm run bench -- --only closed --peer etcd                   closed loops, compared with etcd
-  npm run bench -- --only closed --peer etcd,bare              also compared with a minimal Node.js server
+  npm run bench                                                    everything
   npm run bench -- --only peers --peer dragonboat,hashicorp,etcd   writes and reads, compared with other systems
-  npm run bench -- --quick                                     everything, a few seconds each
-  npm run bench -- --quick --only closed-100 --profile         with a CPU profile`;
+  npm run bench -- --quick                                         everything, a few seconds each
+  npm run bench -- --quick --only kept --profile                   with a CPU profile`;
 
 /** Parses `--peer` and merges it with earlier occurrences, without duplicates. */
 function peersOf(text: string, earlier: readonly PeerName[]): PeerName[] {
@@ -44,10 +42,10 @@ function roundsOf(text: string): number {
 }
 
 const program = new Command('bench')
-  .description('Benchmark a local cluster of real nodes, and write results.md and plots.')
+  .description('Benchmark a local cluster of real nodes, and write results.md.')
   .option('--only <names>', 'measurements, separated by commas', (text) => text.split(','), [])
   .addOption(new Option('--quick', 'a few seconds per measurement').conflicts('full'))
-  .option('--full', 'more and longer rounds, 50 failovers, 5 minutes of overload')
+  .option('--full', 'more and longer rounds, 50 failovers')
   .option('--rounds <number>', 'rounds per measurement, overriding --quick and --full', roundsOf)
   .option(
     '--peer <names>',
@@ -57,7 +55,7 @@ const program = new Command('bench')
   )
   .option('--profile', 'profile the nodes and report the hottest functions')
   .option('--data-dir <dir>', 'directory for temporary cluster data', join(PROJECT, 'data', 'bench-run'))
-  .option('--out <dir>', 'directory for results.md and the plots', join(PROJECT, 'data', 'bench'))
+  .option('--out <dir>', 'directory for results.md', join(PROJECT, 'data', 'bench'))
   .addHelpText('after', EXAMPLES);
 
 /** A shell reports a process killed by a signal as this number plus the signal's. */

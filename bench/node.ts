@@ -4,9 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Address, AgentStatus } from '../src/index.js';
-import type { Credentials } from '../src/keys/credentials.js';
 import { fetchStatus } from '../src/cli/commands/http-status.js';
-import { sharedNow_ms } from '../tools/load/load.js';
 import { endWithBench } from './children.js';
 import { PAXOSD } from './paths.js';
 import { BenchError } from './wait.js';
@@ -28,8 +26,6 @@ export interface BenchNodeOptions {
   readonly env: Readonly<Record<string, string>>;
   /** Additional flags for `paxosd start`. */
   readonly flags: readonly string[];
-  /** Credentials for status requests, if the node has a key. */
-  readonly credentials: Credentials | undefined;
   /** Flags for Node.js, such as the profiler's. */
   readonly node_flags: readonly string[];
 }
@@ -39,8 +35,6 @@ export class BenchNode {
   readonly address: Address;
   readonly name: string;
   readonly directory: string;
-  /** Number of times that the node stepped down, across restarts. */
-  abdications = 0;
   readonly #options: BenchNodeOptions;
   #child: ChildProcess | undefined;
   #lines: string[] = [];
@@ -73,12 +67,11 @@ export class BenchNode {
     if (code !== 0) throw new BenchError(`paxosd init of ${this.name} exited with ${code ?? 'a signal'}`);
   }
 
-  /** Runs `paxosd start`. Resolves with the time from spawning until the node listens. */
-  start(): Promise<number> {
+  /** Runs `paxosd start`. Resolves when the node listens. */
+  start(): Promise<void> {
     const { http, flags, node_flags, env } = this.#options;
     const words = ['start', '--data-dir', this.directory, '--http', `${http.address}:${http.port}`];
     const format = ['--log-format', 'json'];
-    const from_ms = sharedNow_ms();
     const child = spawn(process.execPath, [...node_flags, PAXOSD, ...words, ...format, ...flags], {
       stdio: ['ignore', 'ignore', 'pipe'],
       env: { ...process.env, LOG_LEVEL: 'info', ...env },
@@ -100,7 +93,7 @@ export class BenchNode {
           this.#keep(line);
           if (line.includes('"code":"started"')) {
             clearTimeout(timer);
-            resolve(sharedNow_ms() - from_ms);
+            resolve();
           }
         })
         .on('close', () => {
@@ -112,14 +105,13 @@ export class BenchNode {
   }
 
   #keep(line: string): void {
-    if (line.includes('"code":"abdicated"')) this.abdications++;
     this.#lines.push(line);
     if (this.#lines.length > MAX_ERROR_LINES) this.#lines.shift();
   }
 
   /** Returns undefined while the node does not respond. */
   async status(): Promise<AgentStatus | undefined> {
-    const answer = await fetchStatus(this.#options.http, STATUS_TIMEOUT_MS, this.#options.credentials);
+    const answer = await fetchStatus(this.#options.http, STATUS_TIMEOUT_MS);
     return answer.ok ? answer.status : undefined;
   }
 

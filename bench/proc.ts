@@ -1,7 +1,5 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { readdir, stat } from 'node:fs/promises';
-import { join } from 'node:path';
 import { allProcesses, processInfo } from '../src/keep/common/processes.js';
 
 /** Ticks per second in /proc. */
@@ -63,15 +61,4 @@ function kibField_bytes(path: string, field: RegExp): number {
   } catch {
     return 0;
   }
-}
-
-const BLOCK_BYTES = 512;
-
-/** Disk usage of a directory. */
-export async function disk_bytes(folder: string): Promise<number> {
-  let total = 0;
-  for (const entry of await readdir(folder, { recursive: true, withFileTypes: true })) {
-    if (entry.isFile()) total += (await stat(join(entry.parentPath, entry.name))).blocks * BLOCK_BYTES;
-  }
-  return total;
 }

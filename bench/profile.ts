@@ -47,7 +47,6 @@ export async function profileSection(folder: string, from_ms = 0): Promise<Secti
         'Time in Node.js and libraries is attributed to the calling file. Browser developer tools can open the profiles.',
     ],
     tables,
-    plots: [],
   };
 }
 

@@ -6,20 +6,12 @@ export interface Table {
   readonly rows: readonly (readonly string[])[];
 }
 
-export interface Plot {
-  /** File name without a directory. */
-  readonly file: string;
-  readonly title: string;
-  readonly svg: string;
-}
-
 /** The results of one measurement. */
 export interface Section {
   readonly title: string;
   /** Paragraphs that describe the method. */
   readonly text: readonly string[];
   readonly tables: readonly Table[];
-  readonly plots: readonly Plot[];
 }
 
 export function tableText({ headings, rows }: Table): string {
@@ -33,20 +25,17 @@ function escapeCell(text: string): string {
   return text.replaceAll('|', '\\|').replaceAll('\n', ' ');
 }
 
-export function sectionText({ title, text, tables, plots }: Section): string {
-  const images = plots.map((plot) => `![${plot.title}](${plot.file})`);
-  return [`## ${title}`, ...text, ...tables.map(tableText), ...images].join('\n\n');
+export function sectionText({ title, text, tables }: Section): string {
+  return [`## ${title}`, ...text, ...tables.map(tableText)].join('\n\n');
 }
 
-/** Writes results.md and the plots, and returns the path of results.md. */
+/** Writes results.md and returns its path. */
 export async function writeReport(
   folder: string,
   head: string,
   sections: readonly Section[],
 ): Promise<string> {
   await mkdir(folder, { recursive: true });
-  for (const { file, svg } of sections.flatMap(({ plots }) => plots))
-    await writeFile(join(folder, file), svg);
   const path = join(folder, 'results.md');
   await writeFile(path, `${[head, ...sections.map(sectionText)].join('\n\n')}\n`);
   return path;

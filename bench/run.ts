@@ -3,35 +3,24 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { sharedNow_ms } from '../tools/load/load.js';
 import { BenchCluster } from './cluster.js';
-import type { Context, LongHistory, Measure } from './context.js';
+import type { Context, Measure } from './context.js';
 import { EchoProcess } from './echo-process.js';
 import { baselineOfOneRequest_us, measureBaseline, middleBaseline, type Baseline } from './baseline.js';
 import { Generator } from './generator.js';
 import { machineTable } from './machine.js';
-import { calls } from './measures/calls.js';
 import { catchUp } from './measures/catch-up.js';
-import { closedMeasure, shapesOf } from './measures/closed.js';
 import { core } from './measures/core.js';
-import { crowd } from './measures/crowd.js';
 import { failover } from './measures/failover.js';
-import { fill, history } from './measures/history.js';
-import { half } from './measures/half.js';
 import { backupMemory } from './measures/backup-memory.js';
 import { backup } from './measures/backup.js';
 import { keptDirectory } from './measures/kept-directory.js';
 import { keptLarge } from './measures/kept-large.js';
 import { kept, keptDistance, keptHttp } from './measures/kept.js';
-import { nodes } from './measures/nodes.js';
-import { overload } from './measures/overload.js';
 import { peersMeasure } from './measures/peers.js';
 import { POSTGRES_MEASURES } from './measures/postgres.js';
-import { readsMeasure } from './measures/reads.js';
-import { request } from './measures/request.js';
-import { restart } from './measures/restart.js';
-import { values } from './measures/values.js';
 import { witness } from './measures/witness.js';
 import type { Peer, PeerStarter } from './peer/peer.js';
-import { READING_PEERS, startPeer, type PeerName } from './peer/peers.js';
+import { PEER_NAMES, startPeer, type PeerName } from './peer/peers.js';
 import { profileSection } from './profile.js';
 import type { Progress } from './progress.js';
 import { tableText, writeReport, type Section } from './report.js';
@@ -39,17 +28,8 @@ import type { Scale } from './scale.js';
 import { figure } from './stats.js';
 
 const OTHERS: readonly Measure[] = [
-  request,
-  half,
   failover,
-  crowd,
-  restart,
-  history,
   catchUp,
-  nodes,
-  values,
-  overload,
-  calls,
   kept,
   keptHttp,
   keptDistance,
@@ -70,7 +50,7 @@ export interface BenchOptions {
   readonly peers: readonly PeerName[];
   /** Directory for temporary cluster data. */
   readonly data_folder: string;
-  /** Directory for results.md and the plots. */
+  /** Directory for results.md. */
   readonly out_folder: string;
   /** Whether nodes run with the CPU profiler. */
   readonly profile: boolean;
@@ -84,8 +64,8 @@ export class UnknownMeasure extends Error {
   override readonly name = 'RangeError';
 }
 
-export function measureNames(scale: Scale): string[] {
-  return [...shapesOf(scale).map(({ name }) => name), 'reads', 'peers', ...OTHERS.map(({ name }) => name)];
+export function measureNames(): string[] {
+  return ['peers', ...OTHERS.map(({ name }) => name)];
 }
 
 /** Runs the measurements and writes the report. Resolves with the path of results.md. */
@@ -97,10 +77,9 @@ export async function runBench(options: BenchOptions): Promise<string> {
   const removeAtOnce = (): void => rmSync(folder, { recursive: true, force: true });
   process.once('exit', removeAtOnce);
   const unavailable: string[] = [];
-  const startAll = async (names: readonly PeerName[], context: Context): Promise<readonly Peer[]> => {
+  const startPeers = async (context: Context): Promise<readonly Peer[]> => {
     const peers: Peer[] = [];
-    for (const name of names) {
-      // Each measurement starts its own peers.
+    for (const name of options.peers) {
       const peer = await startPeer(name, await mkdtemp(join(folder, `${name}-`)), context);
       if (typeof peer !== 'string') peers.push(peer);
       else if (!unavailable.includes(peer)) {
@@ -110,13 +89,9 @@ export async function runBench(options: BenchOptions): Promise<string> {
     }
     return peers;
   };
-  const measures = chosenMeasures(options, (names) => ({
-    count: names.length,
-    start: (context) => startAll(names, context),
-  }));
+  const measures = chosenMeasures(options, { count: options.peers.length, start: startPeers });
   const steps = measures.reduce((sum, measure) => sum + measure.steps(scale), 0);
-  const fills = measures.some(needsLongHistory) ? 1 : 0;
-  const progress = options.startProgress(steps + fills + scale.rounds);
+  const progress = options.startProgress(steps + scale.rounds);
   const shared = await open(options, folder, progress);
   try {
     const sections: Section[] = [];
@@ -135,35 +110,21 @@ export async function runBench(options: BenchOptions): Promise<string> {
   }
 }
 
-function requireKnown({ only, scale, peers }: BenchOptions): void {
-  const names = measureNames(scale);
-  const unknown = only.find((name) => name !== 'closed' && !names.includes(name));
-  if (only.includes('peers') && !peers.some((name) => READING_PEERS.includes(name))) {
+function requireKnown({ only, peers }: BenchOptions): void {
+  if (only.includes('peers') && peers.length === 0) {
     throw new UnknownMeasure(
-      `--only peers: requires --peer with some of ${READING_PEERS.join(', ')}, separated by commas`,
+      `--only peers: requires --peer with some of ${PEER_NAMES.join(', ')}, separated by commas`,
     );
   }
+  const names = measureNames();
+  const unknown = only.find((name) => !names.includes(name));
   if (unknown === undefined) return;
-  throw new UnknownMeasure(
-    `--only: unknown measurement "${unknown}"; valid names are ${['closed', ...names].join(', ')}`,
-  );
+  throw new UnknownMeasure(`--only: unknown measurement "${unknown}"; valid names are ${names.join(', ')}`);
 }
 
-function chosenMeasures(
-  { only, scale, peers }: BenchOptions,
-  starterOf: (names: readonly PeerName[]) => PeerStarter,
-): Measure[] {
-  const wanted = (name: string): boolean => only.length === 0 || only.includes(name);
-  const shapes = shapesOf(scale).filter(({ name }) => wanted(name) || wanted('closed'));
-  const closed = shapes.length === 0 ? [] : [closedMeasure(shapes, starterOf(peers))];
-  const reading = peers.filter((name) => READING_PEERS.includes(name));
-  const reads = readsMeasure(starterOf(reading));
-  const beside = reading.length === 0 ? [] : [peersMeasure(starterOf(reading))];
-  return [...closed, ...[reads, ...beside, ...OTHERS].filter(({ name }) => wanted(name))];
-}
-
-function needsLongHistory(measure: Measure): boolean {
-  return measure === history || measure === restart;
+function chosenMeasures({ only }: BenchOptions, peers: PeerStarter): Measure[] {
+  const all = peers.count === 0 ? OTHERS : [peersMeasure(peers), ...OTHERS];
+  return all.filter(({ name }) => only.length === 0 || only.includes(name));
 }
 
 interface Shared {
@@ -186,14 +147,11 @@ async function open(options: BenchOptions, folder: string, progress: Progress): 
   const generator = new Generator();
   const freshCluster: Context['freshCluster'] = (count = 3, more = {}) =>
     BenchCluster.start({ nodes: count, ...more, folder, profile_folder });
-  let long: Promise<LongHistory> | undefined;
   const close = async (): Promise<void> => {
     await generator.end();
     if (echo.running) await echo.end();
-    const made = await long?.catch(() => undefined);
-    await made?.cluster.remove();
   };
-  const baseline = await floorInRounds(folder, echo, scale, step).catch(async (error: unknown) => {
+  const baseline = await baselineInRounds(folder, echo, scale, step).catch(async (error: unknown) => {
     await close();
     throw error;
   });
@@ -203,22 +161,15 @@ async function open(options: BenchOptions, folder: string, progress: Progress): 
     folder,
     profile_folder,
     baseline,
-    echo,
     generator,
     step,
     onLoad: () => (loaded_ms ??= sharedNow_ms()),
     freshCluster,
-    longHistory: () => (long ??= makeLong()),
-  };
-  const makeLong = async (): Promise<LongHistory> => {
-    step(`filling a log with ${figure(scale.long_history)} entries`);
-    const cluster = await freshCluster();
-    return { cluster, series: await fill(context, cluster, scale.long_history) };
   };
   return { context, loaded_ms: () => loaded_ms, close };
 }
 
-async function floorInRounds(
+async function baselineInRounds(
   folder: string,
   echo: EchoProcess,
   scale: Scale,

@@ -11,17 +11,12 @@ export interface Scale {
   readonly compile_ms: number;
   /** Number of leaders to kill. */
   readonly failovers: number;
-  /** Number of restarts when two clusters are compared, because CPU cost varies between starts. */
-  readonly starts: number;
-  /** Lengths of the short and the long log, in entries. */
-  readonly short_history: number;
+  /** Length of the log in the `failover` measurement, in entries. */
   readonly long_history: number;
   /** Entries that a node misses before it catches up. */
   readonly missed: number;
-  readonly restarts: number;
   /** Number of requests in the `core` measurement. */
   readonly core_requests: number;
-  readonly overload_ms: number;
   /** Size of the large SQLite transaction. */
   readonly transaction_mb: number;
   /** Sizes of the replicated directory, in ascending order, and of the upload into it. */
@@ -30,12 +25,7 @@ export interface Scale {
     readonly mb: readonly number[];
     readonly upload_mb: number;
   };
-  /** Cluster sizes. */
-  readonly nodes: readonly number[];
-  readonly closed_clients: readonly number[];
 }
-
-const CLOSED_CLIENTS = [1, 10, 100, 1000];
 
 /** The smallest possible run, for tests. */
 export const TINY: Scale = {
@@ -46,17 +36,11 @@ export const TINY: Scale = {
   measure_ms: 300,
   compile_ms: 100,
   failovers: 1,
-  starts: 1,
-  short_history: 200,
   long_history: 600,
   missed: 200,
-  restarts: 1,
   core_requests: 500,
-  overload_ms: 300,
   transaction_mb: 3,
   directory: { files: [10, 100], mb: [1, 3], upload_mb: 3 },
-  nodes: [3],
-  closed_clients: [1, 10],
 };
 
 /** A few seconds per measurement. */
@@ -68,17 +52,11 @@ export const QUICK: Scale = {
   measure_ms: 1_500,
   compile_ms: 2_000,
   failovers: 2,
-  starts: 1,
-  short_history: 2_000,
   long_history: 20_000,
   missed: 10_000,
-  restarts: 1,
   core_requests: 50_000,
-  overload_ms: 3_000,
   transaction_mb: 50,
   directory: { files: [100, 10_000], mb: [10, 100], upload_mb: 50 },
-  nodes: [3, 5],
-  closed_clients: CLOSED_CLIENTS,
 };
 
 export const USUAL: Scale = {
@@ -89,17 +67,11 @@ export const USUAL: Scale = {
   measure_ms: 5_000,
   compile_ms: 8_000,
   failovers: 10,
-  starts: 5,
-  short_history: 10_000,
   long_history: 1_000_000,
   missed: 200_000,
-  restarts: 3,
   core_requests: 200_000,
-  overload_ms: 60_000,
   transaction_mb: 200,
   directory: { files: [100, 100_000], mb: [100, 1_000], upload_mb: 200 },
-  nodes: [3, 5, 7],
-  closed_clients: CLOSED_CLIENTS,
 };
 
 export const FULL: Scale = {
@@ -110,15 +82,9 @@ export const FULL: Scale = {
   measure_ms: 10_000,
   compile_ms: 10_000,
   failovers: 50,
-  starts: 7,
-  short_history: 10_000,
   long_history: 1_000_000,
   missed: 1_000_000,
-  restarts: 5,
   core_requests: 500_000,
-  overload_ms: 300_000,
   transaction_mb: 1_000,
   directory: { files: [100, 100_000], mb: [100, 10_000], upload_mb: 200 },
-  nodes: [3, 5, 7],
-  closed_clients: CLOSED_CLIENTS,
 };

@@ -34,7 +34,6 @@ export const backupMemory: Measure = {
           'directory from it. 3% of the snapshot is incompressible. The table gives the peak resident memory of each process.',
       ],
       tables: [{ headings: ['snapshot, MB', 'node, MiB', 'uploader, MiB', 'restore, MiB'], rows }],
-      plots: [],
     };
   },
 };
@@ -54,7 +53,6 @@ async function measure(context: Context, size_mb: number): Promise<string[]> {
     folder,
     env: {},
     flags: [...flags, '--backup-to', store],
-    credentials: undefined,
     node_flags: [],
   });
   try {

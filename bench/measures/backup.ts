@@ -43,7 +43,6 @@ export const backup: Measure = {
           'with a simulated clock, log and store.',
       ],
       tables,
-      plots: [],
     };
   },
 };

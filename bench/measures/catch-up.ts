@@ -48,7 +48,6 @@ export const catchUp: Measure = {
           'Throughput during the catch-up is divided by the mean throughput before and after, because machine speed varies.',
       ],
       tables: [phasesTable(rounds)],
-      plots: [],
     };
   },
 };

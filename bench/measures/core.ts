@@ -68,7 +68,6 @@ export const core: Measure = {
           rows: [...stages.map((name) => [name, cost(name)]), ['all', all]],
         },
       ],
-      plots: [],
     });
   },
 };

@@ -1,13 +1,10 @@
 import { setTimeout } from 'node:timers/promises';
-import { sharedNow_ms, TIMELINE_BUCKET_MS } from '../../tools/load/load.js';
+import { sharedNow_ms } from '../../tools/load/load.js';
 import type { LoadResult } from '../../tools/load/plan.js';
 import type { BenchCluster } from '../cluster.js';
-import { closedLoop, errorSummary, type Context, type Measure } from '../context.js';
-import { lineChart } from '../plot.js';
-import type { Plot } from '../report.js';
+import { closedLoop, errorSummary, PIPELINED, type Context, type Measure } from '../context.js';
 import { figure, quantile } from '../stats.js';
 import { BenchError, pause } from '../wait.js';
-import { fill } from './history.js';
 
 /** An open loop, so that the log length at each kill does not depend on the machine. */
 const LOAD = { clients: 10, in_flight: 100 };
@@ -21,12 +18,10 @@ const SETTLE_MS = 1_000;
 
 const OUTAGE_TIMEOUT_MS = 60_000;
 
-/** The plotted time before the kill and after the outage. */
-const DRAWN_BEFORE_MS = 500;
-const DRAWN_AFTER_MS = 1_000;
+/** Polling interval for the length of the log. */
+const POLL_MS = 250;
 
 interface Kill {
-  readonly at_ms: number;
   readonly outage_ms: number;
   /** The commit index at the kill. */
   readonly entries: number;
@@ -71,7 +66,6 @@ export const failover: Measure = {
           ],
         },
       ],
-      plots: timeline(result, kills),
     };
   },
 };
@@ -116,32 +110,17 @@ async function killLeader({ generator }: Context, cluster: BenchCluster): Promis
   timeout.catch(() => undefined);
   const first_ms = await Promise.race([answered, timeout]);
   await gone;
-  return { at_ms, outage_ms: first_ms - at_ms, entries: status.entries.chosen };
+  return { outage_ms: first_ms - at_ms, entries: status.entries.chosen };
 }
 
-/** Plots the throughput around the kill with the median outage. */
-function timeline(result: LoadResult, kills: readonly Kill[]): Plot[] {
-  const sorted = [...kills].sort((a, b) => a.outage_ms - b.outage_ms);
-  const kill = sorted[Math.floor(sorted.length / 2)];
-  if (kill === undefined) return [];
-  const kill_bucket = Math.floor((kill.at_ms - result.started_ms) / TIMELINE_BUCKET_MS);
-  const first = Math.max(0, kill_bucket - DRAWN_BEFORE_MS / TIMELINE_BUCKET_MS);
-  const last = kill_bucket + Math.ceil((kill.outage_ms + DRAWN_AFTER_MS) / TIMELINE_BUCKET_MS);
-  const points: [number, number][] = [];
-  for (let bucket = first; bucket <= last; bucket++) {
-    const count = result.timeline[bucket] ?? 0;
-    points.push([(bucket - kill_bucket) * TIMELINE_BUCKET_MS, (count * 1000) / TIMELINE_BUCKET_MS]);
-  }
-  const title = `Throughput during a failover`;
-  const chart = lineChart({
-    title,
-    x: { label: 'milliseconds since the kill', min: -DRAWN_BEFORE_MS },
-    y: { label: `responses per second, in steps of ${TIMELINE_BUCKET_MS} ms` },
-    series: [{ name: 'answers', points }],
-    marks: [
-      { x: 0, text: 'killed' },
-      { x: kill.outage_ms, text: `first response, ${Math.round(kill.outage_ms)} ms` },
-    ],
-  });
-  return [{ file: 'failover.svg', title, svg: chart }];
+/** Loads a cluster until its log has the requested length. */
+async function fill(context: Context, cluster: BenchCluster, entries: number): Promise<void> {
+  const { leader } = await cluster.roles();
+  const plan = { ...closedLoop(context, cluster, PIPELINED), warm_up_ms: 0, measure_ms: Infinity };
+  const running = context.generator.run(plan);
+  running.catch(() => undefined);
+  while (((await leader.status())?.entries.chosen ?? 0) < entries)
+    await Promise.race([pause(POLL_MS), running]);
+  await context.generator.stop();
+  await running;
 }

@@ -46,7 +46,6 @@ export const keptDirectory: Measure = {
         'The third gives the longest wait of a client that writes rows while another uploads one incompressible file.',
       ],
       tables: [await byFiles(context), await bySize(context), await duringUpload(context)],
-      plots: [],
     };
   },
 };

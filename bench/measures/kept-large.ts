@@ -59,7 +59,6 @@ export const keptLarge: Measure = {
           ],
         },
       ],
-      plots: [],
     };
   },
 };

@@ -56,7 +56,6 @@ export const kept: Measure = {
           'The primary is then killed. The time until another proxy responds includes the startup of the program.',
         ],
         tables: [await costs(context, cluster, LOADS), await failovers(context, cluster)],
-        plots: [],
       };
     } finally {
       await cluster.remove();
@@ -76,7 +75,6 @@ export const keptHttp: Measure = {
         title: 'SQLite replication in HTTP mode',
         text: ['The same program and method, with `--front-mode http`.'],
         tables: [await costs(context, cluster, HTTP_LOADS)],
-        plots: [],
       };
     } finally {
       await cluster.remove();
@@ -113,7 +111,6 @@ export const keptDistance: Measure = {
         "One client uses the primary's proxy. Each node delays its datagrams by half of the round trip.",
       ],
       tables: [{ headings: ['round trip, ms', 'write, p50 ms', 'read, p50 ms'], rows }],
-      plots: [],
     };
   },
 };

@@ -118,7 +118,6 @@ function report(rows: readonly Row[], others: readonly Peer[]): Section {
       ...others.map(({ name, description }) => `${name}: ${description}.`),
     ],
     tables: [ratioTable(rows, others), detailTable(rows, others)],
-    plots: [],
   };
 }
 

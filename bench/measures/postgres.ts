@@ -51,7 +51,7 @@ function postgresMeasure(name: string, variant: string, options: KeptOptions): M
       const python = PYTHONS.find((one) => spawnSync(one, ['-c', 'import psycopg2']).status === 0);
       if (programs === undefined || python === undefined || spawnSync('wrk').error !== undefined) {
         const text = ["Skipped: this needs Debian's postgresql, python3-psycopg2 and wrk."];
-        return { title, text, tables: [], plots: [] };
+        return { title, text, tables: [] };
       }
       const text = [
         'bench/kept/program.py runs on a PostgreSQL primary with two standbys (ANY 1), and with SQLite on three nodes, ' +
@@ -62,7 +62,7 @@ function postgresMeasure(name: string, variant: string, options: KeptOptions): M
         const tables = await withPostgres(programs, python, cluster.folder, (peer) =>
           compare(context, cluster, peer),
         );
-        return { title, text, tables, plots: [] };
+        return { title, text, tables };
       } finally {
         await cluster.remove();
       }

@@ -27,7 +27,6 @@ export const witness: Measure = {
           `Two full nodes and a witness; ${LOAD.clients} clients write values of 1 kB. Memory is resident, in MiB.`,
         ],
         tables: [{ headings: ['writes', 'idle', 'after the load', 'peak'], rows: [row] }],
-        plots: [],
       };
     } finally {
       await cluster.remove();

@@ -7,7 +7,7 @@ export interface PeerLoad {
   /** Requests in flight per client. */
   readonly in_flight: number;
   readonly value_bytes: number;
-  /** Linearizable gets instead of puts. Not all systems support them. */
+  /** Linearizable gets instead of puts. */
   readonly reads?: boolean;
   readonly warm_up_ms: number;
   readonly measure_ms: number;

@@ -1,14 +1,10 @@
 import type { Context } from '../context.js';
-import { BarePeer } from './bare.js';
 import { startEtcd } from './etcd.js';
 import type { Peer } from './peer.js';
 import { DRAGONBOAT, HASHICORP, RaftPeer } from './raft.js';
 
 /** The valid values of `--peer`. */
-export const PEER_NAMES = ['dragonboat', 'hashicorp', 'etcd', 'bare'] as const;
-
-/** The peers that support reads. */
-export const READING_PEERS: readonly string[] = ['dragonboat', 'hashicorp', 'etcd'];
+export const PEER_NAMES = ['dragonboat', 'hashicorp', 'etcd'] as const;
 
 export type PeerName = (typeof PEER_NAMES)[number];
 
@@ -25,7 +21,5 @@ export function startPeer(name: PeerName, folder: string, context: Context): Pro
       return RaftPeer.start(HASHICORP, folder, context);
     case 'etcd':
       return startEtcd(folder);
-    case 'bare':
-      return BarePeer.start(folder, context);
   }
 }

@@ -5,7 +5,7 @@ import { Histogram } from '../../tools/load/histogram.js';
 const durations = fc.array(fc.integer({ min: 0, max: 2 ** 31 - 1 }), { minLength: 1, maxLength: 200 });
 
 describe('histogram', () => {
-  it('tells quantiles to one percent', () => {
+  it('returns quantiles with an error of at most 1%', () => {
     fc.assert(
       fc.property(durations, fc.double({ min: 0, max: 1, noNaN: true }), (values_us, share) => {
         const histogram = new Histogram();
@@ -17,18 +17,18 @@ describe('histogram', () => {
     );
   });
 
-  it('sums up', () => {
+  it('summarizes the recorded durations', () => {
     const histogram = new Histogram();
     for (const ms of [1, 2, 3, 10]) histogram.record(ms);
     const { count, mean_us, max_us } = histogram.summary();
     expect({ count, mean_us, max_us }).to.deep.equal({ count: 4, mean_us: 4000, max_us: 10_000 });
   });
 
-  it('is all zero when it is empty', () => {
+  it('returns zeros when it is empty', () => {
     expect(Object.values(new Histogram().summary())).to.deep.equal([0, 0, 0, 0, 0, 0, 0]);
   });
 
-  it('takes what is too long or negative for its ends', () => {
+  it('clamps durations that are negative or too long', () => {
     const histogram = new Histogram();
     histogram.record(-1);
     histogram.record(1e12);

@@ -12,7 +12,7 @@ import { TINY } from '../../bench/scale.js';
 import { EVERY, itIfEvery } from '../faults/support/mode.js';
 import { isOnPath, PROJECT } from '../support/process.js';
 
-/** The servers around libraries in Go that the bench puts beside paxosd: do they build, and answer? */
+/** Checks that the Go servers with which the benchmark compares paxosd build and respond. */
 
 /** A first build compiles the libraries, too. */
 const BUILD_TIMEOUT_MS = 400_000;
@@ -20,7 +20,7 @@ const BUILD_TIMEOUT_MS = 400_000;
 /** Five loads of small values, two each of larger ones, and as many reads. */
 const LOADS = 18;
 
-/** Without Go, a test of it is skipped, which the title says. */
+/** Without Go, the tests that need it are skipped. */
 const HAS_GO = isOnPath('go');
 
 function tool(name: string, words: readonly string[], module: string): string {
@@ -34,24 +34,24 @@ function tool(name: string, words: readonly string[], module: string): string {
   throw new Error(`${name} ${words.join(' ')} in ${module}: ${error?.message ?? stdout + stderr}`);
 }
 
-describe('other systems beside paxosd', function () {
+describe('benchmark peers', function () {
   this.timeout(BUILD_TIMEOUT_MS);
-  let folder: string;
+  let directory: string;
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-peers-'));
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-peers-'));
   });
 
-  afterEach(() => rm(folder, { recursive: true, force: true }));
+  afterEach(() => rm(directory, { recursive: true, force: true }));
 
-  /** Starts a library's servers, has them used, and ends them. */
+  /** Runs `use` with the servers of a library, and stops them afterwards. */
   async function withPeer(
     library: RaftLibrary,
     use: (peer: RaftPeer | string) => void | Promise<void>,
   ): Promise<void> {
     const generator = new Generator();
     try {
-      const peer = await RaftPeer.start(library, folder, { scale: TINY, generator });
+      const peer = await RaftPeer.start(library, directory, { scale: TINY, generator });
       try {
         await use(peer);
       } finally {
@@ -62,9 +62,9 @@ describe('other systems beside paxosd', function () {
     }
   }
 
-  it('says what is missing where there is no Go', async () => {
+  it('report that Go is not installed', async () => {
     const { PATH } = process.env;
-    process.env['PATH'] = folder;
+    process.env['PATH'] = directory;
     try {
       await withPeer(DRAGONBOAT, (missing) => {
         expect(missing).to.match(
@@ -76,42 +76,42 @@ describe('other systems beside paxosd', function () {
     }
   });
 
-  function bench(only: readonly string[], peer: PeerName): Promise<string> {
+  function bench(only: readonly string[], ...peers: PeerName[]): Promise<string> {
     return runBench({
       scale: TINY,
       only,
-      peers: [peer],
-      data_folder: join(folder, 'data'),
-      out_folder: join(folder, 'out'),
+      peers,
+      data_folder: join(directory, 'data'),
+      out_folder: join(directory, 'out'),
       profile: false,
       command: 'bench',
       startProgress: () => SILENT,
     });
   }
 
-  it('asks for somebody to be measured beside', async () => {
-    const error = await bench(['peers'], 'bare').catch((reason: unknown) => reason);
+  it('are required for --only peers', async () => {
+    const error = await bench(['peers']).catch((reason: unknown) => reason);
     expect(String(error)).to.match(/--only peers: requires --peer with some of dragonboat, /);
   });
 
   (HAS_GO ? describe : describe.skip)(`in Go${HAS_GO ? '' : ' (no go)'}`, () => {
-    it('are laid out as gofmt does', () => {
+    it('are formatted with gofmt', () => {
       for (const module of ['raft', 'etcd']) expect(tool('gofmt', ['-l', '.'], module)).to.equal('');
     });
 
-    it('read requests, share reads, and keep their values', () => {
+    it('pass their unit tests', () => {
       tool('go', ['test', './serve'], 'raft');
     });
 
-    // Both compile all that the libraries stand on.
+    // This compiles all dependencies of the libraries.
     if (EVERY)
       it('pass go vet', () => {
         for (const module of ['raft', 'etcd']) tool('go', ['vet', './...'], module);
       });
 
-    itIfEvery('are reported beside paxosd, started afresh for each measurement', async () => {
-      const text = await readFile(await bench(['closed-1', 'reads', 'peers'], 'dragonboat'), 'utf8');
-      expect(text.match(/^dragonboat: github\.com\/lni\/dragonboat\/v4 v4\.\d/gm)).to.have.length(3);
+    itIfEvery('appear in the report with a ratio for every load', async () => {
+      const text = await readFile(await bench(['peers'], 'dragonboat'), 'utf8');
+      expect(text.match(/^dragonboat: github\.com\/lni\/dragonboat\/v4 v4\.\d/gm)).to.have.length(1);
       const loads = [...text.matchAll(/^\| (?:write|read), [\d,]+ bytes \| \d+ × \d+ \| (.*) \|$/gm)].map(
         ([, cells]) => (cells ?? '').split(' | '),
       );
@@ -124,7 +124,7 @@ describe('other systems beside paxosd', function () {
     });
 
     for (const library of [DRAGONBOAT, HASHICORP])
-      itIfEvery(`answer writes and reads: ${library.name}`, () =>
+      itIfEvery(`serve writes and reads: ${library.name}`, () =>
         withPeer(library, async (peer) => {
           if (typeof peer === 'string') throw new Error(peer);
           expect(peer.description).to.match(/^github\.com\/\S+ v\d\S+.* \(go1\.\d+/);

@@ -6,15 +6,15 @@ import { freePorts } from '../../bench/ports.js';
 import { freeAddresses } from '../net/support.js';
 import { Program } from '../support/process.js';
 
-/** Nearly a block each. */
+/** Each call takes almost a whole block of ports. */
 const CALLS = 3;
 const PORTS = 60;
 
-/** Far apart, and the same whenever they are drawn. */
+/** Fixed values for Math.random that select distant blocks. */
 const DRAWS = [0.17, 0.39, 0.61, 0.83];
 
 describe('free ports', () => {
-  /** Ports that another process would get, too, if it drew the same. */
+  /** Returns the ports for DRAWS, which a process with the same random numbers would also select. */
   async function drawnPorts(): Promise<number[]> {
     const { random } = Math;
     const draws = [...DRAWS];
@@ -26,7 +26,7 @@ describe('free ports', () => {
     }
   }
 
-  it('are handed out once, in rising order and one behind the other', async () => {
+  it('are returned once each, consecutively and in ascending order', async () => {
     const calls = await Promise.all(Array.from({ length: CALLS }, () => freePorts(PORTS)));
     for (const [first = 0, ...others] of calls) expect(others).to.eql(others.map((_, i) => first + 1 + i));
     expect(new Set(calls.flat())).to.have.property('size', CALLS * PORTS);
@@ -34,7 +34,7 @@ describe('free ports', () => {
 
   const onLinux = platform() === 'linux' ? it : it.skip;
 
-  onLinux('are none that the system gives to whoever names none', async () => {
+  onLinux('are outside the range of ephemeral ports', async () => {
     const [first = 0, last = 0] = readFileSync('/proc/sys/net/ipv4/ip_local_port_range', 'latin1')
       .split('\t')
       .map(Number);
@@ -44,7 +44,7 @@ describe('free ports', () => {
       expect(port < first || port > last, `${port} of ${first} to ${last}`).to.equal(true);
   });
 
-  onLinux('are not handed out by another process as long as this one runs', async () => {
+  onLinux('are not returned to another process while this one runs', async () => {
     const mine = await drawnPorts();
     const script = `
       const { freePorts } = await import(${JSON.stringify(benchProgram('ports'))});

@@ -27,7 +27,7 @@ describe('profileSection', () => {
   });
   after(() => rm(folder, { recursive: true }));
 
-  it('shares out the time that a process was at work', async () => {
+  it('attributes the busy time of a process to its functions', async () => {
     const { tables } = await profileSection(folder);
     expect(tables[0]?.headings[0]).to.equal('node.cpuprofile: 5 ms busy');
     expect(tables[0]?.rows).to.deep.equal([
@@ -36,12 +36,12 @@ describe('profileSection', () => {
     ]);
   });
 
-  it('leaves out what came before the load', async () => {
+  it('omits samples from before the load', async () => {
     const { tables } = await profileSection(folder, 12.5);
     expect(tables[0]?.rows).to.deep.equal([['work', '100.0 %', '3']]);
   });
 
-  it('shows a process that has done nothing since', async () => {
+  it('lists a process that was idle during the load', async () => {
     const { tables } = await profileSection(folder, 99);
     expect(tables[0]?.rows).to.deep.equal([]);
   });

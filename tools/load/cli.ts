@@ -119,10 +119,7 @@ function showProgress(load: Load): () => void {
   };
 }
 
-function asJson(
-  { servers, ...plan }: LoadPlan,
-  { timeline: _, started_ms: __, ...result }: LoadResult,
-): string {
+function asJson({ servers, ...plan }: LoadPlan, result: LoadResult): string {
   return `${JSON.stringify({ servers: servers.map(formatAddress), ...plan, ...result }, undefined, 2)}\n`;
 }
 

@@ -25,7 +25,7 @@ const TICK_MS = 1;
  */
 const TICK_TOLERANCE_MS = 2;
 
-export const TIMELINE_BUCKET_MS = 10;
+const DRAIN_POLL_MS = 10;
 
 /** Offset from `performance.now()` to the monotonic clock that all local processes share. */
 const CLOCK_OFFSET_MS = Number(process.hrtime.bigint() / 1000n) / 1000 - performance.now();
@@ -61,8 +61,6 @@ export class Load {
   #loop_from_ms = 0;
   #due = 0;
   #turn = 0;
-  #timeline: number[] = [];
-  #started_ms = 0;
   #marks: { at_ms: number; resolve: (ms: number) => void }[] = [];
   #stopped = false;
   /** Ends the current phase. */
@@ -93,7 +91,6 @@ export class Load {
 
   /** Runs the plan. Rejects with a LoadError if sessions cannot be opened. */
   async run(): Promise<LoadResult> {
-    this.#started_ms = sharedNow_ms();
     try {
       await this.#open();
       await this.#loop();
@@ -177,7 +174,7 @@ export class Load {
     this.#phase = 'draining';
     const end_ms = sharedNow_ms() + DRAIN_TIMEOUT_MS;
     while (this.sample().in_flight > 0 && sharedNow_ms() < end_ms) {
-      await new Promise((resolve) => setTimeout(resolve, TIMELINE_BUCKET_MS));
+      await new Promise((resolve) => setTimeout(resolve, DRAIN_POLL_MS));
     }
   }
 
@@ -222,8 +219,6 @@ export class Load {
 
   #onAnswered(client: LoadClient, due_ms: number, now_ms: number): void {
     this.#answered++;
-    const bucket = Math.floor((now_ms - this.#started_ms) / TIMELINE_BUCKET_MS);
-    this.#timeline[bucket] = (this.#timeline[bucket] ?? 0) + 1;
     if (now_ms >= this.#measure_from_ms && now_ms < this.#measure_to_ms) {
       this.#measured++;
       this.#latency.record(now_ms - due_ms);
@@ -262,8 +257,6 @@ export class Load {
         refused: this.#refusals,
         unanswered: this.sample().in_flight,
       },
-      started_ms: this.#started_ms,
-      timeline: Array.from(this.#timeline, (count: number | undefined) => count ?? 0),
     };
   }
 }

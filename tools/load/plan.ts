@@ -46,10 +46,6 @@ export interface LoadResult {
     /** Requests still outstanding at the drain timeout. */
     readonly unanswered: number;
   };
-  /** Start time on the shared clock (`sharedNow_ms`). */
-  readonly started_ms: number;
-  /** Responses per `TIMELINE_BUCKET_MS` since the start. */
-  readonly timeline: readonly number[];
 }
 
 /** Counters of a running load. */
