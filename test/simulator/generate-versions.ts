@@ -5,6 +5,9 @@ import type { Random } from './world/random.js';
 /** Share of the clusters with an application in which its version changes. */
 const SHARE = 0.3;
 
+/** From this many clients on, a run sends thousands of requests. */
+const HEAVY_CLIENTS = 8;
+
 const HOW = ['stop', 'stop', 'kill', 'power'] as const;
 
 /** Generates restarts with another application version: rolling, partial, all at once, or of single nodes. */
@@ -20,8 +23,12 @@ export function generateVersions(random: Random, plan: Plan): Partial<Plan> {
     changes.push(...generateChange(random, nodes, rules.length, at_ms));
   const deaths = random.chance(0.5) ? random.spread(0.01, 0.5) : 0;
   // Without snapshots, every crash replays the entire log, which is slow to simulate.
-  const isDeadly = plan.snapshots !== undefined && random.chance(0.4);
-  const deadly = isDeadly ? { deadly_one_of: random.whole(100, 1_000) } : {};
+  const isDeadly = plan.snapshots !== undefined && random.chance(0.8);
+  // Most runs complete few requests, and would meet no rare poison request. A heavy run could not afford many.
+  const isHeavy = plan.prehistory > 0 || plan.clients.count >= HEAVY_CLIENTS;
+  const deadly = isDeadly
+    ? { deadly_one_of: isHeavy ? random.whole(500, 1_000) : random.whole(20, 200) }
+    : {};
   return { versions: { rules, deaths, ...deadly }, actions: [...actions, ...changes] };
 }
 
