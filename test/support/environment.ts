@@ -14,11 +14,27 @@ export function mochaGlobalSetup(): void {
   resolvePythonShim();
 }
 
+export function mochaHooks(): Mocha.RootHookObject {
+  return { beforeAll: startTimer, afterEach: [includeHooksInDuration, guardKill()] };
+}
+
+let previous_end_ms = 0;
+
+function startTimer(): void {
+  previous_end_ms = performance.now();
+}
+
+/** Hooks start and stop whole clusters, so their time belongs in the list of the slowest files. */
+function includeHooksInDuration(this: Mocha.Context): void {
+  if (this.currentTest !== undefined) this.currentTest.duration = performance.now() - previous_end_ms;
+  startTimer();
+}
+
 /**
  * Until the next tick after a failed spawn, `ChildProcess.kill` signals an uninitialized pid. If that is 0,
- * it kills the whole run without a report. These hooks withhold such a signal and fail the test instead.
+ * it kills the whole run without a report. This withholds such a signal, and returns a hook that fails the test.
  */
-export function mochaHooks(): Mocha.RootHookObject {
+function guardKill(): () => void {
   const prototype: { kill: ChildProcess['kill'] } = ChildProcess.prototype;
   const { kill } = prototype;
   const errors: Error[] = [];
@@ -27,11 +43,9 @@ export function mochaHooks(): Mocha.RootHookObject {
     errors.push(new Error(`${signal} was sent to ${this.spawnfile}, whose spawn has failed`));
     return false;
   };
-  return {
-    afterEach() {
-      const [error] = errors.splice(0);
-      if (error !== undefined) throw error;
-    },
+  return () => {
+    const [error] = errors.splice(0);
+    if (error !== undefined) throw error;
   };
 }
 

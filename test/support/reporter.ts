@@ -1,0 +1,67 @@
+import { relative } from 'node:path';
+import Mocha from 'mocha';
+import { PROJECT } from './project.js';
+
+const { EVENT_TEST_END, EVENT_TEST_FAIL, EVENT_RUN_END } = Mocha.Runner.constants;
+
+const SLOWEST_FILES = 20;
+
+/**
+ * The reporter of `npm test`. It prints a line per directory with a dot per finished file, then the time spent in
+ * each directory and in the slowest files, and last Mocha's summary, which `.ci/run` parses.
+ */
+export default class DirectoryReporter extends Mocha.reporters.Base {
+  readonly #started_ms = performance.now();
+  /** The finished tests by file, relative to `test`. */
+  readonly #files = new Map<string, Mocha.Test[]>();
+  readonly #directories = new Set<string>();
+
+  constructor(runner: Mocha.Runner, options: Mocha.MochaOptions) {
+    super(runner, options);
+    runner.on(EVENT_TEST_END, (test) => this.#onTestEnd(test));
+    runner.on(EVENT_TEST_FAIL, (test) => print(`\n       FAILED: ${test.fullTitle()}\n       `));
+    runner.once(EVENT_RUN_END, () => {
+      this.#printTimes('Time by directory', directoryOf, Infinity);
+      this.#printTimes('Slowest files', (file) => file, SLOWEST_FILES);
+      print('\n');
+      this.epilogue();
+    });
+  }
+
+  #onTestEnd(test: Mocha.Test): void {
+    const file = relative(`${PROJECT}dist/test`, test.file ?? '').replace(/\.test\.js$/, '');
+    const tests = this.#files.get(file);
+    if (tests !== undefined) return void tests.push(test);
+    this.#files.set(file, [test]);
+    const directory = directoryOf(file);
+    if (!this.#directories.has(directory))
+      print(`\n${clock(performance.now() - this.#started_ms)} ${directory} `);
+    this.#directories.add(directory);
+    print('.');
+  }
+
+  #printTimes(title: string, groupOf: (file: string) => string, limit: number): void {
+    const totals = new Map<string, number>();
+    for (const [file, tests] of this.#files) {
+      const group = groupOf(file);
+      for (const { duration = 0 } of tests) totals.set(group, (totals.get(group) ?? 0) + duration);
+    }
+    const slowest = [...totals].sort(([, a], [, b]) => b - a).slice(0, limit);
+    print(`\n\n  ${title}:`);
+    for (const [group, ms] of slowest) print(`\n${clock(ms)} ${group}`);
+  }
+}
+
+function directoryOf(file: string): string {
+  return file.split('/')[0] ?? '';
+}
+
+/** Formats a duration as minutes and seconds, aligned to the right. */
+function clock(ms: number): string {
+  const seconds = Math.round(ms / 1000);
+  return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`.padStart(6);
+}
+
+function print(text: string): void {
+  process.stdout.write(text);
+}
