@@ -168,7 +168,10 @@ front: [8090=8000, 8091=8001]
     });
 
   it('has a check that needs no data directory, and reports the same error as start', async () => {
-    await check('app: kvapp');
+    await writeFile(path('c.yaml'), 'app: kvapp');
+    expect(await run('config', 'check', path('c.yaml'))).to.include({
+      stdout: `${path('c.yaml')} is valid\n`,
+    });
     const error = await errorOf(check(`data-dir: ${path('a')}\nbackup-sync: true`));
     const { code, stderr } = await run('start', '--config', path('c.yaml'));
     expect([code, stderr.replace(path('c.yaml'), 'c.yaml')]).to.eql([2, `paxosd: ${error}\n`]);

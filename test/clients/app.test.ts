@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { mock } from 'node:test';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import {
@@ -224,9 +225,11 @@ describe('the application SDK on a connection (clients/README.md)', () => {
       node.socket.write(line(1, 'a', at));
       await node.waitForResponses(1);
       expect(() => requests[0]!.later('a')).to.throw('not in a read or afterwards');
+      const stderr = mock.method(process.stderr, 'write', () => true).mock;
       node.socket.write(line(2, 'a', { read: true, ...at }));
-      await node.waitForResponses(2);
+      await node.waitForResponses(2).finally(() => stderr.restore());
       expect(node.responses[1]).to.eql({ entry: 2, value: 'error: the read handler failed', read: true });
+      expect(stderr.calls[0]?.arguments[0]).to.include('not in a read or afterwards');
     });
 
     it('rejects a non-string value, an invalid time and a first entry other than the start of the log', async () => {

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { mock } from 'node:test';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
@@ -66,9 +67,12 @@ export async function certificateForKey({ callAgent, nodeCertificate }: Keys, pi
 export async function trustingAnybody<T>(act: () => T | Promise<T>): Promise<T> {
   const before = process.env.NODE_TLS_REJECT_UNAUTHORIZED;
   process.env.NODE_TLS_REJECT_UNAUTHORIZED = '0';
+  // Node.js warns about the variable at the first connection.
+  const warnings = mock.method(process, 'emitWarning', () => undefined);
   try {
     return await act();
   } finally {
+    warnings.mock.restore();
     if (before === undefined) delete process.env.NODE_TLS_REJECT_UNAUTHORIZED;
     else process.env.NODE_TLS_REJECT_UNAUTHORIZED = before;
   }

@@ -4,11 +4,12 @@ import { PROJECT } from './project.js';
 
 const { EVENT_TEST_END, EVENT_TEST_FAIL, EVENT_RUN_END } = Mocha.Runner.constants;
 
-const SLOWEST_FILES = 20;
+/** The length of the lists of the slowest files and tests. */
+const SLOWEST = 25;
 
 /**
  * The reporter of `npm test`. It prints a line per directory with a dot per finished file, then the time spent in
- * each directory and in the slowest files, and last Mocha's summary, which `.ci/run` parses.
+ * each directory and in the slowest files and tests, and last Mocha's summary, which `.ci/run` parses.
  */
 export default class DirectoryReporter extends Mocha.reporters.Base {
   readonly #started_ms = performance.now();
@@ -22,7 +23,8 @@ export default class DirectoryReporter extends Mocha.reporters.Base {
     runner.on(EVENT_TEST_FAIL, (test) => print(`\n       FAILED: ${test.fullTitle()}\n       `));
     runner.once(EVENT_RUN_END, () => {
       this.#printTimes('Time by directory', directoryOf, Infinity);
-      this.#printTimes('Slowest files', (file) => file, SLOWEST_FILES);
+      this.#printTimes('Slowest files', (file) => file, SLOWEST);
+      this.#printTimes('Slowest tests', (file, test) => `${file}: ${test.title}`, SLOWEST);
       print('\n');
       this.epilogue();
     });
@@ -40,11 +42,13 @@ export default class DirectoryReporter extends Mocha.reporters.Base {
     print('.');
   }
 
-  #printTimes(title: string, groupOf: (file: string) => string, limit: number): void {
+  #printTimes(title: string, groupOf: (file: string, test: Mocha.Test) => string, limit: number): void {
     const totals = new Map<string, number>();
     for (const [file, tests] of this.#files) {
-      const group = groupOf(file);
-      for (const { duration = 0 } of tests) totals.set(group, (totals.get(group) ?? 0) + duration);
+      for (const test of tests) {
+        const group = groupOf(file, test);
+        totals.set(group, (totals.get(group) ?? 0) + (test.duration ?? 0));
+      }
     }
     const slowest = [...totals].sort(([, a], [, b]) => b - a).slice(0, limit);
     print(`\n\n  ${title}:`);
