@@ -87,6 +87,12 @@ export function coarseClock(): bigint {
   return (time[0] ?? 0n) * SECOND_NS + (time[1] ?? 0n);
 }
 
+/** Blocks until the clock has passed the timestamps of all earlier changes, which takes at most 10 ms. */
+export function awaitTick(): void {
+  const never_set = new Int32Array(new SharedArrayBuffer(4));
+  for (const before_ns = coarseClock(); coarseClock() === before_ns;) Atomics.wait(never_set, 0, 0, 1);
+}
+
 /** Whether every change after `now_ns` gives a file another ctime than `ctime_ns`, which it had at that time. */
 export function isTrusted({ timestamps }: Abilities, ctime_ns: bigint, now_ns: bigint): boolean {
   if (timestamps !== 'coarse') return timestamps === 'exact';

@@ -2,7 +2,7 @@ import { chmodSync, closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import type { Work } from '../common/work.js';
 import type { Databases } from './databases.js';
-import { coarseClock, hasNoWriter, isTrusted, type Abilities } from './file-system.js';
+import { awaitTick, coarseClock, hasNoWriter, isTrusted, type Abilities } from './file-system.js';
 import { accessing, ctimeOf, identityOf, openFile, raw, stampOf } from './paths.js';
 import type { Node, Tree } from './tree.js';
 
@@ -241,6 +241,8 @@ export class OpenFiles {
       if (!is_stopped) throw new PauseNeeded();
       fd = this.#openDenied(node, path, Number(stats.mode) & MODE_BITS);
       file.state = 'unknown';
+      // Otherwise the restored mode would leave a racy stamp, and every cut would read the file again.
+      if (this.#abilities.timestamps === 'coarse') awaitTick();
     }
     if (fd === undefined) return undefined;
     const now_ns = coarseClock();

@@ -4,10 +4,10 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { MAX_SET_ASIDE_DIRECTORIES } from '../../../src/keep/files/displaced.js';
 import { MAX_FILE_BYTES } from '../../../src/keep/store/records.js';
-import { isTrusted } from '../../../src/keep/files/file-system.js';
+import { isTrusted, testFileSystem } from '../../../src/keep/files/file-system.js';
 import { describeTree, usePair, type Pair } from './support.js';
 
-const NOBODY = 65_534;
+const UNPRIVILEGED_UID = 65_534;
 const MIB = 2 ** 20;
 
 const MAY_MOUNT = spawnSync('unshare', ['--mount', 'true']).status === 0;
@@ -15,8 +15,8 @@ const MAY_MOUNT = spawnSync('unshare', ['--mount', 'true']).status === 0;
 /** Runs `act` as a user whom permission bits restrict. */
 async function withoutRoot(pair: Pair, act: () => Promise<void>): Promise<void> {
   if (process.geteuid?.() !== 0) return act();
-  execFileSync('chown', ['-R', `${NOBODY}`, pair.top]);
-  process.seteuid?.(NOBODY);
+  execFileSync('chown', ['-R', `${UNPRIVILEGED_UID}`, pair.top]);
+  process.seteuid?.(UNPRIVILEGED_UID);
   await act().finally(() => process.seteuid?.(0));
 }
 
@@ -34,7 +34,9 @@ describe('keep, directory: obstacles on the primary', () => {
       const ctime = (): bigint => fs.statSync(primary.at('secret'), { bigint: true }).ctimeNs;
       const before = ctime();
       expect(await pair.cut(), 'the next cut').to.equal(0);
-      expect(ctime(), 'the mode is not changed again').to.equal(before);
+      // On tmpfs, every cut reads a file that cannot be probed for writers.
+      if (testFileSystem(primary.state).timestamps !== 'unreliable')
+        expect(ctime(), 'the mode is not changed again').to.equal(before);
     });
     const copy = join(await pair.exported(), 'secret');
     for (const path of [primary.at('secret'), copy]) expect(fs.statSync(path).mode & 0o777).to.equal(0);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { MAX_FILE_BYTES } from '../../../src/keep/store/records.js';
 import { describeTree, usePair, type Machine, type Pair } from './support.js';
 
-const NOBODY = 65_534;
+const UNPRIVILEGED_UID = 65_534;
 const IS_ROOT = process.getuid?.() === 0;
 const itAsRoot = IS_ROOT ? it : it.skip;
 const LONG_NAME = 'd'.repeat(200);
@@ -15,7 +15,7 @@ function asRoot<T>(act: () => T): T {
   try {
     return act();
   } finally {
-    if (IS_ROOT) process.seteuid?.(NOBODY);
+    if (IS_ROOT) process.seteuid?.(UNPRIVILEGED_UID);
   }
 }
 
@@ -63,7 +63,7 @@ describe('keep, directory: entries that a replica cannot move', () => {
     const first = newPair();
     await first.promote();
     await first.replicated();
-    if (IS_ROOT) process.seteuid?.(NOBODY);
+    if (IS_ROOT) process.seteuid?.(UNPRIVILEGED_UID);
     const pair = newPair();
     tops.push(pair.top);
     fs.mkdirSync(pair.primary.at('uploads'));
