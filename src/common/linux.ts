@@ -63,9 +63,12 @@ export const libc = {
   fcntl: bind<[fd: number, command: number, argument: number]>('int fcntl(int, int, long)'),
   poll: bind<[fds: Int32Array, count: number, timeout_ms: number]>('int poll(void *, unsigned long, int)'),
   lseek: bind<[fd: number, offset: number, whence: number]>('int64_t lseek(int, int64_t, int)'),
+  syncFileRange: bind<[fd: number, offset: number, bytes: number, flags: number]>(
+    'int sync_file_range(int, int64_t, int64_t, uint32_t)',
+  ),
   clockGettime: bind<[clock: number, time: BigInt64Array]>('int clock_gettime(int, void *)'),
-  setfsuid: bind<[uid: number]>('int setfsuid(unsigned)'),
-  setfsgid: bind<[gid: number]>('int setfsgid(unsigned)'),
+  setfsuid: bind<[uid: number]>('int setfsuid(uint32_t)'),
+  setfsgid: bind<[gid: number]>('int setfsgid(uint32_t)'),
   /** Addresses are numbers, because those of a process have at most 52 bits. */
   mmap: bind<[address: 0, bytes: number, protection: number, flags: number, fd: number, offset: number]>(
     'intptr_t mmap(intptr_t, size_t, int, int, int, int64_t)',
