@@ -169,13 +169,14 @@ export class Capture {
     });
     this.#context = {
       tree,
+      abilities,
       databases,
       scanner: this.#scanner,
       open: this.#open,
       reader: new FileReader(store, this.#patches),
       patches: this.#patches,
       silent: new Map(),
-      readMappings: (are_stopped) => readMappings(processes(), are_stopped),
+      readMappings: () => readMappings(processes()),
       onRead: (node, reading) => this.#note(node, reading),
     };
     if (this.#has_new_settings) tree.markSubtree(tree.root);

@@ -1,4 +1,13 @@
-import { closeSync, fstatSync, futimesSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  fdatasyncSync,
+  fstatSync,
+  futimesSync,
+  openSync,
+  rmSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { hasCode } from '../../common/errors.js';
 import { libc } from '../../common/linux.js';
@@ -12,6 +21,8 @@ export interface Abilities {
   readonly timestamps: 'exact' | 'coarse' | 'unreliable';
   /** The writers that make a lease fail. On overlayfs, a mapping whose descriptor is closed does not. */
   readonly leases: 'all' | 'descriptors' | 'none';
+  /** Whether `sync_file_range` write-protects mapped pages. It is cheaper than `fdatasync`; overlayfs ignores it. */
+  readonly has_range_sync?: boolean;
 }
 
 export const NO_ABILITIES: Abilities = { timestamps: 'unreliable', leases: 'none' };
@@ -19,6 +30,8 @@ export const NO_ABILITIES: Abilities = { timestamps: 'unreliable', leases: 'none
 const F_SETLEASE = 1_024;
 const [F_RDLCK, F_UNLCK] = [0, 2];
 const [PROT_READ_WRITE, MAP_SHARED] = [3, 1];
+/** The flags of `sync_file_range` that write every dirty page and wait for it. */
+const WRITE_AND_WAIT = 7;
 const CLOCK_REALTIME_COARSE = 5;
 const PAGE_BYTES = 4_096;
 const SECOND_NS = 1_000_000_000n;
@@ -39,16 +52,28 @@ export function testFileSystem(directory: string): Abilities {
         sees_descriptors: !hasNoWriter(reader),
         address: libc.mmap(0, PAGE_BYTES, PROT_READ_WRITE, MAP_SHARED, writer, 0),
       }));
-      const [sees_mappings, sees_stores] = [!hasNoWriter(reader), isStoreTimestamped(reader, address)];
+      const [sees_mappings, sees_first_store] = [!hasNoWriter(reader), isStoreTimestamped(reader, address)];
+      const has_range_sync = [true, false].find((has_range_sync) => {
+        writeProtect({ has_range_sync }, reader);
+        return isStoreTimestamped(reader, address);
+      });
+      const sees_stores = sees_first_store && has_range_sync !== undefined;
       libc.munmap(address, PAGE_BYTES);
       return {
         timestamps: sees_stores ? (is_exact ? 'exact' : 'coarse') : 'unreliable',
         leases: sees_descriptors && hasNoWriter(reader) ? (sees_mappings ? 'all' : 'descriptors') : 'none',
+        has_range_sync,
       };
     });
   } finally {
     rmSync(path, { force: true });
   }
+}
+
+/** Writes back the file's dirty pages. Afterwards, the first store through any mapping sets ctime. */
+export function writeProtect({ has_range_sync }: Pick<Abilities, 'has_range_sync'>, fd: number): void {
+  if (has_range_sync === true) libc.syncFileRange(fd, 0, 0, WRITE_AND_WAIT);
+  else fdatasyncSync(fd);
 }
 
 function withFile<T>(path: string, flags: string, act: (fd: number) => T): T {

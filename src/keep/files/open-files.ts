@@ -14,7 +14,7 @@ interface OpenFile {
   state: 'unknown' | 'open' | 'leased' | 'closed';
   /** Whether any write after the node's stamp was taken changes it. */
   is_trusted: boolean;
-  /** Whether the file had a writer during its last comparison. */
+  /** Whether the file had a writable descriptor during its last comparison. */
   is_provisional: boolean;
 }
 
@@ -23,6 +23,9 @@ export class PauseNeeded extends Error {}
 
 const OWNER_READ = 0o400;
 const MODE_BITS = 0o7777;
+
+/** The program is paused when this many files wait for a complete list of its mappings. */
+const MAX_LEASED_FILES = 64;
 
 /**
  * D11: the open set, which holds every file that may be open for writing. Any other file can change only after
@@ -34,6 +37,8 @@ export class OpenFiles {
   readonly #databases: Databases;
   readonly #files = new Map<Node, OpenFile>();
   readonly #opened = new Map<Node, boolean>();
+  /** The files that have become `leased` since the program was last stopped. */
+  readonly #leased = new Set<Node>();
   /** No file outside the set was opened before this time. */
   #drained_ns = coarseClock();
 
@@ -92,7 +97,12 @@ export class OpenFiles {
   isTracked(node: Node): boolean {
     const database = this.#databases.of(node);
     if (database?.tracker.is_current !== true) return false;
-    return database.main.watch !== 0 && database.wal.watch !== 0 && this.mayHaveWriter(database.main);
+    return database.main.watch !== 0 && database.wal.watch !== 0 && this.#mayBeOpen(database.main);
+  }
+
+  #mayBeOpen(node: Node): boolean {
+    const state = this.#files.get(node)?.state;
+    return state === 'open' || state === 'unknown';
   }
 
   mayHaveWriter(node: Node): boolean {
@@ -117,16 +127,17 @@ export class OpenFiles {
   /** Returns false if the file is not at `path`. */
   #check(node: Node, file: OpenFile, path: string): boolean {
     const is_racy = this.isRacy(node);
-    const is_probed = file.state !== 'open' && this.#mayProbe(node);
+    const is_probed = file.state !== 'open' && file.state !== 'leased' && this.#mayProbe(node);
     const fd = is_probed ? unlessDenied(() => openFile(path)) : undefined;
     try {
       const now_ns = coarseClock();
       const stats = fd === undefined ? this.#tree.locate(node)?.stats : this.#probe(node, file, fd);
       if (stats === undefined) return false;
-      if (fd === undefined) file.state = 'open';
+      if (fd === undefined && file.state !== 'leased') file.state = 'open';
       if (is_racy || stampOf(stats) !== node.stamp) this.#markChanged(node);
       this.#setStamp(node, file, stats, now_ns);
       if (file.state === 'closed') this.#close(node, file);
+      else if (file.state === 'leased' && file.is_provisional) this.#markChanged(node);
       return true;
     } finally {
       if (fd !== undefined) closeSync(fd);
@@ -153,6 +164,7 @@ export class OpenFiles {
     const stats = fstatSync(fd, { bigint: true });
     const is_leased = node.watch !== 0 && leases !== 'none' && hasNoWriter(fd);
     file.state = is_leased ? (leases === 'all' ? 'closed' : 'leased') : 'open';
+    if (file.state === 'leased') this.#leased.add(node);
     return stats;
   }
 
@@ -178,19 +190,19 @@ export class OpenFiles {
     if (!this.#tree.dirty_files.has(node)) this.#files.delete(node);
   }
 
-  /** Whether the file is closed unless it has a mapping. */
-  isLeased(node: Node): boolean {
-    return this.#files.get(node)?.state === 'leased';
+  get has_many_leased(): boolean {
+    return this.#leased.size > MAX_LEASED_FILES;
   }
 
-  /** The file had no mapping after `check`. */
-  noteUnmapped(node: Node): void {
-    const file = this.#files.get(node);
-    if (file?.state !== 'leased') return;
-    // A mapping that has ended since the stamp was taken has caused no event.
-    const stats = this.#tree.locate(node)?.stats;
-    if (!file.is_trusted || stats === undefined || stampOf(stats) !== node.stamp) this.#markChanged(node);
-    this.#close(node, file);
+  /** Closes the leased files without a mapping. Call after `check`, and only while the program is stopped. */
+  closeUnmapped(checked: readonly Node[], isMapped: (node: Node) => boolean): void {
+    for (const node of checked) {
+      const file = this.#files.get(node);
+      if (file?.state !== 'leased' || isMapped(node)) continue;
+      if (!file.is_trusted) this.#markChanged(node);
+      this.#close(node, file);
+    }
+    this.#leased.clear();
   }
 
   /** The file is about to be compared in part, so it is compared in full once it has no writer. */
@@ -207,7 +219,7 @@ export class OpenFiles {
     read: (fd: number, path: string) => Work<T>,
   ): Work<T | undefined> {
     const file = this.#enter(node);
-    const was_closed = file.state === 'closed';
+    const was_open = this.#mayBeOpen(node);
     const path = this.#tree.pathOf(node) ?? '';
     let fd: number | undefined;
     let is_read = false;
@@ -217,11 +229,11 @@ export class OpenFiles {
         this.#markMissing(node);
         return undefined;
       }
-      const is_closed = file.state === 'closed';
+      const is_open = this.#mayBeOpen(node);
       node.content = undefined;
       this.#tree.dirty_files.delete(node);
       const result = yield* read(fd, path);
-      file.is_provisional = !was_closed && !is_closed;
+      file.is_provisional = was_open && is_open;
       if (file.state === 'closed') this.#files.delete(node);
       is_read = true;
       return result;
@@ -246,7 +258,10 @@ export class OpenFiles {
     }
     if (fd === undefined) return undefined;
     const now_ns = coarseClock();
+    const was_closed = file.state === 'closed';
     const stats = file.state === 'open' ? fstatSync(fd, { bigint: true }) : this.#probe(node, file, fd);
+    // The stopped program cannot have mapped the file since `closeUnmapped`.
+    if (was_closed && is_stopped && file.state === 'leased') file.state = 'closed';
     if (stats === undefined || identityOf(stats) !== node.identity) {
       closeSync(fd);
       return undefined;

@@ -37,13 +37,10 @@ function namesIn(path: string): string[] {
   return unlessExited(() => readdirSync(path), []);
 }
 
-/**
- * The kernel lists mappings page by page, so one that `mremap` moves meanwhile can be missing. Unless the
- * processes are stopped, the list is read twice.
- */
-export function readMappings(pids: readonly number[], are_stopped: boolean): Mappings {
+/** Unless the processes are stopped, a mapping that `mremap` or `fork` moves meanwhile can be missing. */
+export function readMappings(pids: readonly number[]): Mappings {
   const mappings: Mappings = { shared: new Map(), unseen_writes: undefined };
-  for (const pid of are_stopped ? pids : [...pids, ...pids]) {
+  for (const pid of pids) {
     const folder = `/proc/${pid}`;
     try {
       asOwnerIfDenied(

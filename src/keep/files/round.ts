@@ -1,7 +1,8 @@
-import { closeSync, fdatasyncSync, fstatSync, type BigIntStats } from 'node:fs';
+import { closeSync, fstatSync, type BigIntStats } from 'node:fs';
 import type { Work } from '../common/work.js';
 import type { Database, Databases } from './databases.js';
 import type { FileReader, Source } from './file-reader.js';
+import { writeProtect, type Abilities } from './file-system.js';
 import { PauseNeeded, type OpenFiles } from './open-files.js';
 import type { Patches } from './patches.js';
 import { accessing, identityOf, openFile } from './paths.js';
@@ -21,6 +22,7 @@ export interface Reading {
 /** The state that the rounds of an epoch share. */
 export interface RoundContext {
   readonly tree: Tree;
+  readonly abilities: Abilities;
   readonly scanner: Scanner;
   readonly open: OpenFiles;
   readonly databases: Databases;
@@ -29,7 +31,7 @@ export interface RoundContext {
   /** D12: the files that can change without an event or a new stamp, each with the cause. */
   readonly silent: Map<Node, string>;
   /** Lists the program's processes, and then reads their mappings. */
-  readonly readMappings: (are_stopped: boolean) => Mappings;
+  readonly readMappings: () => Mappings;
   readonly onRead: (node: Node, reading: Reading) => void;
 }
 
@@ -61,8 +63,8 @@ export class Round {
     const had_changes = findMarked(tree, undefined) !== undefined;
     yield* scanner.scan();
     const checked = yield* open.check();
-    for (const node of checked)
-      if (open.isLeased(node) && this.#mappingOf(node) === undefined) open.noteUnmapped(node);
+    if (this.is_stopped) open.closeUnmapped(checked, (node) => this.#mappingOf(node) !== undefined);
+    else if (open.has_many_leased) throw new PauseNeeded();
     const is_due =
       had_changes || (has_output && silent.size > 0) || findMarked(tree, undefined) !== undefined;
     if (!is_due) return false;
@@ -98,7 +100,7 @@ export class Round {
 
   /** Call only after `OpenFiles.check`: a mapping that begins later changes a stamp that has been taken. */
   #readMappings(): Mappings {
-    return (this.#mappings ??= this.#context.readMappings(this.is_stopped));
+    return (this.#mappings ??= this.#context.readMappings());
   }
 
   /** D12: a file that stops being silent in this round is still compared in it. */
@@ -134,10 +136,10 @@ export class Round {
   }
 
   *#compareAll(node: Node, source: Source): Work<BigIntStats> {
-    const { open, reader } = this.#context;
-    // `mprotect` can make a page writable without a fault, unless writeback has cleaned it.
-    if (this.#mappings !== undefined && open.mayHaveWriter(node) && this.#mappingOf(node) === false)
-      accessing(source.path, () => fdatasyncSync(source.fd));
+    const { abilities, open, reader, silent } = this.#context;
+    // A dirty page can be written without a fault: after `mprotect`, or through a mapping that the list lacks.
+    if (this.#mappings !== undefined && open.mayHaveWriter(node) && !silent.has(node))
+      accessing(source.path, () => writeProtect(abilities, source.fd));
     this.#compared.add(node);
     return yield* reader.compareFile(source);
   }

@@ -65,11 +65,6 @@ export const MISTAKES: Readonly<Record<string, Mistake>> = {
     ],
     scenario: 'mapping_during_probe',
   },
-  stamp_taken_before_unmapping: {
-    patch: [['if (!file.is_trusted || stats === undefined || stampOf(stats) !== node.stamp)', 'if (false)']],
-    scenario: 'mapping_ends_during_probe',
-    file_system: 'overlay',
-  },
   wal_size_read_first: { patch: EARLY_SIZE, scenario: undefined },
   wal_chain_unverified: { patch: [NO_CHAIN], scenario: undefined },
   wal_size_first_and_unverified: { patch: [...EARLY_SIZE, NO_CHAIN], scenario: 'frame_completed_during_cut' },
@@ -99,7 +94,7 @@ export const MISTAKES: Readonly<Record<string, Mistake>> = {
     file_system: 'overlay',
   },
   read_only_mapping_unflushed: {
-    patch: [['accessing(source.path, () => fdatasyncSync(source.fd));', ';']],
+    patch: [['accessing(source.path, () => writeProtect(abilities, source.fd));', ';']],
     scenario: 'mprotect',
   },
 };

@@ -11,7 +11,7 @@ import { ControlClient } from '../../../src/keep/replica/control.js';
 import { PROJECT } from '../../support/process.js';
 import { usePair, type Machine } from './support.js';
 
-const NOBODY = 65_534;
+const UNPRIVILEGED_UID = 65_534;
 
 /** The node of a machine whose replica process is not running. */
 function nodeOf({ path, folder }: Machine, databases: string[] = [], is_shared = false): KeptDirectory {
@@ -40,7 +40,7 @@ describe('keep, directory: the node', () => {
     fs.mkdirSync(primary.at('uploads'), 0);
     fs.chmodSync(pair.top, 0o755);
     const is_root = process.geteuid?.() === 0;
-    if (is_root) process.seteuid?.(NOBODY);
+    if (is_root) process.seteuid?.(UNPRIVILEGED_UID);
     const poll = node.poll(false, () => []);
     if (is_root) process.seteuid?.(0);
     await poll;
@@ -69,7 +69,7 @@ describe('keep, directory: the node', () => {
     // `access` checks the real user ID, which cannot be changed back.
     const script = `
       const { KeptDirectory } = await import('${PROJECT}dist/src/keep/program/kept-directory.js');
-      if (${is_root}) process.setuid(${NOBODY});
+      if (${is_root}) process.setuid(${UNPRIVILEGED_UID});
       const [path, folder] = process.argv.slice(1);
       console.log(new KeptDirectory({ path, folder, databases: [], patterns: [] }).check());`;
     const words = ['--input-type=module', '-e', script, primary.path, primary.folder];
@@ -104,7 +104,9 @@ describe('keep, directory: the node', () => {
     await capture.poll();
     fs.writeFileSync(primary.at('file'), 'written in the background');
     await primary.service.isLatest();
-    expect(await capture.poll()).to.equal(1);
+    do await capture.poll();
+    while (capture.is_partial);
+    expect(capture.count).to.equal(1);
   });
 
   it('abandons a migration after three interrupted copies', async () => {

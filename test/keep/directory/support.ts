@@ -117,7 +117,7 @@ export class Pair {
   primary: Machine = this.machines[0];
   /** The processes of the program, and whether a cut has paused them. */
   pids: number[] = [];
-  #is_paused = false;
+  is_paused = false;
   #epoch = 0;
   #no = 0;
   /** The characters that chunks have added to the log. */
@@ -157,18 +157,18 @@ export class Pair {
       throw new Error('not promoted');
   }
 
-  /** One request for a cut, whose chunks go into the log. */
+  /** One request for a cut, whose chunks go into the log. A request that only ran out of time is repeated. */
   async step(): Promise<Cut> {
-    const paused = this.#is_paused ? this.pids : undefined;
+    const paused = this.is_paused ? this.pids : undefined;
     const cut = await this.primary.service.cut({ has_output: true, paused, is_held: false });
     for (const [i, content] of cut.chunks.entries())
       if (!this.submit(content, cut.outcome === 'complete' && i === cut.chunks.length - 1))
         throw new Error('a chunk was rejected');
     const is_paused = cut.needs_pause && cut.outcome !== 'complete';
-    if (is_paused !== this.#is_paused)
+    if (is_paused !== this.is_paused)
       for (const pid of this.pids) process.kill(pid, is_paused ? 'SIGSTOP' : 'SIGCONT');
-    this.#is_paused = is_paused;
-    return cut;
+    this.is_paused = is_paused;
+    return cut.outcome === 'partial' && !cut.needs_pause && cut.chunks.length === 0 ? this.step() : cut;
   }
 
   /** Completes a cut and returns the characters that it added to the log. */

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { itIfEvery } from '../../faults/support/mode.js';
 import { needsPython } from '../../support/python.js';
+import { awaitTick } from '../../../src/keep/files/file-system.js';
 import { describeTree, itDetecting, usePair, type Pair } from './support.js';
 import { loadMutantTests } from '../../support/mutants.js';
 
@@ -41,8 +42,8 @@ except sqlite3.DatabaseError as error: print(error)`;
   return execFileSync('python3', ['-c', code, join(directory, 'db'), statement], { encoding: 'utf8' }).trim();
 }
 
-function replaceFstat(fstatSync: typeof fs.fstatSync): void {
-  Object.assign(nodeFs, { fstatSync });
+function replaceFs(functions: object): void {
+  Object.assign(nodeFs, functions);
   syncBuiltinESMExports();
 }
 
@@ -145,6 +146,32 @@ renamed = open('a', 'ab', 0)`);
     expect(await pair.step(), 'a cut after the mapping has ended').to.include({ outcome: 'complete' });
   });
 
+  for (const descriptor of ['open', 'closed']) {
+    it(`replicates mapped writes if the running program's list of mappings is incomplete (file ${descriptor})`, async () => {
+      const [pair, program] = await started();
+      const { readFileSync } = fs;
+      // This is the effect of an `mremap` during the reading.
+      const readIncomplete = (path: string, encoding: 'latin1'): string =>
+        path === `/proc/${pair.pids[0]}/maps` && !pair.is_paused ? 'other' : readFileSync(path, encoding);
+      await program.run(`import ctypes
+libc = ctypes.CDLL(None); libc.mmap.restype = ctypes.c_void_p
+fd = os.open('map', os.O_RDWR | os.O_CREAT); os.write(fd, b'0')
+address = libc.mmap(None, ctypes.c_size_t(1), 3, 1, fd, ctypes.c_long(0))`);
+      if (descriptor === 'closed') await program.run('os.close(fd)');
+      replaceFs({ readFileSync: readIncomplete });
+      try {
+        for (const value of '1234') {
+          await program.run(`ctypes.memset(address, ord('${value}'), 1)`);
+          awaitTick();
+          await pair.replicated();
+          expect(readFileSync(pair.replica.at('map'), 'utf8')).to.equal(value);
+        }
+      } finally {
+        replaceFs({ readFileSync });
+      }
+    });
+  }
+
   it('replicates a write through a mapping that ended before the cut', async () => {
     const [pair, program] = await started();
     fs.writeFileSync(pair.primary.at('map'), Buffer.alloc(4_096, 1));
@@ -219,11 +246,11 @@ db.executescript('pragma journal_mode=wal; create table t (n)')`);
     const stale = ((fd: number, options: { bigint: true }) => {
       const stats = fstatSync(fd, options);
       if (stats.ino !== wal.ino) return stats;
-      replaceFstat(fstatSync);
+      replaceFs({ fstatSync });
       return Object.assign(stats, { size: wal.size - 4_096n });
     }) as typeof fstatSync;
-    replaceFstat(stale);
-    await pair.cut().finally(() => replaceFstat(fstatSync));
+    replaceFs({ fstatSync: stale });
+    await pair.cut().finally(() => replaceFs({ fstatSync }));
     await program.run(`db.execute('insert into t values (2)')`);
     await pair.cut();
     expect(query(await pair.exported(), 'select count(*) from t')).to.equal('ok 2');
