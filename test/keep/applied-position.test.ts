@@ -24,63 +24,63 @@ const SESSION = 7;
 const PAGE_BYTES = 512;
 const HOLD = formatHold({ epoch: 1, node: 1, session: SESSION });
 
-/** A change that has a page hold this text. */
+/** Returns a chunk that fills page 1 with `text`. */
 function change(no: number, text: string, is_last = true): string {
   const pages = [{ number: 1, before: undefined, after: Buffer.alloc(PAGE_BYTES, text) }];
   const [part = Buffer.alloc(0)] = encodeChangeset({ page_size: PAGE_BYTES, size: 1, pages });
   return formatChunk({ epoch: 1, no, is_last, content: part.toString('base64url') });
 }
 
-describe('keep, the copy of a node that starts again', () => {
-  let folder = '';
-  /** Each node is another process. */
+describe('keep, a replica after a node restart', () => {
+  let directory = '';
+  /** The identity of the node process. Incrementing it simulates a restart. */
   let node = 1;
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'paxosd-position-'))));
-  afterEach(() => rmSync(folder, { recursive: true }));
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'paxosd-position-'))));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
-  const database = (): string => replicaPath(folder, 0);
+  const database = (): string => replicaPath(directory, 0);
   const text = (): string => readFileSync(database(), 'latin1').slice(0, 3);
 
-  /** Gives the copy so much of this log, from the entry on that it wants. */
-  function follow(log: readonly string[], copy = new Replica(folder, `${node}`)): Replica {
+  /** Applies `log` to the replica, starting at the first entry that it needs. */
+  function follow(log: readonly string[], replica = new Replica(directory, `${node}`)): Replica {
     for (const [entry, value] of log.entries())
-      if (entry >= copy.first) expect(copy.handle(value, SESSION, entry)).to.equal('{"counts":1}');
-    return copy;
+      if (entry >= replica.first) expect(replica.handle(value, SESSION, entry)).to.equal('{"counts":1}');
+    return replica;
   }
 
   const LOG = [HOLD, change(1, 'one'), change(2, 'two')];
 
-  it('goes on with the files that are there', () => {
+  it('resumes from its existing files', () => {
     follow(LOG);
-    const next = new Replica(folder, `${++node}`);
+    const next = new Replica(directory, `${++node}`);
     expect(next.first).to.equal(3);
     expect(text()).to.equal('two');
-    expect(readReplicaState(folder)?.epochs).to.include({ epoch: 1, no: 2, has_files: true });
+    expect(readReplicaState(directory)?.epochs).to.include({ epoch: 1, no: 2, has_files: true });
     follow([...LOG, change(3, 'six')], next);
     expect(text()).to.equal('six');
   });
 
-  it('gets a change again of which it may have a part', () => {
-    const copy = follow(LOG.slice(0, 2));
-    const { epochs } = readReplicaState(folder) ?? expect.fail('no epoch');
-    // As a copy leaves it that is killed while it writes.
-    new PositionFile(join(folder, REPLICA_FILES.position), database, `${node}`).note(
-      { entry: copy.first + 2, epochs, parts_bytes: 0 },
+  it('reapplies a changeset that may be partly written', () => {
+    const replica = follow(LOG.slice(0, 2));
+    const { epochs } = readReplicaState(directory) ?? expect.fail('no epoch');
+    // The state of a replica that was killed during a write.
+    new PositionFile(join(directory, REPLICA_FILES.position), database, `${node}`).note(
+      { entry: replica.first + 2, epochs, parts_bytes: 0 },
       true,
     );
     writeFileSync(database(), 'tw', { flag: 'r+' });
-    const next = follow(LOG, new Replica(folder, `${++node}`));
+    const next = follow(LOG, new Replica(directory, `${++node}`));
     expect(next.first).to.equal(2);
     expect(text()).to.equal('two');
   });
 
-  it('goes on in the middle of a change', () => {
+  it('resumes in the middle of a multi-chunk changeset', () => {
     follow([...LOG, change(3, 'six', false)]);
-    const parts = join(folder, REPLICA_FILES.parts);
+    const parts = join(directory, REPLICA_FILES.parts);
     const kept = readFileSync(parts);
-    // The next part was written, and not noted.
+    // The next chunk was spooled, but the position was not updated.
     appendFileSync(parts, 'more\n');
-    expect(new Replica(folder, `${++node}`).first).to.equal(4);
+    expect(new Replica(directory, `${++node}`).first).to.equal(4);
     expect(readFileSync(parts).equals(kept)).to.equal(true);
   });
 
@@ -98,22 +98,22 @@ describe('keep, the copy of a node that starts again', () => {
         );
     }
     for (let end = LOG.length; end <= log.length; end++) {
-      rmSync(folder, { recursive: true });
-      const killed = follow(LOG, new Replica(folder, `${++node}`));
+      rmSync(directory, { recursive: true });
+      const killed = follow(LOG, new Replica(directory, `${++node}`));
       for (let entry = LOG.length; entry < end; entry++) killed.answer(log[entry]!, SESSION, entry);
-      expect(follow(log, new Replica(folder, `${++node}`)).first).to.be.at.least(LOG.length);
+      expect(follow(log, new Replica(directory, `${++node}`)).first).to.be.at.least(LOG.length);
       expect(readFileSync(database()).equals(Buffer.alloc(size * page_size, states[1]))).to.equal(true);
     }
   });
 
-  it('keeps the twin of its database', () => {
+  it('keeps its spare copy up to date', () => {
     follow(LOG);
     copyFileSync(database(), sparePath(database()));
-    follow([...LOG, change(3, 'six')], new Replica(folder, `${++node}`));
+    follow([...LOG, change(3, 'six')], new Replica(directory, `${++node}`));
     expect(readFileSync(sparePath(database())).equals(readFileSync(database()))).to.equal(true);
   });
 
-  it('knows a node by its start, too, as all have the same number in a container', () => {
+  it('identifies a node process by its start time too, because pids repeat in containers', () => {
     const startOf = (pid = 0): number => Number(/^\d+ (\d+)$/.exec(processIdentity(pid))?.[1]);
     const later = spawn('sleep', ['60']);
     try {
@@ -123,45 +123,45 @@ describe('keep, the copy of a node that starts again', () => {
     }
   });
 
-  it('has no use for a twin that was not cut off when its database was', () => {
+  it('discards a spare copy that was not truncated with its database', () => {
     follow(LOG);
     writeFileSync(sparePath(database()), Buffer.alloc(2 * PAGE_BYTES, readFileSync(database())));
-    follow([...LOG, change(3, 'six')], new Replica(folder, `${++node}`));
+    follow([...LOG, change(3, 'six')], new Replica(directory, `${++node}`));
     expect(existsSync(sparePath(database()))).to.equal(false);
   });
 
-  it('begins anew if nobody can say that the files are whole', () => {
-    const position = join(folder, REPLICA_FILES.position);
-    const spoilt: Record<string, () => void> = {
-      'somebody has written into the database': () => writeFileSync(database(), 'x', { flag: 'r+' }),
-      'it is another file': () => {
+  it('restarts from entry 0 if the integrity of its files cannot be proved', () => {
+    const position = join(directory, REPLICA_FILES.position);
+    const faults: Record<string, () => void> = {
+      'the database was modified': () => writeFileSync(database(), 'x', { flag: 'r+' }),
+      'the database was replaced': () => {
         copyFileSync(database(), `${database()}.new`);
         renameSync(`${database()}.new`, database());
       },
-      'the machine has started anew': () => {
+      'the machine has rebooted': () => {
         const note = JSON.parse(readFileSync(position, 'utf8')) as object;
         writeFileSync(position, JSON.stringify({ ...note, boot: 'another' }));
       },
-      'the note is cut off': () => truncateSync(position, 99),
-      'the node is the same, and its copy has ended': () => node--,
+      'the position file is truncated': () => truncateSync(position, 99),
+      'only the replica process has exited': () => node--,
     };
-    for (const [why, spoil] of Object.entries(spoilt)) {
-      follow(LOG, new Replica(folder, `${++node}`));
-      spoil();
-      expect(new Replica(folder, `${++node}`).first, why).to.equal(0);
-      expect(readReplicaState(folder), why).to.equal(undefined);
+    for (const [why, inject] of Object.entries(faults)) {
+      follow(LOG, new Replica(directory, `${++node}`));
+      inject();
+      expect(new Replica(directory, `${++node}`).first, why).to.equal(0);
+      expect(readReplicaState(directory), why).to.equal(undefined);
     }
   });
 
-  it('begins anew after a change that did not fit', () => {
-    const copy = follow(LOG);
+  it('restarts from entry 0 after a changeset that did not apply', () => {
+    const replica = follow(LOG);
     const before = Buffer.alloc(PAGE_BYTES, 'another state');
     const after = Buffer.from(before).fill('end', 0, 3);
     const pages = [{ number: 1, before, after }];
     const [part = before] = encodeChangeset({ page_size: PAGE_BYTES, size: 1, pages });
     const content = part.toString('base64url');
     const value = formatChunk({ epoch: 1, no: 3, is_last: true, content });
-    expect(() => copy.handle(value, SESSION, 3)).to.throw(ChangesetError);
-    expect(new Replica(folder, `${++node}`).first).to.equal(0);
+    expect(() => replica.handle(value, SESSION, 3)).to.throw(ChangesetError);
+    expect(new Replica(directory, `${++node}`).first).to.equal(0);
   });
 });

@@ -5,13 +5,13 @@ import { clientId } from '../../src/core/types/ids.js';
 import type { ReplicationPeers } from '../../src/cluster/members/replication-peers.js';
 import type { ReplicationMember } from '../../src/cluster/members/program-status.js';
 
-/** The second member runs the program, and this is the first one. */
-const HOLDER: Omit<ReplicationMember, 'heard_ms_ago'> = {
+/** Member 2 is the primary. The tests run as member 1. */
+const PRIMARY: Omit<ReplicationMember, 'heard_ms_ago'> = {
   ...{ node: 2, role: 'voter', address: { address: '10.0.0.2', port: '7001' }, behind: 0, is_present: true },
   ...{ session: clientId(9), runs: 3, fronts: '8090', file: '', is_failing: false },
 };
 
-describe('keep, who could run the program', () => {
+describe('keep, candidates for primary', () => {
   it('transfers the leadership to the primary once that has sent a message 2 s after the election', () => {
     const given: number[] = [];
     const view = {
@@ -26,7 +26,7 @@ describe('keep, who could run the program', () => {
     const replication = Object.assign(view, { handLeadTo }) as unknown as ReplicationPeers;
     const candidates = new Candidates(replication, () => undefined);
     const poll = (now_ms: number, heard_ms_ago: number): void => {
-      view.members = [{ ...HOLDER, heard_ms_ago }];
+      view.members = [{ ...PRIMARY, heard_ms_ago }];
       performance.now = () => now_ms;
       try {
         candidates.followPrimary(NO_EPOCH);
@@ -48,7 +48,7 @@ describe('keep, who could run the program', () => {
   it('transfers the leadership to a primary that cannot reach the log, once the log is idle', () => {
     const transfers = (health: ReplicationMember['health'], growth: number, more = {}): number[] => {
       const given: number[] = [];
-      const members = [{ ...HOLDER, runs: 0, heard_ms_ago: 0, health }];
+      const members = [{ ...PRIMARY, runs: 0, heard_ms_ago: 0, health }];
       const handLeadTo = (node: number): Promise<void> => Promise.resolve(void given.push(node));
       const peers = { self: 1, leads: true, leader_timeout_ms: 250, committed: 0, members, handLeadTo };
       const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
@@ -70,13 +70,13 @@ describe('keep, who could run the program', () => {
     expect(transfers('starting', 0, { is_directory: true }), 'it is migrating').to.deep.equal([]);
   });
 
-  it('waits as long for a silent member as for a leader, and for 400 ms at least', () => {
+  it('keeps an unresponsive member eligible for the leader timeout, and for at least 400 ms', () => {
     for (const [leader_timeout_ms, failover_ms] of [
       [250, 400],
       [2_000, 2_000],
     ] as const) {
       const member = (node: number, heard_ms_ago: number): ReplicationMember => ({
-        ...HOLDER,
+        ...PRIMARY,
         node,
         heard_ms_ago,
       });
@@ -96,10 +96,10 @@ describe('keep, who could run the program', () => {
     }
   });
 
-  it('logs no obstacle to the first start on a node that joins a running cluster', () => {
+  it('logs no warning about the first start on a node that joins a running cluster', () => {
     const members = [
-      { ...HOLDER, node: 1, runs: 0, heard_ms_ago: 0, directory: 'empty' },
-      { ...HOLDER, heard_ms_ago: 0 },
+      { ...PRIMARY, node: 1, runs: 0, heard_ms_ago: 0, directory: 'empty' },
+      { ...PRIMARY, heard_ms_ago: 0 },
     ];
     const peers = { self: 1, leader_timeout_ms: 400, voters: 2, members, holder: members[1] };
     const logged: string[] = [];
@@ -117,7 +117,7 @@ describe('keep, who could run the program', () => {
   it('waits longer for the source of a migration, until its directory is committed', () => {
     const eligible = (heard_ms_ago: number, more = {}): number[] => {
       const members = [0, heard_ms_ago, heard_ms_ago].map((ms, i) => ({
-        ...HOLDER,
+        ...PRIMARY,
         node: i + 1,
         heard_ms_ago: ms,
       }));
@@ -130,8 +130,8 @@ describe('keep, who could run the program', () => {
     expect(eligible(5_000, { has_tree: true })).to.deep.equal([1]);
   });
 
-  it('does not repeat an interrupted migration at once', () => {
-    const members = [{ ...HOLDER, heard_ms_ago: 0, directory: 'adopt' }];
+  it('does not immediately repeat an interrupted migration', () => {
+    const members = [{ ...PRIMARY, heard_ms_ago: 0, directory: 'adopt' }];
     const peers = { self: 1, leader_timeout_ms: 400, voters: 1, members, raiseFormat: () => undefined };
     const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
     expect(candidates.migrationTarget()).to.include({ node: 2 });
@@ -140,8 +140,8 @@ describe('keep, who could run the program', () => {
     expect(candidates.migration_wait).to.include('interrupted');
   });
 
-  it('knows that the log answers nobody when most members are gone', () => {
-    const members = [0, 900, 1_100].map((heard_ms_ago, i) => ({ ...HOLDER, node: i + 1, heard_ms_ago }));
+  it('reports a majority only if most voters are reachable', () => {
+    const members = [0, 900, 1_100].map((heard_ms_ago, i) => ({ ...PRIMARY, node: i + 1, heard_ms_ago }));
     const hasMajority = (voters: number): boolean =>
       new Candidates({ voters, members, witnesses: [] } as unknown as ReplicationPeers, () => undefined)
         .hasMajority;
@@ -151,7 +151,7 @@ describe('keep, who could run the program', () => {
   describe('with three reachable voters', () => {
     const eligible = (has_files: boolean, ...reports: Partial<ReplicationMember>[]): number[] => {
       const members = reports.map((report, i) => ({
-        ...HOLDER,
+        ...PRIMARY,
         node: i + 1,
         runs: 0,
         heard_ms_ago: 0,

@@ -32,9 +32,9 @@ describe('keep, a program with several databases', function () {
   this.timeout(60_000);
   const sqlite = useSqlite();
 
-  it('has them on all nodes as they were at one moment, in this epoch and the next', async () => {
+  it('replicates a consistent state across the databases, also after an epoch change', async () => {
     const { program } = sqlite;
-    const kept = join(sqlite.folder, 'kept');
+    const kept = join(sqlite.directory, 'kept');
     const copy = new Replica(kept);
     const paths = [sqlite.path(), sqlite.path(), sqlite.path()] as const;
     const files = new WorkingFiles({ paths, folder: kept, isOwn: () => true, log: () => undefined });
@@ -65,7 +65,7 @@ describe('keep, a program with several databases', function () {
       return Number(row[0]);
     };
 
-    // The third one isn't there yet.
+    // The third database does not exist yet.
     for (const path of paths.slice(0, 2)) await program.run(path, 'create table t (n)');
     let databases = next();
     await ship(databases);
@@ -79,7 +79,7 @@ describe('keep, a program with several databases', function () {
     while (n <= COMMITS) {
       await ship(databases);
       const [first, second] = [await last(0), await last(1)];
-      expect(first, 'what the second one was written after').to.be.within(second, second + 1);
+      expect(first, 'the first database is written before the second').to.be.within(second, second + 1);
     }
     await writing;
     await ship(databases);

@@ -2,11 +2,11 @@ import { expect } from 'chai';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Followed, type SqlProgram } from './support.js';
+import { ReplicatedDatabase, type SqlProgram } from './support.js';
 
 /**
- * A rough program: transactions of all sizes, each kind of checkpoint, VACUUM, new connections. It says the number of each transaction when SQLite
- * has told it that it is committed.
+ * A stress writer: transactions of all sizes, every kind of checkpoint, VACUUM and reconnections. It prints
+ * the number of each transaction after its commit.
  */
 const WRITER = `
 import os, random, sqlite3, sys
@@ -41,25 +41,25 @@ while n < until:
 
 const WRITERS = 2;
 
-/** How long a machine lives, and how long until one of its programs is killed. */
-const MAX_LIFE_MS = 3_000;
+/** The maximum duration of an epoch, and the maximum time between two kills of a writer. */
+const MAX_EPOCH_MS = 3_000;
 const MAX_UNTIL_KILL_MS = 800;
 
-/** What a chain went through. */
+/** The statistics of a run. */
 export interface Chain {
-  /** Transactions that were answered. */
+  /** Acknowledged transactions. */
   commits: number;
   kills: number;
-  lives: number;
-  /** Lives after which the database and its copy were compared byte for byte. */
+  epochs: number;
+  /** Epochs after which the database and its replica were compared byte for byte. */
   equal: number;
   changes: number;
   bytes: number;
 }
 
 /**
- * Follows two rough programs on one machine after another: each begins with the copy that was made on the last one. Throws if an answered
- * transaction isn't in the copy, if the copy isn't sound, or if it differs from the database.
+ * Replicates two stress writers through a chain of epochs, each starting from the previous replica. Throws if
+ * the replica lacks an acknowledged transaction, is corrupt or differs from the database.
  */
 export async function runChain(
   program: SqlProgram,
@@ -69,9 +69,9 @@ export async function runChain(
   let drawn = seed;
   const draw = (): number => (drawn = (drawn * 48_271) % 2_147_483_647) / 2_147_483_647;
   const until = Math.ceil(commits / WRITERS);
-  const answered = Array.from({ length: WRITERS }, () => 0);
-  const isDone = (): boolean => answered.every((n) => n >= until);
-  const chain: Chain = { commits: 0, kills: 0, lives: 0, equal: 0, changes: 0, bytes: 0 };
+  const acknowledged = Array.from({ length: WRITERS }, () => 0);
+  const isDone = (): boolean => acknowledged.every((n) => n >= until);
+  const chain: Chain = { commits: 0, kills: 0, epochs: 0, equal: 0, changes: 0, bytes: 0 };
   const copy = `${path}.copy`;
   await program.runAll(
     copy,
@@ -82,100 +82,104 @@ export async function runChain(
   );
   await program.close(copy);
   while (!isDone()) {
-    const followed = await Followed.fresh(path);
-    const life = new Life(followed, until, answered, `${seed} ${chain.lives}`);
-    const end_ms = performance.now() + draw() * MAX_LIFE_MS;
+    const replicated = await ReplicatedDatabase.fresh(path);
+    const epoch = new Epoch(replicated, until, acknowledged, `${seed} ${chain.epochs}`);
+    const end_ms = performance.now() + draw() * MAX_EPOCH_MS;
     while (!isDone() && performance.now() < end_ms) {
       await sleep(draw() * MAX_UNTIL_KILL_MS);
-      life.kill(Math.floor(draw() * WRITERS));
+      epoch.kill(Math.floor(draw() * WRITERS));
       chain.kills++;
     }
-    const isInOrder = isDone() || draw() < 0.5;
-    await life.end(isInOrder);
-    chain.lives++;
-    chain.changes += followed.changes;
-    chain.bytes += followed.bytes;
-    if (isInOrder) {
-      await followed.expectEqual(program);
+    const isGraceful = isDone() || draw() < 0.5;
+    await epoch.end(isGraceful);
+    chain.epochs++;
+    chain.changes += replicated.changes;
+    chain.bytes += replicated.bytes;
+    if (isGraceful) {
+      await replicated.expectEqual(program);
       chain.equal++;
-    } else followed.close();
-    await expectSound(program, copy, answered);
+    } else replicated.close();
+    await expectIntact(program, copy, acknowledged);
   }
-  chain.commits = answered.reduce((sum, n) => sum + n, 0);
+  chain.commits = acknowledged.reduce((sum, n) => sum + n, 0);
   return chain;
 }
 
-/** The copy is whole, and has what was answered; perhaps more, which was committed and not said yet. */
-async function expectSound(program: SqlProgram, copy: string, answered: number[]): Promise<void> {
+/**
+ * Asserts that the replica is intact and has every acknowledged commit. It may have unacknowledged ones too.
+ */
+async function expectIntact(program: SqlProgram, copy: string, acknowledged: number[]): Promise<void> {
   expect(await program.run(copy, 'pragma integrity_check')).to.deep.equal([['ok']]);
   const rows = await program.run(copy, 'select n from done order by who');
-  for (const [who, [n]] of rows.entries()) {
-    expect(n, `transactions of program ${who}`).to.be.at.least(answered[who] ?? 0);
-    answered[who] = Number(n);
+  for (const [writer, [n]] of rows.entries()) {
+    expect(n, `transactions of program ${writer}`).to.be.at.least(acknowledged[writer] ?? 0);
+    acknowledged[writer] = Number(n);
   }
   await program.close(copy);
 }
 
-/** The programs on one machine. */
-class Life {
-  readonly #followed: Followed;
+/** The writers of one epoch. */
+class Epoch {
+  readonly #replicated: ReplicatedDatabase;
   readonly #until: number;
-  readonly #answered: number[];
+  readonly #acknowledged: number[];
   readonly #seed: string;
   readonly #programs: (ChildProcess | undefined)[] = [];
   readonly #timer: NodeJS.Timeout;
   #state: 'running' | 'ending' | 'over' = 'running';
   #failure: Error | undefined;
 
-  constructor(followed: Followed, until: number, answered: number[], seed: string) {
-    this.#followed = followed;
+  constructor(replicated: ReplicatedDatabase, until: number, acknowledged: number[], seed: string) {
+    this.#replicated = replicated;
     this.#until = until;
-    this.#answered = answered;
+    this.#acknowledged = acknowledged;
     this.#seed = seed;
-    for (let who = 0; who < WRITERS; who++) this.#start(who);
+    for (let writer = 0; writer < WRITERS; writer++) this.#start(writer);
     this.#timer = setInterval(() => this.#ship(), 20);
   }
 
   #ship(): void {
     try {
-      this.#followed.ship();
+      this.#replicated.ship();
     } catch (error) {
       this.#failure ??= error as Error;
     }
   }
 
-  #start(who: number): void {
-    const words = [this.#followed.path, who, this.#until, `${this.#seed} ${performance.now()}`].map(String);
-    const program = spawn('python3', ['-c', WRITER, ...words], { stdio: ['ignore', 'pipe', 'inherit'] });
-    this.#programs[who] = program;
+  #start(writer: number): void {
+    const args = [this.#replicated.path, writer, this.#until, `${this.#seed} ${performance.now()}`].map(
+      String,
+    );
+    const program = spawn('python3', ['-c', WRITER, ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
+    this.#programs[writer] = program;
     let rest = '';
     program.stdout.setEncoding('latin1').on('data', (output: string) => {
       if (this.#state === 'over') return;
-      // First what it had committed, then what it says.
+      // Replicate the commits before counting their acknowledgements.
       this.#ship();
       const lines = (rest + output).split('\n');
       rest = lines.pop() ?? '';
-      this.#answered[who] = Math.max(this.#answered[who] ?? 0, Number(lines.at(-1) ?? 0));
+      this.#acknowledged[writer] = Math.max(this.#acknowledged[writer] ?? 0, Number(lines.at(-1) ?? 0));
     });
     program.once('close', () => {
-      this.#programs[who] = undefined;
-      if (this.#state === 'running' && (this.#answered[who] ?? 0) < this.#until) this.#start(who);
+      this.#programs[writer] = undefined;
+      if (this.#state === 'running' && (this.#acknowledged[writer] ?? 0) < this.#until) this.#start(writer);
     });
   }
 
-  kill(who: number): void {
-    this.#programs[who]?.kill('SIGKILL');
+  kill(writer: number): void {
+    this.#programs[writer]?.kill('SIGKILL');
   }
 
-  /** In order: all that was committed is taken. Otherwise the machine dies in the middle. */
-  async end(is_in_order: boolean): Promise<void> {
-    this.#state = is_in_order ? 'ending' : 'over';
+  /** A graceful end replicates all commits. Otherwise the machine fails with commits in flight. */
+  async end(is_graceful: boolean): Promise<void> {
+    this.#state = is_graceful ? 'ending' : 'over';
     clearInterval(this.#timer);
     const programs = this.#programs.filter((program) => program !== undefined);
     const ends = programs.map((program) => once(program, 'close'));
     for (const program of programs) program.kill('SIGKILL');
     await Promise.all(ends);
-    if (is_in_order) this.#ship();
+    if (is_graceful) this.#ship();
     this.#state = 'over';
     if (this.#failure !== undefined) throw this.#failure;
   }

@@ -14,14 +14,14 @@ import { applyChange } from './support.js';
 
 const PAGE_BYTES = 512;
 
-/** A database as the pages that it has. */
+/** A database as a list of pages. */
 type Pages = readonly Buffer[];
 
 function pageOf(seed: number, bytes = PAGE_BYTES): Buffer {
   return Buffer.from(Uint8Array.from({ length: bytes }, (_, i) => (seed * 31 + i * (seed % 7)) % 251));
 }
 
-/** The pages that differ, as they are taken from a program. */
+/** Yields the pages that differ, as the capture does. */
 function* changed(before: Pages, after: Pages): Generator<ChangedPage> {
   for (const [i, page] of after.entries()) {
     if (before[i]?.equals(page) !== true) yield { number: i + 1, before: before[i], after: page };
@@ -33,16 +33,16 @@ function partsOf(before: Pages, after: Pages): Buffer[] {
   return [...encodeChangeset({ page_size, size: after.length, pages: changed(before, after) })];
 }
 
-describe('keep, a change', () => {
-  let folder = '';
+describe('keep, a changeset', () => {
+  let directory = '';
   let path = '';
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), 'paxosd-change-'));
-    path = join(folder, 'copy.db');
+    directory = mkdtempSync(join(tmpdir(), 'paxosd-change-'));
+    path = join(directory, 'copy.db');
   });
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  after(() => rmSync(directory, { recursive: true, force: true }));
 
-  /** What a copy is after a change that was made for some state. */
+  /** Applies the chunks to a replica with these pages and returns its contents. */
   function apply(copy: Pages, parts: Iterable<Buffer>): Buffer {
     writeFileSync(path, Buffer.concat([...copy]));
     const fd = openSync(path, 'r+');
@@ -56,10 +56,10 @@ describe('keep, a change', () => {
 
   function expectRefused(copy: Pages, parts: Iterable<Buffer>, reason: string | RegExp): void {
     expect(() => apply(copy, parts)).to.throw(ChangesetError, reason);
-    expect(readFileSync(path).equals(Buffer.concat([...copy])), 'the copy is as it was').to.equal(true);
+    expect(readFileSync(path).equals(Buffer.concat([...copy])), 'the replica is unchanged').to.equal(true);
   }
 
-  it('leads from any state to any other, whatever its pages are', () => {
+  it('transforms any database state into any other', () => {
     const page = fc.oneof(
       fc.uint8Array({ minLength: PAGE_BYTES, maxLength: PAGE_BYTES }).map((bytes) => Buffer.from(bytes)),
       fc.nat(5).map((seed) => pageOf(seed)),
@@ -78,7 +78,7 @@ describe('keep, a change', () => {
     );
   });
 
-  it('is small where little differs, and can be applied once more', () => {
+  it('is small for a small change, and idempotent', () => {
     const before = [pageOf(1, 4096), pageOf(2, 4096)];
     const page = Buffer.from(before[1] ?? '');
     page.write('another word', 1001);
@@ -89,8 +89,8 @@ describe('keep, a change', () => {
     expect(apply(after, parts).equals(Buffer.concat(after))).to.equal(true);
   });
 
-  it('comes in parts of a limited size, and counts only with all of them', () => {
-    // What can't be deflated is as large as it gets.
+  it('is split into bounded chunks, and is rejected unless all are present and in order', () => {
+    // Incompressible data gives the largest chunks.
     let drawn = 1;
     const noise = (): Buffer =>
       Buffer.from(Uint8Array.from({ length: 65_536 }, () => (drawn = (drawn * 48_271) % 2_147_483_647)));
@@ -107,7 +107,7 @@ describe('keep, a change', () => {
     expectRefused([], [], 'its last chunk is missing');
   });
 
-  it('is refused by a copy that differs from the one it was made for', () => {
+  it('is rejected by a replica that differs from its base state', () => {
     const before = [pageOf(1), pageOf(2), pageOf(3)];
     const after = [pageOf(1), Buffer.from(pageOf(2)).fill(9, 0, 8), pageOf(3)];
     const parts = partsOf(before, after);
@@ -115,7 +115,7 @@ describe('keep, a change', () => {
     expectRefused([pageOf(1)], parts, 'it omits pages at the end');
   });
 
-  it('of any bytes at all is refused without harm', () => {
+  it('is rejected without changing the replica if it is corrupt or random', () => {
     const before = [pageOf(1), pageOf(2), pageOf(3)];
     const [good = Buffer.alloc(0)] = partsOf(before, [pageOf(1), pageOf(5), pageOf(3), pageOf(6)]);
     const damaged = fc
@@ -126,7 +126,7 @@ describe('keep, a change', () => {
         return bytes.subarray(0, Math.max(length, at + 1));
       });
     const any = fc.uint8Array({ maxLength: 100 }).map((bytes) => Buffer.from(bytes));
-    // A header that passes leads further in.
+    // A valid header exercises the later checks.
     const headed = any.map((bytes) => Buffer.concat([good.subarray(0, 18), bytes]));
     fc.assert(
       fc.property(fc.oneof(damaged, any, headed), (bytes) => {
@@ -137,14 +137,14 @@ describe('keep, a change', () => {
           expect(readFileSync(path).equals(Buffer.concat(before))).to.equal(true);
           return;
         }
-        // Some bits of the deflated bytes mean nothing.
+        // Some bits of the deflate stream are padding.
         expect(readFileSync(path).length).to.equal(4 * PAGE_BYTES);
       }),
       { numRuns: 200 },
     );
   });
 
-  it('that would make a file of absurd size, or grow in memory, is refused', () => {
+  it('is rejected for an excessive file size, an invalid page size or a decompression bomb', () => {
     const [part = Buffer.alloc(0)] = partsOf([], [pageOf(1)]);
     const large = Buffer.from(part);
     large.writeUInt32LE(0xffffffff, 10);

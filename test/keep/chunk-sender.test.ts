@@ -9,7 +9,7 @@ const SESSION = 7;
 const COUNT = 40;
 const HELD = applyEntry(NO_EPOCH, formatHold({ epoch: 1, node: 1, session: SESSION }), SESSION).epochs;
 
-/** A log that takes values at any time, and doesn't always say so. */
+/** A mock log that reorders and loses requests, and loses responses. */
 class Log {
   #epochs = HELD;
   readonly taken: string[] = [];
@@ -34,21 +34,21 @@ class Log {
   }
 }
 
-/** Sends all parts as a holder does. */
+/** Sends all chunks as a primary does. */
 async function sendAll(request: (text: string) => Promise<string | undefined>): Promise<void> {
   const databases = { count: COUNT, part: (i: number) => ({ file: 0, content: `part${i}` }) };
   const sender = new ChunkSender({ source: databases, request });
   for (let part = 0; part < COUNT;) {
     const is_last = part === COUNT - 1;
-    const answer = await sender.send({ type: 'send', ask: 0, epoch: 1, no: part + 1, part, is_last });
-    if (answer === undefined) continue;
-    expect(parseResponse(answer), `part ${part}`).to.deep.equal({ type: 'counts', epoch: 1 });
+    const response = await sender.send({ type: 'send', ask: 0, epoch: 1, no: part + 1, part, is_last });
+    if (response === undefined) continue;
+    expect(parseResponse(response), `part ${part}`).to.deep.equal({ type: 'counts', epoch: 1 });
     part++;
   }
 }
 
-describe('keep, parts of a large change', () => {
-  it('count once and in their order, though many are on their way at a time', async () => {
+describe('keep, the chunks of a large changeset', () => {
+  it('are applied exactly once and in order, with several in flight', async () => {
     const expected = Array.from(
       { length: COUNT },
       (_, i) => `${i === COUNT - 1 ? 'apply' : 'keep'} part${i}`,
@@ -61,7 +61,7 @@ describe('keep, parts of a large change', () => {
     }
   });
 
-  it('are in their turn again soon after one was lost', async () => {
+  it('are resent at most one window after a loss', async () => {
     let epochs = HELD;
     let sent = 0;
     await sendAll(async (text) => {

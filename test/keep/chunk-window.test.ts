@@ -11,10 +11,10 @@ import { randomBytes } from 'node:crypto';
 
 const PAGE_BYTES = 65_536;
 
-/** Pages of this size that fit into one part. */
+/** The number of such pages that fit into one chunk. */
 const PAGES_IN_PART = 10;
 
-/** A change of so many pages, of which every `step`-th word differs; and how many pages were read of it. */
+/** Returns a changeset of `size` pages in which every `step`-th word differs, and a count of the pages read. */
 function changeOf(
   size: number,
   step: number,
@@ -34,8 +34,8 @@ function changeOf(
   return { parts, chunk_count: chunkCount(size, page_size), read: () => read };
 }
 
-describe('keep, changes on their way to the log', () => {
-  it('say how many parts they have before these are made, however much differs in their pages', () => {
+describe('keep, the chunks of an outgoing changeset', () => {
+  it('match the count computed in advance, however much of each page differs', () => {
     for (const size of [0, 1, PAGES_IN_PART, PAGES_IN_PART + 1, 2 * PAGES_IN_PART, 2 * PAGES_IN_PART + 1]) {
       for (const step of [1, 1_000]) {
         const { parts, chunk_count } = changeOf(size, step);
@@ -44,7 +44,7 @@ describe('keep, changes on their way to the log', () => {
     }
   });
 
-  it('have no part that is too large, though the stretches of a page may be longer than the page', () => {
+  it('stay within the size limit even if the encoded ranges exceed the page size', () => {
     for (const step of [1, 2, 3, 4]) {
       const parts = [...changeOf(1_400, step, 512).parts];
       expect(parts).to.have.length(2);
@@ -52,7 +52,7 @@ describe('keep, changes on their way to the log', () => {
     }
   });
 
-  it('make each part when its turn has come, and give those again that may be on their way', () => {
+  it('are encoded on demand, and retained only while they may be in flight', () => {
     const change = changeOf((MAX_CHUNKS_IN_FLIGHT + 2) * PAGES_IN_PART, 1_000);
     const outgoing = new ChunkWindow(change);
     expect(change.read()).to.equal(0);

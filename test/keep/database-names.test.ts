@@ -5,15 +5,15 @@ import { join } from 'node:path';
 import { DatabaseNames, hasReplicated } from '../../src/keep/program/database-names.js';
 
 describe('keep, database names', () => {
-  let folder = '';
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'paxosd-names-'))));
-  afterEach(() => rmSync(folder, { recursive: true }));
-  const names = (...paths: string[]): DatabaseNames => new DatabaseNames(folder, paths);
+  let directory = '';
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'paxosd-names-'))));
+  afterEach(() => rmSync(directory, { recursive: true }));
+  const names = (...paths: string[]): DatabaseNames => new DatabaseNames(directory, paths);
 
   it('must keep their order and spelling once they are confirmed', () => {
-    expect([names('b.db', 'a.db').fault, hasReplicated(folder)]).to.deep.equal([undefined, false]);
+    expect([names('b.db', 'a.db').fault, hasReplicated(directory)]).to.deep.equal([undefined, false]);
     names('a.db', 'b.db').confirm();
-    expect([names('a.db', 'b.db').fault, hasReplicated(folder)]).to.deep.equal([undefined, true]);
+    expect([names('a.db', 'b.db').fault, hasReplicated(directory)]).to.deep.equal([undefined, true]);
     for (const wrong of [names('b.db', 'a.db'), names('new/b.db', 'new/a.db'), names('a.db', 'c.db')])
       expect(wrong.fault).to.match(/has replicated a\.db, b\.db, in that order\..*--keep-renamed/);
   });

@@ -18,12 +18,12 @@ describe('keep, the epoch of a primary', function () {
 
   /** Returns an epoch whose database has the empty table `t`. Its program is never started. */
   async function setUp(): Promise<{ path: string; epoch: PrimaryEpoch }> {
-    const [path, folder, log] = [sqlite.path(), join(sqlite.folder, 'kept'), (): void => undefined];
+    const [path, directory, log] = [sqlite.path(), join(sqlite.directory, 'kept'), (): void => undefined];
     await sqlite.program.runAll(path, 'pragma journal_mode=wal', 'create table t (n)');
     const options: Partial<PrimaryEpochOptions> = {
-      ...{ number: 1, paths: [path], folder, log, hasOutput: () => false, isRunning: () => true },
+      ...{ number: 1, paths: [path], folder: directory, log, hasOutput: () => false, isRunning: () => true },
       cluster: () => ({ journal: 'j', entry: 0, is_only_copy: false }),
-      files: new WorkingFiles({ paths: [path], folder, log, isOwn: () => true }),
+      files: new WorkingFiles({ paths: [path], folder: directory, log, isOwn: () => true }),
       program: new Program('true', path, log),
       strays: new StrayDatabases({
         paths: () => [path],

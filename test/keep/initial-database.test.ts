@@ -7,31 +7,32 @@ import { eventually } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { useSqlite } from './support.js';
 
-describe('keep, the database that is there before the first start', () => {
-  let folder = '';
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'paxosd-first-'))));
-  afterEach(() => rmSync(folder, { recursive: true }));
+describe('keep, an initial database', () => {
+  let directory = '';
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'paxosd-first-'))));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   const { signal } = new AbortController();
-  const digest = (name: string, about = signal): Promise<string> => digestOf(join(folder, name), about);
+  const digest = (name: string, abort_signal = signal): Promise<string> =>
+    digestOf(join(directory, name), abort_signal);
 
-  it('is told from others by its contents, and from none', async () => {
+  it('has a digest of its contents, which is empty for a missing or empty file', async () => {
     for (const [name, text] of Object.entries({ one: 'a', same: 'a', other: 'b', empty: '' }))
-      writeFileSync(join(folder, name), text);
+      writeFileSync(join(directory, name), text);
     const [one, same, other] = [await digest('one'), await digest('same'), await digest('other')];
     expect(one).to.match(/^[0-9a-f]{16}$/);
     expect([same, other === one]).to.deep.equal([one, false]);
     expect([await digest('empty'), await digest('missing')]).to.deep.equal(['', '']);
   });
 
-  it('is refused if it is too large, and read no longer than anybody asks', async () => {
-    const path = join(folder, 'large');
+  it('is rejected above 8 GiB, and its digest can be aborted', async () => {
+    const path = join(directory, 'large');
     writeFileSync(path, '');
-    // With nothing in it, it takes no room on the disk.
+    // The file is sparse.
     truncateSync(path, MAX_FIRST_BYTES);
-    const asking = new AbortController();
-    const reading = digest('large', asking.signal);
-    asking.abort();
+    const controller = new AbortController();
+    const reading = digest('large', controller.signal);
+    controller.abort();
     expect(await reading.catch(String)).to.match(/^AbortError/);
     writeFileSync(`${path}-wal`, 'more');
     expect(await digest('large').catch(String)).to.match(

@@ -18,34 +18,39 @@ import {
   type Epochs,
 } from '../../src/keep/common/log-entries.js';
 
-const whole = (least: number): fc.Arbitrary<number> =>
+const integerFrom = (least: number): fc.Arbitrary<number> =>
   fc.integer({ min: least, max: Number.MAX_SAFE_INTEGER });
 const contents = fc.stringMatching(/^[\w-]*$/);
-const holds = fc.record({ epoch: whole(1), node: whole(0), session: whole(1) });
-const parts = fc.record({ epoch: whole(1), no: whole(1), is_last: fc.boolean(), content: contents });
+const holds = fc.record({ epoch: integerFrom(1), node: integerFrom(0), session: integerFrom(1) });
+const parts = fc.record({
+  epoch: integerFrom(1),
+  no: integerFrom(1),
+  is_last: fc.boolean(),
+  content: contents,
+});
 
-/** Folds values that one session has sent, and returns what they were answered and what was to be done. */
+/** Applies the values of one session, and returns the final state, the responses and the actions. */
 function foldAll(epochs: Epochs, session: number, ...values: string[]) {
-  const answers: string[] = [];
-  const deeds: (Action | undefined)[] = [];
+  const responses: string[] = [];
+  const actions: (Action | undefined)[] = [];
   let now = epochs;
   for (const value of values) {
     const { epochs: next, answer, action } = applyEntry(now, value, session);
     now = next;
-    answers.push(answer);
-    deeds.push(action);
+    responses.push(answer);
+    actions.push(action);
   }
-  return { epochs: now, answers, deeds };
+  return { epochs: now, answers: responses, deeds: actions };
 }
 
 const part = (epoch: number, no: number, content: string, is_last = true): string =>
   formatChunk({ epoch, no, is_last, content });
 
-/** Epoch 1 of node 2, which goes by session 7. */
+/** Epoch 1, with node 2 as the primary in session 7. */
 const held = applyEntry(NO_EPOCH, formatHold({ epoch: 1, node: 2, session: 7 }), 7).epochs;
 
-describe('keep, entries', () => {
-  it('are read as they were written, and in no other spelling', () => {
+describe('keep, log entries', () => {
+  it('round-trip, and are parsed only in their canonical form', () => {
     expect(formatHold({ epoch: 2, node: 3, session: 131077 })).to.equal(
       '{"hold":2,"node":3,"session":131077}',
     );
@@ -69,12 +74,12 @@ describe('keep, entries', () => {
       expect([parseHold(text), parseChunk(text)], text).to.deep.equal([undefined, undefined]);
   });
 
-  it('fit into the log, and are no larger than what they hold', () => {
+  it('fit into the log at the maximum content length', () => {
     const most = Number.MAX_SAFE_INTEGER;
     expect(fitsLog(part(most, most, '_'.repeat(MAX_CONTENT_LENGTH)))).to.equal(true);
   });
 
-  it('answer anything at all, and leave everything as it is for what is none', () => {
+  it('that are invalid get an error response and leave the state unchanged', () => {
     const some = fc.oneof(fc.string(), fc.json(), fc.constantFrom('', '\0', '\ud800', '{"hold":'));
     fc.assert(
       fc.property(some, (text) => {
@@ -89,7 +94,7 @@ describe('keep, entries', () => {
 });
 
 describe('keep, epochs', () => {
-  it('begin one after the other (R1)', () => {
+  it('begin only in sequence (R1)', () => {
     const of = (epoch: number, node: number): string => formatHold({ epoch, node, session: node + 5 });
     const { answers, epochs } = foldAll(
       NO_EPOCH,
@@ -106,7 +111,7 @@ describe('keep, epochs', () => {
       { type: 'over', epoch: 0, node: 0 },
       { type: 'counts', epoch: 1 },
       { type: 'over', epoch: 1, node: 2 },
-      // Asked a second time.
+      // A duplicate request.
       { type: 'counts', epoch: 1 },
       { type: 'over', epoch: 1, node: 2 },
       { type: 'counts', epoch: 2 },
@@ -115,7 +120,7 @@ describe('keep, epochs', () => {
     expect(epochs).to.deep.equal({ ...NO_EPOCH, epoch: 2, node: 1, session: 6 });
   });
 
-  it('take changes in turn, from the session that holds, and hand them on once (R2)', () => {
+  it('accept chunks once, in order and only from the session of the primary (R2)', () => {
     const first = part(1, 1, 'a');
     const { answers, deeds, epochs } = foldAll(
       held,
@@ -127,7 +132,7 @@ describe('keep, epochs', () => {
       first,
       part(2, 3, 'd'),
     );
-    expect(answers.map((answer) => parseResponse(answer)?.type)).to.deep.equal([
+    expect(answers.map((response) => parseResponse(response)?.type)).to.deep.equal([
       'counts',
       'counts',
       'over',
@@ -140,21 +145,21 @@ describe('keep, epochs', () => {
       { type: 'apply', content: 'b', file: 0 },
     ]);
     expect(epochs).to.include({ no: 2, has_files: true });
-    const stranger = applyEntry(epochs, part(1, 3, 'x'), 8);
-    expect([parseResponse(stranger.answer)?.type, stranger.epochs, stranger.action]).to.deep.equal([
-      'over',
-      epochs,
-      undefined,
-    ]);
+    const other_session = applyEntry(epochs, part(1, 3, 'x'), 8);
+    expect([
+      parseResponse(other_session.answer)?.type,
+      other_session.epochs,
+      other_session.action,
+    ]).to.deep.equal(['over', epochs, undefined]);
   });
 
-  it('have a change of several parts whole or not at all', () => {
-    const begun = foldAll(held, 7, part(1, 1, 'a', false), part(1, 2, 'b', false));
-    expect(begun.epochs).to.include({ unfinished: 2, has_files: false });
-    expect(foldAll(begun.epochs, 7, part(1, 3, 'c')).deeds).to.deep.equal([
+  it('apply a multi-chunk changeset atomically', () => {
+    const partial = foldAll(held, 7, part(1, 1, 'a', false), part(1, 2, 'b', false));
+    expect(partial.epochs).to.include({ unfinished: 2, has_files: false });
+    expect(foldAll(partial.epochs, 7, part(1, 3, 'c')).deeds).to.deep.equal([
       { type: 'apply', content: 'c', file: 0 },
     ]);
-    const next = foldAll(begun.epochs, 9, formatHold({ epoch: 2, node: 1, session: 9 }), part(2, 1, 'd'));
+    const next = foldAll(partial.epochs, 9, formatHold({ epoch: 2, node: 1, session: 9 }), part(2, 1, 'd'));
     expect(next.deeds).to.deep.equal([{ type: 'begin' }, { type: 'apply', content: 'd', file: 0 }]);
     expect(next.epochs).to.deep.equal({
       epoch: 2,
@@ -167,7 +172,7 @@ describe('keep, epochs', () => {
     });
   });
 
-  it('say whether they last, in the log and beside it', () => {
+  it('respond to an epoch check equally as a log entry and as a read', () => {
     for (const [epoch, type] of [
       [1, 'counts'],
       [2, 'over'],
@@ -177,11 +182,11 @@ describe('keep, epochs', () => {
       expect([parseResponse(answer)?.type, epochs]).to.deep.equal([type, held]);
       expect(respondToEpochCheck(held, formatEpochCheck(epoch))).to.equal(answer);
     }
-    // A change is no question: it has no effect there.
+    // A chunk that is sent as a read has no effect.
     expect(parseResponse(respondToEpochCheck(held, part(1, 1, 'a')))).to.equal(undefined);
   });
 
-  it('are saved and loaded', () => {
+  it('round-trip through a snapshot, and reject an invalid one', () => {
     const { epochs } = foldAll(held, 7, part(1, 1, 'a'), part(1, 2, 'b', false));
     expect(loadEpochs(saveEpochs(epochs))).to.deep.equal(epochs);
     for (const text of [

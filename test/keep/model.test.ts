@@ -7,10 +7,10 @@ import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 type Mutant = keyof typeof REPLICATION_MUTANTS;
 
-/** Of these a mistake has to show in one. */
+/** Each mutant must be detected within this many seeds. */
 const CANDIDATES = 400;
 
-/** What breaks first with each mistake (docs/explanation/sqlite-replication.md has the rules). */
+/** The rule that each mutant violates first (docs/explanation/sqlite-replication.md). */
 const BREAKS: Readonly<Record<Mutant, string>> = {
   epoch_begins_twice: 'R1',
   earlier_epoch_counts: 'R2',
@@ -33,7 +33,7 @@ const BREAKS: Readonly<Record<Mutant, string>> = {
   earlier_program_stays: 'R7',
 };
 
-/** For these too much has to come together until a client sees the harm. */
+/** Mutants whose effect on clients needs too rare a combination of faults. */
 const HARDLY_SEEN: readonly Mutant[] = [
   'epoch_begins_twice',
   'earlier_life_holds',
@@ -42,7 +42,7 @@ const HARDLY_SEEN: readonly Mutant[] = [
   'earlier_program_stays',
 ];
 
-/** The first seed that breaks a rule; undefined: none does. */
+/** Returns the first seed that violates `rule`, if any. */
 function findSeed(rule: string, options?: Options): number | undefined {
   for (let seed = 1; seed <= CANDIDATES; seed++) if (run(seed, options).violation?.rule === rule) return seed;
   return undefined;
@@ -51,7 +51,7 @@ function findSeed(rule: string, options?: Options): number | undefined {
 describe('keep, model', function () {
   this.timeout(60_000);
 
-  it(`keeps every rule under all faults, in ${ENOUGH_SEEDS} runs`, () => {
+  it(`satisfies every rule under all faults in ${ENOUGH_SEEDS} runs`, () => {
     const counters = new Counters();
     for (let seed = 1; seed <= ENOUGH_SEEDS; seed++) {
       const { violation, counters: seen } = run(seed);
@@ -59,28 +59,28 @@ describe('keep, model', function () {
         expect.fail(`npm run sim:keep -- --seed ${seed} shows how it fails: ${violation.message}`);
       counters.merge(seen);
     }
-    expect(unseen(counters, ENOUGH_SEEDS), 'what no run has met').to.deep.equal([]);
+    expect(unseen(counters, ENOUGH_SEEDS), 'situations that no run reached').to.deep.equal([]);
   });
 
-  it('does the same again with the same seed', () => {
-    const told = (seed: number): string[] => {
+  it('is deterministic for a given seed', () => {
+    const traceOf = (seed: number): string[] => {
       const lines: string[] = [];
       run(seed, { trace: (line) => lines.push(line) });
       return lines;
     };
-    expect(told(7)).to.deep.equal(told(7));
-    expect(told(7)).to.not.deep.equal(told(8));
+    expect(traceOf(7)).to.deep.equal(traceOf(7));
+    expect(traceOf(7)).to.not.deep.equal(traceOf(8));
   });
 
   for (const [mutant, rule] of Object.entries(BREAKS) as [Mutant, string][]) {
-    itWithMutants(`sees ${mutant}`, () => {
+    itWithMutants(`detects ${mutant}`, () => {
       const seed = withMutant(mutant, () => findSeed(rule));
       if (seed === undefined) expect.fail(`${mutant} breaks ${rule} in none of ${CANDIDATES} runs`);
       expect(run(seed).violation?.message).to.equal(undefined);
     });
   }
 
-  itWithMutants('has clients that notice by themselves when something is lost or taken back', () => {
+  itWithMutants('detects most mutants from the observations of clients alone', () => {
     const easy = namesOf(REPLICATION_MUTANTS).filter((mutant) => !HARDLY_SEEN.includes(mutant));
     const unnoticed = easy.filter(
       (mutant) => withMutant(mutant, () => findSeed('seen', { only_clients: true })) === undefined,

@@ -16,7 +16,7 @@ import { paxosd, runToEnd } from '../support/process.js';
 import { useSqlite } from './support.js';
 import { needsPython } from '../support/python.js';
 
-describe('keep, a copy of a database', () => {
+describe('keep, an online backup of a database', () => {
   needsPython();
   const sqlite = useSqlite();
 
@@ -24,19 +24,19 @@ describe('keep, a copy of a database', () => {
     path: string,
     target: string,
     code: KeepErrorCode,
-    words: string,
+    text: string,
   ): Promise<void> {
     const error: unknown = await backUpDatabase(path, target).then(
       () => undefined,
       (reason: unknown) => reason,
     );
     expect(error).to.be.instanceOf(KeepError).that.includes({ code });
-    expect((error as KeepError).message).to.include(words);
+    expect((error as KeepError).message).to.include(text);
     if (code !== 'exists') expect(existsSync(target)).to.equal(false);
     expect(existsSync(`${target}.part`)).to.equal(false);
   }
 
-  it('has one moment of a database that is being written', async () => {
+  it('is consistent while the database is being written', async () => {
     const path = sqlite.path();
     const { program } = sqlite;
     await program.runAll(path, 'pragma journal_mode=wal', 'create table t (k integer primary key, n, v)');
@@ -66,10 +66,10 @@ describe('keep, a copy of a database', () => {
     await writer.close(path);
     await writer.kill();
     await program.close(path);
-    expect(existsSync(`${path}-shm`), 'something is left').to.equal(false);
+    expect(existsSync(`${path}-shm`), 'the -shm file remains').to.equal(false);
   });
 
-  it('of a database with a rollback journal is as it was before an open transaction', async () => {
+  it('excludes an open transaction in rollback journal mode', async () => {
     const path = sqlite.path();
     const target = sqlite.path();
     const { program } = sqlite;
@@ -89,7 +89,7 @@ describe('keep, a copy of a database', () => {
     for (const one of [path, target]) await program.close(one);
   });
 
-  it('has what is only in the -wal that a crash has left', async () => {
+  it('includes the commits in a WAL that a crash left behind', async () => {
     const path = sqlite.path();
     const target = sqlite.path();
     const program = sqlite.another();
@@ -97,12 +97,12 @@ describe('keep, a copy of a database', () => {
     await program.kill();
     const wal = readFileSync(`${path}-wal`);
     await backUpDatabase(path, target);
-    expect(readFileSync(`${path}-wal`).equals(wal), 'the -wal is as it was').to.equal(true);
+    expect(readFileSync(`${path}-wal`).equals(wal), 'the WAL is unchanged').to.equal(true);
     expect(await sqlite.program.run(target, 'select * from t')).to.deep.equal([[1]]);
     await sqlite.program.close(target);
   });
 
-  it('is refused with a reason', async () => {
+  it('rejects an invalid source or target with the reason', async () => {
     const path = sqlite.path();
     const target = sqlite.path();
     const { program } = sqlite;
@@ -123,7 +123,7 @@ describe('keep, a copy of a database', () => {
     await expectRefused(path, target, 'unsupported', 'Use journal_mode=WAL');
   });
 
-  it('can be read by nobody who may not read the database', async () => {
+  it('has the permissions of the database', async () => {
     const path = sqlite.path();
     await sqlite.program.run(path, 'create table t (v)');
     await sqlite.program.close(path);
@@ -133,12 +133,12 @@ describe('keep, a copy of a database', () => {
     expect(statSync(target).mode & 0o777).to.equal(0o600);
   });
 
-  it('is written by one process at a time, also over what an earlier one has left', async () => {
+  it('fails while another process writes the target, and overwrites an abandoned partial file', async () => {
     const path = sqlite.path();
     await sqlite.program.run(path, 'create table t (v)');
     await sqlite.program.close(path);
     const target = sqlite.path();
-    const left = 'what another one writes '.repeat(1000);
+    const left = 'data of another process '.repeat(1000);
     writeFileSync(`${target}.part`, left);
     const other = openSync(`${target}.part`, 'r+');
     expect(tryLock(other)).to.equal(true);
@@ -151,7 +151,7 @@ describe('keep, a copy of a database', () => {
     expect(existsSync(`${target}.part`)).to.equal(false);
   });
 
-  it('is written by a command', async () => {
+  it('is written by paxosd copy, which refuses an existing target', async () => {
     const path = sqlite.path();
     await sqlite.program.runAll(path, 'pragma journal_mode=wal', 'create table t (v)');
     const copied = await runToEnd(paxosd('copy', path, `${path}.copy`));

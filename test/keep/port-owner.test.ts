@@ -7,7 +7,7 @@ import { ProcessTree } from '../../src/keep/common/process-tree.js';
 import { PortOwner, listeningIn } from '../../src/keep/program/port-owner.js';
 import { needsPython } from '../support/python.js';
 
-/** Listens by itself, or has a child do so. */
+/** Listens in the main process or in a child. */
 const PROGRAM = `
 import os, socket, sys, time
 if sys.argv[1] == 'child' and os.fork() > 0: time.sleep(60)
@@ -22,15 +22,15 @@ function listensOn(root: number, port: number): boolean | undefined {
   return new PortOwner(port, () => tree.scan().map(({ pid }) => pid)).isProgram();
 }
 
-describe('keep, who listens at a port', () => {
+describe('keep, the owner of a port', () => {
   needsPython();
   const programs: ChildProcess[] = [];
   afterEach(() => {
     for (const { pid } of programs.splice(0)) if (pid !== undefined) process.kill(-pid, 'SIGKILL');
   });
 
-  async function start(who: 'itself' | 'child', host: string): Promise<{ pid: number; port: number }> {
-    const program = spawn('python3', ['-c', PROGRAM, who, host], {
+  async function start(listener: 'itself' | 'child', host: string): Promise<{ pid: number; port: number }> {
+    const program = spawn('python3', ['-c', PROGRAM, listener, host], {
       detached: true,
       stdio: ['ignore', 'pipe', 'inherit'],
     });
@@ -39,7 +39,7 @@ describe('keep, who listens at a port', () => {
     return { pid: program.pid ?? 0, port: Number(port) };
   }
 
-  it('knows the program and its children, and nobody else', async () => {
+  it('is recognized as the program if it or a child listens, and not otherwise', async () => {
     const programs = await Promise.all([
       start('itself', '127.0.0.1'),
       start('child', '0.0.0.0'),
@@ -53,13 +53,13 @@ describe('keep, who listens at a port', () => {
     ]);
   });
 
-  it('reads nothing of the connections that there are, or were lately', () => {
+  it('is found without reading the connection entries of the socket table', () => {
     function* table(): Generator<string> {
       yield '  sl  local_address rem_address   st tx_queue rx_queue';
       yield '   0: 0100007F:1F40 00000000:0000 0A 00000000:00000000';
       yield '   1: 00000000:1F9A 00000000:0000 0A 00000000:00000000';
       yield '   2: 0100007F:1F40 0100007F:C350 06 00000000:00000000';
-      expect.fail('it reads on');
+      expect.fail('read past the listening sockets');
     }
     expect([...listeningIn(table())].map(([, local]) => local)).to.deep.equal([
       '0100007F:1F40',
@@ -67,7 +67,7 @@ describe('keep, who listens at a port', () => {
     ]);
   });
 
-  it('says so of a port where this process listens, or nobody', async () => {
+  it('is not the program if this process or no process listens', async () => {
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
     const { port } = server.address() as { port: number };

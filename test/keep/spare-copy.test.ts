@@ -20,14 +20,14 @@ import { encodeChangeset, ChangesetCheck, writeChangeset } from '../../src/keep/
 const PAGE_BYTES = 4_096;
 const PAGES = MIN_SPARE_BYTES / PAGE_BYTES;
 
-describe('keep, the twin of a large database', () => {
-  let folder = '';
+describe('keep, the spare copy of a large database', () => {
+  let directory = '';
   let file = 0;
   let spare: SpareCopy | undefined;
-  const path = (name: string): string => join(folder, name);
+  const path = (name: string): string => join(directory, name);
 
   beforeEach(function () {
-    folder = mkdtempSync(join(tmpdir(), 'paxosd-twin-'));
+    directory = mkdtempSync(join(tmpdir(), 'paxosd-twin-'));
     writeFileSync(path('data.db'), Buffer.alloc(MIN_SPARE_BYTES, 'page'));
     file = openSync(path('data.db'), 'r+');
     try {
@@ -40,10 +40,10 @@ describe('keep, the twin of a large database', () => {
   afterEach(() => {
     spare?.close();
     closeSync(file);
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
-  /** Changes a page as a copy does. */
+  /** Writes a page as a replica does. */
   function change(number: number, text: string): void {
     const page = Buffer.alloc(PAGE_BYTES, text);
     spare?.poll();
@@ -51,30 +51,30 @@ describe('keep, the twin of a large database', () => {
     spare?.write((number - 1) * page.length, page);
   }
 
-  const whole = (): Promise<true> =>
-    eventually('the twin', () => (existsSync(sparePath(path('data.db'))) ? true : undefined));
+  const untilComplete = (): Promise<true> =>
+    eventually('the spare copy', () => (existsSync(sparePath(path('data.db'))) ? true : undefined));
   const isEqual = (name: string): boolean => readFileSync(path(name)).equals(readFileSync(path('data.db')));
 
-  it('has all changes, until a program begins with it; then there is another one', async () => {
+  it('receives all changes until a promotion takes it, and is then rebuilt', async () => {
     spare = new SpareCopy(path('data.db'), file);
     change(1, 'before');
     await eventually('its beginning', () => (existsSync(path('data.db.twin.part')) ? true : undefined));
-    expect(takeSpare(path('data.db'), path('program.db')), 'it is not whole').to.equal(false);
+    expect(takeSpare(path('data.db'), path('program.db')), 'the spare copy is incomplete').to.equal(false);
     for (const number of [1, PAGES / 2, PAGES, PAGES + 1]) change(number, 'meanwhile');
-    await whole();
+    await untilComplete();
     change(2, 'afterwards');
     expect(isEqual('data.db.twin')).to.equal(true);
     expect(takeSpare(path('data.db'), path('program.db'))).to.equal(true);
     change(3, 'by the program');
-    expect(isEqual('program.db'), 'what the program has').to.equal(false);
-    await whole();
+    expect(isEqual('program.db'), 'the promoted file is no longer updated').to.equal(false);
+    await untilComplete();
     expect(isEqual('data.db.twin')).to.equal(true);
   });
 
   it('shrinks with the database', async () => {
     spare = new SpareCopy(path('data.db'), file);
     spare.poll();
-    await whole();
+    await untilComplete();
     const chunks = [...encodeChangeset({ page_size: PAGE_BYTES, size: 10, pages: [] })];
     const check = new ChangesetCheck(file);
     for (const chunk of chunks) check.take(chunk);

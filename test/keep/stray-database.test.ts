@@ -11,21 +11,22 @@ describe('keep, a database that the program writes instead of the replicated one
   const sqlite = useSqlite();
 
   function setUp(pids: readonly number[] = []) {
-    const folder = sqlite.path();
-    mkdirSync(join(folder, 'ignored'), { recursive: true });
-    const database = join(folder, 'data.db');
+    const directory = sqlite.path();
+    mkdirSync(join(directory, 'ignored'), { recursive: true });
+    const database = join(directory, 'data.db');
     const strays = new StrayDatabases({
       paths: () => [database],
       files: [database],
       // A path that cannot be resolved must not end the search.
-      ignored: [join(process.execPath, 'cache', 'pages.db'), join(folder, 'ignored')],
-      run: `program ${folder}/ignored`,
+      ignored: [join(process.execPath, 'cache', 'pages.db'), join(directory, 'ignored')],
+      run: `program ${directory}/ignored`,
       pids: () => pids,
     });
     strays.started();
     const create = async (name: string, ...tables: string[]): Promise<string> => {
-      for (const table of tables) await sqlite.program.run(join(folder, name), `create table ${table} (v)`);
-      return join(folder, name);
+      for (const table of tables)
+        await sqlite.program.run(join(directory, name), `create table ${table} (v)`);
+      return join(directory, name);
     };
     return { strays, create, find: () => strays.find([database], true)?.path };
   }
@@ -43,8 +44,8 @@ describe('keep, a database that the program writes instead of the replicated one
 
   for (const ignored of ['.', 'site', 'volume', 'alias']) {
     it(`is found although --keep-ignore names a directory of the replicated database: ${ignored}`, async () => {
-      const folder = sqlite.path();
-      const path = (name: string): string => join(folder, name);
+      const dir = sqlite.path();
+      const path = (name: string): string => join(dir, name);
       for (const directory of ['site', 'volume']) mkdirSync(path(directory), { recursive: true });
       symlinkSync(path('volume/data.db'), path('site/data.db'));
       symlinkSync(path('site'), path('alias'));

@@ -50,19 +50,19 @@ const WRAPPERS: Readonly<Record<string, (server: string) => string>> = {
 
 describe('keep, the supervisor', () => {
   needsPython();
-  let folder = '';
+  let directory = '';
   let lock = 0;
   let program: Program;
   let ended: string[] = [];
   let codes: string[] = [];
-  const database = (): string => join(folder, 'data.db');
-  const server = (): string => `/usr/bin/env python3 ${folder}/server.py`;
+  const database = (): string => join(directory, 'data.db');
+  const server = (): string => `/usr/bin/env python3 ${directory}/server.py`;
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), 'paxosd-program-'));
-    chmodSync(folder, 0o777);
-    writeFileSync(join(folder, 'server.py'), SERVER, { mode: 0o644 });
-    lock = openSync(join(folder, 'held'), 'w');
+    directory = mkdtempSync(join(tmpdir(), 'paxosd-program-'));
+    chmodSync(directory, 0o777);
+    writeFileSync(join(directory, 'server.py'), SERVER, { mode: 0o644 });
+    lock = openSync(join(directory, 'held'), 'w');
     program = new Program('true', database(), () => {});
     [ended, codes] = [[], []];
   });
@@ -70,7 +70,7 @@ describe('keep, the supervisor', () => {
     program.endEpoch();
     program.clear(true);
     closeSync(lock);
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   async function start(command: string, supervision?: Supervision): Promise<void> {
@@ -79,14 +79,14 @@ describe('keep, the supervisor', () => {
     await program.start(lock, (reason) => own_ended.push(reason));
   }
 
-  const has = (name: string): boolean => readdirSync(folder).includes(name);
-  const until = (what: string, isTrue: () => boolean): Promise<true> =>
-    eventually(what, () => isTrue() || undefined);
+  const has = (name: string): boolean => readdirSync(directory).includes(name);
+  const until = (description: string, isTrue: () => boolean): Promise<true> =>
+    eventually(description, () => isTrue() || undefined);
   const end = (): Promise<string> => eventually('the run to end', () => ended[0]);
 
   function listening(): Promise<{ pid: number; port: number }> {
     return eventually('the server to listen', () => {
-      const text = has('listening') ? readFileSync(join(folder, 'listening'), 'utf8') : '';
+      const text = has('listening') ? readFileSync(join(directory, 'listening'), 'utf8') : '';
       const [, pid, port] = /^(\d+) (\d+)\n/.exec(text) ?? [];
       return port === undefined ? undefined : { pid: Number(pid), port: Number(port) };
     });
@@ -110,7 +110,7 @@ describe('keep, the supervisor', () => {
         program.stop();
         await until('SIGTERM', () => has('stopping'));
         expect(ended).to.deep.equal([]);
-        writeFileSync(join(folder, 'may-exit'), '');
+        writeFileSync(join(directory, 'may-exit'), '');
         await end();
         expect([has('stopped'), isAlive(pid)]).to.deep.equal([true, false]);
       });
@@ -155,14 +155,14 @@ describe('keep, the supervisor', () => {
   });
 
   it('starts the program only after the pre-start command has succeeded', async () => {
-    const pre_start = `sh -c 'until test -e ${folder}/code; do sleep 0.01; done; exit $(cat ${folder}/code)'`;
+    const pre_start = `sh -c 'until test -e ${directory}/code; do sleep 0.01; done; exit $(cat ${directory}/code)'`;
     await start(server(), { stop_timeout_ms: 50, pre_start });
     expect(program.is_pre_start).to.equal(true);
     expect(program.pids()).to.include(program.pid);
-    execFileSync('sh', ['-c', 'echo 3 >next && mv next code'], { cwd: folder });
+    execFileSync('sh', ['-c', 'echo 3 >next && mv next code'], { cwd: directory });
     expect(await end()).to.match(/^was not started: the pre-start command .* exited with code 3$/);
     expect(has('listening')).to.equal(false);
-    writeFileSync(join(folder, 'code'), '0');
+    writeFileSync(join(directory, 'code'), '0');
     await start(server(), { stop_timeout_ms: 50, pre_start });
     expect((await listening()).pid).to.equal(program.pid);
   });
@@ -184,12 +184,12 @@ describe('keep, the supervisor', () => {
   it("hides the node's credentials from its children", async () => {
     process.env['PAXOSD_S3_SECRET_ACCESS_KEY'] = 'made-up';
     try {
-      await start(`sh -c 'env >${folder}/env'`);
+      await start(`sh -c 'env >${directory}/env'`);
     } finally {
       delete process.env['PAXOSD_S3_SECRET_ACCESS_KEY'];
     }
     await end();
-    expect(readFileSync(join(folder, 'env'), 'utf8'))
+    expect(readFileSync(join(directory, 'env'), 'utf8'))
       .to.include('PAXOSD_KEPT=')
       .and.not.include('PAXOSD_S3_');
   });
@@ -215,7 +215,9 @@ describe('keep, the supervisor', () => {
         expect(listener.isProgram()).to.equal(undefined);
         expect(program.clear(true)).to.equal(false);
         expect(program.pids()).to.deep.equal([pid]);
-        await new Program('true', join(folder, 'other.db'), () => {}).start(lock, (why) => other.push(why));
+        await new Program('true', join(directory, 'other.db'), () => {}).start(lock, (why) =>
+          other.push(why),
+        );
       });
       expect(await eventually('the failed start', () => other[0])).to.be.a('string');
       expect(listener.isProgram()).to.equal(true);

@@ -9,7 +9,10 @@ import { ChangesetCheck, writeChangeset } from '../../src/keep/sqlite/changeset.
 import type { Changeset } from '../../src/keep/sqlite/captured-changeset.js';
 import { WalReader } from '../../src/keep/sqlite/wal-reader.js';
 
-/** Runs SQL from lines of JSON with the SQLite of Python: an ordinary program that knows nothing of who follows it. */
+/**
+ * Executes SQL from JSON lines with Python's sqlite3, as an ordinary program that is unaware of the
+ * replication.
+ */
 const INTERPRETER = `
 import json, sqlite3, sys
 connections = {}
@@ -18,69 +21,73 @@ for line in sys.stdin:
     try:
         if sql is None:
             connections.pop((path, name)).close()
-            answer = []
+            rows = []
         else:
             if (path, name) not in connections:
                 connections[path, name] = sqlite3.connect(path, timeout=timeout, isolation_level=None, uri=path.startswith("file:"))
-            answer = connections[path, name].execute(sql).fetchall()
-        print(json.dumps({"rows": answer}), flush=True)
+            rows = connections[path, name].execute(sql).fetchall()
+        print(json.dumps({"rows": rows}), flush=True)
     except sqlite3.Error as error:
         print(json.dumps({"error": str(error)}), flush=True)
 `;
 
-/** Gives a copy of a database a change, as a node does. */
+/** Applies a changeset to a database file, as a replica does. */
 export function applyChange(fd: number, parts: Iterable<Buffer>): void {
   const check = new ChangesetCheck(fd);
   for (const part of parts) check.take(part);
   writeChangeset(fd, check.end(parts));
 }
 
-/** The patience of SQLite in a program that is used to waiting. */
-const PATIENT_S = 20;
+/** The default busy timeout of a connection. */
+const BUSY_TIMEOUT_S = 20;
 
-interface Answer {
+interface SqlResult {
   readonly rows?: unknown[][];
   readonly error?: string;
 }
 
-/** A program that has databases open. */
+/** A process that runs SQL on named connections. */
 export class SqlProgram {
   readonly #child: ChildProcessByStdio<Writable, Readable, null>;
-  readonly #waiting: ((answer: Answer) => void)[] = [];
+  readonly #waiting: ((result: SqlResult) => void)[] = [];
 
   constructor() {
     this.#child = spawn('python3', ['-c', INTERPRETER], { stdio: ['pipe', 'pipe', 'inherit'] });
     this.#child.stdin.on('error', () => {});
     createInterface(this.#child.stdout).on('line', (line) =>
-      this.#waiting.shift()?.(JSON.parse(line) as Answer),
+      this.#waiting.shift()?.(JSON.parse(line) as SqlResult),
     );
     this.#child.once('close', () => {
-      for (const answer of this.#waiting.splice(0)) answer({ error: 'the program has ended' });
+      for (const result of this.#waiting.splice(0)) result({ error: 'the program has exited' });
     });
   }
 
-  #ask(path: string, name: string, sql: string | null, timeout: number): Promise<Answer> {
+  #request(path: string, name: string, sql: string | null, timeout: number): Promise<SqlResult> {
     return new Promise((resolve) => {
       this.#waiting.push(resolve);
       this.#child.stdin.write(`${JSON.stringify([path, name, timeout, sql])}\n`);
     });
   }
 
-  /** The rows that a statement gives; rejects with SQLite's own words. */
-  async run(path: string, sql: string, { name = 'first', timeout_s = PATIENT_S } = {}): Promise<unknown[][]> {
-    const { rows, error } = await this.#ask(path, name, sql, timeout_s);
+  /** Returns the rows of a statement, or rejects with SQLite's error message. */
+  async run(
+    path: string,
+    sql: string,
+    { name = 'first', timeout_s = BUSY_TIMEOUT_S } = {},
+  ): Promise<unknown[][]> {
+    const { rows, error } = await this.#request(path, name, sql, timeout_s);
     if (rows === undefined) throw new Error(`${sql}: ${error}`);
     return rows;
   }
 
-  /** The statements of a list, one after another. */
+  /** Runs the statements in order. */
   async runAll(path: string, ...statements: readonly string[]): Promise<void> {
     for (const sql of statements) await this.run(path, sql);
   }
 
-  /** Closes a connection as a program does that ends in order. */
+  /** Closes a connection cleanly. */
   async close(path: string, name = 'first'): Promise<void> {
-    const { error } = await this.#ask(path, name, null, 0);
+    const { error } = await this.#request(path, name, null, 0);
     if (error !== undefined) throw new Error(error);
   }
 
@@ -92,13 +99,13 @@ export class SqlProgram {
   }
 }
 
-/** A database that is followed, and the copy that all its changes are applied to, as another machine would do it. */
-export class Followed {
+/** A captured database, and a replica file to which all its changesets are applied. */
+export class ReplicatedDatabase {
   readonly path: string;
   readonly copy: string;
   readonly #copy: number;
   readonly database: WalReader;
-  /** Bytes of all changes. */
+  /** The total size of all changesets. */
   bytes = 0;
   changes = 0;
 
@@ -109,20 +116,20 @@ export class Followed {
     this.database = database;
   }
 
-  /** From the beginning: the copy is empty, and the first change is the whole database. */
-  static async whole(path: string, copy = `${path}.copy`): Promise<Followed> {
+  /** Starts with an empty replica, so the first changeset is the entire database. */
+  static async initial(path: string, copy = `${path}.copy`): Promise<ReplicatedDatabase> {
     closeSync(openSync(copy, 'w'));
-    return new Followed(path, copy, await WalReader.open(path, { is_logged: false }));
+    return new ReplicatedDatabase(path, copy, await WalReader.open(path, { is_logged: false }));
   }
 
-  /** From a copy of the copy, as each epoch begins. */
-  static async fresh(path: string, copy = `${path}.copy`): Promise<Followed> {
+  /** Starts with a checkout of the replica, as each epoch does. */
+  static async fresh(path: string, copy = `${path}.copy`): Promise<ReplicatedDatabase> {
     for (const end of ['', '-wal', '-shm']) rmSync(path + end, { force: true });
     copyFileSync(copy, path);
-    return new Followed(path, copy, await WalReader.open(path, { is_logged: true }));
+    return new ReplicatedDatabase(path, copy, await WalReader.open(path, { is_logged: true }));
   }
 
-  /** Takes what was committed, and has it confirmed at once. Whether there was anything. */
+  /** Replicates and confirms the new commits. Returns whether there were any. */
   ship(): boolean {
     if (!this.database.poll()) return false;
     const change = this.database.take();
@@ -138,7 +145,7 @@ export class Followed {
     this.database.confirm(change);
   }
 
-  /** Ships every few ms until `work` is done. */
+  /** Replicates every 2 ms until `work` settles. */
   async shipWhile<T>(work: Promise<T>): Promise<T> {
     const timer = setInterval(() => this.ship(), 2);
     try {
@@ -154,48 +161,54 @@ export class Followed {
     closeSync(this.#copy);
   }
 
-  /** Ships what is left, stops following, and compares: `program` has all copied into the database file for that. */
+  /**
+   * Replicates the remaining commits, stops the capture, checkpoints through `program` and compares the
+   * files.
+   */
   async expectEqual(program: SqlProgram): Promise<void> {
     this.ship();
     this.close();
     const [row = []] = await program.run(this.path, 'pragma wal_checkpoint(truncate)');
     expect(row[0], 'the last checkpoint is busy').to.equal(0);
-    expect(readFileSync(this.path).equals(readFileSync(this.copy)), 'the copy is the same').to.equal(true);
+    expect(
+      readFileSync(this.path).equals(readFileSync(this.copy)),
+      'the replica equals the database',
+    ).to.equal(true);
     expect(await program.run(this.copy, 'pragma integrity_check')).to.deep.equal([['ok']]);
     for (const path of [this.path, this.copy]) await program.close(path);
   }
 }
 
-/** What the tests of a suite have. */
+/** The SQLite fixture of a suite. */
 interface Sqlite {
-  readonly folder: string;
-  /** A program that is there for all tests. */
+  readonly directory: string;
+  /** The program shared by all tests. */
   readonly program: SqlProgram;
-  /** Starts one more, which ends with the suite at the latest. */
+  /** Starts another program, which is killed after the suite. */
   another(): SqlProgram;
-  /** For a new database. */
+  /** Returns the path for a new database. */
   path(): string;
 }
 
 export function useSqlite(): Sqlite {
-  let folder = '';
+  let directory = '';
   let program: SqlProgram | undefined;
   const others: SqlProgram[] = [];
   let count = 0;
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), 'paxosd-keep-'));
+    directory = mkdtempSync(join(tmpdir(), 'paxosd-keep-'));
     program = new SqlProgram();
   });
   after(async () => {
     for (const one of [program, ...others]) await one?.kill();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
   return {
-    get folder() {
-      return folder;
+    get directory() {
+      return directory;
     },
     get program() {
-      if (program === undefined) throw new Error('The program is there in tests only.');
+      if (program === undefined) throw new Error('The program is available only while tests run.');
       return program;
     },
     another() {
@@ -203,6 +216,6 @@ export function useSqlite(): Sqlite {
       others.push(other);
       return other;
     },
-    path: () => join(folder, `${++count}.db`),
+    path: () => join(directory, `${++count}.db`),
   };
 }

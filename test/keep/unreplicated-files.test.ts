@@ -18,14 +18,14 @@ import { UnreplicatedFiles } from '../../src/keep/program/unreplicated-files.js'
 
 const MINUTE_MS = 60_000;
 
-describe("keep: what of a program isn't kept", () => {
-  let folder: string;
+describe('keep: the warning about unreplicated data', () => {
+  let directory: string;
   let lines: string[];
   let pids: number[];
-  let unkept: UnreplicatedFiles;
-  const file = (name: string): string => join(folder, name);
+  let unreplicated: UnreplicatedFiles;
+  const file = (name: string): string => join(directory, name);
 
-  /** Writes a file, as if that were so much later. */
+  /** Writes a file with a modification time `after_ms` in the future. */
   function write(name: string, after_ms = 1_000, bytes = 1): void {
     writeFileSync(file(name), '');
     truncateSync(file(name), bytes);
@@ -48,10 +48,10 @@ describe("keep: what of a program isn't kept", () => {
   }
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), 'paxosd-unkept-'));
+    directory = mkdtempSync(join(tmpdir(), 'paxosd-unkept-'));
     lines = [];
     pids = [];
-    unkept = new UnreplicatedFiles({
+    unreplicated = new UnreplicatedFiles({
       ...{
         run: 'notes.py',
         pids: () => pids,
@@ -62,46 +62,46 @@ describe("keep: what of a program isn't kept", () => {
     });
   });
   afterEach(() => {
-    unkept.ended();
-    rmSync(folder, { recursive: true });
+    unreplicated.ended();
+    rmSync(directory, { recursive: true });
   });
 
-  it('is said at the first start of its calls, and once of each file that it writes beside its database', async () => {
+  it('covers outbound calls at the first start, and each file written next to the database once', async () => {
     write('notes.py', -1_000);
-    unkept.started(true);
+    unreplicated.started(true);
     expect(lines.splice(0)).to.eql([
       'email and other outbound calls of notes.py do not wait for replication',
     ]);
     for (const name of ['data.db', 'data.db-wal', 'data.db.held', 'log.db', 'log.db-wal']) write(name);
     for (const name of ['nodes', '__pycache__']) mkdirSync(file(name));
-    await unkept.poll(Date.now());
+    await unreplicated.poll(Date.now());
     expect(lines).to.eql([]);
     write('uploads');
     // A slow scan postpones the next one.
-    await unkept.poll(Date.now() + 60 * MINUTE_MS);
-    await unkept.poll(Date.now() + 120 * MINUTE_MS);
+    await unreplicated.poll(Date.now() + 60 * MINUTE_MS);
+    await unreplicated.poll(Date.now() + 120 * MINUTE_MS);
     expect(lines.splice(0)).to.eql([
       'notes/uploads is not replicated: after a failover it is missing or outdated',
     ]);
-    unkept.started(false);
+    unreplicated.started(false);
     expect(lines).to.eql([]);
   });
 
   for (const cwd of ['project', 'elsewhere']) {
-    it(`is reported outside the directory of --keep DIR, with the working directory ${cwd}`, async () => {
+    it(`covers files outside the directory of --keep DIR, with the working directory ${cwd}`, async () => {
       for (const name of ['project/files', 'project/media', 'elsewhere'])
         mkdirSync(file(name), { recursive: true });
       const databases = ['project/files/kept.db', 'outside.db', 'read-only.db'];
       for (const name of databases) writeFileSync(file(name), 'SQLite format 3\0');
       await withOpen(databases, cwd, async () => {
-        unkept.started(false, file('project/files'));
+        unreplicated.started(false, file('project/files'));
         for (const name of [
           ...databases.map((one) => `${one}-wal`),
           'project/media/photo',
           'project/app.log',
         ])
           write(name);
-        await unkept.poll(Date.now() + MINUTE_MS);
+        await unreplicated.poll(Date.now() + MINUTE_MS);
       });
       const reported = [...(cwd === 'project' ? ['project/media/photo'] : []), 'outside.db'];
       expect(lines.map((line) => line.split(' is not replicated')[0])).to.eql(reported.map(file));
@@ -109,13 +109,13 @@ describe("keep: what of a program isn't kept", () => {
     });
   }
 
-  it('is reported although a pattern for --keep DIR also names a parent of the directory', async () => {
+  it('is logged although an ignore pattern also names a parent of the directory', async () => {
     mkdirSync(file('files'));
-    unkept = new UnreplicatedFiles({
+    unreplicated = new UnreplicatedFiles({
       run: 'notes.py',
       pids: () => pids,
       files: [],
-      ignored: [folder, file('cache.db')],
+      ignored: [directory, file('cache.db')],
       names: [],
       folder: file('node/kept'),
       log: (_level, _code, text) => lines.push(text),
@@ -123,9 +123,9 @@ describe("keep: what of a program isn't kept", () => {
     const databases = ['outside.db', 'cache.db'];
     for (const name of databases) writeFileSync(file(name), 'SQLite format 3\0');
     await withOpen(databases, '.', async () => {
-      unkept.started(false, file('files'));
+      unreplicated.started(false, file('files'));
       for (const name of databases) write(`${name}-wal`);
-      await unkept.poll(Date.now());
+      await unreplicated.poll(Date.now());
     });
     expect(lines.join()).to.include('outside.db').and.not.include('cache.db');
   });
@@ -134,7 +134,7 @@ describe("keep: what of a program isn't kept", () => {
     function setUp(...ignored: string[]): void {
       for (const name of ['kept', 'cache']) mkdirSync(file(name));
       symlinkSync(file('target.db'), file('kept/data.db'));
-      unkept = new UnreplicatedFiles({
+      unreplicated = new UnreplicatedFiles({
         run: 'notes.py',
         pids: () => pids,
         files: [file('kept/data.db')],
@@ -145,7 +145,7 @@ describe("keep: what of a program isn't kept", () => {
       });
     }
 
-    it('is an open database that is written, unless it is the link target or ignored', async () => {
+    it('covers an open database that is written, unless it is the link target or ignored', async () => {
       setUp('cache');
       const databases = ['target.db', 'wrong.db', 'cache/pages.db', 'unchanged.db'];
       for (const name of databases) {
@@ -153,85 +153,85 @@ describe("keep: what of a program isn't kept", () => {
         utimesSync(file(name), 1, 1);
       }
       await withOpen(databases, '.', async () => {
-        unkept.started(false);
+        unreplicated.started(false);
         // A reader creates an empty WAL.
         for (const name of databases) write(`${name}-wal`, 1_000, name === 'unchanged.db' ? 0 : 1);
-        await unkept.poll(Date.now());
+        await unreplicated.poll(Date.now());
       });
       expect(lines.map((line) => line.split(' is not replicated')[0])).to.eql([file('wrong.db')]);
     });
 
-    it('is searched although an ignored path cannot be resolved or an earlier scan has failed', async () => {
+    it('is logged although an ignored path cannot be resolved or an earlier scan has failed', async () => {
       write('site');
       symlinkSync(file('loop'), file('loop'));
       setUp('site/cache/*', 'loop');
-      unkept.started(false);
+      unreplicated.started(false);
       pids = Object.assign([], {
         [Symbol.iterator]: () => {
           throw new Error('EIO');
         },
       });
-      await unkept.poll(Date.now());
+      await unreplicated.poll(Date.now());
       expect(lines.splice(0)).to.eql(['cannot search for unreplicated files: EIO']);
       pids = [];
       write('kept/upload');
-      await unkept.poll(Date.now() + MINUTE_MS);
+      await unreplicated.poll(Date.now() + MINUTE_MS);
       expect(lines.join()).to.include('upload is not replicated');
-      expect(unkept.lines.join()).not.to.include('EIO');
+      expect(unreplicated.lines.join()).not.to.include('EIO');
     });
   });
 
-  it('is everything if the program makes its database elsewhere', async () => {
-    unkept.started(false);
-    await unkept.poll(Date.now());
+  it('is logged while the program has not created the configured database', async () => {
+    unreplicated.started(false);
+    await unreplicated.poll(Date.now());
     expect(lines).to.eql([]);
-    await unkept.poll(Date.now() + MINUTE_MS);
+    await unreplicated.poll(Date.now() + MINUTE_MS);
     expect(lines).to.have.length(2);
     expect(lines[0]).to.match(/^notes.py has not created a database at notes\/data.db\. .*--keep/);
-    expect(unkept.lines).to.eql(lines);
+    expect(unreplicated.lines).to.eql(lines);
     for (const name of ['data.db', 'log.db']) write(name);
-    await unkept.poll(Date.now() + MINUTE_MS);
-    expect(unkept.lines).to.eql([]);
+    await unreplicated.poll(Date.now() + MINUTE_MS);
+    expect(unreplicated.lines).to.eql([]);
   });
 
-  it('is not, but a large database takes its time', async () => {
+  it('is logged once for a very large database', async () => {
     write('data.db', 0, 5 * 2 ** 30);
     write('log.db', 0, 2 ** 30);
-    unkept.started(false);
-    await unkept.poll(Date.now());
-    await unkept.poll(Date.now());
+    unreplicated.started(false);
+    await unreplicated.poll(Date.now());
+    await unreplicated.poll(Date.now());
     expect(lines).to.have.length(1);
     expect(lines[0]).to.match(/^notes\/data.db is 5\.0 GiB: /);
   });
 
-  it('is a transaction that is open for long, and has written much', async () => {
+  it('is logged for a long transaction with a large WAL', async () => {
     for (const name of ['data.db', 'log.db']) write(name, 0);
     write('data.db-wal', 0, 100 * 2 ** 20);
-    unkept.started(false);
-    unkept.committed();
-    await unkept.poll(Date.now());
+    unreplicated.started(false);
+    unreplicated.committed();
+    await unreplicated.poll(Date.now());
     write('data.db-wal', 5_000, 100 * 2 ** 20);
-    await unkept.poll(Date.now() + 5_000);
+    await unreplicated.poll(Date.now() + 5_000);
     write('data.db-wal', 2 * MINUTE_MS, 100 * 2 ** 20);
-    unkept.committed();
-    await unkept.poll(Date.now() + 2 * MINUTE_MS);
+    unreplicated.committed();
+    await unreplicated.poll(Date.now() + 2 * MINUTE_MS);
     expect(lines).to.eql([]);
     write('data.db-wal', 2 * MINUTE_MS + 5_000, 100 * 2 ** 20);
-    await unkept.poll(Date.now() + 2 * MINUTE_MS + 5_000);
+    await unreplicated.poll(Date.now() + 2 * MINUTE_MS + 5_000);
     write('data.db-wal', 4 * MINUTE_MS, 100 * 2 ** 20);
-    await unkept.poll(Date.now() + 4 * MINUTE_MS);
+    await unreplicated.poll(Date.now() + 4 * MINUTE_MS);
     expect(lines.join()).to.match(
       /^notes.py has had a transaction open for 1\d\d s: notes\/data.db-wal is 100 MiB$/,
     );
   });
 
-  it('includes files in existing subdirectories, and names that only start like a database', async () => {
+  it('covers files in existing subdirectories, and names that only start like a database', async () => {
     mkdirSync(file('tenants/eu'), { recursive: true });
-    unkept.started(false);
+    unreplicated.started(false);
     const own = ['data.db', 'log.db', 'data.db.before-12-wal', 'data.db.discarded'];
     for (const name of [...own, 'data.db2', 'data.db.tenant7', 'tenants/eu/a.db', 'tenants/eu/b.db'])
       write(name);
-    await unkept.poll(Date.now());
+    await unreplicated.poll(Date.now());
     expect(lines.map((line) => line.split(' ')[0])).to.have.members([
       'notes/data.db2',
       'notes/data.db.tenant7',

@@ -1,17 +1,17 @@
 import { expect } from 'chai';
 import { closeSync, copyFileSync, openSync, readFileSync, statSync } from 'node:fs';
 import { recoverIndex } from '../../src/keep/sqlite/wal-index-recovery.js';
-import { Followed, useSqlite } from './support.js';
+import { ReplicatedDatabase, useSqlite } from './support.js';
 import { needsPython } from '../support/python.js';
 
-/** Frames in the first block, and in each of the others. */
+/** The number of frames in the first block of the wal-index. */
 const IN_FIRST_BLOCK = 4_062;
 
-describe('keep, the wal-index', () => {
+describe('keep, a recovered wal-index', () => {
   needsPython();
   const sqlite = useSqlite();
 
-  /** What was left by a program that was killed. */
+  /** Returns a database whose program was killed after these statements. */
   async function crashed(...statements: readonly string[]): Promise<string> {
     const path = sqlite.path();
     const program = sqlite.another();
@@ -30,8 +30,8 @@ describe('keep, the wal-index', () => {
     }
   }
 
-  /** What SQLite itself makes of the same files. */
-  async function made(path: string): Promise<Buffer> {
+  /** Returns the wal-index that SQLite recovers from the same files. */
+  async function recoveredBySqlite(path: string): Promise<Buffer> {
     const other = sqlite.path();
     for (const end of ['', '-wal']) copyFileSync(path + end, other + end);
     await sqlite.program.run(other, 'select count(*) from sqlite_schema');
@@ -40,16 +40,16 @@ describe('keep, the wal-index', () => {
     return index;
   }
 
-  it('is the same as SQLite makes of a -wal that a crash has left', async () => {
+  it('equals that of SQLite for a WAL left by a crash', async () => {
     const rows = (count: number): string =>
       `with recursive n(i) as (select 1 union all select i + 1 from n where i < ${count}) insert into t select randomblob(400) from n`;
     const path = await crashed('create table t (v)', rows(10), rows(2 * IN_FIRST_BLOCK + 1_000));
     const index = recovered(path);
     expect(index.length).to.be.above(2 * 32_768);
-    expect(index.equals(await made(path))).to.equal(true);
+    expect(index.equals(await recoveredBySqlite(path))).to.equal(true);
   });
 
-  it('is the same as SQLite makes without a -wal', async () => {
+  it('equals that of SQLite if there is no WAL', async () => {
     const path = sqlite.path();
     await sqlite.program.runAll(path, 'pragma journal_mode=wal', 'create table t (v)');
     await sqlite.program.close(path);
@@ -58,21 +58,21 @@ describe('keep, the wal-index', () => {
     await sqlite.program.close(path);
   });
 
-  it('lets a database be followed that a crash has left, before its program is there and afterwards', async () => {
+  it('allows a crashed database to be replicated before and after its program reopens it', async () => {
     const path = await crashed(
       'create table t (v)',
       'insert into t values (1)',
-      // So some pages are written before anything is committed.
+      // A small cache spills uncommitted pages into the WAL.
       'pragma cache_size=1',
       'begin',
       'insert into t select randomblob(300) from pragma_function_list limit 40',
     );
     expect(statSync(`${path}-wal`).size).to.be.above(20 * 512);
-    const followed = await Followed.whole(path);
-    expect(followed.ship()).to.equal(true);
+    const replicated = await ReplicatedDatabase.initial(path);
+    expect(replicated.ship()).to.equal(true);
     await sqlite.program.run(path, 'insert into t values (2)');
-    expect(followed.ship()).to.equal(true);
+    expect(replicated.ship()).to.equal(true);
     expect(await sqlite.program.run(path, 'select * from t')).to.deep.equal([[1], [2]]);
-    await followed.expectEqual(sqlite.program);
+    await replicated.expectEqual(sqlite.program);
   });
 });

@@ -15,19 +15,19 @@ import type { Changeset } from '../../src/keep/sqlite/captured-changeset.js';
 import { WalReader } from '../../src/keep/sqlite/wal-reader.js';
 import { sumsOf } from '../../src/keep/sqlite/wal-index.js';
 import { eventually } from '../support/process.js';
-import { Followed, useSqlite } from './support.js';
+import { ReplicatedDatabase, useSqlite } from './support.js';
 import { needsPython } from '../support/python.js';
 
-/** Of the two copies at the beginning of a `-shm` file. */
+/** The size of each of the two header copies in a `-shm` file. */
 const COPY_BYTES = 48;
 const CHECKED_BYTES = 40;
 
-describe('keep, a followed database', () => {
+describe('keep, the WAL reader', () => {
   needsPython();
   const sqlite = useSqlite();
 
-  /** A database in WAL mode that a program has open. */
-  async function made(...statements: readonly string[]): Promise<string> {
+  /** Creates a database in WAL mode, which the program keeps open. */
+  async function createDatabase(...statements: readonly string[]): Promise<string> {
     const path = sqlite.path();
     const table = 'create table t (k integer primary key, v)';
     await sqlite.program.runAll(path, 'pragma journal_mode=wal', table, ...statements);
@@ -40,39 +40,39 @@ describe('keep, a followed database', () => {
     }
   }
 
-  it('gives the whole of it first, then what each commit has changed', async () => {
-    const path = await made("insert into t values (1, 'old')");
-    const followed = await Followed.whole(path);
-    expect(followed.ship()).to.equal(true);
-    expect(followed.ship()).to.equal(false);
-    const { bytes } = followed;
+  it('returns the entire database first, then only the changes of each commit', async () => {
+    const path = await createDatabase("insert into t values (1, 'old')");
+    const replicated = await ReplicatedDatabase.initial(path);
+    expect(replicated.ship()).to.equal(true);
+    expect(replicated.ship()).to.equal(false);
+    const { bytes } = replicated;
     await sqlite.program.run(path, "insert into t values (2, 'new')");
-    expect(followed.ship()).to.equal(true);
-    expect(followed.bytes - bytes).to.be.within(1, 200);
-    await followed.expectEqual(sqlite.program);
+    expect(replicated.ship()).to.equal(true);
+    expect(replicated.bytes - bytes).to.be.within(1, 200);
+    await replicated.expectEqual(sqlite.program);
   });
 
-  it('takes several commits as one change, and none twice', async () => {
-    const path = await made();
-    const followed = await Followed.whole(path);
-    followed.ship();
+  it('combines several commits into one changeset and returns none twice', async () => {
+    const path = await createDatabase();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     await insert(path, 5);
-    const first = followed.database.take();
-    expect(followed.database.poll()).to.equal(false);
-    expect(followed.database.take()).to.equal(undefined);
+    const first = replicated.database.take();
+    expect(replicated.database.poll()).to.equal(false);
+    expect(replicated.database.take()).to.equal(undefined);
     await insert(path);
-    expect(followed.database.poll()).to.equal(true);
-    const second = followed.database.take();
-    // Both are under way.
-    for (const change of [first, second]) if (change !== undefined) followed.apply(change);
-    await followed.expectEqual(sqlite.program);
+    expect(replicated.database.poll()).to.equal(true);
+    const second = replicated.database.take();
+    // Both changesets are in flight.
+    for (const change of [first, second]) if (change !== undefined) replicated.apply(change);
+    await replicated.expectEqual(sqlite.program);
   });
 
-  it('reads a large transaction in steps, whatever is committed in between', async () => {
-    const path = await made();
-    const followed = await Followed.whole(path);
-    followed.ship();
-    const { database } = followed;
+  it('reads a large transaction in steps, regardless of commits in between', async () => {
+    const path = await createDatabase();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
+    const { database } = replicated;
     const readAhead = (): number => {
       let steps = 0;
       database.poll();
@@ -86,58 +86,58 @@ describe('keep, a followed database', () => {
     await sqlite.program.run(path, `${series} ${large}`);
     expect(readAhead()).to.be.within(2, 4);
     await insert(path, 3);
-    expect(followed.ship()).to.equal(true);
+    expect(replicated.ship()).to.equal(true);
 
-    // What was read counts for nothing when the -wal has begun anew.
+    // A reset of the WAL invalidates the frames read ahead.
     await sqlite.program.run(path, `${series} ${large}`);
     expect(database.poll() && database.readAhead()).to.equal(true);
-    expect(followed.ship()).to.equal(true);
-    await followed.shipWhile(sqlite.program.run(path, 'pragma wal_checkpoint(restart)'));
+    expect(replicated.ship()).to.equal(true);
+    await replicated.shipWhile(sqlite.program.run(path, 'pragma wal_checkpoint(restart)'));
     await insert(path);
     expect(readAhead()).to.equal(0);
-    expect(followed.ship()).to.equal(true);
-    await followed.expectEqual(sqlite.program);
+    expect(replicated.ship()).to.equal(true);
+    await replicated.expectEqual(sqlite.program);
   });
 
-  it('copies a large transaction into the database in steps, though a small one follows at once', async () => {
-    const path = await made();
-    const followed = await Followed.whole(path);
-    followed.ship();
+  it('checkpoints a large transaction in steps, even if a small one follows immediately', async () => {
+    const path = await createDatabase();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     await sqlite.program.run(path, 'insert into t (v) values (zeroblob(60000000))');
-    const large = followed.database.take();
+    const large = replicated.database.take();
     await insert(path);
-    if (large !== undefined) followed.apply(large);
-    // The node does nothing else in the meantime.
-    expect(followed.ship()).to.equal(true);
-    expect(statSync(path).size).to.be.below(statSync(followed.copy).size / 4);
-    await followed.expectEqual(sqlite.program);
+    if (large !== undefined) replicated.apply(large);
+    // This call blocks the node, so it must copy only a part.
+    expect(replicated.ship()).to.equal(true);
+    expect(statSync(path).size).to.be.below(statSync(replicated.copy).size / 4);
+    await replicated.expectEqual(sqlite.program);
   });
 
-  it('gives a change as it was when it was taken, whatever is taken behind it', async () => {
-    const path = await made();
-    const followed = await Followed.whole(path);
-    followed.ship();
+  it('keeps a changeset unchanged while later ones are taken', async () => {
+    const path = await createDatabase();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     const changes = [];
     for (const sql of [
       'insert into t (v) values (randomblob(2000000))',
       'update t set v = randomblob(2000000)',
     ]) {
       await sqlite.program.run(path, sql);
-      changes.push(followed.database.take() ?? expect.fail('no change'));
+      changes.push(replicated.database.take() ?? expect.fail('no change'));
     }
     await sqlite.program.run(path, 'update t set v = v || 1');
-    changes.push(followed.database.take() ?? expect.fail('no change'));
+    changes.push(replicated.database.take() ?? expect.fail('no change'));
     for (const change of changes) {
       expect([...change.parts]).to.have.length(change.chunk_count);
-      followed.apply(change);
+      replicated.apply(change);
     }
-    await followed.expectEqual(sqlite.program);
+    await replicated.expectEqual(sqlite.program);
   });
 
-  it('keeps its frames from every kind of checkpoint, from the last one to close, and from a change of mode', async () => {
-    const path = await made();
-    const followed = await Followed.whole(path);
-    followed.ship();
+  it('protects unreplicated frames from every checkpoint, the last close and a journal mode change', async () => {
+    const path = await createDatabase();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     await insert(path, 3);
     const before = readFileSync(path);
     const { program } = sqlite;
@@ -154,28 +154,30 @@ describe('keep, a followed database', () => {
     await program.close(path, 'hasty');
     await program.close(path);
     expect(readFileSync(path).equals(before), 'nothing was copied').to.equal(true);
-    expect(followed.ship()).to.equal(true);
-    await followed.expectEqual(program);
+    expect(replicated.ship()).to.equal(true);
+    await replicated.expectEqual(program);
   });
 
-  it('lets checkpoints of a patient program pass when the log has everything', async () => {
-    const path = await made();
-    const followed = await Followed.whole(path);
-    followed.ship();
+  it('allows a waiting checkpoint once all commits are replicated', async () => {
+    const path = await createDatabase();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     for (const mode of ['full', 'restart', 'truncate', 'full', 'truncate', 'restart']) {
       await insert(path, 3);
-      const [row = []] = await followed.shipWhile(sqlite.program.run(path, `pragma wal_checkpoint(${mode})`));
+      const [row = []] = await replicated.shipWhile(
+        sqlite.program.run(path, `pragma wal_checkpoint(${mode})`),
+      );
       expect(row[0], `${mode} was busy`).to.equal(0);
       expect(row[1], `${mode} has copied all`).to.equal(row[2]);
     }
     await insert(path);
-    await followed.expectEqual(sqlite.program);
+    await replicated.expectEqual(sqlite.program);
   });
 
-  it('lets them pass beside a program that writes all the time', async () => {
-    const path = await made();
-    const followed = await Followed.whole(path);
-    followed.ship();
+  it('allows checkpoints while another connection writes continuously', async () => {
+    const path = await createDatabase();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     const writer = sqlite.another();
     let isOver = false;
     const write = async (): Promise<void> => {
@@ -188,71 +190,71 @@ describe('keep, a followed database', () => {
       }
       isOver = true;
     };
-    await followed.shipWhile(Promise.all([write(), checkpoint()]));
+    await replicated.shipWhile(Promise.all([write(), checkpoint()]));
     await writer.close(path);
     await writer.kill();
-    await followed.expectEqual(sqlite.program);
+    await replicated.expectEqual(sqlite.program);
   });
 
-  it('copies what is confirmed into the database file, so that the -wal begins anew', async () => {
-    const path = await made('create index i on t (v)', 'pragma wal_autocheckpoint=0');
-    const followed = await Followed.whole(path);
-    followed.ship();
+  it('checkpoints confirmed frames, so that the WAL is reset', async () => {
+    const path = await createDatabase('create index i on t (v)', 'pragma wal_autocheckpoint=0');
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     for (let i = 0; i < 10; i++) {
       await insert(path, 50);
-      followed.ship();
+      replicated.ship();
     }
-    // 500 transactions have 1,000 frames and more, as each changes the table and its index.
+    // 500 transactions write at least 1,000 frames, because each changes the table and its index.
     expect(readFileSync(`${path}-wal`).length).to.be.below(800 * 4_096);
-    await followed.expectEqual(sqlite.program);
+    await replicated.expectEqual(sqlite.program);
   });
 
-  it('copies nothing that a reader must not see yet', async () => {
-    const path = await made('pragma wal_autocheckpoint=0');
+  it('does not checkpoint past the snapshot of an open reader', async () => {
+    const path = await createDatabase('pragma wal_autocheckpoint=0');
     const { program } = sqlite;
-    const followed = await Followed.whole(path);
+    const replicated = await ReplicatedDatabase.initial(path);
     await program.run(path, 'insert into t (v) select 0 from pragma_function_list limit 100');
     await program.run(path, 'insert into t (v) select randomblob(3000) from pragma_function_list limit 100');
-    followed.ship();
+    replicated.ship();
     const reader = sqlite.another();
     const total = 'select sum(v), count(*) from t where k <= 100';
-    // It reads each page again.
+    // A small cache makes the reader fetch each page again.
     await reader.runAll(path, 'pragma cache_size=1', 'begin');
     const seen = await reader.run(path, total);
     for (let i = 0; i < 6; i++) {
       await program.run(path, 'update t set v = v + 1 where k <= 100');
       await program.run(path, 'update t set v = randomblob(3000) where k > 100');
-      followed.ship();
+      replicated.ship();
     }
     await reader.run(path, 'select sum(length(v)) from t');
     expect(await reader.run(path, total)).to.deep.equal(seen);
     await reader.kill();
-    await followed.expectEqual(program);
+    await replicated.expectEqual(program);
   });
 
-  it('gives whole pages where others have copied what was not read', async () => {
-    const path = await made();
-    const followed = await Followed.whole(path);
-    followed.ship();
-    await followed.shipWhile(sqlite.program.run(path, 'pragma wal_checkpoint(truncate)'));
+  it('sends full pages if another process may have checkpointed unread frames', async () => {
+    const path = await createDatabase();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
+    await replicated.shipWhile(sqlite.program.run(path, 'pragma wal_checkpoint(truncate)'));
     const isKnown = async (): Promise<boolean[]> => {
       await insert(path);
-      const change = followed.database.take();
+      const change = replicated.database.take();
       const known = [...(change?.pages ?? [])].map(({ before }) => before !== undefined);
-      if (change !== undefined) followed.apply(change);
+      if (change !== undefined) replicated.apply(change);
       return known;
     };
     expect(await isKnown()).to.deep.equal([true]);
-    await followed.shipWhile(sqlite.program.run(path, 'pragma wal_checkpoint(truncate)'));
-    // Somebody has begun to copy 255 frames.
+    await replicated.shipWhile(sqlite.program.run(path, 'pragma wal_checkpoint(truncate)'));
+    // Simulates a checkpoint that has started to copy 255 frames.
     const shm = openSync(`${path}-shm`, 'r+');
     writeSync(shm, Buffer.from([255, 0, 0, 0]), 0, 4, 128);
     closeSync(shm);
     expect(await isKnown()).to.deep.equal([false]);
-    await followed.expectEqual(sqlite.program);
+    await replicated.expectEqual(sqlite.program);
   });
 
-  it('lets the -wal begin anew beneath a program that never stops, and always has something that is under way', async () => {
+  it('lets the WAL be reset although a changeset is always in flight', async () => {
     const path = sqlite.path();
     const { program } = sqlite;
     await program.runAll(
@@ -262,43 +264,43 @@ describe('keep, a followed database', () => {
       'pragma wal_autocheckpoint=0',
     );
     await program.run(path, 'create table t (k integer primary key, v)');
-    const followed = await Followed.whole(path);
-    followed.ship();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     let last: Changeset | undefined;
     for (let i = 0; i < 60; i++) {
       await program.run(path, 'insert into t (v) select randomblob(400) from pragma_function_list limit 100');
-      const next = followed.database.take();
-      if (last !== undefined) followed.apply(last);
+      const next = replicated.database.take();
+      if (last !== undefined) replicated.apply(last);
       last = next;
     }
-    if (last !== undefined) followed.apply(last);
-    // 60 transactions have more than 6,000 frames.
+    if (last !== undefined) replicated.apply(last);
+    // 60 transactions write more than 6,000 frames.
     expect(readFileSync(`${path}-wal`).length).to.be.below(5_000 * 536);
-    await followed.expectEqual(program);
+    await replicated.expectEqual(program);
   });
 
-  it('is turned from a rollback journal to WAL mode beneath a program that goes on', async () => {
+  it('switches a database from a rollback journal to WAL mode while the program has it open', async () => {
     const path = sqlite.path();
     const { program } = sqlite;
     await program.runAll(path, 'create table t (k integer primary key, v)', 'insert into t (v) values (1)');
-    const followed = await Followed.whole(path);
-    followed.ship();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     await program.run(path, 'insert into t (v) values (2)');
     expect(await program.run(path, 'pragma journal_mode')).to.deep.equal([['wal']]);
-    expect(followed.ship()).to.equal(true);
-    await followed.expectEqual(program);
+    expect(replicated.ship()).to.equal(true);
+    await replicated.expectEqual(program);
   });
 
-  it('has what a writer had committed that died between the two copies of its count, which are mended', async () => {
-    const path = await made();
-    const followed = await Followed.whole(path);
-    followed.ship();
+  it('repairs the wal-index header and replicates the commit if a writer died between its two copies', async () => {
+    const path = await createDatabase();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     for (const copy of [0, COPY_BYTES]) {
       await insert(path);
       const shm = openSync(`${path}-shm`, 'r+');
       writeSync(shm, Buffer.alloc(20, 7), 0, 20, copy + 4);
       closeSync(shm);
-      expect(followed.ship()).to.equal(true);
+      expect(replicated.ship()).to.equal(true);
       await eventually('two equal copies', () => {
         const bytes = readFileSync(`${path}-shm`);
         const [first, second] = [bytes.subarray(0, COPY_BYTES), bytes.subarray(COPY_BYTES, 2 * COPY_BYTES)];
@@ -306,17 +308,17 @@ describe('keep, a followed database', () => {
       });
     }
     await insert(path);
-    expect(followed.ship()).to.equal(true);
-    await followed.expectEqual(sqlite.program);
+    expect(replicated.ship()).to.equal(true);
+    await replicated.expectEqual(sqlite.program);
   });
 
-  it('is given up if a commit was missed', async () => {
-    const path = await made();
-    const followed = await Followed.whole(path);
-    followed.ship();
+  it('ends the epoch if a commit was missed', async () => {
+    const path = await createDatabase();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     await insert(path);
     const bytes = readFileSync(`${path}-shm`).subarray(0, COPY_BYTES);
-    // The -wal has begun anew, and SQLite has counted commits that nobody has seen.
+    // Simulates a WAL reset after commits that were never read.
     bytes.writeUInt32LE(bytes.readUInt32LE(8) + 2, 8);
     bytes.writeUInt32LE(0, 16);
     bytes.writeUInt32LE(bytes.readUInt32LE(32) + 1, 32);
@@ -325,77 +327,77 @@ describe('keep, a followed database', () => {
     const shm = openSync(`${path}-shm`, 'r+');
     writeSync(shm, bytes, 0, COPY_BYTES, 0);
     closeSync(shm);
-    expect(followed.database.poll()).to.equal(true);
-    for (const use of [() => followed.database.take(), () => followed.database.poll()]) {
+    expect(replicated.database.poll()).to.equal(true);
+    for (const use of [() => replicated.database.take(), () => replicated.database.poll()]) {
       expect(use)
         .to.throw(KeepError, 'were overwritten before they were read')
         .that.includes({ code: 'missed', endsEpoch: true });
     }
-    followed.close();
+    replicated.close();
     await sqlite.program.close(path);
   });
 
-  it('is given up if its file is replaced', async () => {
-    const path = await made();
-    const followed = await Followed.whole(path);
-    followed.ship();
+  it('ends the epoch if the database file is replaced', async () => {
+    const path = await createDatabase();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     copyFileSync(path, `${path}.new`);
     renameSync(`${path}.new`, path);
-    expect(() => followed.database.poll())
+    expect(() => replicated.database.poll())
       .to.throw(KeepError, 'replaced by another file')
       .that.includes({ code: 'replaced', endsEpoch: true });
-    followed.close();
+    replicated.close();
     await sqlite.program.close(path);
   });
 
-  it('stays locked when somebody here opens and closes the same files', async () => {
-    const path = await made();
-    const followed = await Followed.whole(path);
-    followed.ship();
+  it('retains its locks when this process opens and closes the same files', async () => {
+    const path = await createDatabase();
+    const replicated = await ReplicatedDatabase.initial(path);
+    replicated.ship();
     for (const end of ['', '-wal', '-shm']) closeSync(openSync(path + end, 'r+'));
     await insert(path);
     await sqlite.program.close(path);
-    expect(existsSync(`${path}-wal`), 'the -wal is there').to.equal(true);
-    expect(followed.ship()).to.equal(true);
-    await followed.expectEqual(sqlite.program);
+    expect(existsSync(`${path}-wal`), 'the WAL exists').to.equal(true);
+    expect(replicated.ship()).to.equal(true);
+    await replicated.expectEqual(sqlite.program);
   });
 
-  it('that is a copy of what the log has gives only what is new', async () => {
-    const path = await made('insert into t (v) values (1)');
-    const first = await Followed.whole(path);
+  it('returns only new commits for a checkout of the replica', async () => {
+    const path = await createDatabase('insert into t (v) values (1)');
+    const first = await ReplicatedDatabase.initial(path);
     first.ship();
     first.close();
     await sqlite.program.close(path);
-    const followed = await Followed.fresh(path);
-    expect(followed.ship()).to.equal(false);
+    const replicated = await ReplicatedDatabase.fresh(path);
+    expect(replicated.ship()).to.equal(false);
     await insert(path);
-    expect(followed.ship()).to.equal(true);
-    expect(followed.changes).to.equal(1);
-    await followed.expectEqual(sqlite.program);
+    expect(replicated.ship()).to.equal(true);
+    expect(replicated.changes).to.equal(1);
+    await replicated.expectEqual(sqlite.program);
   });
 
-  async function expectRefused(path: string, code: KeepErrorCode, words: string | RegExp): Promise<void> {
+  async function expectRefused(path: string, code: KeepErrorCode, text: string | RegExp): Promise<void> {
     const error: unknown = await WalReader.open(path, { is_logged: false, timeout_ms: 0 }).then(
       () => undefined,
       (reason: unknown) => reason,
     );
     expect(error).to.be.instanceOf(KeepError).that.includes({ code, endsEpoch: false });
-    expect((error as KeepError).message).to.match(new RegExp(words));
+    expect((error as KeepError).message).to.match(new RegExp(text));
   }
 
-  it('is refused if it is none, or not yet', async () => {
+  it('rejects a missing file, a directory, an empty file and a file that is not a database', async () => {
     const path = sqlite.path();
     await expectRefused(path, 'missing', 'the file does not exist');
-    await expectRefused(sqlite.folder, 'foreign', 'is a directory');
+    await expectRefused(sqlite.directory, 'foreign', 'is a directory');
     writeFileSync(path, '');
     await expectRefused(path, 'empty', 'Wait until its program has created a table');
     writeFileSync(path, 'a text that is no database'.repeat(100));
     await expectRefused(path, 'foreign', 'is not a SQLite database');
-    expect(existsSync(`${path}-shm`), 'there is a -shm').to.equal(false);
+    expect(existsSync(`${path}-shm`), 'a -shm file was created').to.equal(false);
   });
 
-  it('is refused if a program has it for itself, or writes in a rollback journal', async () => {
-    const path = await made();
+  it('rejects a database with an exclusive lock, an open rollback transaction or a hot journal', async () => {
+    const path = await createDatabase();
     const { program } = sqlite;
     await program.close(path);
     await program.runAll(path, 'pragma locking_mode=exclusive', 'insert into t (v) values (1)');
@@ -409,8 +411,8 @@ describe('keep, a followed database', () => {
     await expectRefused(path, 'interrupted', 'Start the program once');
   });
 
-  it('is refused as a copy of what the log has if a program has opened it', async () => {
-    const path = await made();
+  it('rejects a checkout of the replica that a program has already opened', async () => {
+    const path = await createDatabase();
     const error: unknown = await WalReader.open(path, { is_logged: true, timeout_ms: 0 }).then(
       () => undefined,
       (reason: unknown) => reason,
@@ -420,11 +422,11 @@ describe('keep, a followed database', () => {
   });
 });
 
-async function rejects(promise: Promise<unknown>, words: string): Promise<void> {
+async function rejects(promise: Promise<unknown>, text: string): Promise<void> {
   const error = await promise.then(
     () => undefined,
     (reason: unknown) => reason,
   );
   expect(error).to.be.instanceOf(Error);
-  expect((error as Error).message).to.include(words);
+  expect((error as Error).message).to.include(text);
 }

@@ -33,7 +33,7 @@ const [USER, OTHER] = [65_001, 65_002];
 
 /** One machine with a replica and a working file, driven as a node would. */
 class Machine {
-  readonly folder: string;
+  readonly replica_dir: string;
   readonly path: string;
   readonly files: WorkingFiles;
   readonly replica: Replica;
@@ -43,11 +43,16 @@ class Machine {
   #reader: WalReader | undefined;
 
   constructor(root: string) {
-    this.folder = join(root, 'kept');
+    this.replica_dir = join(root, 'kept');
     this.path = join(root, 'app/data.db');
-    this.replica = new Replica(this.folder);
+    this.replica = new Replica(this.replica_dir);
     const isOwn = ({ journal }: { journal: string }): boolean => journal === this.journal;
-    this.files = new WorkingFiles({ paths: [this.path], folder: this.folder, isOwn, log: () => undefined });
+    this.files = new WorkingFiles({
+      paths: [this.path],
+      folder: this.replica_dir,
+      isOwn,
+      log: () => undefined,
+    });
     this.files.unlock(this.files.lock()!);
   }
 
@@ -126,7 +131,7 @@ describe('keep, working files', function () {
 
   /** Lets the replica move on, so that only the marker can prove the working file redundant. */
   async function outdate(machine: Machine): Promise<void> {
-    await sql(replicaPath(machine.folder, 0), 'create table later (v)');
+    await sql(replicaPath(machine.replica_dir, 0), 'create table later (v)');
   }
 
   it('are replaced by a placeholder on a replica if the log has all their commits', async () => {
@@ -270,7 +275,7 @@ describe('keep, working files', function () {
       const path = join(sqlite.path(), 'new/data.db');
       const files = new WorkingFiles({
         paths: [path],
-        folder: machine.folder,
+        folder: machine.replica_dir,
         isOwn: () => true,
         log: () => undefined,
       });
@@ -289,7 +294,7 @@ describe('keep, working files', function () {
     chownSync(dirname(path), USER, USER);
     const files = new WorkingFiles({
       paths: [path],
-      folder: machine.folder,
+      folder: machine.replica_dir,
       isOwn: () => true,
       log: () => undefined,
     });
@@ -330,7 +335,7 @@ describe('keep, working files', function () {
   it('are not taken from a replica that changes during the copy', async () => {
     const machine = await primary();
     machine.end();
-    const copying = checkOutReplica(machine.folder, machine.epoch, [sqlite.path()], () => undefined);
+    const copying = checkOutReplica(machine.replica_dir, machine.epoch, [sqlite.path()], () => undefined);
     machine.hold();
     expect(await copying).to.equal(false);
   });
@@ -339,11 +344,13 @@ describe('keep, working files', function () {
     const machine = await primary();
     machine.end();
     const full = (): Promise<number> => Promise.resolve(0);
-    expect(await whyNoCheckout(machine.folder, [machine.path], full)).to.equal(undefined);
+    expect(await whyNoCheckout(machine.replica_dir, [machine.path], full)).to.equal(undefined);
     await machine.files.retire();
-    expect(await whyNoCheckout(machine.folder, [machine.path], full)).to.include('no space for the database');
-    expect(await whyNoCheckout(machine.folder, [machine.path])).to.equal(undefined);
-    expect(await whyNoCheckout(machine.folder, [join(machine.path, 'sub/data.db')])).to.include(
+    expect(await whyNoCheckout(machine.replica_dir, [machine.path], full)).to.include(
+      'no space for the database',
+    );
+    expect(await whyNoCheckout(machine.replica_dir, [machine.path])).to.equal(undefined);
+    expect(await whyNoCheckout(machine.replica_dir, [join(machine.path, 'sub/data.db')])).to.include(
       'cannot write to',
     );
   });

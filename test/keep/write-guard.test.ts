@@ -12,23 +12,23 @@ import {
 import { KeepError } from '../../src/keep/common/errors.js';
 import { eventually } from '../support/process.js';
 import { needsPython } from '../support/python.js';
-import { Followed, useSqlite } from './support.js';
+import { ReplicatedDatabase, useSqlite } from './support.js';
 
 describe('keep, writes that bypass the wal-index', function () {
   needsPython();
   const sqlite = useSqlite();
 
   /** A fresh working copy with one row, as at the start of an epoch. */
-  async function followed(): Promise<Followed> {
+  async function replicated(): Promise<ReplicatedDatabase> {
     const path = sqlite.path();
     await sqlite.program.runAll(path, 'pragma journal_mode=wal', "create table t as select 'old' v");
     await sqlite.program.close(path);
     copyFileSync(path, `${path}.copy`);
-    return Followed.fresh(path);
+    return ReplicatedDatabase.fresh(path);
   }
 
   /** Verifies the file as `ChangeCapture` does. Resolves to the error code, or to `intact`. */
-  async function verdict({ database, copy }: Followed): Promise<string> {
+  async function verdict({ database, copy }: ReplicatedDatabase): Promise<string> {
     return eventually('the comparison', () => {
       try {
         database.poll();
@@ -42,14 +42,14 @@ describe('keep, writes that bypass the wal-index', function () {
   }
 
   it('end the epoch if the main file is rewritten in place, even with the same size', async () => {
-    const one = await followed();
+    const one = await replicated();
     writeFileSync(one.path, readFileSync(one.path, 'latin1').replace('old', 'new'), 'latin1');
     expect(await verdict(one)).to.equal('bypassed');
     one.close();
   });
 
   it('end the epoch if an older copy replaces checkpointed pages', async () => {
-    const one = await followed();
+    const one = await replicated();
     const backup = readFileSync(one.path);
     await sqlite.program.run(one.path, "update t set v = 'new'");
     one.ship();
@@ -61,7 +61,7 @@ describe('keep, writes that bypass the wal-index', function () {
   });
 
   it('do not include touch, or a checkpoint by the program', async () => {
-    const one = await followed();
+    const one = await replicated();
     await sqlite.program.run(one.path, "insert into t values ('in the WAL')");
     one.ship();
     utimesSync(one.path, new Date(), new Date());
@@ -75,7 +75,7 @@ describe('keep, writes that bypass the wal-index', function () {
   });
 
   it('end the epoch if a SQLite without shared memory commits to the WAL', async () => {
-    const one = await followed();
+    const one = await replicated();
     const unlocked = `file:${one.path}?vfs=unix-none`;
     const program = sqlite.another();
     await program.runAll(unlocked, 'pragma locking_mode=exclusive', 'select * from t');
@@ -87,7 +87,7 @@ describe('keep, writes that bypass the wal-index', function () {
   });
 
   it('end the epoch also after a pre-start command has committed through the wal-index', async () => {
-    const one = await followed();
+    const one = await replicated();
     await sqlite.program.run(one.path, "insert into t values ('migrated')");
     await sqlite.program.close(one.path);
     one.ship();
@@ -101,7 +101,7 @@ describe('keep, writes that bypass the wal-index', function () {
   });
 
   it('do not include the commits after the WAL was removed', async () => {
-    const one = await followed();
+    const one = await replicated();
     const insertAndRemove = async (is_closed: boolean): Promise<boolean> => {
       await sqlite.program.run(one.path, 'insert into t values (randomblob(20000))');
       if (is_closed) await sqlite.program.close(one.path);
@@ -120,7 +120,7 @@ describe('keep, writes that bypass the wal-index', function () {
   });
 
   it('do not include the frames of a transaction that is open or rolled back', async () => {
-    const one = await followed();
+    const one = await replicated();
     await sqlite.program.runAll(
       one.path,
       'pragma cache_size=1',
@@ -138,7 +138,7 @@ describe('keep, writes that bypass the wal-index', function () {
     const [target, other, link] = [sqlite.path(), sqlite.path(), sqlite.path()];
     for (const path of [target, other]) await sqlite.program.run(path, 'create table t (v)');
     symlinkSync(target, link);
-    const linked = await Followed.whole(link);
+    const linked = await ReplicatedDatabase.initial(link);
     linked.ship();
     await sqlite.program.run(link, 'insert into t values (1)');
     expect(linked.ship(), 'a commit through the link').to.equal(true);
@@ -146,7 +146,7 @@ describe('keep, writes that bypass the wal-index', function () {
     symlinkSync(other, link);
     expect(await verdict(linked)).to.equal('replaced');
     linked.close();
-    const one = await followed();
+    const one = await replicated();
     rmSync(`${one.path}-shm`);
     expect(await verdict(one)).to.equal('damaged');
     one.close();

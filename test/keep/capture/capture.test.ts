@@ -45,18 +45,18 @@ async function expectViolation(scenario: string, args: readonly string[]): Promi
   );
 }
 
-const obstacles = new Map(FILE_SYSTEMS.map((file_system) => [file_system, whyUnavailable(file_system)]));
+const skip_reasons = new Map(FILE_SYSTEMS.map((file_system) => [file_system, whyUnavailable(file_system)]));
 
-/** Defines a test with the arguments that select a file system, or a skipped one that names the obstacle. */
+/** Defines a test with the arguments that select a file system, or a skipped one with the reason. */
 function itOn(
   file_system: FileSystem | undefined,
   title: string,
   body: (args: string[]) => Promise<unknown>,
 ): void {
   if (file_system === undefined) return void it(title, () => body([]));
-  const obstacle = obstacles.get(file_system);
-  if (obstacle === undefined) it(`${title} on ${file_system}`, () => body(['--file-system', file_system]));
-  else it.skip(`${title} on ${file_system} (${obstacle})`);
+  const skip_reason = skip_reasons.get(file_system);
+  if (skip_reason === undefined) it(`${title} on ${file_system}`, () => body(['--file-system', file_system]));
+  else it.skip(`${title} on ${file_system} (${skip_reason})`);
 }
 
 describe('the capture of a directory, checked at every response', function () {
@@ -86,7 +86,7 @@ describe('the capture of a directory, checked at every response', function () {
       );
   }
 
-  it('has its mistakes listed in the manual', () => expectInTable(Object.keys(MISTAKES)));
+  it('has its mutants listed in the manual', () => expectInTable(Object.keys(MISTAKES)));
 
   describeWithReleases('with release 0.4.0', () => {
     before(() => releaseDirectory('0.4.0'));

@@ -10,7 +10,7 @@ import type { ActorPlan, Plan } from './plan.js';
 import { Program, TIMEOUT_MS } from './program.js';
 import type { Subject } from './subject.js';
 
-/** What all seeds and scenarios of one process share. */
+/** The resources shared by all seeds and scenarios of one process. */
 export interface Environment {
   readonly subject: Subject;
   readonly interceptor: Interceptor;

@@ -14,17 +14,21 @@ import { usePair, type Machine } from './support.js';
 const UNPRIVILEGED_UID = 65_534;
 
 /** The node of a machine whose replica process is not running. */
-function nodeOf({ path, folder }: Machine, databases: string[] = [], is_shared = false): KeptDirectory {
+function nodeOf(
+  { path, replica_dir: directory }: Machine,
+  databases: string[] = [],
+  is_shared = false,
+): KeptDirectory {
   const log = (): void => undefined;
   return new KeptDirectory({
     path,
-    folder,
+    folder: directory,
     log,
     databases,
     patterns: [],
     is_source: false,
     is_shared,
-    control: new ControlClient(folder, log),
+    control: new ControlClient(directory, log),
     cluster: () => ({ journal: 'j', entry: 0 }),
     isOwn: () => true,
   });
@@ -72,8 +76,8 @@ describe('keep, directory: the node', () => {
       if (${is_root}) process.setuid(${UNPRIVILEGED_UID});
       const [path, folder] = process.argv.slice(1);
       console.log(new KeptDirectory({ path, folder, databases: [], patterns: [] }).check());`;
-    const words = ['--input-type=module', '-e', script, primary.path, primary.folder];
-    expect(execFileSync(process.execPath, words, { encoding: 'utf8' }))
+    const args = ['--input-type=module', '-e', script, primary.path, primary.replica_dir];
+    expect(execFileSync(process.execPath, args, { encoding: 'utf8' }))
       .to.include(`cannot write to ${primary.path}`)
       .and.include('Give the node write access');
   }).timeout(60_000);

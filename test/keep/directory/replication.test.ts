@@ -53,7 +53,7 @@ describe('keep, directory: replication', function () {
         if (random(2) === 0) expect(await pair.replicated(), `round ${round}`).to.deep.equal(expected);
         if (random(10) === 0) {
           const { replica } = pair;
-          const snapshot = join(replica.folder, 'snapshots', `${round}.app`);
+          const snapshot = join(replica.replica_dir, 'snapshots', `${round}.app`);
           await replica.replica.save(snapshot);
           if (random(2) === 0) await replica.service.release().then(() => replica.start());
           await replica.replica.load(snapshot);
@@ -192,7 +192,7 @@ describe('keep, directory: replication', function () {
     expect(replica.displaced('before-1')).to.deep.equal({ 'uploads/photo': 'the only copy' });
   });
 
-  it('sets aside a directory that has replaced the whole one while the node was running', async () => {
+  it('sets aside a directory that replaced the replicated directory while the node was running', async () => {
     const pair = newPair();
     const { primary } = pair;
     await pair.promote();

@@ -28,7 +28,7 @@ import { Replica } from '../../../src/keep/replica/replica.js';
 export class Machine {
   readonly path: string;
   readonly state: string;
-  readonly folder: string;
+  readonly replica_dir: string;
   readonly logged: string[] = [];
   readonly damage: string[] = [];
   replica!: Replica;
@@ -47,13 +47,13 @@ export class Machine {
   ) {
     this.path = join(top, `m${number}`, 'files');
     this.state = `${this.path}.paxosd`;
-    this.folder = join(top, `m${number}`, 'kept');
+    this.replica_dir = join(top, `m${number}`, 'kept');
     for (const path of [this.path, this.state]) mkdirSync(path, { recursive: true });
     this.start();
   }
 
   start(): void {
-    this.replica = new Replica(this.folder);
+    this.replica = new Replica(this.replica_dir);
     this.service = new DirectoryService({
       replica: this.replica,
       node_pid: process.pid,

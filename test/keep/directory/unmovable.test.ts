@@ -166,12 +166,12 @@ describe('keep, directory: entries that a replica cannot move', () => {
     expect(fs.readdirSync(replica.state)).to.not.include('before-1');
   });
 
-  for (const [what, name, change] of [
+  for (const [action, name, change] of [
     ['has changed', 'uploads/photo', (path: string) => fs.writeFileSync(path, 'newer')],
     ['has deleted', 'uploads/photo', (path: string) => fs.rmSync(path)],
     ['has added to', 'uploads', (path: string) => fs.writeFileSync(`${path}/new`, 'new')],
   ] as const)
-    itAsRoot(`is ineligible only while an entry that the cluster ${what} is immutable`, async function () {
+    itAsRoot(`is ineligible only while an entry that the cluster ${action} is immutable`, async function () {
       const pair = await started();
       const { primary, replica } = pair;
       makeImmutable(this, replica.at(name));

@@ -61,28 +61,32 @@ describe('keep, directory: programs that write', function () {
     return [pair, program];
   }
 
-  itDetecting('takes only cuts that the directory has passed through', ['cut_unvalidated'], async () => {
-    const [pair, program] = await started();
-    // The counters are written in order, so none is ever ahead of an earlier one or two behind the first.
-    await program.run(`
+  itDetecting(
+    'takes only cuts that correspond to an actual state of the directory',
+    ['cut_unvalidated'],
+    async () => {
+      const [pair, program] = await started();
+      // The counters are written in order, so none is ever ahead of an earlier one or two behind the first.
+      await program.run(`
 names = ['f%02d' % i for i in range(12)]
 files = [os.open(name, os.O_WRONLY | os.O_CREAT) for name in names]
 for fd in files: os.write(fd, b'%08d' % 0 + bytes(300_000))`);
-    void program.run(`
+      void program.run(`
 import itertools
 for n in itertools.count(1):
   for fd in files: os.pwrite(fd, b'%08d' % n, 0)`);
-    const { table, contents } = pair.replica.replica.store;
-    for (let cuts = 0, last = 0; cuts < 60;) {
-      await pair.cut();
-      const names = [...table.get(1)!.entries!].sort(([a], [b]) => a.localeCompare(b));
-      const counters = names.map(([, id]) => Number(contents.read(id, Buffer.alloc(8), 0).toString()));
-      expect(counters).to.deep.equal(counters.toSorted((a, b) => b - a));
-      expect(counters[0]! - counters.at(-1)!).to.be.at.most(1);
-      if (counters[0]! > last) cuts++;
-      last = counters[0]!;
-    }
-  });
+      const { table, contents } = pair.replica.replica.store;
+      for (let cuts = 0, last = 0; cuts < 60;) {
+        await pair.cut();
+        const names = [...table.get(1)!.entries!].sort(([a], [b]) => a.localeCompare(b));
+        const counters = names.map(([, id]) => Number(contents.read(id, Buffer.alloc(8), 0).toString()));
+        expect(counters).to.deep.equal(counters.toSorted((a, b) => b - a));
+        expect(counters[0]! - counters.at(-1)!).to.be.at.most(1);
+        if (counters[0]! > last) cuts++;
+        last = counters[0]!;
+      }
+    },
+  );
 
   itDetecting('rescans after the event queue has overflowed', ['overflow_unnoticed'], async () => {
     const pair = newPair();

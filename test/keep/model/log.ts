@@ -5,7 +5,7 @@ import {
   parseResponse,
   type Epochs,
 } from '../../../src/keep/common/log-entries.js';
-import type { Judge } from './judge.js';
+import type { Checker } from './checker.js';
 import type { Counters } from '../../simulator/report/counters.js';
 import type { Random } from '../../simulator/world/random.js';
 import type { Schedule } from '../../simulator/world/schedule.js';
@@ -15,61 +15,68 @@ export interface Entry {
   readonly session: number;
 }
 
-/** Who asks, and whether it is heard and hears now. */
-export interface Asker {
+/** The sender of a request, and whether it is partitioned from the log. */
+export interface Sender {
   readonly session: number;
   readonly is_cut: boolean;
 }
 
-/** Above this a client gives a request up, and reports an error. */
+/** After this time, a client abandons a request and reports an error. */
 const TIMEOUT_MS = 80;
 
 /**
- * The log as its clients know it: one list, which takes a value at some time between the request and the answer. It answers late or
- * never, takes a value twice, and takes one whose sender was told of an error long ago.
+ * The log as its clients see it: a list that accepts a value at some time between request and response. It
+ * responds late or never, accepts duplicates, and accepts values long after their sender timed out.
  */
 export class Log {
   readonly entries: Entry[] = [];
   epochs: Epochs = NO_EPOCH;
-  /** While too few members are there. */
-  is_silent = false;
+  /** Set while there is no quorum. */
+  is_unavailable = false;
 
   constructor(
     private readonly random: Random,
     private readonly schedule: Schedule,
-    private readonly judge: Judge,
+    private readonly checker: Checker,
     private readonly counters: Counters,
     private readonly onLogged: () => void,
   ) {}
 
-  /** `done` hears of an answer, or of `undefined` for an error; sometimes of an answer after an error. */
-  request(asker: Asker, value: string, isRead: boolean, done: (answer: string | undefined) => void): void {
+  /**
+   * Calls `done` with the response, or with undefined on a timeout. A response may still follow the timeout.
+   */
+  request(
+    sender: Sender,
+    value: string,
+    isRead: boolean,
+    done: (response: string | undefined) => void,
+  ): void {
     const { random, schedule } = this;
-    const asked_at = schedule.now_ms;
-    let isGivenUp = false;
-    let isAnswered = false;
-    const patience = schedule.after(TIMEOUT_MS, () => {
-      isGivenUp = true;
+    const sent_at = schedule.now_ms;
+    let isTimedOut = false;
+    let hasResponse = false;
+    const timeout = schedule.after(TIMEOUT_MS, () => {
+      isTimedOut = true;
       done(undefined);
     });
-    const reply = (answer: string): void => {
-      if (asker.is_cut || isAnswered || random.chance(0.01)) return;
-      isAnswered = true;
-      if (isGivenUp) this.counters.add('answers after an error');
-      patience.cancelled = true;
-      const heard = parseResponse(answer);
-      if (heard?.type === 'counts') this.judge.confirmed(heard.epoch, asked_at);
-      done(answer);
+    const reply = (response: string): void => {
+      if (sender.is_cut || hasResponse || random.chance(0.01)) return;
+      hasResponse = true;
+      if (isTimedOut) this.counters.add('responses after a timeout');
+      timeout.cancelled = true;
+      const parsed = parseResponse(response);
+      if (parsed?.type === 'counts') this.checker.confirmed(parsed.epoch, sent_at);
+      done(response);
     };
-    const { session } = asker;
+    const { session } = sender;
     const arrive = (tries: number): void => {
-      if ((asker.is_cut && tries === 0) || this.is_silent) {
-        // It may be held up on its way, and arrive when nobody expects it any more.
+      if ((sender.is_cut && tries === 0) || this.is_unavailable) {
+        // The request may be delayed and arrive after its timeout.
         if (tries < 4 && random.chance(0.5)) schedule.after(random.between(20, 300), () => arrive(tries + 1));
         return;
       }
-      const answer = isRead ? respondToEpochCheck(this.epochs, value) : this.append(value, session);
-      schedule.after(this.#delay(), () => reply(answer));
+      const response = isRead ? respondToEpochCheck(this.epochs, value) : this.append(value, session);
+      schedule.after(this.#delay(), () => reply(response));
     };
     schedule.after(this.#delay(), () => arrive(0));
     if (!isRead && random.chance(0.03)) schedule.after(random.between(1, 400), () => arrive(1));
@@ -77,12 +84,12 @@ export class Log {
 
   append(value: string, session: number): string {
     const { epochs, answer, action } = applyEntry(this.epochs, value, session);
-    if (action === undefined && answer.startsWith('{"counts":')) this.counters.add('entries that came twice');
+    if (action === undefined && answer.startsWith('{"counts":')) this.counters.add('duplicate entries');
     if (action?.type === 'begin' && this.epochs.unfinished > 0)
-      this.counters.add('changes cut by a takeover');
+      this.counters.add('changesets interrupted by a failover');
     this.epochs = epochs;
     this.entries.push({ value, session });
-    this.judge.logged(value, session, answer);
+    this.checker.logged(value, session, answer);
     this.onLogged();
     return answer;
   }

@@ -1,9 +1,9 @@
 import type { Counters } from '../../simulator/report/counters.js';
 import type { Random } from '../../simulator/world/random.js';
 import type { Schedule } from '../../simulator/world/schedule.js';
-import type { Commit, Judge, Message } from './judge.js';
+import type { Commit, Checker, Message } from './checker.js';
 
-/** A database file. When another one takes its place, a program that has it open goes on with it. */
+/** A database file. A program that has it open keeps using it after it is replaced. */
 export interface DatabaseFile {
   readonly commits: Commit[];
 }
@@ -11,57 +11,57 @@ export interface DatabaseFile {
 export interface Machine {
   readonly index: number;
   file: DatabaseFile;
-  /** Who answers at the program's port. */
+  /** The program that listens on the port. */
   listener: Program | undefined;
-  /** Who has connected to that port, and hears that there is something to read. */
-  front: ((program: Program) => void) | undefined;
+  /** The proxy's connection to that port, which is notified of output. */
+  proxy: ((program: Program) => void) | undefined;
 }
 
-/** What the programs of a run share. */
-export interface Surroundings {
+/** The state shared by all programs of a run. */
+export interface Environment {
   readonly random: Random;
   readonly schedule: Schedule;
-  readonly judge: Judge;
+  readonly checker: Checker;
   readonly counters: Counters;
-  /** Programs that aren't gone. */
+  /** The running programs. */
   readonly programs: Set<Program>;
   readonly trace: ((line: string) => void) | undefined;
-  /** Numbers of commits are given once in a run. */
+  /** Returns a commit number that is unique in the run. */
   nextCommit(): Commit;
 }
 
-/** Between two things that a program does. */
+/** The mean time between two actions of a program. */
 const PAUSE_MS = 14;
 
-/** A program that knows nothing of all this. It commits and speaks when it likes, and says what its database has. */
+/** An unmodified program. At random times it commits, or writes output that reveals its database. */
 export class Program {
   state: 'runs' | 'frozen' | 'gone' = 'runs';
-  /** Told to end, which takes its time. */
-  is_condemned = false;
-  /** Written, and not read by anybody yet. */
+  /** Set once it was killed, although it may not have exited yet. */
+  is_killed = false;
+  /** Output that the node has not read yet. */
   readonly unread: Message[] = [];
   readonly #file: DatabaseFile;
 
   constructor(
-    private readonly around: Surroundings,
+    private readonly environment: Environment,
     private readonly machine: Machine,
     readonly epoch: number,
   ) {
     this.#file = machine.file;
     machine.listener = this;
-    around.programs.add(this);
-    if (around.programs.size > 1) around.counters.add('programs beside an earlier one');
+    environment.programs.add(this);
+    if (environment.programs.size > 1) environment.counters.add('programs overlapping an earlier one');
     this.#resume();
   }
 
   end(): void {
     this.state = 'gone';
-    this.around.programs.delete(this);
+    this.environment.programs.delete(this);
     if (this.machine.listener === this) this.machine.listener = undefined;
   }
 
   #resume(): void {
-    const { random, schedule } = this.around;
+    const { random, schedule } = this.environment;
     schedule.after(random.interval(PAUSE_MS), () => {
       if (this.state === 'gone') return;
       if (this.state === 'runs') this.#act();
@@ -70,25 +70,25 @@ export class Program {
   }
 
   #act(): void {
-    const { random } = this.around;
+    const { random } = this.environment;
     const commits = random.chance(0.5) ? random.whole(1, 3) : 0;
-    for (let i = 0; i < commits; i++) this.#file.commits.push(this.around.nextCommit());
-    if (commits === 0 || random.chance(0.6)) this.#speak();
+    for (let i = 0; i < commits; i++) this.#file.commits.push(this.environment.nextCommit());
+    if (commits === 0 || random.chance(0.6)) this.#writeOutput();
   }
 
-  #speak(): void {
-    const { judge, random } = this.around;
+  #writeOutput(): void {
+    const { checker, random } = this.environment;
     const { length } = this.#file.commits;
     const { epoch, machine } = this;
     this.unread.push({
       file: this.#file,
       length,
       is_end: random.chance(0.3),
-      seen_before: judge.seen,
+      seen_before: checker.seen,
       epoch,
       machine: machine.index,
       read_at: NaN,
     });
-    machine.front?.(this);
+    machine.proxy?.(this);
   }
 }

@@ -1,53 +1,53 @@
 import type { ProgramEvent } from '../../../src/keep/primary/state-machine.js';
-import { Copy } from './copy.js';
-import { Life, type World } from './life.js';
+import { ModelReplica } from './replica.js';
+import { Incarnation, type World } from './incarnation.js';
 import type { Machine } from './machine.js';
 
-/** A machine with a node, which dies and begins anew with what is on the disk. */
+/** A machine and its node, which can crash and restart from its disk. */
 export class Node {
   is_cut = false;
-  /** Its copy stands still until then. */
+  /** The replica applies nothing until this time. */
   stalls_until = 0;
-  readonly copy = new Copy();
-  life: Life | undefined;
-  /** The life whose copy will look at the log soon. */
-  #following: Life | undefined;
+  readonly replica = new ModelReplica();
+  incarnation: Incarnation | undefined;
+  /** The incarnation that has scheduled the next catch-up. */
+  #following: Incarnation | undefined;
 
   constructor(
     private readonly world: World,
     readonly machine: Machine,
   ) {}
 
-  begin(): void {
-    if (this.life !== undefined) return;
-    this.copy.load();
-    this.life = new Life(this.world, this);
-    this.life.handle({ type: 'epoch', epochs: this.copy.epochs });
+  start(): void {
+    if (this.incarnation !== undefined) return;
+    this.replica.load();
+    this.incarnation = new Incarnation(this.world, this);
+    this.incarnation.handle({ type: 'epoch', epochs: this.replica.epochs });
     this.follow();
   }
 
   die(isPowerFailure: boolean): void {
-    this.life?.end(isPowerFailure);
-    this.life = undefined;
+    this.incarnation?.end(isPowerFailure);
+    this.incarnation = undefined;
   }
 
   handle(event: ProgramEvent): void {
-    this.life?.handle(event);
+    this.incarnation?.handle(event);
   }
 
-  /** Applies what the log has by then, some time later. */
+  /** Schedules the replica to catch up with the log. */
   follow(): void {
-    const { life, copy } = this;
+    const { incarnation, replica } = this;
     const { random, schedule, log } = this.world;
-    if (life === undefined || this.#following === life) return;
-    this.#following = life;
+    if (incarnation === undefined || this.#following === incarnation) return;
+    this.#following = incarnation;
     const late_ms = this.is_cut ? 20 : Math.max(0, this.stalls_until - schedule.now_ms);
-    life.later(late_ms + random.between(0.1, 3), () => {
+    incarnation.later(late_ms + random.between(0.1, 3), () => {
       this.#following = undefined;
       if (this.is_cut || this.stalls_until > schedule.now_ms) return this.follow();
-      for (const entry of log.entries.slice(copy.applied))
-        if (copy.apply(entry)) life.handle({ type: 'epoch', epochs: copy.epochs });
-      if (random.chance(0.2)) copy.save();
+      for (const entry of log.entries.slice(replica.applied))
+        if (replica.apply(entry)) incarnation.handle({ type: 'epoch', epochs: replica.epochs });
+      if (random.chance(0.2)) replica.save();
     });
   }
 }

@@ -2,10 +2,10 @@ import { Counters } from '../../simulator/report/counters.js';
 import { Random } from '../../simulator/world/random.js';
 import { Schedule } from '../../simulator/world/schedule.js';
 import { isFailing, type Member } from '../../../src/keep/primary/state-machine.js';
-import { Judge, Violation } from './judge.js';
+import { Checker, Violation } from './checker.js';
 import { Log } from './log.js';
 import type { Machine, Program } from './machine.js';
-import type { Life, World } from './life.js';
+import type { Incarnation, World } from './incarnation.js';
 import { Node } from './node.js';
 
 export interface Result {
@@ -13,66 +13,69 @@ export interface Result {
   readonly violation: Violation | undefined;
   readonly counters: Counters;
   readonly events: number;
-  /** When it ended. */
+  /** The simulated time at the end of the run. */
   readonly now_ms: number;
 }
 
-/** A set of runs that never sees one of these proves little, and fails. */
+/** Situations that a set of runs must reach. Otherwise it proves little, and fails. */
 const SOMETIMES = [
   'nodes killed',
   'nodes cut off',
-  'silences of the log',
-  'holders unheard by the others',
-  'programs ended by themselves',
-  'programs to be moved',
+  'outages of the log',
+  'primaries isolated from the members',
+  'program crashes',
+  'switchovers requested',
   'sessions renewed',
-  'copies that lag',
+  'lagging replicas',
   'commits missed',
-  'changes by strangers',
-  'answers after an error',
-  'entries that came twice',
-  'changes cut by a takeover',
+  'chunks from other sessions',
+  'responses after a timeout',
+  'duplicate entries',
+  'changesets interrupted by a failover',
   'epochs ended by another',
-  'epochs that ended while something waited',
+  'epochs ended with buffered output',
   'programs frozen',
   'polls that were blocked',
-  'programs that have left',
-  'programs started again in their epoch',
-  'programs beside an earlier one',
+  'switchovers completed',
+  'restarts within an epoch',
+  'programs overlapping an earlier one',
   'waits for an earlier program',
 ];
 
-/** So many runs should have met all of them. */
+/** The number of runs that must reach all of them. */
 export const ENOUGH_SEEDS = 300;
 
 export function unseen(counters: Counters, seeds: number): string[] {
   return seeds < ENOUGH_SEEDS ? [] : SOMETIMES.filter((name) => counters.get(name) === 0);
 }
 
-/** So long things go wrong. */
+/** The duration of the fault phase. */
 const FAULTS_MS = 3_000;
 
-/** Then all is well, and within that a program must be heard; or within a minute more where it has failed too often. */
+/**
+ * After the faults, clients must see new output within this time, or a minute later if the program is in
+ * backoff.
+ */
 const HEALING_MS = 5_000;
 const REST_MS = 65_000;
 
-/** How often each node looks at the others. */
+/** The interval at which each node updates its view of the members. */
 const VIEW_MS = 80;
 
-/** One run, in which all chance comes from the seed. */
+/** One run. The seed determines all random choices. */
 class Run implements World {
   readonly schedule = new Schedule();
   readonly random: Random;
-  readonly judge: Judge;
+  readonly checker: Checker;
   readonly counters = new Counters();
   readonly programs = new Set<Program>();
   readonly log: Log;
   readonly nodes: Node[];
-  /** Whose file the program begins with, if anybody has one. */
+  /** The node with the initial database, if any. */
   readonly #owner: Node | undefined;
   #leader: Node | undefined;
-  /** Well, and yet heard by nobody but the log. */
-  #unheard: Node | undefined;
+  /** A healthy node that can reach the log but no other member. */
+  #isolated: Node | undefined;
   #sessions = 0;
   #commits = 0;
 
@@ -82,13 +85,13 @@ class Run implements World {
     readonly trace: ((line: string) => void) | undefined,
   ) {
     this.random = new Random(seed, 'keep');
-    this.judge = new Judge(only_clients);
-    const { random, schedule, judge, counters } = this;
-    this.log = new Log(random, schedule, judge, counters, () => {
+    this.checker = new Checker(only_clients);
+    const { random, schedule, checker, counters } = this;
+    this.log = new Log(random, schedule, checker, counters, () => {
       for (const node of this.nodes) node.follow();
     });
     this.nodes = Array.from({ length: random.pick([2, 3, 3, 5]) }, (_, index) => {
-      const machine: Machine = { index, file: { commits: [] }, listener: undefined, front: undefined };
+      const machine: Machine = { index, file: { commits: [] }, listener: undefined, proxy: undefined };
       return new Node(this, machine);
     });
     if (random.chance(0.5)) this.#owner = random.pick(this.nodes);
@@ -104,52 +107,56 @@ class Run implements World {
   }
 
   run(): void {
-    const { schedule, random, judge, nodes, log } = this;
+    const { schedule, random, checker, nodes, log } = this;
     for (const node of nodes) {
-      node.begin();
+      node.start();
       this.#view(node);
     }
     this.#elect();
-    for (let at = 500; at < FAULTS_MS; at += random.interval(150)) schedule.after(at, () => this.#strike());
+    for (let at = 500; at < FAULTS_MS; at += random.interval(150))
+      schedule.after(at, () => this.#injectFault());
     while (schedule.step(FAULTS_MS));
     this.#heal();
-    const { commits } = judge;
-    const isHealed = (): boolean =>
-      judge.seen > commits.length && nodes.every(({ copy }) => copy.applied === log.entries.length);
-    const mustRest = (): boolean => nodes.some(({ life }) => life !== undefined && isFailing(life.holder));
-    while (!isHealed()) {
+    const { commits } = checker;
+    const hasRecovered = (): boolean =>
+      checker.seen > commits.length && nodes.every(({ replica }) => replica.applied === log.entries.length);
+    const mustRest = (): boolean =>
+      nodes.some(({ incarnation }) => incarnation !== undefined && isFailing(incarnation.state));
+    while (!hasRecovered()) {
       const end_ms = FAULTS_MS + (mustRest() ? REST_MS : HEALING_MS);
       if (schedule.step(end_ms)) continue;
-      return judge.expect(false, 'liveness', () => `nobody hears the program after ${end_ms} ms`);
+      return checker.expect(false, 'liveness', () => `no client has seen new output after ${end_ms} ms`);
     }
-    for (const { copy } of nodes) {
-      const isSame = copy.commits.join() === judge.commits.join();
-      judge.expect(
+    for (const { replica } of nodes) {
+      const isSame = replica.commits.join() === checker.commits.join();
+      checker.expect(
         isSame,
         'copies',
-        () => `one is [${copy.commits.join()}] and not [${judge.commits.join()}]`,
+        () => `a replica has [${replica.commits.join()}] instead of [${checker.commits.join()}]`,
       );
     }
   }
 
-  /** Tells a node who leads and who could run the program, as far as it knows. */
+  /** Reports the leader and the eligible members to a node, as seen from that node. */
   #view(node: Node): void {
     const { schedule, nodes, log } = this;
     schedule.after(VIEW_MS, () => this.#view(node));
-    if (node.life === undefined) return;
+    if (node.incarnation === undefined) return;
     const isKnown = (other: Node): boolean =>
-      other === node || (!other.is_cut && !node.is_cut && other !== this.#unheard);
+      other === node || (!other.is_cut && !node.is_cut && other !== this.#isolated);
     const isOwner = (other: Node): boolean =>
       log.epochs.has_files || this.#owner === undefined || other === this.#owner;
     const eligible = [node, ...nodes.filter((other) => other !== node)]
       .filter((other) => isKnown(other) && isOwner(other))
-      .flatMap(({ life }) => (life === undefined || isFailing(life.holder) ? [] : memberOf(life)));
+      .flatMap(({ incarnation }) =>
+        incarnation === undefined || isFailing(incarnation.state) ? [] : memberOf(incarnation),
+      );
     node.handle({ type: 'members', leads: this.#leader === node || node.is_cut, eligible });
   }
 
   #elect(): void {
     const { random, schedule } = this;
-    const isFit = (node: Node): boolean => node.life !== undefined && !node.is_cut;
+    const isFit = (node: Node): boolean => node.incarnation !== undefined && !node.is_cut;
     if (this.#leader === undefined || !isFit(this.#leader)) {
       const fit = this.nodes.filter(isFit);
       this.#leader = fit.length > 0 ? random.pick(fit) : undefined;
@@ -157,41 +164,41 @@ class Run implements World {
     schedule.after(random.between(50, 300), () => this.#elect());
   }
 
-  /** Something goes wrong, most often where the program runs. */
-  #strike(): void {
+  /** Injects a fault, most often on the primary. */
+  #injectFault(): void {
     const { random, schedule, counters, log } = this;
-    const holder = this.nodes.find(({ life }) => life?.program !== undefined);
-    const node = holder !== undefined && random.chance(0.6) ? holder : random.pick(this.nodes);
-    const { life } = node;
-    if (life === undefined) return;
+    const primary = this.nodes.find(({ incarnation }) => incarnation?.program !== undefined);
+    const node = primary !== undefined && random.chance(0.6) ? primary : random.pick(this.nodes);
+    const { incarnation } = node;
+    if (incarnation === undefined) return;
     const heal = (least_ms: number, most_ms: number, act: () => void): void =>
       void schedule.after(random.between(least_ms, most_ms), act);
     const faults: Readonly<Record<string, () => void>> = {
       'nodes killed': () => {
         node.die(random.chance(0.3));
-        heal(10, 700, () => node.begin());
+        heal(10, 700, () => node.start());
       },
       'nodes cut off': () => {
         node.is_cut = true;
         heal(20, 900, () => (node.is_cut = false));
       },
-      'silences of the log': () => {
-        log.is_silent = true;
-        heal(20, 600, () => (log.is_silent = false));
+      'outages of the log': () => {
+        log.is_unavailable = true;
+        heal(20, 600, () => (log.is_unavailable = false));
       },
-      'holders unheard by the others': () => {
-        this.#unheard = node;
-        heal(450, 700, () => (this.#unheard = undefined));
+      'primaries isolated from the members': () => {
+        this.#isolated = node;
+        heal(450, 700, () => (this.#isolated = undefined));
       },
-      'programs ended by themselves': () => life.fail(),
-      'sessions renewed': () => life.renewSession(),
-      'copies that lag': () => (node.stalls_until = schedule.now_ms + random.between(20, 600)),
+      'program crashes': () => incarnation.fail(),
+      'sessions renewed': () => incarnation.renewSession(),
+      'lagging replicas': () => (node.stalls_until = schedule.now_ms + random.between(20, 600)),
       'commits missed': () => node.handle({ type: 'lost-track' }),
-      'programs to be moved': () => {
-        const to = random.pick(this.nodes).life;
+      'switchovers requested': () => {
+        const to = random.pick(this.nodes).incarnation;
         if (to !== undefined) node.handle({ type: 'move', to: memberOf(to) });
       },
-      'changes by strangers': () => {
+      'chunks from other sessions': () => {
         const { epoch, no } = log.epochs;
         if (epoch > 0) log.append(`{"hold":${epoch},"no":${no + 1},"pages":"0-0"}`, this.nextSession());
       },
@@ -202,24 +209,24 @@ class Run implements World {
   }
 
   #heal(): void {
-    this.log.is_silent = false;
-    this.#unheard = undefined;
+    this.log.is_unavailable = false;
+    this.#isolated = undefined;
     for (const node of this.nodes) {
       node.is_cut = false;
       node.stalls_until = 0;
-      node.begin();
+      node.start();
     }
   }
 }
 
-function memberOf({ holder, session }: Life): Member {
-  return { node: holder.node, session };
+function memberOf({ state: primary, session }: Incarnation): Member {
+  return { node: primary.node, session };
 }
 
 export interface Options {
-  /** Only what clients notice by themselves ends the run. */
+  /** Only violations that clients can observe end the run. */
   readonly only_clients?: boolean;
-  /** Gets a line for each event of a node. */
+  /** Receives a line for each event of a node. */
   readonly trace?: (line: string) => void;
 }
 
@@ -232,9 +239,9 @@ export function run(seed: number, { only_clients = false, trace }: Options = {})
     if (!(error instanceof Violation)) throw error;
     violation = error;
   }
-  const { counters, schedule, judge } = one;
-  counters.add('epochs', judge.epoch);
-  counters.add('commits that count', judge.commits.length);
-  counters.add('commits that clients have seen', judge.seen);
+  const { counters, schedule, checker } = one;
+  counters.add('epochs', checker.epoch);
+  counters.add('accepted commits', checker.commits.length);
+  counters.add('commits that clients have seen', checker.seen);
   return { seed, violation, counters, events: schedule.events, now_ms: schedule.now_ms };
 }

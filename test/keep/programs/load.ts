@@ -11,9 +11,13 @@ export function describeFailure(error: unknown): string {
 }
 
 /** Repeats `attempt` until it resolves. */
-export async function retry<T>(what: string, attempt: () => Promise<T>, timeout_ms: number): Promise<T> {
+export async function retry<T>(
+  description: string,
+  attempt: () => Promise<T>,
+  timeout_ms: number,
+): Promise<T> {
   let failure: unknown;
-  const look = async (): Promise<{ value: T } | undefined> => {
+  const poll = async (): Promise<{ value: T } | undefined> => {
     try {
       return { value: await attempt() };
     } catch (error) {
@@ -21,7 +25,7 @@ export async function retry<T>(what: string, attempt: () => Promise<T>, timeout_
       return undefined;
     }
   };
-  return (await eventually(what, look, { timeout_ms, poll_ms: RETRY_MS, seen: () => failure })).value;
+  return (await eventually(description, poll, { timeout_ms, poll_ms: RETRY_MS, seen: () => failure })).value;
 }
 
 /** The 128 hexadecimal digits that a `Connection` stores with a text. */
@@ -56,13 +60,13 @@ export class Load {
   constructor(
     program: TriedProgram,
     urls: readonly string[],
-    begun: unknown,
+    context: unknown,
     { clients, batch }: { readonly clients: number; readonly batch: number },
   ) {
     this.#program = program;
     this.#urls = urls;
     this.#clients = Array.from({ length: clients }, (_, client) =>
-      this.#repeat(client, this.#writer(client, batch, begun)),
+      this.#repeat(client, this.#writer(client, batch, context)),
     );
     if (program.connect !== undefined)
       this.#clients.push(this.#repeat(clients, (_, connection) => this.#backgroundStep(connection)));
@@ -84,13 +88,13 @@ export class Load {
     });
   }
 
-  #writer(client: number, batch: number, begun: unknown): Step {
+  #writer(client: number, batch: number, context: unknown): Step {
     let n = 0;
     return async (url, connection) => {
       const texts = Array.from({ length: batch }, () => `text-${client}-${n++}-end`);
       const sent_ms = performance.now();
       const written = await (connection === undefined
-        ? this.#program.write?.(url, texts[0] ?? '', begun)
+        ? this.#program.write?.(url, texts[0] ?? '', context)
         : connection.write(texts.map((text) => [text, valueOf(text)])));
       for (const text of texts) this.acknowledged.set(text, written);
       this.latencies_ms.push(performance.now() - sent_ms);

@@ -8,7 +8,7 @@ import type { TriedProgram } from './program.js';
 /** A member with its own working directory, which is also the program's HOME. */
 export interface Machine {
   readonly node: TestNode;
-  readonly folder: string;
+  readonly machine_dir: string;
   /** The address of its proxy. */
   readonly url: string;
   start(): Promise<unknown>;
@@ -21,18 +21,19 @@ export async function machinesOf(cluster: Cluster, program: TriedProgram): Promi
   if (kept === undefined) throw new Error(`the module of ${program.name} has neither "directory" nor "file"`);
   return Promise.all(
     cluster.nodes.map(async (node, i) => {
-      const folder = join(cluster.folder, `machine-${i}`);
-      mkdirSync(join(folder, directory ?? dirname(kept)), { recursive: true });
+      const machine_dir = join(cluster.folder, `machine-${i}`);
+      mkdirSync(join(machine_dir, directory ?? dirname(kept)), { recursive: true });
       const [port = 0, front = 0] = ports.slice(2 * i);
-      await program.install?.(folder, port, i === 0);
-      const run = program.run(port, folder);
+      await program.install?.(machine_dir, port, i === 0);
+      const run = program.run(port, machine_dir);
       const flags = ['--run', run, '--keep', kept, '--front', `127.0.0.1:${front}=${port}`];
       for (const path of program.ignored ?? []) flags.push('--keep-ignore', path);
       return {
         node,
-        folder,
+        machine_dir,
         url: `http://127.0.0.1:${front}`,
-        start: () => node.launchUnder(['env', '-C', folder, `HOME=${folder}`], ...flags).logged('started'),
+        start: () =>
+          node.launchUnder(['env', '-C', machine_dir, `HOME=${machine_dir}`], ...flags).logged('started'),
       };
     }),
   );

@@ -57,8 +57,8 @@ function print(line: string): void {
 /** Resolves once a request that was sent after this call has been acknowledged. */
 async function nextWrite(load: Load): Promise<void> {
   const now_ms = performance.now();
-  const look = (): true | undefined => load.last_acknowledged_sent_ms > now_ms || undefined;
-  await eventually('an acknowledged write', look, { timeout_ms: START_MS, seen: () => load.last_failure });
+  const poll = (): true | undefined => load.last_acknowledged_sent_ms > now_ms || undefined;
+  await eventually('an acknowledged write', poll, { timeout_ms: START_MS, seen: () => load.last_failure });
 }
 
 /** Kills and restarts the primary repeatedly. After a loss, the killed node stays down, which preserves its files. */
@@ -93,7 +93,9 @@ async function killAll(run: Run, options: Options): Promise<Kills> {
 /** Counts the lines of all nodes from this level, by log code. */
 function countLogCodes(cluster: Cluster, min_level = 0): Map<string, number> {
   const counts = new Map<string, number>();
-  for (const { level, code } of cluster.nodes.flatMap(({ lives }) => lives.flatMap((life) => life.log())))
+  for (const { level, code } of cluster.nodes.flatMap(({ lives }) =>
+    lives.flatMap((incarnation) => incarnation.log()),
+  ))
     if (Number(level) >= min_level) counts.set(code, (counts.get(code) ?? 0) + 1);
   return counts;
 }
@@ -119,9 +121,9 @@ async function tryProgram(program: TriedProgram, cluster: Cluster, options: Opti
   for (let i = 0; i < options.burners; i++) cluster.run('CPU burner', BURNER);
   await Promise.all(machines.map((machine) => machine.start()));
   const urls = machines.map(({ url }) => url);
-  const begun = await retry('the program to respond', async () => program.begin?.(urls[0] ?? ''), START_MS);
-  const load = new Load(program, urls, begun, options);
-  const run = { program, cluster, machines, begun, load };
+  const context = await retry('the program to respond', async () => program.begin?.(urls[0] ?? ''), START_MS);
+  const load = new Load(program, urls, context, options);
+  const run = { program, cluster, machines, context, load };
   const { outages_ms, measured, lost } = await killAll(run, options).finally(() => load.stop());
   const verified = lost.length > 0 ? undefined : await verify(run);
   const faults = [...faultsInLogs(cluster, outages_ms.length), ...(verified?.faults ?? lost)];

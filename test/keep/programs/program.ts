@@ -33,18 +33,18 @@ export interface TriedProgram {
   readonly ignored?: readonly string[];
   /** The members that `--keep-file` replaces, so that the writes need no file other than `file`. */
   readonly with_keep_file?: Partial<TriedProgram>;
-  /** The command, which runs in `folder`, the directory of its machine, and listens on this loopback port. */
-  run(port: number, folder: string): string;
+  /** The command, which runs in `machine_dir` and listens on this loopback port. */
+  run(port: number, machine_dir: string): string;
   /** Prepares a machine before anything runs there. Only the first one may get initial data. */
-  install?(folder: string, port: number, is_first: boolean): void | Promise<void>;
+  install?(machine_dir: string, port: number, is_first: boolean): void | Promise<void>;
   /** Logs in, or creates the objects that `write` needs. It is retried until it resolves. */
   begin?(url: string): Promise<unknown>;
   /** Writes the text, and resolves to the argument for `verify` once the program has acknowledged it. */
-  write?(url: string, text: string, begun: unknown): Promise<unknown>;
+  write?(url: string, text: string, context: unknown): Promise<unknown>;
   /** Replaces `write` and `verify` for high write rates. All rows are then verified after every failover. */
   connect?(url: string): Promise<Connection>;
   /** Reads the files of an acknowledged write through the program, and rejects if they differ. */
-  verify?(url: string, text: string, begun: unknown, written: unknown): Promise<void>;
+  verify?(url: string, text: string, context: unknown, written: unknown): Promise<void>;
   /** Runs the program's own consistency check on a copy of a replica's directory, and throws if it fails. */
   check?(directory: string, texts: readonly string[]): void;
 }

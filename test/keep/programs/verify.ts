@@ -18,7 +18,7 @@ export interface Run {
   readonly program: TriedProgram;
   readonly cluster: Cluster;
   readonly machines: readonly Machine[];
-  readonly begun: unknown;
+  readonly context: unknown;
   readonly load: Load;
 }
 
@@ -33,15 +33,17 @@ function query(path: string, sql: string): string {
 async function copyEqualDirectory({ program, machines }: Run, kept: string, copy: string): Promise<void> {
   const list = (directory: string): Listing => listDirectory(directory, program.ignored);
   let seen: unknown;
-  const look = async (): Promise<true | undefined> => {
+  const poll = async (): Promise<true | undefined> => {
     const primary = await primaryOf(machines, TIMEOUT_MS);
-    const replicas = machines.filter((one) => one !== primary).map(({ folder }) => join(folder, kept));
+    const replicas = machines
+      .filter((one) => one !== primary)
+      .map(({ machine_dir }) => join(machine_dir, kept));
     try {
       execFileSync('sh', ['-c', 'rm -rf "$2" && cp -a "$1" "$2"', 'sh', replicas[0] ?? '', copy]);
       const copied = list(copy);
       const found = [
         ...replicas.flatMap((replica) => differences(copied, list(replica))),
-        ...differences(withoutDatabases(copied), withoutDatabases(list(join(primary.folder, kept)))),
+        ...differences(withoutDatabases(copied), withoutDatabases(list(join(primary.machine_dir, kept)))),
       ];
       seen = found.slice(0, 10);
       return found.length === 0 || undefined;
@@ -50,7 +52,7 @@ async function copyEqualDirectory({ program, machines }: Run, kept: string, copy
       return undefined;
     }
   };
-  await eventually('equal directories', look, { timeout_ms: TIMEOUT_MS, poll_ms: POLL_MS, seen: () => seen });
+  await eventually('equal directories', poll, { timeout_ms: TIMEOUT_MS, poll_ms: POLL_MS, seen: () => seen });
 }
 
 /** Reads all rows through `connect`, and returns the acknowledged writes that are missing or differ. Clients may still write. */
@@ -68,12 +70,12 @@ export async function verifyRows({ program, load }: Run, url: string): Promise<s
 }
 
 /** Reads each acknowledged write through the program's `verify`. */
-async function verifyEach({ program, begun, load }: Run, url: string): Promise<string[]> {
+async function verifyEach({ program, context, load }: Run, url: string): Promise<string[]> {
   const faults: string[] = [];
   const remaining = load.acknowledged.entries();
   const reader = async (): Promise<void> => {
     for (const [text, written] of remaining) {
-      await program.verify?.(url, text, begun, written).catch((error: unknown) => {
+      await program.verify?.(url, text, context, written).catch((error: unknown) => {
         faults.push(`${text}: ${describeFailure(error)}`);
       });
     }
@@ -115,7 +117,7 @@ export async function verify(run: Run): Promise<{ faults: string[]; files: numbe
 
 /** Copies the primary's database, for a program without a replicated directory. */
 async function exportDatabase({ program, machines }: Run, path: string): Promise<void> {
-  const source = join((await primaryOf(machines, TIMEOUT_MS)).folder, program.file ?? '');
+  const source = join((await primaryOf(machines, TIMEOUT_MS)).machine_dir, program.file ?? '');
   mkdirSync(dirname(path));
   query(source, `vacuum into '${path.replaceAll("'", "''")}'`);
 }

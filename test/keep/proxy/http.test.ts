@@ -86,7 +86,7 @@ describe('the proxy in HTTP mode', () => {
     const direct = { 'x-forwarded-for': '127.0.0.5', 'x-real-ip': '127.0.0.5', 'x-forwarded-proto': 'http' };
 
     for (const route of ROUTES)
-      it(`replaces forged headers, and believes a trusted load balancer, ${route}`, async () => {
+      it(`replaces forged headers, and keeps those of a trusted load balancer, ${route}`, async () => {
         const { entry } = await rig.cluster(route, await rig.httpProgram(mirror), { ...HTTP, trusted });
         const headers = { ...FORGED, Connection: 'close, X-Forwarded-For' };
         expect(forwarding(await fetchFrom(entry, { headers, localAddress: '127.0.0.5' }))).to.deep.equal(
@@ -179,7 +179,7 @@ describe('the proxy in HTTP mode', () => {
       }
     });
 
-    it('answers HEAD, 204 and 304 without a body, and pipelined requests in order', async () => {
+    it('responds to HEAD, 204 and 304 without a body, and to pipelined requests in order', async () => {
       const port = await rig.httpProgram(({ url = '' }, response) => {
         response.statusCode = Number(url.slice(1));
         response.end('body');
@@ -272,10 +272,10 @@ describe('the proxy in HTTP mode', () => {
 
       it('streams a response, and closes the request when the client leaves', async () => {
         const program = await manual();
-        const begun = begin((await rig.cluster(route, program.port, HTTP)).entry);
+        const pending = begin((await rig.cluster(route, program.port, HTTP)).entry);
         const response = await program.next();
         response.flushHeaders();
-        const incoming = await begun;
+        const incoming = await pending;
         for (const part of ['one', 'two']) {
           response.write(part);
           expect(String((await once(incoming, 'data'))[0])).to.equal(part);
@@ -375,7 +375,7 @@ describe('the proxy in HTTP mode', () => {
       ['closes', ''],
       ['sends 408 on', 'HTTP/1.1 408 Request Timeout\r\nContent-Length: 0\r\n\r\n'],
     ] as const)
-      it(`fails no request if the program ${name} an idle connection while a request is on its way`, async () => {
+      it(`fails no request if the program ${name} an idle connection while a request is in flight`, async () => {
         const executed: string[] = [];
         const used = new WeakSet<Socket>();
         const port = await rig.httpProgram((incoming, response) => {
@@ -669,7 +669,7 @@ describe('the proxy in HTTP mode', () => {
       await finished;
     });
 
-    it('fails them at once if no node can serve them', async () => {
+    it('fails held requests immediately if no node can serve them', async () => {
       const entry = await rig.node(HTTP);
       const held = fetchFrom(entry);
       await eventually('the request to wait', () => entry.proxy.counts.waiting === 1 || undefined);

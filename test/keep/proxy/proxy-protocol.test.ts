@@ -85,8 +85,8 @@ describe('the PROXY protocol', () => {
   (has_haproxy ? it : it.skip)(
     'exchanges headers of both versions with HAProxy (needs haproxy)',
     async () => {
-      const folder = mkdtempSync(join(tmpdir(), 'paxosd-haproxy-'));
-      rig.defer(() => rmSync(folder, { recursive: true }));
+      const directory = mkdtempSync(join(tmpdir(), 'paxosd-haproxy-'));
+      rig.defer(() => rmSync(directory, { recursive: true }));
       const [program = 0, ...balancers] = await freePorts(3);
       const lines = ['defaults', 'timeout connect 30s', 'timeout client 30s', 'timeout server 30s'];
       lines.push('frontend program', 'mode http', `bind 127.0.0.1:${program} accept-proxy`);
@@ -97,8 +97,8 @@ describe('the PROXY protocol', () => {
         lines.push(`listen ${mode}`, `bind 127.0.0.1:${balancers[i]}`);
         lines.push(`server node 127.0.0.1:${entry.port} source 127.0.0.9 send-proxy${i === 0 ? '-v2' : ''}`);
       }
-      writeFileSync(join(folder, 'haproxy.cfg'), `${lines.join('\n')}\n`);
-      const haproxy = new Program('haproxy', ['haproxy', '-db', '-f', join(folder, 'haproxy.cfg')]);
+      writeFileSync(join(directory, 'haproxy.cfg'), `${lines.join('\n')}\n`);
+      const haproxy = new Program('haproxy', ['haproxy', '-db', '-f', join(directory, 'haproxy.cfg')]);
       rig.defer(() => haproxy.signal('SIGKILL'));
       for (const port of balancers) {
         const result = await eventually('HAProxy to listen', () =>

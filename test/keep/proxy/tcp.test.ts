@@ -179,7 +179,7 @@ describe('the proxy in TCP mode', () => {
   });
 
   for (const type of ['tunnel', 'there'] as const)
-    it(`resets the clients of an earlier primary that is silent (${type})`, async () => {
+    it(`resets the clients of an earlier primary that is unresponsive (${type})`, async () => {
       const [first, second, entry] = [await rig.node(), await rig.node(), await rig.node()];
       const route = (to: typeof first, epoch: number): void => {
         entry.upstream = { type, epoch, address: local(type === 'tunnel' ? to.node_port : to.port) };

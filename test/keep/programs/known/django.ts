@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DATA, type TriedProgram } from '../program.js';
-import { ask, expectContent, fetched, uploadOf } from './support.js';
+import { httpRequest, expectContent, fetched, uploadOf } from './support.js';
 
 /** Django derives the name of an upload from the files that exist. The URLs depend on a generated secret. */
 const SITE = `from pathlib import Path
@@ -60,10 +60,10 @@ const django: TriedProgram = {
   directory: DATA,
   file: `${DATA}/db.sqlite3`,
   query: 'select title from site_document',
-  install: (folder) => writeFileSync(join(folder, 'documents.py'), SITE),
+  install: (machine_dir) => writeFileSync(join(machine_dir, 'documents.py'), SITE),
   run: (port) => `${fetched('django/bin/gunicorn')} --preload --workers 2 --bind 127.0.0.1:${port} documents`,
-  write: (url, title) => ask(url, { body: uploadOf(title, 'file', { title }) }),
-  verify: async (url, text, _, token) => expectContent(text, await ask(`${url}/${String(token)}`)),
+  write: (url, title) => httpRequest(url, { body: uploadOf(title, 'file', { title }) }),
+  verify: async (url, text, _, token) => expectContent(text, await httpRequest(`${url}/${String(token)}`)),
 };
 
 export default django;

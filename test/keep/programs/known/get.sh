@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# get.sh FOLDER [PROGRAM...]: installs tested programs, by default all, from Debian, conda-forge and the registries of
-# their languages. Set KEPT_PROGRAMS=FOLDER to run them. Debian's packages may start services, which the tests do not use.
+# get.sh DIRECTORY [PROGRAM...]: installs tested programs, by default all, from Debian, conda-forge and the registries of
+# their languages. Set KEPT_PROGRAMS=DIRECTORY to run them. Debian's packages may start services, which the tests do not use.
 set -euo pipefail
 known=$(cd "$(dirname "$0")" && pwd)
 mkdir -p "$1"

@@ -3,7 +3,16 @@ import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { DATA, type TriedProgram } from '../program.js';
-import { ask, askJson, contentOf, expectContent, fetched, make, TIMEOUT_MS, uploadOf } from './support.js';
+import {
+  httpRequest,
+  httpJson,
+  contentOf,
+  expectContent,
+  fetched,
+  make,
+  TIMEOUT_MS,
+  uploadOf,
+} from './support.js';
 
 const GITEA = fetched('gitea/bin/gitea');
 
@@ -28,16 +37,16 @@ LEVEL = Warn
  * Gitea stores absolute paths in its settings and hooks, so it needs the same path on every machine. This link
  * leads to the directory of the primary.
  */
-const currentOf = (folder: string): string => join(folder, '..', 'current');
+const currentOf = (machine_dir: string): string => join(machine_dir, '..', 'current');
 
 /** The access token, and the repository from which the clients push. */
 const client = { token: '', repository: '' };
 
 const headers = (): Record<string, string> => ({ authorization: `token ${client.token}` });
 
-async function git(input: string, ...words: string[]): Promise<void> {
+async function git(input: string, ...args: string[]): Promise<void> {
   const env = { ...process.env, HOME: client.repository, GIT_TERMINAL_PROMPT: '0' };
-  const running = promisify(execFile)('git', words, { cwd: client.repository, env, timeout: TIMEOUT_MS });
+  const running = promisify(execFile)('git', args, { cwd: client.repository, env, timeout: TIMEOUT_MS });
   running.child.stdin?.on('error', () => undefined).end(input);
   await running;
 }
@@ -50,9 +59,9 @@ async function push(url: string, text: string): Promise<void> {
   await git('', 'push', '--quiet', `${url.replace('//', `//ann:${client.token}@`)}/ann/tried.git`, text);
 }
 
-function writeSettings(folder: string): void {
-  mkdirSync(join(folder, DATA, 'custom', 'conf'), { recursive: true });
-  writeFileSync(join(folder, DATA, 'custom', 'conf', 'app.ini'), SETTINGS);
+function writeSettings(machine_dir: string): void {
+  mkdirSync(join(machine_dir, DATA, 'custom', 'conf'), { recursive: true });
+  writeFileSync(join(machine_dir, DATA, 'custom', 'conf', 'app.ini'), SETTINGS);
 }
 
 const gitea: TriedProgram = {
@@ -60,37 +69,37 @@ const gitea: TriedProgram = {
   directory: DATA,
   file: `${DATA}/data/gitea.db`,
   query: 'select name from issue',
-  install(folder, _, is_first) {
+  install(machine_dir, _, is_first) {
     if (!is_first) return;
-    writeSettings(folder);
-    symlinkSync(folder, currentOf(folder));
+    writeSettings(machine_dir);
+    symlinkSync(machine_dir, currentOf(machine_dir));
     const run = (line: string): string => {
-      const words = ['-w', join(currentOf(folder), DATA), ...line.split(' ')];
-      return execFileSync(GITEA, words, { encoding: 'utf8', env: { ...process.env, HOME: folder } });
+      const args = ['-w', join(currentOf(machine_dir), DATA), ...line.split(' ')];
+      return execFileSync(GITEA, args, { encoding: 'utf8', env: { ...process.env, HOME: machine_dir } });
     };
     run('migrate');
     const user = '--username ann --email ann@here.example --random-password --must-change-password=false';
     client.token = /[0-9a-f]{40}/.exec(run(`admin user create ${user} --access-token`))?.[0] ?? '';
-    rmSync(currentOf(folder));
-    client.repository = join(folder, '..', 'client.git');
+    rmSync(currentOf(machine_dir));
+    client.repository = join(machine_dir, '..', 'client.git');
     execFileSync('git', ['init', '--quiet', '--bare', client.repository]);
   },
-  run: (port, folder) =>
+  run: (port, machine_dir) =>
     `sh -c 'ln -sfn "$1" "$2" && exec "$0" -w "$2/${DATA}" web --port ${port}' ` +
-    `'${GITEA}' '${folder}' '${currentOf(folder)}'`,
+    `'${GITEA}' '${machine_dir}' '${currentOf(machine_dir)}'`,
   begin: (url) =>
     make(`${url}/api/v1/user/repos`, { json: { name: 'tried', auto_init: true }, headers: headers() }),
   async write(url, title) {
     const issues = `${url}/api/v1/repos/ann/tried/issues`;
-    const { number } = await askJson<{ number: number }>(issues, { json: { title }, headers: headers() });
+    const { number } = await httpJson<{ number: number }>(issues, { json: { title }, headers: headers() });
     const upload = { body: uploadOf(title, 'attachment'), headers: headers() };
-    const { uuid } = await askJson<{ uuid: string }>(`${issues}/${number}/assets`, upload);
+    const { uuid } = await httpJson<{ uuid: string }>(`${issues}/${number}/assets`, upload);
     await push(url, title);
     return uuid;
   },
   async verify(url, text, _, uuid) {
     for (const path of [`attachments/${String(uuid)}`, `api/v1/repos/ann/tried/raw/file?ref=${text}`])
-      expectContent(text, await ask(`${url}/${path}`, { headers: headers() }));
+      expectContent(text, await httpRequest(`${url}/${path}`, { headers: headers() }));
   },
   check(directory, texts) {
     const repository = ['--git-dir', join(directory, 'data', 'gitea-repositories', 'ann', 'tried.git')];
@@ -100,12 +109,12 @@ const gitea: TriedProgram = {
   },
   // Issues are rows only. The Git repository exists on just one machine.
   with_keep_file: {
-    install(folder, port, is_first) {
-      if (is_first) return gitea.install?.(folder, port, is_first);
-      writeSettings(folder);
+    install(machine_dir, port, is_first) {
+      if (is_first) return gitea.install?.(machine_dir, port, is_first);
+      writeSettings(machine_dir);
     },
     async write(url, title) {
-      await ask(`${url}/api/v1/repos/ann/tried/issues`, { json: { title }, headers: headers() });
+      await httpRequest(`${url}/api/v1/repos/ann/tried/issues`, { json: { title }, headers: headers() });
     },
     verify: undefined,
     check: undefined,

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DATA, type TriedProgram } from '../program.js';
-import { ask, basic, fetched, make } from './support.js';
+import { httpRequest, basic, fetched, make } from './support.js';
 
 const HEADERS = basic('tried', 'a-long-secret');
 
@@ -12,13 +12,13 @@ const ihatemoney: TriedProgram = {
   directory: DATA,
   file: FILE,
   query: 'select what from bill',
-  install(folder) {
-    const settings = `SQLALCHEMY_DATABASE_URI = "sqlite:///${join(folder, FILE)}"
+  install(machine_dir) {
+    const settings = `SQLALCHEMY_DATABASE_URI = "sqlite:///${join(machine_dir, FILE)}"
 MAIL_SUPPRESS_SEND = True
 SECRET_KEY = "secret"
 ALLOW_PUBLIC_PROJECT_CREATION = True
 `;
-    writeFileSync(join(folder, 'settings.py'), settings);
+    writeFileSync(join(machine_dir, 'settings.py'), settings);
   },
   run: (port) =>
     `sh -c 'IHATEMONEY_SETTINGS_FILE_PATH=$PWD/settings.py exec ${fetched('ihatemoney/bin/flask')} --app ihatemoney.wsgi run --port ${port}'`,
@@ -28,7 +28,7 @@ ALLOW_PUBLIC_PROJECT_CREATION = True
     await make(`${url}/api/projects`, { form: project });
     const members = `${url}/api/projects/${id}/members`;
     await make(members, { form: { name: 'ann' }, headers: HEADERS });
-    const [member] = JSON.parse(await ask(members, { headers: HEADERS })) as { id: number }[];
+    const [member] = JSON.parse(await httpRequest(members, { headers: HEADERS })) as { id: number }[];
     return String(member?.id);
   },
   async write(url, text, member) {
@@ -39,7 +39,7 @@ ALLOW_PUBLIC_PROJECT_CREATION = True
       payed_for: String(member),
       amount: '1',
     };
-    await ask(`${url}/api/projects/tried/bills`, { form: bill, headers: HEADERS });
+    await httpRequest(`${url}/api/projects/tried/bills`, { form: bill, headers: HEADERS });
   },
 };
 

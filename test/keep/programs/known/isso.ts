@@ -1,14 +1,14 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DATA, type TriedProgram } from '../program.js';
-import { ask, fetched } from './support.js';
+import { httpRequest, fetched } from './support.js';
 
 const isso: TriedProgram = {
   name: 'Isso',
   directory: DATA,
   file: `${DATA}/data.db`,
   query: 'select text from comments',
-  install(folder, port) {
+  install(machine_dir, port) {
     const settings = `[general]
 dbpath = ${DATA}/data.db
 host = http://127.0.0.1:${port}
@@ -17,11 +17,11 @@ listen = http://127.0.0.1:${port}
 [guard]
 enabled = false
 `;
-    writeFileSync(join(folder, 'isso.cfg'), settings);
+    writeFileSync(join(machine_dir, 'isso.cfg'), settings);
   },
   run: () => `${fetched('isso/bin/isso')} -c isso.cfg run`,
   async write(url, text) {
-    await ask(`${url}/new?uri=%2Fa`, { json: { text, title: 'A' } });
+    await httpRequest(`${url}/new?uri=%2Fa`, { json: { text, title: 'A' } });
   },
 };
 

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DATA, type TriedProgram } from '../program.js';
-import { ask, fetched } from './support.js';
+import { httpRequest, fetched } from './support.js';
 
 const TOKEN = 'tried-0123456789abcdef';
 
@@ -10,7 +10,7 @@ const jupyterhub: TriedProgram = {
   directory: DATA,
   file: `${DATA}/jupyterhub.sqlite`,
   query: 'select name from users',
-  install(folder, port) {
+  install(machine_dir, port) {
     // paxosd forwards to the hub itself. JupyterHub's own proxy uses the same port on other loopback addresses.
     const settings = `c.JupyterHub.hub_bind_url = "http://127.0.0.1:${port}"
 c.JupyterHub.bind_url = "http://127.0.0.2:${port}"
@@ -24,11 +24,11 @@ c.JupyterHub.spawner_class = "simple"
 c.JupyterHub.services = [{"name": "tried", "api_token": "${TOKEN}"}]
 c.JupyterHub.load_roles = [{"name": "tried", "scopes": ["admin:users"], "services": ["tried"]}]
 `;
-    writeFileSync(join(folder, 'jupyterhub_config.py'), settings);
+    writeFileSync(join(machine_dir, 'jupyterhub_config.py'), settings);
   },
   run: () => `env CONFIGPROXY_AUTH_TOKEN=secret ${fetched('jupyterhub/bin/jupyterhub')}`,
   async write(url, text) {
-    await ask(`${url}/hub/api/users/${text}`, {
+    await httpRequest(`${url}/hub/api/users/${text}`, {
       method: 'POST',
       headers: { authorization: `token ${TOKEN}` },
     });

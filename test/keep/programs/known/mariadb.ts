@@ -18,9 +18,9 @@ const driver = requireDriver('mysql2/promise') as { createConnection(options: ob
  * Each cut compares the redo log in full, so it has the minimum size, which also keeps InnoDB flushing pages. I/O has
  * the defaults: O_DIRECT, and io_uring or else Linux AIO.
  */
-const flagsFor = (folder: string): string[] => [
+const flagsFor = (machine_dir: string): string[] => [
   '--no-defaults',
-  `--datadir=${join(folder, DATA)}`,
+  `--datadir=${join(machine_dir, DATA)}`,
   `--user=${userInfo().username}`,
   '--innodb-log-file-size=4M',
   '--skip-name-resolve',
@@ -66,14 +66,14 @@ const mariadb: TriedProgram = {
   directory: DATA,
   // The temporary tablespace, which each start creates again.
   ignored: ['ibtmp1'],
-  install(folder, _, is_first) {
+  install(machine_dir, _, is_first) {
     if (!is_first) return;
-    const flags = [...flagsFor(folder), '--auth-root-authentication-method=normal'];
-    execFileSync('mariadb-install-db', flags, { env: { ...process.env, HOME: folder }, stdio: 'pipe' });
+    const flags = [...flagsFor(machine_dir), '--auth-root-authentication-method=normal'];
+    execFileSync('mariadb-install-db', flags, { env: { ...process.env, HOME: machine_dir }, stdio: 'pipe' });
   },
-  run(port, folder) {
-    const local = [`--socket=${folder}/mariadb.sock`, `--pid-file=${folder}/mariadb.pid`];
-    const flags = [...flagsFor(folder), ...local, '--bind-address=127.0.0.1', `--port=${port}`];
+  run(port, machine_dir) {
+    const local = [`--socket=${machine_dir}/mariadb.sock`, `--pid-file=${machine_dir}/mariadb.pid`];
+    const flags = [...flagsFor(machine_dir), ...local, '--bind-address=127.0.0.1', `--port=${port}`];
     return `/usr/sbin/mariadbd ${flags.map((flag) => `'${flag}'`).join(' ')}`;
   },
   async begin(url) {

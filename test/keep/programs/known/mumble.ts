@@ -8,7 +8,7 @@ const TYPE = { version: 0, authenticate: 2, channel_removed: 6, channel: 7, deni
 const VERSION_1_3 = 0x10300;
 const TEXT = 2;
 const HEADER_BYTES = 6;
-const PATIENCE_MS = 20_000;
+const REQUEST_TIMEOUT_MS = 20_000;
 
 function number(field: number, value: number): Buffer {
   const bytes = [field << 3];
@@ -35,9 +35,9 @@ const mumble: TriedProgram = {
   directory: DATA,
   file: `${DATA}/data.sqlite`,
   query: 'select name from channels',
-  install(folder, port) {
+  install(machine_dir, port) {
     const settings = `database=${DATA}/data.sqlite\nhost=127.0.0.1\nport=${port}\nbonjour=False\nautobanAttempts=0\nchannelcountlimit=0\nuname=root\n`;
-    writeFileSync(join(folder, 'murmur.ini'), settings);
+    writeFileSync(join(machine_dir, 'murmur.ini'), settings);
   },
   run: () => `sh -c 'murmurd -ini murmur.ini -supw secret; exec murmurd -fg -ini murmur.ini'`,
   /** Creates a channel. The server announces it once it is in the database. */
@@ -50,8 +50,8 @@ const mumble: TriedProgram = {
         if (error === undefined) resolve();
         else reject(error);
       };
-      socket.setTimeout(PATIENCE_MS, () => end(new Error('silence')));
-      socket.on('error', end).on('close', () => end(new Error('the server hung up')));
+      socket.setTimeout(REQUEST_TIMEOUT_MS, () => end(new Error('timeout')));
+      socket.on('error', end).on('close', () => end(new Error('the server closed the connection')));
       socket.on('secureConnect', () => {
         send(socket, TYPE.version, number(1, VERSION_1_3), text(2, 'tried'));
         send(socket, TYPE.authenticate, text(1, 'SuperUser'), text(2, 'secret'));

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { PROJECT } from '../../../support/process.js';
 import { DATA, type TriedProgram } from '../program.js';
 
-const PATIENCE_MS = 20_000;
+const REQUEST_TIMEOUT_MS = 20_000;
 
 /** The application in examples/notes. It is the default, and a template for other modules. */
 const notes: TriedProgram = {
@@ -11,8 +11,8 @@ const notes: TriedProgram = {
   directory: DATA,
   file: `${DATA}/data.db`,
   query: 'select text from notes',
-  install(folder, _, is_first) {
-    if (is_first) copyFileSync(join(PROJECT, 'examples/notes/notes.py'), join(folder, DATA, 'notes.py'));
+  install(machine_dir, _, is_first) {
+    if (is_first) copyFileSync(join(PROJECT, 'examples/notes/notes.py'), join(machine_dir, DATA, 'notes.py'));
   },
   run: (port) => `python3 ${DATA}/notes.py ${port}`,
   async write(url, text) {
@@ -20,9 +20,9 @@ const notes: TriedProgram = {
       method: 'POST',
       body: new URLSearchParams({ text }),
       redirect: 'manual',
-      signal: AbortSignal.timeout(PATIENCE_MS),
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
     });
-    if (status !== 303) throw new Error(`the page answered ${status}`);
+    if (status !== 303) throw new Error(`the application responded with status ${status}`);
   },
 };
 

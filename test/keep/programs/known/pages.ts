@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DATA, type TriedProgram } from '../program.js';
-import { ask, contentOf, expectContent } from './support.js';
+import { httpRequest, contentOf, expectContent } from './support.js';
 
 /** A web application that stores a row and a file per note. `open` imports one of two SQLite modules. */
 export function pageWith(name: string, open: string, node = process.execPath): TriedProgram {
@@ -24,9 +24,9 @@ require('node:http').createServer(async (request, response) => {
     directory: DATA,
     file: `${DATA}/data.db`,
     query: 'select text from notes',
-    install: (folder) => writeFileSync(join(folder, 'page.cjs'), page),
+    install: (machine_dir) => writeFileSync(join(machine_dir, 'page.cjs'), page),
     run: (port) => `${node} page.cjs ${port}`,
-    write: (url, text) => ask(`${url}/${text}`, { body: contentOf(text) }),
-    verify: async (url, text, _, id) => expectContent(text, await ask(`${url}/${String(id)}`)),
+    write: (url, text) => httpRequest(`${url}/${text}`, { body: contentOf(text) }),
+    verify: async (url, text, _, id) => expectContent(text, await httpRequest(`${url}/${String(id)}`)),
   };
 }

@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DATA, type TriedProgram } from '../program.js';
-import { ask, askJson, expectContent, fetched, uploadOf } from './support.js';
+import { httpRequest, httpJson, expectContent, fetched, uploadOf } from './support.js';
 
 /** Runs at the first start. Without a superuser, PocketBase would open a browser. */
 const MIGRATION = `migrate((app) => {
@@ -18,24 +18,24 @@ const pocketbase: TriedProgram = {
   directory: DATA,
   file: `${DATA}/data.db`,
   query: 'select text from notes',
-  install(folder) {
-    mkdirSync(join(folder, 'pb_migrations'));
-    writeFileSync(join(folder, 'pb_migrations', '1_notes.js'), MIGRATION);
+  install(machine_dir) {
+    mkdirSync(join(machine_dir, 'pb_migrations'));
+    writeFileSync(join(machine_dir, 'pb_migrations', '1_notes.js'), MIGRATION);
   },
   run: (port) =>
     `${fetched('pocketbase')} serve --http=127.0.0.1:${port} --dir=${DATA} --migrationsDir=pb_migrations`,
   async write(url, text) {
     const body = uploadOf(text, 'file', { text });
-    const record = await askJson<Record<string, string>>(`${url}/api/collections/notes/records`, { body });
+    const record = await httpJson<Record<string, string>>(`${url}/api/collections/notes/records`, { body });
     return `/api/files/notes/${record['id']}/${record['file']}`;
   },
   with_keep_file: {
     // PocketBase's request log.
     ignored: [`${DATA}/auxiliary.db`],
-    write: (url, text) => ask(`${url}/api/collections/notes/records`, { json: { text } }),
+    write: (url, text) => httpRequest(`${url}/api/collections/notes/records`, { json: { text } }),
     verify: undefined,
   },
-  verify: async (url, text, _, path) => expectContent(text, await ask(url + String(path))),
+  verify: async (url, text, _, path) => expectContent(text, await httpRequest(url + String(path))),
 };
 
 export default pocketbase;

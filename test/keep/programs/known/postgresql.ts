@@ -128,16 +128,16 @@ const postgresql: TriedProgram = {
   directory: DATA,
   // It names a process and shared memory of one machine.
   ignored: ['postmaster.pid'],
-  install(folder, _, is_first) {
-    const data = join(folder, DATA);
+  install(machine_dir, _, is_first) {
+    const data = join(machine_dir, DATA);
     chmodSync(data, 0o700);
     if (IS_ROOT) {
-      chmodSync(dirname(folder), 0o711);
+      chmodSync(dirname(machine_dir), 0o711);
       execFileSync('chown', ['postgres:', data]);
     }
     if (!is_first) return;
     const initdb = [...AS_USER, `${BIN}/initdb`, ...INITDB_FLAGS, data];
-    execFileSync('env', [`HOME=${folder}`, ...initdb], { cwd: folder, stdio: 'pipe' });
+    execFileSync('env', [`HOME=${machine_dir}`, ...initdb], { cwd: machine_dir, stdio: 'pipe' });
   },
   run: (port) =>
     [...AS_USER, `${BIN}/postgres -D ${DATA} -p ${port}`, ...SETTINGS.map((one) => `-c ${one}`)].join(' '),

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DATA, type TriedProgram } from '../program.js';
-import { ask } from './support.js';
+import { httpRequest } from './support.js';
 
 const SCHEMA = '/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql';
 const MAKE = 'import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(open(sys.argv[2]).read())';
@@ -14,9 +14,9 @@ const powerdns: TriedProgram = {
   directory: DATA,
   file: FILE,
   query: 'select name from domains',
-  install(folder, port, is_first) {
+  install(machine_dir, port, is_first) {
     const settings = `launch=gsqlite3
-gsqlite3-database=${join(folder, FILE)}
+gsqlite3-database=${join(machine_dir, FILE)}
 gsqlite3-pragma-synchronous=2
 security-poll-suffix=
 api=yes
@@ -26,17 +26,17 @@ webserver-address=127.0.0.1
 webserver-port=${port}
 local-address=127.0.0.2
 local-port=${port}
-socket-dir=${folder}
+socket-dir=${machine_dir}
 setuid=0
 setgid=0
 `;
-    writeFileSync(join(folder, 'pdns.conf'), settings);
-    if (is_first) execFileSync('python3', ['-c', MAKE, join(folder, FILE), SCHEMA]);
+    writeFileSync(join(machine_dir, 'pdns.conf'), settings);
+    if (is_first) execFileSync('python3', ['-c', MAKE, join(machine_dir, FILE), SCHEMA]);
   },
   run: () => '/usr/sbin/pdns_server --config-dir=.',
   async write(url, text) {
     const json = { name: `${text}.example.`, kind: 'Native', nameservers: [] };
-    await ask(`${url}/api/v1/servers/localhost/zones`, { json, headers: { 'x-api-key': 'secret' } });
+    await httpRequest(`${url}/api/v1/servers/localhost/zones`, { json, headers: { 'x-api-key': 'secret' } });
   },
 };
 

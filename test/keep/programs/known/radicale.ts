@@ -1,5 +1,5 @@
 import { DATA, type TriedProgram } from '../program.js';
-import { ask, basic, contentOf, fetched, make } from './support.js';
+import { httpRequest, basic, contentOf, fetched, make } from './support.js';
 
 const HEADERS = basic('ann', 'secret');
 
@@ -18,10 +18,14 @@ const radicale: TriedProgram = {
   begin: (url) => make(`${url}/ann/book/`, { method: 'MKCOL', headers: HEADERS, body: ADDRESS_BOOK }),
   write(url, text) {
     const lines = ['BEGIN:VCARD', 'VERSION:3.0', `UID:${text}`, `FN:${text}`, noteOf(text), 'END:VCARD', ''];
-    return ask(`${url}/ann/book/${text}.vcf`, { method: 'PUT', headers: HEADERS, body: lines.join('\r\n') });
+    return httpRequest(`${url}/ann/book/${text}.vcf`, {
+      method: 'PUT',
+      headers: HEADERS,
+      body: lines.join('\r\n'),
+    });
   },
   async verify(url, text) {
-    const card = await ask(`${url}/ann/book/${text}.vcf`, { headers: HEADERS });
+    const card = await httpRequest(`${url}/ann/book/${text}.vcf`, { headers: HEADERS });
     if (!card.includes(noteOf(text))) throw new Error(`the card has other contents: ${card}`);
   },
 };

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DATA, type TriedProgram } from '../program.js';
-import { ask, askJson, basic, contentOf, expectContent, fetched } from './support.js';
+import { httpRequest, httpJson, basic, contentOf, expectContent, fetched } from './support.js';
 
 const PASSWORD = 'a long secret';
 
@@ -23,14 +23,14 @@ const roundup: TriedProgram = {
   directory: DATA,
   file: `${DATA}/db/db`,
   query: 'select _title from _issue',
-  install(folder, _, is_first) {
+  install(machine_dir, _, is_first) {
     if (!is_first) return;
-    const admin = (...words: string[]): unknown =>
-      execFileSync(fetched('roundup/bin/roundup-admin'), ['-i', DATA, ...words], { cwd: folder });
+    const admin = (...args: string[]): unknown =>
+      execFileSync(fetched('roundup/bin/roundup-admin'), ['-i', DATA, ...args], { cwd: machine_dir });
     const mail = 'mail_domain=here.example,mail_host=localhost,mail_debug=mail.log';
     admin('install', 'classic', 'sqlite', `tracker_web=${ADDRESS}/tracker/,${mail}`);
     // Each machine has a port of its own here.
-    const path = join(folder, DATA, 'config.ini');
+    const path = join(machine_dir, DATA, 'config.ini');
     const text = readFileSync(path, 'utf8');
     writeFileSync(path, text.replace(/^(csrf_enforce_header_host) = .*/m, '$1 = no'));
     admin('initialise', PASSWORD);
@@ -41,13 +41,13 @@ const roundup: TriedProgram = {
     // Roundup stores the body of a message in a file.
     const [data, headers] = [`${url}/tracker/rest/data`, HEADERS];
     const json = { content: contentOf(text), author: '1' };
-    const { id } = (await askJson<{ data: { id: string } }>(`${data}/msg`, { json, headers })).data;
-    await ask(`${data}/issue`, { json: { title: text, messages: [id] }, headers });
+    const { id } = (await httpJson<{ data: { id: string } }>(`${data}/msg`, { json, headers })).data;
+    await httpRequest(`${data}/issue`, { json: { title: text, messages: [id] }, headers });
     return id;
   },
   async verify(url, text, _, id) {
     const path = `${url}/tracker/rest/data/msg/${String(id)}/content`;
-    expectContent(text, (await askJson<{ data: { data: string } }>(path, { headers: HEADERS })).data.data);
+    expectContent(text, (await httpJson<{ data: { data: string } }>(path, { headers: HEADERS })).data.data);
   },
 };
 

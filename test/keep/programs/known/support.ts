@@ -3,14 +3,14 @@ import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 
 /** The directory into which `get.sh` has installed the programs. */
-const FOLDER = resolve(process.env['KEPT_PROGRAMS'] ?? 'programs');
+const INSTALL_DIR = resolve(process.env['KEPT_PROGRAMS'] ?? 'programs');
 
 /** After this time a client gives up and tries another machine. */
 export const TIMEOUT_MS = 30_000;
 
 /** The path of a file that `get.sh` has installed. */
 export function fetched(...path: readonly string[]): string {
-  return join(FOLDER, ...path);
+  return join(INSTALL_DIR, ...path);
 }
 
 /** Loads a database driver that `get.sh` has installed. */
@@ -27,7 +27,7 @@ export interface Request {
 }
 
 /** Resolves to the body of a response, or to the target of a redirect. Rejects if the status is an error. */
-export async function ask(url: string, request: Request = {}): Promise<string> {
+export async function httpRequest(url: string, request: Request = {}): Promise<string> {
   const { json, form } = request;
   const body =
     request.body ?? (json === undefined ? form && new URLSearchParams(form) : JSON.stringify(json));
@@ -44,13 +44,13 @@ export async function ask(url: string, request: Request = {}): Promise<string> {
   return response.status >= 300 ? (response.headers.get('location') ?? '') : text;
 }
 
-export async function askJson<Of>(url: string, request: Request = {}): Promise<Of> {
-  return JSON.parse(await ask(url, request)) as Of;
+export async function httpJson<Of>(url: string, request: Request = {}): Promise<Of> {
+  return JSON.parse(await httpRequest(url, request)) as Of;
 }
 
-/** Like `ask`, but also resolves if the object exists already. */
+/** Like `httpRequest`, but also resolves if the object exists already. */
 export function make(url: string, request: Request): Promise<unknown> {
-  return ask(url, request).catch((error: unknown) => {
+  return httpRequest(url, request).catch((error: unknown) => {
     if (!/exist|taken|in use|duplicate|must-be-null/i.test(String(error))) throw error;
   });
 }

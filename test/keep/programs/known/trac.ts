@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { DATA, type TriedProgram } from '../program.js';
-import { ask, expectContent, fetched, UPLOAD_NAME, uploadOf } from './support.js';
+import { httpRequest, expectContent, fetched, UPLOAD_NAME, uploadOf } from './support.js';
 
 const TOKEN = '0123456789abcdef01234567';
 
@@ -9,10 +9,10 @@ const trac: TriedProgram = {
   directory: DATA,
   file: `${DATA}/db/trac.db`,
   query: 'select summary from ticket',
-  install(folder, _, is_first) {
+  install(machine_dir, _, is_first) {
     if (!is_first) return;
-    const admin = (...words: string[]): unknown =>
-      execFileSync(fetched('trac/bin/trac-admin'), [DATA, ...words], { cwd: folder });
+    const admin = (...args: string[]): unknown =>
+      execFileSync(fetched('trac/bin/trac-admin'), [DATA, ...args], { cwd: machine_dir });
     admin('initenv', 'tried', 'sqlite:db/trac.db');
     admin('permission', 'add', 'anonymous', 'TICKET_CREATE', 'TICKET_APPEND');
   },
@@ -23,14 +23,14 @@ const trac: TriedProgram = {
       ...{ field_summary: text, field_reporter: 'ann', field_type: 'defect', field_status: 'new' },
     };
     const headers = { cookie: `trac_form_token=${TOKEN}` };
-    const [ticket] = /ticket\/\d+/.exec(await ask(`${url}/newticket`, { form, headers })) ?? [];
+    const [ticket] = /ticket\/\d+/.exec(await httpRequest(`${url}/newticket`, { form, headers })) ?? [];
     if (ticket === undefined) throw new Error('no ticket was created');
     const body = uploadOf(text, 'attachment', { __FORM_TOKEN: TOKEN, action: 'new', author: 'ann' });
-    await ask(`${url}/attachment/${ticket}/`, { body, headers });
+    await httpRequest(`${url}/attachment/${ticket}/`, { body, headers });
     return ticket;
   },
   verify: async (url, text, _, ticket) =>
-    expectContent(text, await ask(`${url}/raw-attachment/${String(ticket)}/${UPLOAD_NAME}`)),
+    expectContent(text, await httpRequest(`${url}/raw-attachment/${String(ticket)}/${UPLOAD_NAME}`)),
 };
 
 export default trac;

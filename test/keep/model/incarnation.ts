@@ -9,66 +9,66 @@ import {
 } from '../../../src/keep/primary/state-machine.js';
 import { mutants } from '../../../tools/mutants/switches.js';
 import type { ScheduledEvent } from '../../simulator/world/schedule.js';
-import type { Copy } from './copy.js';
-import { writeChange, type Message } from './judge.js';
+import type { ModelReplica } from './replica.js';
+import { writeChange, type Message } from './checker.js';
 import type { Log } from './log.js';
-import { Program, type Machine, type Surroundings } from './machine.js';
+import { Program, type Machine, type Environment } from './machine.js';
 
-export interface World extends Surroundings {
+export interface World extends Environment {
   readonly log: Log;
   nextSession(): number;
 }
 
-/** What a life needs of its node. */
-export interface Place {
+/** The state of the node that outlasts its process. */
+export interface NodeState {
   readonly machine: Machine;
-  readonly copy: Copy;
+  readonly replica: ModelReplica;
   readonly is_cut: boolean;
 }
 
-/** What was read from a program and waits. */
+/** Output that was read from the program and is buffered. */
 interface Waiting {
   readonly no: number;
 
   readonly message: Message;
 }
 
-/** One life of a node's process. It carries out the effects of a holder, in a world in which everything takes its time. */
-export class Life {
-  readonly holder;
+/** One run of a node's process. It executes the effects of the state machine, with random delays. */
+export class Incarnation {
+  readonly state;
   session = 0;
   program: Program | undefined;
   #is_over = false;
   readonly #timers = new Map<ProgramTimer, ScheduledEvent>();
   #waiting: Waiting[] = [];
   #output = 0;
-  /** Whether the front connects clients to the program. */
-  #is_heard = false;
+  /** Whether the proxy connects clients to the program. */
+  #is_connected = false;
   #preparation = 0;
-  /** Commits of the file that the log has, and what was found behind them. */
+  /** The number of replicated commits, and the changeset found after them. */
   #confirmed = 0;
   #found = { upto: 0, parts: [''] };
-  /** How many there were at the last look. */
-  #looked = 0;
-  /** The epoch whose program was started here last. */
+  /** The number of commits at the last poll. */
+  #polled = 0;
+  /** The last epoch whose program was started here. */
   #started = 0;
-  /** The latest epoch that the log has named to this node, and when it last said that one lasts. */
-  #heard_epoch = 0;
-  #heard_at = 0;
+  /** The latest epoch that the log has reported to this node, and the time of its last confirmation. */
+  #reported_epoch = 0;
+  #confirmed_at = 0;
 
   constructor(
     private readonly world: World,
-    private readonly place: Place,
+    private readonly node: NodeState,
   ) {
-    this.holder = newProgramState(place.machine.index);
+    this.state = newProgramState(node.machine.index);
     this.renewSession();
   }
 
   get is_cut(): boolean {
-    return this.place.is_cut;
+    return this.node.is_cut;
   }
 
-  /** The program ends with it, though not at once, and now and then much later. */
+  /** Ends the process. The program exits after a delay, which is sometimes long. */
   end(isPowerFailure: boolean): void {
     const { random, schedule } = this.world;
     this.#is_over = true;
@@ -86,20 +86,24 @@ export class Life {
 
   handle(event: ProgramEvent): void {
     if (this.#is_over) return;
-    const { schedule, judge, trace } = this.world;
-    const effects = step(this.holder, event);
+    const { schedule, checker: checker, trace } = this.world;
+    const effects = step(this.state, event);
     if (event.type !== 'members' || effects.length > 0)
       trace?.(
-        `${schedule.now_ms.toFixed(1)} node ${this.holder.node} ${JSON.stringify(event)} → ${JSON.stringify(effects)}`,
+        `${schedule.now_ms.toFixed(1)} node ${this.state.node} ${JSON.stringify(event)} → ${JSON.stringify(effects)}`,
       );
     if (event.type === 'polled' && effects.some(({ type }) => type === 'call')) this.#expectEmpty();
     for (const effect of effects) this.#execute(effect);
     const { program } = this;
-    const isKept = program === undefined || program.is_condemned || program.epoch >= this.#heard_epoch;
-    judge.expect(isKept, 'R6', () => `epoch ${program?.epoch} is over here, and its program goes on`);
+    const isKept = program === undefined || program.is_killed || program.epoch >= this.#reported_epoch;
+    checker.expect(
+      isKept,
+      'R6',
+      () => `epoch ${program?.epoch} has ended on this node, but its program still runs`,
+    );
   }
 
-  /** Runs it after that time, if this life lasts. */
+  /** Schedules `run`, unless the process ends first. */
   later(after_ms: number, run: () => void): ScheduledEvent {
     return this.world.schedule.after(after_ms, () => {
       if (!this.#is_over) run();
@@ -140,7 +144,7 @@ export class Life {
       case 'release':
         return this.#release(effect.upto);
       case 'disconnect':
-        return this.#silence();
+        return this.#disconnect();
       case 'set-timer': {
         const { timer, after_ms } = effect;
         this.#clear(timer);
@@ -156,14 +160,14 @@ export class Life {
   }
 
   #clear(timer: ProgramTimer): void {
-    const appointment = this.#timers.get(timer);
-    if (appointment !== undefined) appointment.cancelled = true;
+    const event = this.#timers.get(timer);
+    if (event !== undefined) event.cancelled = true;
   }
 
   /* --- the program --- */
 
   #prepare(epoch: number, is_first: boolean, preparation: number): void {
-    const { machine, copy } = this.place;
+    const { machine, replica } = this.node;
     this.later(this.world.random.between(1, 20), () => {
       if (preparation !== this.#preparation) return;
       if (machine.listener !== undefined && !mutants.earlier_program_stays) {
@@ -171,35 +175,35 @@ export class Life {
         if (this.world.random.chance(0.02)) return this.handle({ type: 'unprepared', epoch });
         return this.#prepare(epoch, is_first, preparation);
       }
-      if (!is_first) machine.file = { commits: [...copy.commits] };
-      this.#confirmed = is_first ? 0 : copy.commits.length;
+      if (!is_first) machine.file = { commits: [...replica.commits] };
+      this.#confirmed = is_first ? 0 : replica.commits.length;
       this.handle({ type: 'prepared', epoch });
     });
   }
 
   #start(): void {
-    const { world, holder } = this;
-    const { machine } = this.place;
-    const epoch = holder.primary?.epoch ?? 0;
-    if (this.#started !== epoch) world.judge.started(epoch, machine.file.commits);
-    else world.counters.add('programs started again in their epoch');
+    const { world, state } = this;
+    const { machine } = this.node;
+    const epoch = state.primary?.epoch ?? 0;
+    if (this.#started !== epoch) world.checker.started(epoch, machine.file.commits);
+    else world.counters.add('restarts within an epoch');
     this.#started = epoch;
-    this.#is_heard = true;
-    machine.front = (program) => this.#hear(program);
-    // Who can't have the port ends.
+    this.#is_connected = true;
+    machine.proxy = (program) => this.#onOutput(program);
+    // The program exits if the port is in use.
     if (machine.listener !== undefined) this.later(1, () => this.handle({ type: 'ended' }));
     else this.program = new Program(world, machine, epoch);
   }
 
-  /** Until it is gone it may still commit and speak. */
+  /** The program may still commit and write output until it exits. */
   #endProgram(isKilled: boolean): void {
     const { program } = this;
     if (program === undefined) return;
-    program.is_condemned = isKilled;
+    program.is_killed = isKilled;
     this.later(this.world.random.between(0, 15), () => this.fail(program));
   }
 
-  /** The program ends, whether it was told to or not. */
+  /** The program exits, on request or by itself. */
   fail(program = this.program): void {
     if (program === undefined || program.state === 'gone') return;
     program.end();
@@ -207,33 +211,37 @@ export class Life {
     this.handle({ type: 'ended' });
   }
 
-  /** A program that was moved has left nothing behind. */
+  /** Checks that a switchover leaves no unreplicated commit. */
   #expectEmpty(): void {
-    const { counters, judge } = this.world;
-    const { length } = this.place.machine.file.commits;
-    counters.add('programs that have left');
-    judge.expect(length === this.#confirmed, 'move', () => `${length - this.#confirmed} commits stay behind`);
+    const { counters, checker: checker } = this.world;
+    const { length } = this.node.machine.file.commits;
+    counters.add('switchovers completed');
+    checker.expect(
+      length === this.#confirmed,
+      'move',
+      () => `${length - this.#confirmed} commits are not replicated`,
+    );
   }
 
-  /* --- what it says and commits --- */
+  /* --- output and commits --- */
 
-  #hear(program: Program): void {
-    const { random, schedule, judge } = this.world;
-    const silent_ms = schedule.now_ms - this.#heard_at;
-    const isSure = this.#is_over || program.is_condemned || silent_ms <= FREEZE_MS;
-    judge.expect(
+  #onOutput(program: Program): void {
+    const { random, schedule, checker: checker } = this.world;
+    const unconfirmed_ms = schedule.now_ms - this.#confirmed_at;
+    const isSure = this.#is_over || program.is_killed || unconfirmed_ms <= FREEZE_MS;
+    checker.expect(
       isSure,
       'freeze',
-      () => `a program runs though its epoch was last confirmed ${silent_ms} ms ago`,
+      () => `a program runs though its epoch was last confirmed ${unconfirmed_ms} ms ago`,
     );
     schedule.after(random.between(0, 1), () => this.#read(program));
   }
 
-  /** Reads what a program has written, if it is the one to whom the front has connected. */
+  /** Reads the output of the program to which the proxy is connected. */
   #read(program: Program): void {
     const { schedule } = this.world;
     const isMine = program === this.program || mutants.earlier_program_stays;
-    while (!this.#is_over && this.#is_heard && isMine) {
+    while (!this.#is_over && this.#is_connected && isMine) {
       const message = program.unread.shift();
       if (message === undefined) return;
       message.read_at = schedule.now_ms;
@@ -245,28 +253,28 @@ export class Life {
   }
 
   #release(upto: number): void {
-    const epoch = this.holder.primary?.epoch ?? 0;
+    const epoch = this.state.primary?.epoch ?? 0;
     for (;;) {
       const next = this.#waiting[0];
       if (next === undefined || next.no > upto) return;
       this.#waiting.shift();
-      this.world.judge.shown(next.message, epoch, this.place.machine.index);
+      this.world.checker.released(next.message, epoch, this.node.machine.index);
     }
   }
 
-  #silence(): void {
+  #disconnect(): void {
     const { counters, log } = this.world;
-    if (this.#waiting.length > 0) counters.add('epochs that ended while something waited');
-    if (log.epochs.epoch > this.holder.last_held) counters.add('epochs ended by another');
+    if (this.#waiting.length > 0) counters.add('epochs ended with buffered output');
+    if (log.epochs.epoch > this.state.last_held) counters.add('epochs ended by another');
     this.#waiting = [];
-    this.#is_heard = false;
+    this.#is_connected = false;
   }
 
-  /** Commits are found as they are when somebody looks, and each change may have several parts. The program goes on meanwhile. */
+  /** Captures the current commits as a changeset of one or more chunks. The program keeps running. */
   #poll(ask: number): void {
     const { random } = this.world;
-    const { commits } = this.place.machine.file;
-    if (this.holder.primary?.stage === 'running' && random.chance(0.05)) {
+    const { commits } = this.node.machine.file;
+    if (this.state.primary?.stage === 'running' && random.chance(0.05)) {
       this.world.counters.add('polls that were blocked');
       this.later(random.between(0, 20), () =>
         this.handle({ type: 'polled', ask, parts: 'blocked', is_latest: false }),
@@ -275,7 +283,7 @@ export class Life {
     }
     if (random.chance(0.05)) {
       this.world.counters.add('polls that only staged data');
-      this.#looked = -1;
+      this.#polled = -1;
       this.#found = { upto: this.#confirmed, parts: [''] };
       const parts = random.whole(0, 1);
       this.later(random.between(0, 5), () =>
@@ -285,14 +293,14 @@ export class Life {
     }
     if (random.chance(0.002)) this.later(random.between(0, 5), () => this.handle({ type: 'restart' }));
     const upto = commits.length;
-    this.#looked = upto;
-    const tell = (parts: number): void => {
-      const isLatest = (): boolean => this.place.machine.file.commits.length === upto;
+    this.#polled = upto;
+    const report = (parts: number): void => {
+      const isLatest = (): boolean => this.node.machine.file.commits.length === upto;
       this.later(random.between(0, 0.3), () =>
         this.handle({ type: 'polled', ask, parts, is_latest: isLatest() }),
       );
     };
-    if (upto === this.#confirmed) return tell(0);
+    if (upto === this.#confirmed) return report(0);
     const text = writeChange(this.#confirmed, commits.slice(this.#confirmed));
     const parts = [text];
     while (random.chance(0.15)) {
@@ -301,18 +309,18 @@ export class Life {
       parts.push(last.slice(0, cut), last.slice(cut));
     }
     this.#found = { upto, parts };
-    tell(parts.length);
+    report(parts.length);
   }
 
   #request(ask: number, text: string, isRead: boolean): void {
-    this.world.log.request(this, text, isRead, (answer) => {
+    this.world.log.request(this, text, isRead, (response) => {
       if (this.#is_over) return;
-      if (answer === undefined) return this.handle({ type: 'failed', ask });
-      const heard = parseResponse(answer);
-      if (heard?.type === 'over') this.#heard_epoch = Math.max(this.#heard_epoch, heard.epoch);
-      else this.#heard_at = this.world.schedule.now_ms;
-      const is_latest = this.place.machine.file.commits.length === this.#looked;
-      this.handle({ type: 'answered', ask, answer, is_latest });
+      if (response === undefined) return this.handle({ type: 'failed', ask });
+      const parsed = parseResponse(response);
+      if (parsed?.type === 'over') this.#reported_epoch = Math.max(this.#reported_epoch, parsed.epoch);
+      else this.#confirmed_at = this.world.schedule.now_ms;
+      const is_latest = this.node.machine.file.commits.length === this.#polled;
+      this.handle({ type: 'answered', ask, answer: response, is_latest });
     });
   }
 }

@@ -20,7 +20,7 @@ async function withoutRoot(pair: Pair, act: () => Promise<void>): Promise<void> 
   await act().finally(() => process.seteuid?.(0));
 }
 
-describe('keep, directory: obstacles on the primary', () => {
+describe('keep, directory: unusual files and permissions on the primary', () => {
   const newPair = usePair();
 
   it('replicates its own file that has no permissions, and leaves the mode as it was', async () => {

@@ -5,7 +5,7 @@ import {
   saveEpochs,
   type Epochs,
 } from '../../../src/keep/common/log-entries.js';
-import { applyChange, type Commit } from './judge.js';
+import { applyChange, type Commit } from './checker.js';
 import type { Entry } from './log.js';
 
 interface Saved {
@@ -15,18 +15,18 @@ interface Saved {
   readonly parts: string;
 }
 
-/** What a node keeps of the database: the log, folded. It lags behind, and begins with a saved state when its node was dead. */
-export class Copy {
+/** A node's replica: the log applied so far. It lags, and restarts from its last snapshot after a crash. */
+export class ModelReplica {
   applied = 0;
   epochs: Epochs = NO_EPOCH;
   commits: readonly Commit[] = [];
   #parts = '';
   #saved: Saved | undefined;
 
-  /** Applies the next entry, and returns whether an epoch has begun with it. */
+  /** Applies the next entry and returns whether it began an epoch. */
   apply({ value, session }: Entry): boolean {
     const { epochs, action } = applyEntry(this.epochs, value, session);
-    const hasBegun = epochs.epoch !== this.epochs.epoch || epochs.session !== this.epochs.session;
+    const isNewEpoch = epochs.epoch !== this.epochs.epoch || epochs.session !== this.epochs.session;
     this.applied++;
     this.epochs = epochs;
     if (action?.type === 'begin') this.#parts = '';
@@ -35,7 +35,7 @@ export class Copy {
       this.commits = applyChange(this.commits, this.#parts + action.content);
       this.#parts = '';
     }
-    return hasBegun;
+    return isNewEpoch;
   }
 
   save(): void {

@@ -16,30 +16,30 @@ import { WalReader } from '../../src/keep/sqlite/wal-reader.js';
 import { backUpDatabase } from '../../src/keep/sqlite/online-backup.js';
 import { itWith } from '../support/it-with.js';
 import { runToEnd } from '../support/process.js';
-import { applyChange, Followed, useSqlite } from './support.js';
+import { applyChange, ReplicatedDatabase, useSqlite } from './support.js';
 import { needsPython } from '../support/python.js';
 
-/** So many rows of random bytes. */
+/** Returns a statement that inserts `count` rows of random bytes. */
 function rows(count: number, bytes: number): string {
   return `with recursive k(i) as (select 1 union all select i + 1 from k where i < ${count}) insert into t (v) select randomblob(${bytes}) from k`;
 }
 
-describe('keep, databases of all shapes', () => {
+describe('keep, replication of a database', () => {
   needsPython();
   const sqlite = useSqlite();
 
-  async function followed(...statements: readonly string[]): Promise<Followed> {
+  async function replicated(...statements: readonly string[]): Promise<ReplicatedDatabase> {
     const path = sqlite.path();
     const table = 'create table t (k integer primary key, v)';
     await sqlite.program.runAll(path, ...statements, 'pragma journal_mode=wal', table);
-    const one = await Followed.whole(path);
+    const one = await ReplicatedDatabase.initial(path);
     one.ship();
     return one;
   }
 
   for (const size of [512, 1_024, 8_192, 65_536]) {
-    it(`are followed with pages of ${size} bytes`, async () => {
-      const one = await followed(`pragma page_size=${size}`);
+    it(`with pages of ${size} bytes`, async () => {
+      const one = await replicated(`pragma page_size=${size}`);
       for (let i = 0; i < 5; i++) {
         await sqlite.program.run(one.path, rows(20, 700));
         expect(one.ship()).to.equal(true);
@@ -50,8 +50,8 @@ describe('keep, databases of all shapes', () => {
     });
   }
 
-  it('shrink and grow again by turns', async () => {
-    const one = await followed('pragma auto_vacuum=full');
+  it('that shrinks and grows repeatedly', async () => {
+    const one = await replicated('pragma auto_vacuum=full');
     for (let i = 0; i < 12; i++) {
       await sqlite.program.run(one.path, rows(100 + i * 13, 700));
       if (i % 3 !== 0) one.ship();
@@ -63,28 +63,28 @@ describe('keep, databases of all shapes', () => {
     await one.expectEqual(sqlite.program);
   });
 
-  it('have large transactions, which come in parts', async () => {
-    const one = await followed();
+  it('with a large transaction that needs several chunks', async () => {
+    const one = await replicated();
     const { database } = one;
     await sqlite.program.run(one.path, rows(1_500, 3_900));
     const change = database.take();
     if (change === undefined) throw new Error('Nothing was committed.');
     expect([...change.parts].length).to.be.above(8);
-    // Commits that come meanwhile go into the next change.
+    // Later commits go into the next changeset.
     await sqlite.program.run(one.path, 'update t set v = 1 where k < 1000');
     one.apply(change);
     expect(() => [...change.parts]).to.throw('after it was confirmed');
     await one.expectEqual(sqlite.program);
   });
 
-  it('grow beyond the page that SQLite leaves out at 1 GiB', async () => {
+  it("that grows past SQLite's lock-byte page at 1 GiB", async () => {
     const page = 65_536;
     const size = 2 ** 30 / page;
     const path = sqlite.path();
     const { program } = sqlite;
     await program.runAll(path, `pragma page_size=${page}`, 'pragma journal_mode=wal', 'create table t (v)');
     await program.close(path);
-    // A gigabyte with nothing in it takes no room on the disk.
+    // The file is sparse.
     const header = readFileSync(path).subarray(0, 100);
     header.writeUInt32BE(size, 28);
     copyFileSync(path, `${path}.copy`);
@@ -113,8 +113,8 @@ describe('keep, databases of all shapes', () => {
     await program.close(path);
   });
 
-  it('are mapped into the memory of their program', async () => {
-    const one = await followed();
+  it('that the program maps into memory', async () => {
+    const one = await replicated();
     await sqlite.program.run(one.path, 'pragma mmap_size=100000000');
     for (let i = 0; i < 5; i++) {
       await sqlite.program.run(one.path, rows(200, 900));
@@ -124,8 +124,8 @@ describe('keep, databases of all shapes', () => {
     await one.expectEqual(sqlite.program);
   });
 
-  it('are attached to each other, and each is followed', async () => {
-    const [one, other] = [await followed(), await followed()];
+  it('that is attached to another replicated database', async () => {
+    const [one, other] = [await replicated(), await replicated()];
     const { program } = sqlite;
     await program.runAll(one.path, `attach '${other.path}' as other`, 'begin', 'insert into t values (1, 1)');
     await program.runAll(one.path, 'insert into other.t values (1, 1)', 'commit', 'detach other');
@@ -135,13 +135,13 @@ describe('keep, databases of all shapes', () => {
     }
   });
 
-  it('fill sectors with repeated frames, where disks spoil what is beside a write', async () => {
+  it('whose WAL is padded with repeated frames (psow=0)', async () => {
     const path = sqlite.path();
     const uri = `file:${path}?psow=0`;
     const { program } = sqlite;
     await program.runAll(uri, 'pragma page_size=512', 'pragma journal_mode=wal', 'pragma synchronous=full');
     await program.run(uri, 'create table t (k integer primary key, v)');
-    const one = await Followed.whole(path);
+    const one = await ReplicatedDatabase.initial(path);
     one.ship();
     for (let i = 0; i < 5; i++) {
       await program.run(uri, rows(3, 100));
@@ -153,7 +153,7 @@ describe('keep, databases of all shapes', () => {
     await one.expectEqual(program);
   });
 
-  it('are a mixture without their -wal, so a program must never begin with a file that another life has left', async () => {
+  it('needs its WAL, because the main file after a partial checkpoint differs from the committed state', async () => {
     const path = sqlite.path();
     const { program } = sqlite;
     const settings = ['pragma journal_mode=wal', 'pragma wal_autocheckpoint=0'];
@@ -168,15 +168,15 @@ describe('keep, databases of all shapes', () => {
     await reader.runAll(path, 'begin', 'select count(*) from t');
     await backUpDatabase(path, `${path}.copy`);
     await program.run(path, 'update t set v = randomblob(20) where k % 3 = 0');
-    // What the reader sees may be copied; SQLite leaves out the pages that were written again.
+    // The checkpoint copies up to the reader's snapshot, but skips pages that were written again.
     await program.run(path, 'pragma wal_checkpoint(passive)');
     expect(readFileSync(path).equals(readFileSync(`${path}.copy`))).to.equal(false);
     expect(await program.run(`${path}.copy`, 'pragma integrity_check')).to.deep.equal([['ok']]);
     await reader.kill();
   });
 
-  (isBuiltin('node:sqlite') ? it : it.skip)('are written by the SQLite that Node has', async () => {
-    const one = await followed();
+  (isBuiltin('node:sqlite') ? it : it.skip)('that is written by node:sqlite', async () => {
+    const one = await replicated();
     const script = `
       const { DatabaseSync } = require('node:sqlite');
       const database = new DatabaseSync(process.argv[1], { timeout: 20_000 });
@@ -186,14 +186,14 @@ describe('keep, databases of all shapes', () => {
         if (i % 50 === 0) database.exec('pragma wal_checkpoint(truncate)');
       }
       database.close();`;
-    const words = [process.execPath, '--no-warnings', '-e', script, one.path];
-    const { code, stderr } = await one.shipWhile(runToEnd(words));
+    const args = [process.execPath, '--no-warnings', '-e', script, one.path];
+    const { code, stderr } = await one.shipWhile(runToEnd(args));
     expect(code, stderr).to.equal(0);
     expect(await sqlite.program.run(one.path, 'select count(*) from t')).to.deep.equal([[200]]);
     await one.expectEqual(sqlite.program);
   });
 
-  itWith('sqlcipher')('are encrypted, and written by a release of 2016', async () => {
+  itWith('sqlcipher')('that is encrypted and written by an SQLCipher release of 2016', async () => {
     const path = sqlite.path();
     const run = async (file: string, ...statements: readonly string[]): Promise<string> => {
       const program = spawn('sqlcipher', [file], { stdio: ['pipe', 'pipe', 'inherit'] });
@@ -205,8 +205,8 @@ describe('keep, databases of all shapes', () => {
     };
     await run(path, 'pragma journal_mode=wal', 'create table t (k integer primary key, v)');
     copyFileSync(path, `${path}.copy`);
-    // Such a release fails with "locking protocol" if the wal-index isn't there yet.
-    const one = await Followed.fresh(path);
+    // That release fails with "locking protocol" if the wal-index does not exist yet.
+    const one = await ReplicatedDatabase.fresh(path);
     for (let i = 0; i < 5; i++) {
       await run(path, rows(20, 300));
       expect(one.ship()).to.equal(true);
@@ -215,7 +215,9 @@ describe('keep, databases of all shapes', () => {
     one.ship();
     one.close();
     expect(await run(path, 'select count(*) from t')).to.equal('100');
-    expect(readFileSync(path).equals(readFileSync(one.copy)), 'the copy is the same').to.equal(true);
+    expect(readFileSync(path).equals(readFileSync(one.copy)), 'the replica equals the database').to.equal(
+      true,
+    );
     expect(await run(one.copy, 'pragma integrity_check')).to.equal('ok');
   });
 });
