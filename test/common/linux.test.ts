@@ -5,7 +5,7 @@ describe('the bindings of the C library', () => {
   for (const [name, call] of Object.entries(libc)) {
     it(`have a valid declaration of ${name}`, () => {
       // The declaration is parsed at the first call, before the arguments are checked.
-      expect(call as () => number).to.throw(TypeError, /^Expected \d+ arguments?, got 0/);
+      expect(call).to.throw(TypeError, /^Expected \d+ arguments?, got 0/);
     });
   }
 });
