@@ -17,6 +17,7 @@ import type { Predecessor } from '../journal/identity.js';
 import { JournalError } from '../journal/journal-error.js';
 import { disk } from '../journal/storage.js';
 import { needsKey, writeKeyMarker } from '../cluster/common/security.js';
+import { writeBackupNote, type BackupNote } from '../server/backup/note.js';
 import { copySnapshotFiles, entryOfName } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
 import { startWarning, type RecoverySource } from './recovery-source.js';
@@ -127,6 +128,7 @@ export async function rebuild(
   self: Address,
   directory: string,
   has_key = sources.some((source) => needsKey(source.directory)),
+  note?: BackupNote,
 ): Promise<{ readonly member: number; readonly entries: Entry; readonly warning: string | undefined }> {
   const { best, known, accepted } = recoverLog(sources);
   const membership = singleMembership(self, newestMembers(sources), accepted);
@@ -159,6 +161,7 @@ export async function rebuild(
     for (const decree of accepted) made.append(decree);
     await made.finish(freshRound(sources));
     if (has_key) await writeKeyMarker(made.part);
+    if (note !== undefined) await writeBackupNote(made.part, note);
     await made.publish();
     const warning = startWarning({ ...best, snapshots: snapshots.map(([, name]) => name) });
     return { member, entries: made.next, warning };

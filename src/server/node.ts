@@ -358,7 +358,7 @@ export class Node implements StatusSource {
       ...this.#recovered,
       entries: logSource(state, journal),
       dispatch: (event) => this.#driver.dispatch(event),
-      time_ms: () => (time.clock.is_set ? time.time_ms : Date.now()),
+      time_ms: () => time.clock.agreed_ms ?? Date.now(),
       now_ms: clock.now_ms,
     });
   }

@@ -1,9 +1,10 @@
 import { expect } from 'chai';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 import { CredentialSource } from '../../src/backup/store/credentials.js';
+import { createStoreDirectory } from '../../src/backup/store/directory-store.js';
 import { parseLocation, type S3Location } from '../../src/backup/store/location.js';
 import { StoreError, type ObjectStore } from '../../src/backup/store/object-store.js';
 import { openStore } from '../../src/backup/store/open-store.js';
@@ -77,7 +78,25 @@ describe('object store', () => {
         .not.include('hunter2');
   });
 
-  it('stores objects in a directory', () => checkOperations(openStore(join(folder, 'new/backup'), {})));
+  it('stores objects in a directory', async () => {
+    const path = join(folder, 'new/backup');
+    expect([await createStoreDirectory(path), await createStoreDirectory(path)]).to.deep.equal([true, false]);
+    await checkOperations(openStore(path, {}));
+  });
+
+  it('treats a missing directory as unreachable, and does not create it or a missing timeline', async () => {
+    const missing = openStore(join(folder, 'missing'), {});
+    const body = Buffer.from('x');
+    const requests = [
+      missing.list(''),
+      missing.get('a'),
+      missing.put('a/b', body),
+      openStore(folder, {}).put('timeline/log/1', body),
+    ];
+    for (const { message } of await Promise.all(requests.map(failure)))
+      expect(message).to.include('is mounted');
+    expect(await readdir(folder)).to.deep.equal([]);
+  });
 
   it('loads credentials from variables, a file or a command, in that order', async () => {
     const file = join(folder, 'credentials');

@@ -160,7 +160,9 @@ describeWithMinio('continuous backup of running nodes', function () {
     // An empty cluster must not take the place of the backup.
     const other = await cluster.another();
     await succeed('init', '--listen', other.name, '--data-dir', other.directory);
-    expect((await other.refusal('--backup-to', url)).text).to.include('is a new, empty cluster');
+    await other.start('--backup-to', url);
+    const refused = await backupOf(other, 'a problem', (one) => one.problems.length > 0);
+    expect(refused.problems[0]?.text).to.include('contains the backup of another cluster');
   });
 
   itIfEvery('serves and retains its log on every node while the store fails, then catches up', async () => {

@@ -79,6 +79,13 @@ export class ClusterClock {
     return Math.floor(this.#last.time_ms);
   }
 
+  /** The time of the agreeing clocks, which unlike `time_ms` can decrease; undefined until `is_set`. */
+  get agreed_ms(): number | undefined {
+    const at_ms = this.#options.now_ms();
+    if (at_ms - this.#polled_ms >= POLL_MS) this.#set(at_ms);
+    return this.is_set ? Math.floor(at_ms + this.#ahead_ms) : undefined;
+  }
+
   /** How far the cluster time is ahead of the clocks, because a later time was logged or issued. */
   get excess_ms(): number {
     return this.is_set ? Math.max(0, this.time_ms - this.#last.at_ms - this.#ahead_ms) : 0;

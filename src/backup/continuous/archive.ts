@@ -1,24 +1,24 @@
-import type { ClusterFacts, TimelineReason } from '../../server/backup/protocol.js';
 import type { ObjectStore } from '../store/object-store.js';
 import { openStore } from '../store/open-store.js';
 import type { RetryPolicy } from '../store/s3-store.js';
-import { DamagedObject, readBackupKey, seal, unseal, type BackupKey } from './envelope.js';
-import { infoKey, timelinesOf, type Timeline } from './layout.js';
+import { DamagedObject, readBackupKey, seal, unseal, WrongKey, type BackupKey } from './envelope.js';
+import { infoKey, timelinesOf, type Timeline, type TimelineInfo } from './layout.js';
 
-/** The format of the objects that this release writes. Every later release must read it. */
-export const BACKUP_FORMAT = 1;
+/** The newest format that this release reads and writes. Every later release must read it. */
+export const BACKUP_FORMAT = 2;
 
-/** The contents of `timeline.json`. */
-export interface TimelineInfo extends ClusterFacts {
-  readonly reason: TimelineReason;
-  /** The timelines that this one continues or was restored from, oldest first. */
-  readonly ancestors: readonly string[];
+/** Descriptions downloaded at a time. */
+const INFO_WINDOW = 8;
+
+export interface Listed {
+  /** Ordered by id. */
+  readonly timelines: readonly Timeline[];
+  /** The store's clock. */
+  readonly date_ms: number | undefined;
 }
 
 /** A backup in a store: adds compression and encryption. */
 export class Archive {
-  readonly #infos = new Map<string, TimelineInfo>();
-
   constructor(
     readonly store: ObjectStore,
     private readonly key: BackupKey | undefined,
@@ -28,10 +28,20 @@ export class Archive {
     return new Archive(openStore(url, undefined, retries), await readBackupKey(key_file));
   }
 
-  /** Lists all timelines, oldest first, or the one with this id. */
-  async list(id?: string): Promise<{ timelines: Timeline[]; date_ms: number | undefined }> {
+  /** Lists all timelines, or the one with this id, and reads their descriptions. A wrong key rejects. */
+  async list(id?: string): Promise<Listed> {
     const { objects, date_ms } = await this.store.list(id === undefined ? '' : `${id}/`);
-    return { timelines: timelinesOf(objects), date_ms };
+    const describe = async (timeline: Timeline): Promise<Timeline> => {
+      const info = await this.getJson<TimelineInfo>(infoKey(timeline.id)).catch((error: unknown) => {
+        if (error instanceof WrongKey || !(error instanceof DamagedObject)) throw error;
+        return undefined;
+      });
+      return { ...timeline, info };
+    };
+    const timelines: Timeline[] = [];
+    for await (const timeline of prefetch(timelinesOf(objects), INFO_WINDOW, describe))
+      timelines.push(timeline);
+    return { timelines, date_ms };
   }
 
   async put(key: string, contents: Buffer): Promise<void> {
@@ -50,9 +60,9 @@ export class Archive {
     return this.store.delete(key);
   }
 
-  /** Stores a document with its format and its own name. */
+  /** Stores a document with its own name. It has format 1, which release 0.4.0 reads, unless it names another. */
   putJson(key: string, document: object): Promise<void> {
-    return this.put(key, Buffer.from(JSON.stringify({ format: BACKUP_FORMAT, key, ...document })));
+    return this.put(key, Buffer.from(JSON.stringify({ format: 1, key, ...document })));
   }
 
   async getJson<Document>(key: string): Promise<Document> {
@@ -63,13 +73,6 @@ export class Archive {
     if (!text.startsWith(`{"format":${format},"key":"${key}"`))
       throw new DamagedObject(key, 'has the contents of another object');
     return JSON.parse(text) as Document;
-  }
-
-  /** The description of a timeline, which never changes. */
-  async info(id: string): Promise<TimelineInfo> {
-    const info = this.#infos.get(id) ?? (await this.getJson<TimelineInfo>(infoKey(id)));
-    this.#infos.set(id, info);
-    return info;
   }
 }
 

@@ -7,6 +7,7 @@ import { disk } from '../../journal/storage.js';
 import { parseAddress } from '../../cluster/common/options.js';
 import { writeKeyMarker } from '../../cluster/common/security.js';
 import { readSnapshot, snapshotsPath } from '../../snapshots/files.js';
+import type { ClusterFacts } from '../../server/backup/protocol.js';
 import { NewDirectory } from '../new-directory.js';
 import type { Archive } from './archive.js';
 import { DamagedObject } from './envelope.js';
@@ -35,7 +36,7 @@ export function logBytes({ path }: History, first: number, end: number): number 
 /** Builds a directory like that of `paxosd backup`. On failure it leaves no files behind. */
 export async function download(archive: Archive, directory: string, options: DownloadOptions): Promise<void> {
   const { history, end, onProgress = () => undefined } = options;
-  const info = await archive.info(history.timeline.id);
+  const info = await clusterAt(archive, history, end);
   const membership = readMembership(info.membership);
   const [member] = membership?.members ?? [];
   if (membership === undefined || member === undefined)
@@ -44,7 +45,7 @@ export async function download(archive: Archive, directory: string, options: Dow
     self: member.address,
     agents: info.agents.map((agent) => parseAddress(agent, 'a member')),
     cluster: info.cluster,
-    before: info.before,
+    before: info.before.map(({ cluster, entry }) => ({ cluster, entry: Math.min(entry, end) })),
     joined: { id: membership.next, membership },
     is_backup: true,
     // The first journal segment is preallocated, which would dominate a small restore.
@@ -72,6 +73,23 @@ export async function download(archive: Archive, directory: string, options: Dow
     await made.discard();
     throw explainDamage(error, history);
   }
+}
+
+/**
+ * The description in the segment at `end`. It may be newer than that entry, which is harmless: a restored cluster
+ * only needs numbers above those in the log.
+ */
+async function clusterAt(archive: Archive, history: History, end: number): Promise<ClusterFacts> {
+  const { id, info } = history.timeline;
+  const entry = Math.min(end, history.end - 1);
+  try {
+    for await (const { cluster } of readLog(archive, history, { entry, hash: '' }, entry + 1))
+      if (cluster !== undefined) return cluster;
+  } catch (error) {
+    if (!(error instanceof DamagedObject) || info?.format !== 1) throw explainDamage(error, history);
+  }
+  if (info === undefined) throw new DamagedObject(infoKey(id), 'is missing or damaged');
+  return info;
 }
 
 /** Installs the first usable base. Returns it with its highest session id and its size. */

@@ -1,6 +1,14 @@
 import { randomBytes } from 'node:crypto';
+import type { BackupNote } from '../../server/backup/note.js';
 import type { Archive } from './archive.js';
-import { readCatalog, type Catalog } from './restore-point.js';
+import {
+  chooseRestorePoint,
+  hasBackup,
+  noteOfRestore,
+  readCatalog,
+  type Catalog,
+  type RestorePoint,
+} from './restore-point.js';
 
 /** Tests the four operations and the key, and returns the contents of the store. */
 export async function testStore(archive: Archive, needs_delete: boolean): Promise<Catalog> {
@@ -18,4 +26,30 @@ export async function testStore(archive: Archive, needs_delete: boolean): Promis
     throw error;
   });
   return catalog;
+}
+
+/**
+ * The point that `--restore-if-empty` restores; undefined if the store has no log entries, so that a new cluster
+ * hides nothing. Rejects if an operator must choose.
+ */
+export async function automaticRestorePoint(
+  archive: Archive,
+  catalog: Catalog,
+): Promise<RestorePoint | undefined> {
+  if (catalog.histories.length === 0 && !hasBackup(catalog)) return undefined;
+  return chooseRestorePoint(archive, catalog, {});
+}
+
+/**
+ * The note of a directory that `--restore-if-empty` has downloaded up to `point`. Its cluster takes the place of the
+ * previous one, and like that one may not replace entries that it lacks. Rejects if the backup has grown since.
+ */
+export async function noteOfAutomaticRestore(archive: Archive, point: RestorePoint): Promise<BackupNote> {
+  const note = noteOfRestore(point);
+  const { url } = archive.store;
+  if (noteOfRestore(await chooseRestorePoint(archive, await readCatalog(archive), {})).head !== note.head)
+    throw new Error(
+      `cannot restore: another node is still uploading to ${url}. Stop it, then start this one again`,
+    );
+  return { ...note, url, is_stored: true };
 }

@@ -118,7 +118,7 @@ export async function* readLog(
   history: History,
   base: Pick<Base, 'entry' | 'hash'>,
   end: number,
-): AsyncGenerator<{ readonly lines: readonly string[]; readonly segment: Segment }, void> {
+): AsyncGenerator<Pick<SegmentContents, 'lines' | 'segment' | 'cluster'>, void> {
   const { id } = history.timeline;
   const unusable = new Set<string>();
   let { entry, hash } = base;
@@ -127,10 +127,10 @@ export async function* readLog(
     try {
       const needed = path.filter((segment) => segment.end > entry && segment.first < end);
       for await (const contents of prefetch(needed, WINDOW, load)) {
-        const { segment, lines } = contents;
+        const { segment, lines, cluster } = contents;
         if (segment.first > entry || !hashAt(contents, entry).startsWith(hash))
           throw new DamagedObject(segment.key, `does not continue the log at entry ${entry}`);
-        yield { lines: lines.slice(entry - segment.first, end - segment.first), segment };
+        yield { lines: lines.slice(entry - segment.first, end - segment.first), segment, cluster };
         [entry, hash] = [segment.end, contents.after];
       }
       if (entry < end) throw new DamagedObject(`${id}/log`, `has no segment with entry ${entry}`);

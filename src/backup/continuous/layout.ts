@@ -3,6 +3,7 @@
  * restore, so planning costs one listing.
  */
 import { randomBytes } from 'node:crypto';
+import type { ClusterFacts, TimelineReason } from '../../server/backup/protocol.js';
 import type { StoredObject } from '../store/object-store.js';
 
 /** Consecutive log entries. */
@@ -10,7 +11,10 @@ export interface Segment {
   readonly key: string;
   readonly first: number;
   readonly end: number;
-  /** Its highest timestamp, or else that of the preceding segment. */
+  /**
+   * Its last timestamp, or else the time of the preceding segment. If the clock went back, it is the lowest
+   * timestamp after such a step. Release 0.4.0 used the highest timestamp.
+   */
   readonly time_ms: number;
   /** Its uncompressed size. */
   readonly bytes: number;
@@ -30,10 +34,27 @@ export interface Base {
   readonly hash: string;
 }
 
-/** The objects of one unbroken run of a cluster's log. Each list is in log order. */
+/** The contents of `timeline.json`. The facts are those of the cluster that started the timeline. */
+export interface TimelineInfo extends ClusterFacts {
+  /** Format 1 lacks the optional fields. Only the cluster that started it continues such a timeline. */
+  readonly format: 1 | 2;
+  readonly reason: TimelineReason;
+  /** The timelines that this one continues or was restored from, oldest first. */
+  readonly ancestors: readonly string[];
+  /** The timeline counts once it has the entries below this one. */
+  readonly barrier?: number;
+  /** The timelines that this one replaces, each with the end of its log at that time. */
+  readonly replaces?: Readonly<Record<string, number>>;
+  /** The timelines that it does not replace, because they had entries that its cluster lacked. */
+  readonly rivals?: readonly string[];
+}
+
+/** The objects of one unbroken run of a log. Each list is in log order. */
 export interface Timeline {
   readonly id: string;
   readonly started_ms: number;
+  /** Undefined if it is missing or damaged, or has not been read. */
+  info?: TimelineInfo | undefined;
   readonly segments: Segment[];
   readonly snapshots: Base[];
   /** `entry` is that of the snapshot that uploaded the chunk. */

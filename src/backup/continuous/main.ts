@@ -51,7 +51,7 @@ let hurry = new AbortController();
 
 function report(outcome?: UploaderReport['outcome']): void {
   const { uploader, maintenance } = running ?? {};
-  const error = upload_error || (maintenance?.error ?? '');
+  const error = [upload_error, uploader?.conflict, maintenance?.error].find(Boolean) ?? '';
   const requests = uploader?.archive.store.requests ?? noRequests();
   send({ type: 'report', progress: uploader?.progress, error, requests, outcome });
 }

@@ -87,7 +87,7 @@ export class Maintenance {
       this.#manifest = { key, contents: await getManifest(archive, key) };
     const previous = key === undefined ? undefined : this.#manifest?.contents;
     const { time_ms, version_from } = await source.state();
-    const is_old = time_ms - last.time_ms >= DAY_MS;
+    const is_old = Math.abs(time_ms - last.time_ms) >= DAY_MS;
     const is_long =
       logBytes(history, last.entry, history.end) >
       Math.max(SNAPSHOT_LOG_BYTES, previous ? bytesOfManifest(previous) : 0);
@@ -106,7 +106,7 @@ export class Maintenance {
     const { archive, source, data_dir, progress, verified_ms } = this.uploader;
     const { timeline, bases } = history;
     const last_ms = progress?.verified_ms ?? 0;
-    if ((await source.state()).time_ms - last_ms < DAY_MS) return;
+    if (Math.abs((await source.state()).time_ms - last_ms) < DAY_MS) return;
     const isVerified = (entry: number): boolean => timeline.verified.some((mark) => mark.entry === entry);
     // A snapshot is first compared with a replay from its predecessor, and downloaded on the next day.
     const [base] = bases.slice((bases.at(-1)?.time_ms ?? 0) > last_ms ? -2 : -1);
@@ -125,13 +125,16 @@ export class Maintenance {
 
   async #expire(): Promise<void> {
     const { archive, source } = this.uploader;
-    const { timelines, date_ms } = await this.uploader.relist();
-    const { current } = this.uploader;
+    const catalog = await this.uploader.relist();
+    const { timelines, date_ms } = catalog;
+    const { current, conflict } = this.uploader;
     // Both clocks must agree that an object is old, so one that jumps forward expires nothing.
     const { time_ms, retain_ms } = await source.state();
     const now_ms = Math.min(time_ms, date_ms ?? -Infinity);
-    if (current !== undefined) await expire(archive, { ...current, timelines, now_ms, retain_ms });
+    if (current !== undefined) await expire(archive, { ...current, catalog, now_ms, retain_ms });
     const objects = timelines.reduce((sum, { segments, chunks }) => sum + segments.length + chunks.length, 0);
-    this.#paused.set('retention', this.now_ms() + Math.max(HOUR_MS, objects * LISTING_MS_PER_OBJECT));
+    // An operator who resolves a conflict should not wait an hour for the problem to end.
+    const pause_ms = Math.max(conflict === '' ? HOUR_MS : 0, objects * LISTING_MS_PER_OBJECT);
+    this.#paused.set('retention', this.now_ms() + pause_ms);
   }
 }

@@ -39,7 +39,10 @@ export async function mergeSegments(archive: Archive, source: UploadSource, hist
       for await (const batch of readLog(archive, history, { entry: first.first, hash }, last.end))
         lines = lines.concat(batch.lines);
     }
-    const start = { entry: first.first, hash, time_ms: first.time_ms };
-    timeline.segments.push((await putSegment(archive, timeline.id, start, lines)).segment);
+    const time_ms = history.path.find(({ end }) => end === first.first)?.time_ms ?? 0;
+    const start = { entry: first.first, hash, time_ms };
+    // The group may have been uploaded by a cluster from which this one was restored.
+    const { cluster } = await getSegment(archive, last);
+    timeline.segments.push((await putSegment(archive, timeline.id, start, lines, cluster)).segment);
   }
 }

@@ -1,14 +1,13 @@
 /** Chooses the history and the entry to restore, or explains why there is none. */
+import type { BackupNote } from '../../server/backup/note.js';
 import { utcText } from '../../server/backup/status.js';
-import type { Archive } from './archive.js';
+import type { Archive, Listed } from './archive.js';
 import { DamagedObject } from './envelope.js';
-import { historiesOf, isFork, restorableFrom, type History } from './history.js';
-import type { Timeline } from './layout.js';
-import { infoIfIntact } from './resume.js';
-import { getSegment, timeOfLine } from './segment.js';
-
-/** Without a time, a concurrent history that was written this recently makes the choice ambiguous. */
-const RIVAL_MS = 24 * 3_600_000;
+import { historiesOf, restorableFrom, type History } from './history.js';
+import type { Segment, Timeline } from './layout.js';
+import { findCrossing } from './point-in-time.js';
+import { getSegment } from './segment.js';
+import { isComplete, latestAmong, supersedes } from './succession.js';
 
 export interface RestorePoint {
   readonly history: History;
@@ -16,21 +15,35 @@ export interface RestorePoint {
   readonly end: number;
   /** The time of the last restored timestamp. */
   readonly last_ms: number;
+  /** Whether the timestamps pass the requested time more than once. */
+  readonly is_ambiguous?: boolean;
 }
 
-export interface Catalog {
-  readonly timelines: readonly Timeline[];
-  /** Ordered by their last write. */
+export interface Catalog extends Listed {
   readonly histories: readonly History[];
+  /** The complete histories that no other supersedes. A restore needs `--timeline` if there are several. */
+  readonly latest: readonly History[];
 }
 
-export async function readCatalog(archive: Archive): Promise<Catalog> {
-  const { timelines } = await archive.list();
+/** `listed` is a recent result of `archive.list()`, if there is one. */
+export async function readCatalog(archive: Archive, listed?: Listed): Promise<Catalog> {
+  const { timelines, date_ms } = listed ?? (await archive.list());
   const histories: History[] = [];
-  // A wrong key is reported here, before any object is mistaken for damaged.
-  for (const { id } of timelines.slice(-1)) await infoIfIntact(archive, id);
   for (const timeline of timelines) histories.push(...(await historiesOf(archive, timeline)));
-  return { timelines, histories: histories.sort((a, b) => lastTime(a) - lastTime(b) || a.end - b.end) };
+  return { timelines, date_ms, histories, latest: await latestAmong(archive, histories.filter(isComplete)) };
+}
+
+/** Whether a first upload has ever finished. */
+export function hasBackup({ timelines, latest }: Catalog): boolean {
+  return latest.length > 0 || timelines.some(hasLostLog);
+}
+
+/** The note of a data directory that was restored to this point. */
+export function noteOfRestore({ history, end }: RestorePoint): BackupNote {
+  return {
+    timeline: history.timeline.id,
+    head: end === history.end ? history.path.at(-1)?.after : undefined,
+  };
 }
 
 export function lastTime({ last_ms, timeline, bases }: History): number {
@@ -48,27 +61,39 @@ function refusal(cause: string, histories: readonly History[]): Error {
   return new Error(`cannot restore: ${cause}.${offer}`);
 }
 
-/** Whether a timeline was restorable once, but has no segments now. An unfinished first upload is not. */
-export function hasLostLog({ segments, snapshots, verified }: Timeline): boolean {
-  return segments.length === 0 && (verified.length > 0 || snapshots.length > 1);
+/** Whether a timeline was restorable once, but has lost its segments. An unfinished first upload has not. */
+export function hasLostLog({ segments, snapshots, verified, info }: Timeline): boolean {
+  const is_short = !segments.some(({ end }) => end >= (info?.barrier ?? 0));
+  return is_short && (verified.length > 0 || snapshots.length > 1);
 }
 
-/** Without `at_ms`, chooses the end of the history that was written last. */
+/** Without `at_ms`, chooses the end of the latest history. */
 export async function chooseRestorePoint(
   archive: Archive,
   catalog: Catalog,
   { at_ms, name }: { readonly at_ms?: number | undefined; readonly name?: string | undefined },
 ): Promise<RestorePoint> {
   const all = catalog.histories;
-  const lost = catalog.timelines.findLast((one) => hasLostLog(one) && one.started_ms <= (at_ms ?? Infinity));
-  const isAfterLost = ({ timeline }: History): boolean =>
-    timeline.id > (lost?.id ?? '') && timeline.started_ms <= (at_ms ?? Infinity);
-  if (lost !== undefined && name === undefined && !all.some(isAfterLost))
-    throw refusal(`timeline ${lost.id} is incomplete: all its segments are missing`, all);
+  const isInTime = ({ started_ms }: Timeline): boolean => started_ms <= (at_ms ?? Infinity);
+  const complete = all.filter(isComplete);
+  const isReplaced = ({ id }: Timeline): boolean =>
+    complete.some(
+      ({ timeline: one }) => isInTime(one) && (one.info?.replaces ? id in one.info.replaces : id < one.id),
+    );
+  const lost = catalog.timelines.findLast((one) => hasLostLog(one) && isInTime(one) && !isReplaced(one));
+  if (lost !== undefined && name === undefined)
+    throw refusal(`timeline ${lost.id} is incomplete: its segments are missing`, all);
   if (all.length === 0) throw new Error(`cannot restore: ${archive.store.url} contains no backup`);
-  const named = all.filter((one) => name === undefined || one.name === name || one.timeline.id === name);
-  if (named.length === 0) throw refusal(`there is no timeline ${name}`, all);
-  const history = at_ms === undefined ? latestOf(named) : await historyAt(archive, catalog, named, at_ms);
+  const named =
+    name === undefined ? complete : all.filter((one) => [one.name, one.timeline.id].includes(name));
+  if (named.length === 0)
+    throw refusal(
+      name === undefined ? 'the first upload has not finished' : `there is no timeline ${name}`,
+      all,
+    );
+  const history = await (at_ms === undefined
+    ? latestOf(archive, named)
+    : historyAt(archive, catalog, named, at_ms));
   if (history.bases.length === 0) {
     const lower = all.find(({ timeline, end }) => timeline === history.timeline && end < history.first);
     const missing = lower
@@ -76,20 +101,20 @@ export async function chooseRestorePoint(
       : 'its snapshot or first segment is';
     throw refusal(`timeline ${history.timeline.id} is incomplete: ${missing} missing`, all);
   }
-  return at_ms === undefined
-    ? { history, end: history.end, last_ms: history.last_ms }
-    : pointAt(archive, history, at_ms);
+  if (at_ms === undefined) return { history, end: history.end, last_ms: history.last_ms };
+  const linesOf = async (segment: Segment): Promise<readonly string[]> =>
+    (await getSegment(archive, segment)).lines;
+  const crossing = await findCrossing(history, at_ms, linesOf).catch((error: unknown) => {
+    throw explainDamage(error, history);
+  });
+  return { history, ...crossing };
 }
 
-function latestOf(histories: readonly History[]): History {
-  const latest = histories.at(-1) as History;
-  const isRival = (other: History): boolean =>
-    other.last_ms > latest.last_ms - RIVAL_MS &&
-    (other.timeline === latest.timeline ? isFork(other, latest) : other.last_ms > latest.timeline.started_ms);
-  const rivals = histories.filter(isRival);
-  if (rivals.length > 0)
-    throw refusal('several clusters wrote to this backup at the same time', [...rivals, latest]);
-  return latest;
+async function latestOf(archive: Archive, histories: readonly History[]): Promise<History> {
+  const [latest, ...rivals] = await latestAmong(archive, histories);
+  if (latest !== undefined && rivals.length === 0) return latest;
+  const cause = 'several clusters have written to this backup, and each has writes that the others lack';
+  throw refusal(cause, latest === undefined ? histories : [latest, ...rivals]);
 }
 
 async function historyAt(
@@ -99,43 +124,24 @@ async function historyAt(
   at_ms: number,
 ): Promise<History> {
   const time = utcText(at_ms);
-  const covering = histories.filter(
-    (one) => (restorableFrom(one) ?? Infinity) <= at_ms && at_ms <= lastTime(one),
-  );
-  if (covering.length > 1) throw refusal(`several timelines cover ${time}`, covering);
-  if (covering[0] !== undefined) return covering[0];
+  const begun = histories.filter((one) => (restorableFrom(one) ?? Infinity) <= at_ms);
+  const covering = begun.filter((one) => at_ms <= lastTime(one));
+  // A timeline that has begun before the last write of the one it replaces shows that a clock was wrong.
+  const possible = begun.filter((one) => covering.some((old) => one === old || supersedes(one, old)));
+  if (possible.length > 1) throw refusal(`several timelines cover ${time}`, possible);
+  if (possible[0] !== undefined) return possible[0];
   // After its last write, a history stays valid until entries are missing.
   const before = histories.filter((one) => lastTime(one) < at_ms);
   if (before.length === 0) throw refusal(`the backup does not reach back to ${time}`, histories);
-  const history = latestOf(before);
+  const history = await latestOf(archive, before);
   const { timeline } = history;
   const has_hole = catalog.histories.some((one) => one.timeline === timeline && one.first >= history.end);
   const next = catalog.timelines.find(({ started_ms }) => started_ms > lastTime(history));
-  const reason = next && ((await infoIfIntact(archive, next.id))?.reason ?? 'damaged');
+  const reason = next && (next.info?.reason ?? 'damaged');
   const has_expired = histories.some((one) => one.timeline.started_ms <= at_ms && lastTime(one) >= at_ms);
   if (has_hole || has_expired || reason === 'gap' || reason === 'damaged')
     throw refusal(`the backup has a gap at ${time}`, catalog.histories);
   return history;
-}
-
-/** Stops before the first timestamp that is later than `at_ms`. */
-async function pointAt(archive: Archive, history: History, at_ms: number): Promise<RestorePoint> {
-  const { path, bases } = history;
-  const from = bases.findLast(({ time_ms }) => time_ms <= at_ms)?.entry ?? 0;
-  for (const [i, segment] of path.entries()) {
-    if (segment.end <= from || segment.time_ms <= at_ms) continue;
-    let last_ms = path[i - 1]?.time_ms ?? history.timeline.started_ms;
-    const { lines } = await getSegment(archive, segment).catch((error: unknown) => {
-      throw explainDamage(error, history);
-    });
-    for (const [offset, line] of lines.entries()) {
-      const time_ms = timeOfLine(line) ?? -1;
-      if (time_ms > at_ms && segment.first + offset >= from)
-        return { history, end: segment.first + offset, last_ms };
-      if (time_ms >= 0) last_ms = time_ms;
-    }
-  }
-  return { history, end: history.end, last_ms: history.last_ms };
 }
 
 /** Adds the nearest restorable times to the error about a damaged segment. */

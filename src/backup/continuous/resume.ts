@@ -1,76 +1,150 @@
-/** Decides whether a node may continue a timeline, by comparing the timeline with the node's log. */
-import type { TimelineReason, UploadSource } from '../../server/backup/protocol.js';
-import type { Archive, TimelineInfo } from './archive.js';
-import { DamagedObject, WrongKey } from './envelope.js';
-import { historiesOf, isFork, type History } from './history.js';
+/** Decides whether a node continues a timeline, starts one, or must leave the backup alone. */
+import type { ClusterFacts, LogState, TimelineReason, UploadSource } from '../../server/backup/protocol.js';
+import type { Archive } from './archive.js';
+import { DamagedObject } from './envelope.js';
+import { isFork, type History } from './history.js';
 import type { Timeline } from './layout.js';
+import { hasBackup, type Catalog } from './restore-point.js';
 import { getSegment, readLocal, timeOfLine, type Position } from './segment.js';
+import { isComplete, replaces, writerOf } from './succession.js';
 
-export interface Resumable {
+export interface Resumption {
   readonly history: History;
-  readonly info: TimelineInfo;
   readonly next: Position;
+  /** The other timelines with entries that this cluster lacks. */
+  readonly rivals: readonly string[];
 }
 
-/** Returns undefined if the description is missing or damaged. A wrong key rejects. */
-export function infoIfIntact(archive: Archive, id: string): Promise<TimelineInfo | undefined> {
-  return archive.info(id).catch((error: unknown) => {
-    if (error instanceof WrongKey || !(error instanceof DamagedObject)) throw error;
-    return undefined;
-  });
+export interface NewTimeline {
+  readonly reason: TimelineReason;
+  /** The timeline that this cluster has used, or was restored from. */
+  readonly parent: Timeline | undefined;
+  /** The timelines that the new one must not replace. */
+  readonly rivals: readonly string[];
 }
 
 /**
- * Returns the newest timeline that this node's log continues, or else the reason for starting another.
- * `timelines` must have been listed before the call.
+ * Compares the store with the node's log. `catalog` must have been read before the call. With `is_damaged`, no
+ * timeline is continued. Rejects if the store is not this cluster's.
  */
-export async function findResumable(
+export async function planUpload(
   archive: Archive,
   source: UploadSource,
-  timelines: readonly Timeline[],
-): Promise<Resumable | TimelineReason> {
-  const { origin } = await source.cluster();
-  const { timeline: noted, was_interrupted, is_stored } = await source.state();
-  let reason: TimelineReason | undefined;
-  for (const timeline of timelines.toReversed()) {
-    const info = await infoIfIntact(archive, timeline.id);
-    if (timeline.id === noted && info?.origin !== origin) return reason ?? (info ? 'restored' : 'damaged');
-    if (info?.origin !== origin || timeline.segments.length === 0) continue;
-    if (timeline.id === noted && was_interrupted) return reason ?? 'gap';
-    const found = await compare(archive, source, timeline).catch((error: unknown) => {
-      if (error instanceof DamagedObject) return 'damaged' as const;
-      throw error;
-    });
-    if (typeof found !== 'string') return { ...found, info };
-    reason ??= found;
-    // Earlier timelines were abandoned for a reason.
-    if (timeline.id === noted) break;
+  catalog: Catalog,
+  is_damaged: boolean,
+): Promise<Resumption | NewTimeline> {
+  const [cluster, state] = [await source.cluster(), await source.state()];
+  const noted = notedTimeline(catalog, cluster, state);
+  const parent = noted ?? (await writtenTimeline(archive, catalog, cluster));
+  const [history, ...others] = catalog.histories
+    .filter(({ timeline }) => timeline === parent)
+    .sort((a, b) => b.end - a.end);
+  const is_writer = history !== undefined && (await writerOf(archive, history)) === cluster.origin;
+  const rivals = catalog.latest.filter(
+    (one) => one.timeline !== parent && !(parent && replaces(parent, one)),
+  );
+  const ids = [...new Set(rivals.map(({ timeline }) => timeline.id))];
+  let found = history === undefined ? 'damaged' : await compare(archive, source, history, others);
+  if (history !== undefined && typeof found !== 'string') {
+    const obstacle = is_damaged ? 'damaged' : whyAbandoned(catalog, history.timeline, cluster, state);
+    if (obstacle === undefined && (is_writer || (ids.length === 0 && isComplete(history))))
+      return { history, next: found, rivals: ids };
+    found = obstacle ?? 'diverged';
   }
-  return reason ?? (is_stored ? 'damaged' : 'first');
+  const is_rebuilt = cluster.cluster !== undefined;
+  if (is_rebuilt && !is_writer && !state.is_stored && state.may_replace !== false)
+    return { reason: hasBackup(catalog) ? 'restored' : 'first', parent, rivals: [] };
+  // The origin of a cluster that was not rebuilt is only its addresses, which a new cluster may reuse.
+  if (parent === undefined || (noted === undefined && !is_rebuilt))
+    return firstTimeline(archive, catalog, state);
+  const is_own = history === undefined || is_writer || history.path.at(-1)?.after === state.head;
+  return is_own && (found === 'gap' || found === 'damaged')
+    ? { reason: found, parent, rivals: ids }
+    : { reason: 'diverged', parent, rivals: [...ids, parent.id] };
 }
 
+/** The timeline in the node's note, or a successor that another leader has completed but not announced. */
+function notedTimeline(
+  { timelines, histories }: Catalog,
+  { origin }: ClusterFacts,
+  { timeline: noted = '' }: LogState,
+): Timeline | undefined {
+  const successors = histories
+    .filter(isComplete)
+    .map(({ timeline }) => timeline)
+    .filter(({ info }) => info?.origin === origin && info.ancestors.includes(noted));
+  const last = successors.findLast(({ id }) => !successors.some(({ info }) => info?.ancestors.includes(id)));
+  return last ?? timelines.find(({ id }) => id === noted);
+}
+
+async function writtenTimeline(
+  archive: Archive,
+  { latest }: Catalog,
+  { origin }: ClusterFacts,
+): Promise<Timeline | undefined> {
+  for (const history of latest) if ((await writerOf(archive, history)) === origin) return history.timeline;
+  return undefined;
+}
+
+/** The reason not to continue a timeline although it matches the log. */
+function whyAbandoned(
+  { timelines }: Catalog,
+  { id, info }: Timeline,
+  { origin }: ClusterFacts,
+  state: LogState,
+): TimelineReason | undefined {
+  if (info === undefined) return 'damaged';
+  if (id === state.timeline && state.was_interrupted) return 'gap';
+  // A delayed upload could still complete a successor that this cluster has begun.
+  return timelines.findLast(
+    ({ info: next }) => next?.format === 2 && next.origin === origin && next.ancestors.includes(id),
+  )?.info?.reason;
+}
+
+/** For a cluster that has no timeline in the store. */
+function firstTimeline({ store }: Archive, catalog: Catalog, { timeline, is_stored }: LogState): NewTimeline {
+  if (is_stored && store.is_directory === true)
+    throw new Error(
+      `timeline ${timeline} is missing from ${store.url}. Mount the same file system there on every node, ` +
+        'or choose another --backup-to for a new backup',
+    );
+  if (hasBackup(catalog))
+    throw new Error(
+      `${store.url} contains the backup of another cluster, which this one will not replace. ` +
+        'Run "paxosd restore" to use that backup, or choose another --backup-to',
+    );
+  return { reason: is_stored ? 'damaged' : 'first', parent: undefined, rivals: [] };
+}
+
+/** Returns the position at which the node's log continues `history`, or the reason why it does not. */
 async function compare(
   archive: Archive,
   source: UploadSource,
-  timeline: Timeline,
-): Promise<Omit<Resumable, 'info'> | TimelineReason> {
-  const [history, ...others] = await historiesOf(archive, timeline);
-  if (history === undefined || history.bases.length === 0) return 'damaged';
+  history: History,
+  others: readonly History[],
+): Promise<Position | TimelineReason> {
   if (others.some((other) => isFork(history, other))) return 'diverged';
   // A new leader may not have applied all chosen entries yet, and a deposed one cannot pass the barrier.
   if (history.end > (await source.state()).committed) await source.barrier();
-  const { first, committed } = await source.state();
+  const { first, committed, head } = await source.state();
   if (history.end > committed) return 'diverged';
   let next: Position | undefined;
-  for (const segment of history.path.toReversed()) {
-    if (segment.end <= first) break;
-    const { lines, after } = await getSegment(archive, segment);
-    next ??= { entry: segment.end, hash: after, time_ms: segment.time_ms };
-    const from = Math.max(first, segment.first);
-    const own = await readLocal(source, from, segment.end);
-    if (own.some((line, i) => line !== lines[from - segment.first + i])) return 'diverged';
-    // Other entries can repeat after a rollback, but a timestamp cannot.
-    if (own.some((line) => timeOfLine(line) !== undefined)) break;
+  try {
+    for (const segment of history.path.toReversed()) {
+      // A restore can start the log at the end of the backup, and leave no entry to compare.
+      const is_restored = next === undefined && segment.end === first && segment.after === head;
+      if (segment.end <= first && !is_restored) break;
+      const { lines, after } = await getSegment(archive, segment);
+      next ??= { entry: segment.end, hash: after, time_ms: segment.time_ms };
+      const from = Math.max(first, segment.first);
+      const own = await readLocal(source, from, segment.end);
+      if (own.some((line, i) => line !== lines[from - segment.first + i])) return 'diverged';
+      // Other entries can repeat after a rollback, but a timestamp cannot.
+      if (own.some((line) => timeOfLine(line) !== undefined)) break;
+    }
+  } catch (error) {
+    if (error instanceof DamagedObject) return 'damaged';
+    throw error;
   }
-  return next === undefined ? 'gap' : { history, next };
+  return history.bases.length === 0 ? 'damaged' : (next ?? 'gap');
 }

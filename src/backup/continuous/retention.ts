@@ -1,8 +1,8 @@
 import { DAY_MS } from '../../server/backup/status.js';
-import { prefetch, type Archive, type TimelineInfo } from './archive.js';
+import { prefetch, type Archive } from './archive.js';
 import type { History } from './history.js';
 import { infoKey, type Base, type Timeline } from './layout.js';
-import { infoIfIntact } from './resume.js';
+import type { Catalog } from './restore-point.js';
 import { getManifest } from './snapshot-files.js';
 
 /** Merged segments stay this long, so that a running restore rarely has to list again. */
@@ -12,8 +12,7 @@ const DELETE_WINDOW = 8;
 export interface RetentionOptions {
   /** The only history of the current timeline, just listed and compared with the log. */
   readonly history: History;
-  readonly info: TimelineInfo;
-  readonly timelines: readonly Timeline[];
+  readonly catalog: Catalog;
   readonly retain_ms: number;
   /** The earlier of the cluster's clock and the store's. */
   readonly now_ms: number;
@@ -21,7 +20,7 @@ export interface RetentionOptions {
 
 /** Deletes the objects that no restore within the retention period needs. */
 export async function expire(archive: Archive, options: RetentionOptions): Promise<void> {
-  const { history, info, timelines, retain_ms, now_ms } = options;
+  const { history, catalog, retain_ms, now_ms } = options;
   const { timeline, path } = history;
   const on_path = new Set(path);
   const merged = timeline.segments.filter(
@@ -35,7 +34,7 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
   // Unlimited retention is also meant for credentials that cannot delete.
   if (retain_ms === Infinity) return removal.catch(() => undefined);
   await removal;
-  const oldest = oldestNeeded(history, now_ms - retain_ms - DAY_MS);
+  const oldest = oldestNeeded(history, now_ms, retain_ms);
   if (oldest === undefined) return;
   const isOlder = ({ entry }: { readonly entry: number }): boolean => entry < oldest.entry;
   // Manifests are deleted first, so an interrupted run leaves no manifest without its chunks.
@@ -52,23 +51,34 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
     if (key !== undefined && unused.size > 0)
       for (const chunk of (await getManifest(archive, key)).chunks) unused.delete(chunk.key);
   await remove(archive, timeline.chunks, [...unused.values()]);
-  for (const other of timelines) {
+  // Only a timeline that supersedes all others makes them redundant.
+  if (catalog.latest.some((one) => one.timeline !== timeline)) return;
+  for (const other of catalog.timelines) {
     const last_ms = other.segments.reduce((most, { time_ms }) => Math.max(most, time_ms), other.started_ms);
-    if (other.id === timeline.id || last_ms > oldest.time_ms) continue;
-    const is_aborted =
-      other.segments.length === 0 && (await infoIfIntact(archive, other.id))?.origin === info.origin;
-    if (!is_aborted && !info.ancestors.includes(other.id)) continue;
+    if (other === timeline || last_ms > oldest.time_ms || !isRelated(timeline, other)) continue;
     for (const list of [other.snapshots, other.segments, other.chunks, other.verified])
       await remove(archive, list, [...list]);
     await archive.delete(infoKey(other.id));
   }
 }
 
-/** The newest verified base that is older than `cutoff_ms`, as are all bases before it. */
-function oldestNeeded({ bases, timeline }: History, cutoff_ms: number): Base | undefined {
-  const recent = bases.findIndex(({ time_ms }) => time_ms >= cutoff_ms);
+/** Whether the timelines have a common ancestor, or `other` is an aborted start by the same cluster. */
+function isRelated(own: Timeline, other: Timeline): boolean {
+  const lineOf = ({ id, info }: Timeline): string[] => [id, ...(info?.ancestors ?? [])];
+  const line = new Set(lineOf(own));
+  const is_aborted = other.segments.length === 0 && other.info?.origin === own.info?.origin;
+  return is_aborted || lineOf(other).some((id) => line.has(id));
+}
+
+/** The newest verified base that is older than the retention period plus a day, as are all bases before it. */
+function oldestNeeded({ bases, timeline }: History, now_ms: number, retain_ms: number): Base | undefined {
+  // A base from a clock that was far ahead would otherwise stop all retention until its time has come.
+  const isRecent = ({ time_ms }: Base): boolean => time_ms >= now_ms - retain_ms - DAY_MS;
+  const recent = bases.findIndex((base) => isRecent(base) && base.time_ms <= now_ms + DAY_MS);
   const old = recent < 0 ? bases : bases.slice(0, recent);
-  return old.findLast((base) => timeline.verified.some(({ entry }) => entry === base.entry));
+  return old.findLast(
+    (base) => !isRecent(base) && timeline.verified.some(({ entry }) => entry === base.entry),
+  );
 }
 
 type Keyed = { readonly key: string | undefined };

@@ -1,11 +1,12 @@
 /**
  * A segment is a line with the chain hash before its first entry, then one line per entry:
- * `[id, no, noset, value]`. The hash after an entry is the SHA-256 of the hash before it and its line.
+ * `[id, no, noset, value]`. The hash after an entry is the SHA-256 of the hash before it and its line. The
+ * cluster's description follows the last line break, where release 0.4.0 ignores it.
  */
 import { hash } from 'node:crypto';
 import { NO_REQUEST, type Decree, type Request } from '../../core/types/decree.js';
 import type { ClientId, RequestNumber } from '../../core/types/ids.js';
-import type { UploadSource } from '../../server/backup/protocol.js';
+import type { ClusterFacts, UploadSource } from '../../server/backup/protocol.js';
 import { timestampOf } from '../../server/backup/timestamp.js';
 import type { Archive } from './archive.js';
 import { DamagedObject } from './envelope.js';
@@ -28,6 +29,8 @@ export interface SegmentContents {
   readonly before: string;
   readonly after: string;
   readonly lines: readonly string[];
+  /** The cluster that uploaded it; undefined if that ran release 0.4.0. */
+  readonly cluster: ClusterFacts | undefined;
 }
 
 export function lineOfDecree({ id, no, noset, value }: Decree): string {
@@ -52,21 +55,32 @@ export function hashAt({ segment, before, lines }: SegmentContents, entry: numbe
   return chain(before, lines.slice(0, entry - segment.first));
 }
 
+/** See `Segment.time_ms`. */
+function timeOfSegment(previous_ms: number, lines: readonly string[]): number {
+  let [last_ms, lowest_ms] = [previous_ms, Infinity];
+  for (const time_ms of lines.flatMap((line) => timeOfLine(line) ?? [])) {
+    if (time_ms < last_ms) lowest_ms = Math.min(lowest_ms, time_ms);
+    last_ms = time_ms;
+  }
+  return Math.min(last_ms, lowest_ms);
+}
+
 /** Uploads the entries that follow `start`. Resolves when the store has acknowledged them. */
 export async function putSegment(
   archive: Archive,
   timeline: string,
   start: Position,
   lines: readonly string[],
+  cluster: ClusterFacts | undefined,
 ): Promise<{ readonly segment: Segment; readonly next: Position }> {
   const after = chain(start.hash, lines);
-  const body = Buffer.from(`${start.hash}\n${lines.join('\n')}\n`);
-  const times = lines.flatMap((line) => timeOfLine(line) ?? []);
+  const description = cluster === undefined ? '' : JSON.stringify(cluster);
+  const body = Buffer.from(`${start.hash}\n${lines.join('\n')}\n${description}`);
   const fields = {
     first: start.entry,
     end: start.entry + lines.length,
-    time_ms: times.length === 0 ? start.time_ms : times.reduce((a, b) => Math.max(a, b)),
-    bytes: body.length,
+    time_ms: timeOfSegment(start.time_ms, lines),
+    bytes: body.length - Buffer.byteLength(description),
     before: abbreviate(start.hash),
     after: abbreviate(after),
   };
@@ -77,14 +91,16 @@ export async function putSegment(
 
 /** Downloads a segment and verifies it against its name. */
 export async function getSegment(archive: Archive, segment: Segment): Promise<SegmentContents> {
-  const [before = '', ...lines] = (await archive.get(segment.key)).toString().split('\n').slice(0, -1);
+  const [before = '', ...lines] = (await archive.get(segment.key)).toString().split('\n');
+  const description = lines.pop();
   const after = chain(before, lines);
   const is_intact =
     abbreviate(before) === segment.before &&
     abbreviate(after) === segment.after &&
     lines.length === segment.end - segment.first;
   if (!is_intact) throw new DamagedObject(segment.key, 'does not match the hashes in its name');
-  return { segment, before, after, lines };
+  const cluster = description ? (JSON.parse(description) as ClusterFacts) : undefined;
+  return { segment, before, after, lines, cluster };
 }
 
 /** A LogResponse without its zero fields. The node has checked and encoded it, so it needs no validation. */

@@ -1,17 +1,21 @@
 import { randomBytes } from 'node:crypto';
-import type {
-  BackupProgress,
-  LocalSnapshot,
-  TimelineReason,
-  UploadSource,
-} from '../../server/backup/protocol.js';
+import type { BackupProgress, LocalSnapshot, UploadSource } from '../../server/backup/protocol.js';
 import { StoreError } from '../store/object-store.js';
-import type { Archive, TimelineInfo } from './archive.js';
+import type { Archive, Listed } from './archive.js';
 import { historyOf, pathsOf, type History } from './history.js';
-import { abbreviate, emptyTimeline, infoKey, newTimelineId, type Timeline } from './layout.js';
-import { findResumable, infoIfIntact } from './resume.js';
+import {
+  abbreviate,
+  emptyTimeline,
+  infoKey,
+  newTimelineId,
+  type Timeline,
+  type TimelineInfo,
+} from './layout.js';
+import { readCatalog, type Catalog } from './restore-point.js';
+import { planUpload, type NewTimeline, type Resumption } from './resume.js';
 import { putSegment, readLocal, SEGMENT_BYTES, type Position } from './segment.js';
 import { uploadSnapshot, type Manifest, type SnapshotUpload } from './snapshot-files.js';
+import { isComplete } from './succession.js';
 
 /** Bounds the size of `timeline.json`. */
 const MAX_ANCESTORS = 10_000;
@@ -19,25 +23,19 @@ const MAX_ANCESTORS = 10_000;
 /** The timeline being written. `timeline` is the last listing plus this process's uploads. */
 interface Cursor {
   readonly timeline: Timeline;
-  readonly info: TimelineInfo;
+  readonly rivals: readonly string[];
   next: Position;
-  /** The first entry of the last segment; undefined until there is one. */
+  /** The first entry of the last segment; undefined until the timeline is complete. */
   needed: number | undefined;
   /** The snapshot that must be uploaded before the first segment. */
   initial?: LocalSnapshot | undefined;
-}
-
-/** The store's state at the last listing. */
-export interface Listed {
-  readonly timelines: readonly Timeline[];
-  readonly date_ms: number | undefined;
 }
 
 /** Appends a node's chosen entries to the backup (docs/explanation/continuous-backup.md). */
 export class Uploader {
   #cursor: Cursor | undefined;
   /** Set if the current timeline must not be continued. */
-  #abandoned: TimelineReason | undefined;
+  #is_damaged = false;
   #queue: Promise<unknown> = Promise.resolve();
   /** The chunks of a snapshot whose upload was interrupted. */
   #partial: SnapshotUpload['uploaded'] = new Map();
@@ -55,26 +53,38 @@ export class Uploader {
   /** Undefined until the timeline is restorable. */
   get progress(): BackupProgress | undefined {
     if (this.#cursor?.needed === undefined) return undefined;
-    const { timeline, info, next, needed } = this.#cursor;
-    const verified = timeline.verified.map(({ time_ms }) => time_ms);
+    const { timeline, next, needed } = this.#cursor;
+    // The order of the log decides, because the clock of an earlier verification may have been ahead.
+    const verified_ms = this.verified_ms.get(timeline.id) ?? timeline.verified.at(-1)?.time_ms ?? 0;
     const from_ms = timeline.segments[0]?.first === 0 ? undefined : timeline.snapshots[0]?.time_ms;
     return {
       timeline: timeline.id,
-      reason: info.reason,
+      reason: timeline.info?.reason ?? '',
       started_ms: timeline.started_ms,
       uploaded: next.entry,
       needed,
       from_ms: from_ms ?? timeline.started_ms,
-      verified_ms: Math.max(this.verified_ms.get(timeline.id) ?? 0, ...verified),
+      verified_ms,
     };
   }
 
-  /** The uploaded log; undefined until there is one. */
-  get current(): { readonly history: History; readonly info: TimelineInfo } | undefined {
-    if (this.#cursor === undefined) return undefined;
-    const { timeline, info, next } = this.#cursor;
+  /** Why a restore would not choose this cluster's timeline by itself; empty if it would. */
+  get conflict(): string {
+    const [rival, ...more] = this.#cursor?.rivals ?? [];
+    if (rival === undefined) return '';
+    const others = more.length > 0 ? `, like ${more.length} more,` : '';
+    return (
+      `a restore needs --timeline: timeline ${rival}${others} has writes that this cluster lacks. Restore that ` +
+      'timeline, or stop its cluster and move its directory out of the store'
+    );
+  }
+
+  /** The uploaded log; undefined until the timeline is restorable. */
+  get current(): { readonly history: History } | undefined {
+    if (this.#cursor?.needed === undefined) return undefined;
+    const { timeline, next } = this.#cursor;
     const path = pathsOf(timeline.segments).find((one) => one.at(-1)?.after === abbreviate(next.hash));
-    return path && { history: historyOf(timeline, path), info };
+    return path && { history: historyOf(timeline, path) };
   }
 
   /** Uploads the entries that are chosen now. */
@@ -88,7 +98,7 @@ export class Uploader {
   }
 
   /** Lists the store and compares it with the log again, which detects deleted objects and a second writer. */
-  async relist(): Promise<Listed> {
+  async relist(): Promise<Catalog> {
     const own = this.#cursor?.timeline;
     const known = own?.segments.length;
     // Uploads continue during the listing, which may be long, because responses may wait for them.
@@ -98,15 +108,15 @@ export class Uploader {
       const { segments } = listed.timelines.find(({ id }) => id === own?.id) ?? {};
       const keys = new Set(segments?.map(({ key }) => key));
       for (const added of own?.segments.slice(known) ?? []) if (!keys.has(added.key)) segments?.push(added);
-      await this.#attach(listed);
+      const catalog = await this.#attach(listed);
       await this.#append();
-      return listed;
+      return catalog;
     });
   }
 
   /** Replaces a damaged timeline with a new one. */
-  restart(): Promise<Listed> {
-    this.#abandoned = 'damaged';
+  restart(): Promise<Catalog> {
+    this.#is_damaged = true;
     return this.relist();
   }
 
@@ -141,40 +151,58 @@ export class Uploader {
     return result;
   }
 
-  async #attach({ timelines }: Listed): Promise<void> {
-    const found = this.#abandoned ?? (await findResumable(this.archive, this.source, timelines));
-    if (typeof found !== 'string') {
-      const { history, info, next } = found;
-      this.#cursor = { timeline: history.timeline, info, next, needed: history.path.at(-1)?.first };
-      return;
-    }
-    this.#cursor = undefined;
-    this.#cursor = await this.#create(found, timelines);
-    this.#abandoned = undefined;
+  async #attach(listed: Listed): Promise<Catalog> {
+    const { archive, source } = this;
+    const catalog = await readCatalog(archive, listed);
+    const plan = await planUpload(archive, source, catalog, this.#is_damaged).catch((error: unknown) => {
+      // Only a failed request leaves the timeline as trustworthy as it was.
+      if (!(error instanceof StoreError)) this.#cursor = undefined;
+      throw error;
+    });
+    if ('reason' in plan) this.#cursor = undefined;
+    this.#cursor = await ('reason' in plan ? this.#create(plan, catalog) : this.#resume(plan, catalog));
+    this.#is_damaged = false;
+    return catalog;
   }
 
-  async #create(reason: TimelineReason, timelines: readonly Timeline[]): Promise<Cursor> {
+  async #resume({ history, next, rivals }: Resumption, { timelines }: Catalog): Promise<Cursor> {
+    const { timeline, path } = history;
+    const { id, info } = timeline;
+    // Release 0.4.0 would restore this cluster's entries with the description of the first cluster.
+    if (info?.format === 1 && info.origin !== (await this.source.cluster()).origin) {
+      const raised: TimelineInfo = { ...info, format: 2, replaces: endsOf(timelines, [id]), rivals };
+      await this.archive.putJson(infoKey(id), raised);
+      timeline.info = raised;
+    }
+    return { timeline, rivals, next, needed: isComplete(history) ? path.at(-1)?.first : undefined };
+  }
+
+  async #create({ reason, parent, rivals }: NewTimeline, { timelines }: Catalog): Promise<Cursor> {
     const { archive, source } = this;
-    const { timeline: noted, first } = await source.state();
+    const { first } = await source.state();
     // The snapshot precedes the barrier, so the first segment is never empty.
     const initial = await source.snapshot(0, false);
     if (initial === undefined && first > 0)
       throw new Error('the log is compacted, but the node has no snapshot');
     await source.barrier();
-    const parent = timelines.find(({ id }) => id === noted)?.id;
-    const earlier =
-      parent === undefined ? [] : [...((await infoIfIntact(archive, parent))?.ancestors ?? []), parent];
+    const { committed: barrier, time_ms } = await source.state();
+    const earlier = parent === undefined ? [] : [...(parent.info?.ancestors ?? []), parent.id];
     const ancestors = earlier.filter((id) => timelines.some((one) => one.id === id)).slice(-MAX_ANCESTORS);
-    const info = { ...(await source.cluster()), reason, ancestors };
-    const timeline = emptyTimeline(newTimelineId((await source.state()).time_ms));
+    const replaces = endsOf(timelines, rivals);
+    const info: TimelineInfo = {
+      format: 2,
+      ...(await source.cluster()),
+      reason,
+      ancestors,
+      barrier,
+      replaces,
+      rivals,
+    };
+    const timeline = { ...emptyTimeline(newTimelineId(time_ms)), info };
     await archive.putJson(infoKey(timeline.id), info);
     // The chain starts at a secret, so the hashes in names reveal nothing about encrypted entries.
-    const next = {
-      entry: initial?.entry ?? 0,
-      hash: randomBytes(32).toString('hex'),
-      time_ms: timeline.started_ms,
-    };
-    return { timeline, info, next, needed: undefined, initial };
+    const next = { entry: initial?.entry ?? 0, hash: randomBytes(32).toString('hex'), time_ms: 0 };
+    return { timeline, rivals, next, needed: undefined, initial };
   }
 
   async #append(): Promise<void> {
@@ -193,10 +221,21 @@ export class Uploader {
     const { committed } = await this.source.state();
     while (cursor.next.entry < committed) {
       const lines = await readLocal(this.source, cursor.next.entry, committed, SEGMENT_BYTES);
-      const { segment, next } = await putSegment(this.archive, timeline.id, cursor.next, lines);
+      const cluster = await this.source.cluster();
+      const { segment, next } = await putSegment(this.archive, timeline.id, cursor.next, lines, cluster);
       timeline.segments.push(segment);
-      [cursor.next, cursor.needed] = [next, segment.first];
+      cursor.next = next;
+      if (next.entry >= (timeline.info?.barrier ?? 0)) cursor.needed = segment.first;
       this.onProgress();
     }
   }
+}
+
+/** The value of `TimelineInfo.replaces`. */
+function endsOf(timelines: readonly Timeline[], except: readonly string[]): Record<string, number> {
+  const endOf = ({ segments }: Timeline): number =>
+    segments.reduce((most, { end }) => Math.max(most, end), 0);
+  return Object.fromEntries(
+    timelines.filter(({ id }) => !except.includes(id)).map((one) => [one.id, endOf(one)]),
+  );
 }

@@ -23,8 +23,21 @@ const ABANDONED_MS = 24 * 3_600_000;
 /** An operation is not retried, because a file system that hangs would block another thread each time. */
 const TIMEOUT_MS = 60_000;
 
-/** Stores each object as a file, written by flush and rename. */
+/** Creates the directory of a store durably. Returns whether it was missing. */
+export async function createStoreDirectory(path: string): Promise<boolean> {
+  const created = await mkdir(path, { recursive: true, mode: 0o750 });
+  if (created === undefined) return false;
+  for (let child = path; child.length >= created.length; child = dirname(child))
+    await syncDirectory(dirname(child));
+  return true;
+}
+
+/**
+ * Stores each object as a file, written by flush and rename. `put` creates only the last directory of a key, and never
+ * the store's own, so that nothing is written below a mount point while its file system is missing.
+ */
 export class DirectoryStore implements ObjectStore {
+  readonly is_directory = true;
   readonly requests = noRequests();
 
   constructor(readonly url: string) {}
@@ -33,10 +46,7 @@ export class DirectoryStore implements ObjectStore {
     return this.#run('put', key, options, async () => {
       const path = join(this.url, checkKey(key));
       const directory = dirname(path);
-      const created = await mkdir(directory, { recursive: true, mode: 0o750 });
-      if (created !== undefined)
-        for (let child = directory; child.length >= created.length; child = dirname(child))
-          await syncDirectory(dirname(child));
+      if (key.includes('/')) await createSubdirectory(directory);
       const temporary = join(directory, TEMPORARY + randomBytes(8).toString('hex'));
       try {
         const file = await open(temporary, 'wx', 0o640);
@@ -57,12 +67,17 @@ export class DirectoryStore implements ObjectStore {
   }
 
   get(key: string, options: RequestOptions = {}): Promise<Buffer | undefined> {
-    return this.#run('get', key, options, () => readFile(join(this.url, checkKey(key))).catch(ifMissing));
+    return this.#run('get', key, options, async () => {
+      const body = await readFile(join(this.url, checkKey(key))).catch(ifMissing);
+      if (body === undefined) await stat(this.url);
+      return body;
+    });
   }
 
   list(prefix: string, options: RequestOptions = {}): Promise<Listing> {
     return this.#run('list', prefix, options, async () => {
       const objects: StoredObject[] = [];
+      await stat(this.url);
       await this.#walk('', prefix, objects);
       return { objects: objects.sort((a, b) => (a.key < b.key ? -1 : 1)), date_ms: Date.now() };
     });
@@ -111,7 +126,9 @@ export class DirectoryStore implements ObjectStore {
     try {
       return await Promise.race([act(), deadline]);
     } catch (error) {
-      throw error instanceof StoreError ? error : failure(describeError(error), errorCode(error as Error));
+      if (error instanceof StoreError) throw error;
+      const advice = hasCode(error, 'ENOENT') ? '. Check that its file system is mounted' : '';
+      throw failure(describeError(error) + advice, errorCode(error as Error));
     } finally {
       clearTimeout(timer);
     }
@@ -120,6 +137,16 @@ export class DirectoryStore implements ObjectStore {
 
 function ifMissing(error: unknown): undefined {
   if (!hasCode(error, 'ENOENT')) throw error;
+}
+
+async function createSubdirectory(path: string): Promise<void> {
+  try {
+    await mkdir(path, { mode: 0o750 });
+  } catch (error) {
+    if (hasCode(error, 'EEXIST')) return;
+    throw error;
+  }
+  await syncDirectory(dirname(path));
 }
 
 async function syncDirectory(path: string): Promise<void> {

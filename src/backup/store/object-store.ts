@@ -2,6 +2,8 @@
 export interface ObjectStore {
   /** The canonical URL, for messages. It contains no credentials. */
   readonly url: string;
+  /** A directory that appears empty may only be unmounted. */
+  readonly is_directory?: boolean;
   /** Requests sent so far, including failed ones and retries. */
   readonly requests: Readonly<RequestCounts>;
   /**

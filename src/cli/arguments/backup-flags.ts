@@ -105,6 +105,7 @@ export function backupOptions(
       retain_ms: backupRetain ?? DEFAULT_RETAIN_MS,
       key_file: backupKey && resolve(backupKey),
       ping_url: backupPing,
+      restores_if_empty: restoreIfEmpty,
       replica: flags.keep && replicaCommand(),
     },
   };

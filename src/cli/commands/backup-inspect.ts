@@ -1,8 +1,8 @@
 /** `paxosd backup --list`, and `--check` for a continuous backup. */
 import { tmpdir } from 'node:os';
 import { restorableFrom } from '../../backup/continuous/history.js';
-import { infoIfIntact } from '../../backup/continuous/resume.js';
 import { hasLostLog, lastTime, readCatalog } from '../../backup/continuous/restore-point.js';
+import { isComplete } from '../../backup/continuous/succession.js';
 import { startWarning } from '../../backup/recovery-source.js';
 import { rehearse } from '../../backup/rehearsal.js';
 import { utcText } from '../../server/backup/status.js';
@@ -24,11 +24,11 @@ const ORIGINS = {
 
 export async function listBackup(url: string, flags: SourceFlags): Promise<void> {
   const archive = await openArchive(url, flags);
-  const { timelines, histories } = await readCatalog(archive);
+  const { timelines, histories, latest } = await readCatalog(archive);
   if (histories.length === 0 && !timelines.some(hasLostLog))
     throw new CommandFailure(`${archive.store.url} contains no continuous backup`);
   for (const timeline of timelines) {
-    const info = await infoIfIntact(archive, timeline.id);
+    const info = timeline.info;
     const lines = [
       `Timeline ${timeline.id} (${info ? ORIGINS[info.reason] : 'DAMAGED: no description'}), ${sizeText(timeline.bytes)}`,
     ];
@@ -36,17 +36,19 @@ export async function listBackup(url: string, flags: SourceFlags): Promise<void>
       .filter((history) => history.timeline === timeline)
       .sort((a, b) => a.first - b.first);
     for (const [i, history] of own.entries()) {
-      const { name, first } = history;
+      const { name, first, end } = history;
       const { end: previous = first } = own[i - 1] ?? {};
       if (previous < first) lines.push(`  GAP: entries ${previous} to ${first - 1} are missing`);
       const from_ms = restorableFrom(history);
       const period =
         from_ms === undefined ? 'NOT restorable: no snapshot' : `restorable from ${utcText(from_ms)}`;
       const branch = name === timeline.id ? '' : ` (--timeline ${name})`;
-      lines.push(`  ${period}, last write ${utcText(lastTime(history))}${branch}`);
+      const mark = latest.includes(history) ? (latest.length > 1 ? ', CONFLICT' : ', latest') : '';
+      const last = `last write ${utcText(lastTime(history))}, entries below ${end.toLocaleString('en')}`;
+      if (isComplete(history)) lines.push(`  ${period}, ${last}${mark}${branch}`);
     }
-    if (hasLostLog(timeline)) lines.push('  NOT restorable: all its segments are missing');
-    else if (own.length === 0) lines.push('  NOT restorable: its first upload has not finished');
+    if (hasLostLog(timeline)) lines.push('  NOT restorable: its segments are missing');
+    else if (!own.some(isComplete)) lines.push('  NOT restorable: its first upload has not finished');
     const verified_ms = Math.max(0, ...timeline.verified.map(({ time_ms }) => time_ms));
     lines.push(verified_ms === 0 ? '  not verified yet' : `  verified ${utcText(verified_ms)}`);
     print(`${lines.join('\n')}\n`);

@@ -5,7 +5,8 @@ import { dirname, join, resolve } from 'node:path';
 import { removeOnSignal } from '../../backup/cleanup-on-signal.js';
 import { Archive } from '../../backup/continuous/archive.js';
 import { download } from '../../backup/continuous/download.js';
-import { chooseRestorePoint, readCatalog } from '../../backup/continuous/restore-point.js';
+import { chooseRestorePoint, readCatalog, type RestorePoint } from '../../backup/continuous/restore-point.js';
+import { isComplete } from '../../backup/continuous/succession.js';
 import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
 import type { RetryPolicy } from '../../backup/store/s3-store.js';
 import { OptionError } from '../../index.js';
@@ -27,8 +28,8 @@ export interface SourceFlags {
 
 export interface OpenBackup {
   readonly source: RecoverySource;
-  /** The timeline, if the backup is continuous. */
-  readonly timeline: string | undefined;
+  /** Undefined for a one-off backup. */
+  readonly point: RestorePoint | undefined;
   /** A temporary directory. */
   readonly scratch: string;
   readonly progress: ProgressWatch;
@@ -73,7 +74,7 @@ export async function withBackup<T>(
   const cancelCleanup = removeOnSignal(scratch);
   try {
     const directory = archive === undefined ? text : join(scratch, 'backup');
-    const timeline =
+    const point =
       archive && (await fetchInto(archive, directory, { at_ms, name: flags.timeline }, { report, progress }));
     const source = await readRecoverySource(directory, (done, total) =>
       progress.update({ what: 'checking the backup', unit: 'bytes', done, total }),
@@ -82,7 +83,7 @@ export async function withBackup<T>(
     try {
       if (source.identity.is_backup !== true)
         throw new CommandFailure(`${text} is a data directory, not a backup; see "paxosd recover --help"`);
-      return await use({ source, timeline, scratch, progress });
+      return await use({ source, point, scratch, progress });
     } finally {
       await source.close();
     }
@@ -103,12 +104,19 @@ async function fetchInto(
   directory: string,
   { at_ms, name }: { readonly at_ms: number | undefined; readonly name: string | undefined },
   { report, progress }: { readonly report: (line: string) => void; readonly progress: ProgressWatch },
-): Promise<string> {
+): Promise<RestorePoint> {
   if (at_ms !== undefined) report(`Restoring the state at ${utcText(at_ms)}.`);
   const catalog = await readCatalog(archive);
-  const { history, end, last_ms } = await chooseRestorePoint(archive, catalog, { at_ms, name });
+  const point = await chooseRestorePoint(archive, catalog, { at_ms, name });
+  const { history, end, last_ms, is_ambiguous } = point;
   report(`Using timeline ${history.name} up to ${utcText(last_ms)}.`);
-  const { ancestors } = await archive.info(history.timeline.id);
+  if (is_ambiguous === true)
+    report(
+      "Warning: the cluster's clock was corrected, and passed this time more than once. Check the restored data.",
+    );
+  if (!isComplete(history))
+    report('Warning: the first upload of this timeline did not finish, so it lacks writes.');
+  const { ancestors = [] } = history.timeline.info ?? {};
   const isUnrelated = ({ id }: { readonly id: string }): boolean =>
     id < history.timeline.id && !ancestors.includes(id);
   if (name === undefined && catalog.histories.some(({ timeline }) => isUnrelated(timeline)))
@@ -122,5 +130,5 @@ async function fetchInto(
       progress.update({ what: 'downloading the backup', unit: 'bytes', done, total }),
     onSkipped: ({ message }) => report(`Warning: ${message}. Replaying from an earlier state instead.`),
   });
-  return history.timeline.id;
+  return point;
 }

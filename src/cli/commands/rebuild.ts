@@ -1,27 +1,26 @@
 import type { Command } from 'commander';
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { noteOfRestore } from '../../backup/continuous/restore-point.js';
 import { requireEmptyTarget } from '../../backup/new-directory.js';
-import { rebuild, recoverLog, type RecoveredLog } from '../../backup/rebuild.js';
+import { recoverLog, type RecoveredLog } from '../../backup/rebuild.js';
 import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
-import { formatAddress, OptionError, type Address } from '../../index.js';
+import { OptionError, type Address } from '../../index.js';
 import { identityPath } from '../../journal/segment.js';
-import { ownCredentials } from '../../keys/credentials.js';
-import { readKeyring } from '../../keys/key-file.js';
 import { isLoopback } from '../../net/common/hosts.js';
-import { writeBackupNote } from '../../server/backup/note.js';
+import type { BackupNote } from '../../server/backup/note.js';
 import { standardError } from '../../cluster/common/output.js';
 import { list } from '../../cluster/members/plan.js';
 import { needsKey, noKeyWarning } from '../../cluster/common/security.js';
 import { backupKeyOption } from '../arguments/backup-flags.js';
 import { addFolderFlags } from '../arguments/node-flags.js';
-import { addressOf, reachableMembers, wholeNumber } from '../arguments/values.js';
+import { addressOf, wholeNumber } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
 import { isOneOffBackup, scratchParent, withBackup, type SourceFlags } from './backup-source.js';
+import { createMember } from './new-member.js';
 import { extractDatabases, extractDirectory, replayProgram, requireAbsent } from './restore-files.js';
-import { runningMembers } from './running-members.js';
 
 const NEXT_STEPS = `
 The result is a single-member cluster with the sessions and responses of the original. Start it, then add members with "paxosd start --join".
@@ -142,11 +141,9 @@ function addRestore(program: Command): void {
       flags,
       scratchParent(dataDir),
       report,
-      async ({ source, timeline, progress }) => {
+      ({ source, point, progress }) => {
         progress.follow(() => ({ what: 'writing the data directory', unit: 'bytes' }));
-        const text = await make([source], { ...flags, listen, dataDir });
-        if (timeline !== undefined) await writeBackupNote(dataDir, { timeline });
-        return text;
+        return make([source], { ...flags, listen, dataDir }, point && noteOfRestore(point));
       },
     );
     // The progress display has ended, so the command to run is the last line.
@@ -207,24 +204,19 @@ async function withSources(
 /** Creates the data directory, and returns the instructions for starting it. */
 async function make(
   sources: readonly RecoverySource[],
-  { listen, dataDir, key, insecure, config, ignoreRunningMembers }: RebuildFlags,
+  flags: RebuildFlags,
+  note?: BackupNote,
 ): Promise<string> {
-  reachableMembers(listen, []);
-  const keyring = key === undefined ? undefined : await readKeyring(key);
-  if (ignoreRunningMembers !== true) {
-    const memberships = sources.map(({ state }) => state.learner.membership);
-    const running = await runningMembers(listen, memberships, keyring && ownCredentials(keyring));
-    if (running.length > 0) throw new CommandFailure(splitWarning(listen, running));
-  }
+  const { listen, dataDir, key, insecure, config } = flags;
   const had_key = sources.some(({ directory }) => needsKey(directory));
-  const { member, entries, warning } = await rebuild(sources, listen, dataDir, had_key || key !== undefined);
+  const { member, entries, warning } = await createMember(sources, flags, note);
   if (warning !== undefined) standardError.write(`paxosd: ${warning}\n`);
   const secured = had_key || key !== undefined ? ['--key', key ?? UNKNOWN_KEY] : [];
   const settings = config === undefined ? [] : ['--config', config];
   const next = commandLine([...ownCommand(), 'start', ...settings, '--data-dir', dataDir, ...secured]);
   if (secured.length === 0 && insecure === undefined && !isLoopback(listen))
     standardError.write(`paxosd: ${noKeyWarning(listen)}\n`);
-  const note = had_key && key === undefined ? `; ${UNKNOWN_KEY} is the cluster key file` : '';
+  const legend = had_key && key === undefined ? `; ${UNKNOWN_KEY} is the cluster key file` : '';
   const others =
     config === undefined
       ? ' with the other flags of the old nodes, such as --app, or --run, --keep and --front'
@@ -232,7 +224,7 @@ async function make(
   return (
     `${dataDir} is now the data directory of member ${member}, a single-member cluster, with all entries below ` +
     `${entries.toLocaleString('en')}.\n` +
-    `Start it${others}${note}:\n  ${next}\n`
+    `Start it${others}${legend}:\n  ${next}\n`
   );
 }
 
@@ -265,13 +257,4 @@ function text(entry: number): string {
 
 function span(first: number, end: number): string {
   return end === first + 1 ? `entry ${text(first)}` : `entries ${text(first)} to ${text(end - 1)}`;
-}
-
-function splitWarning(listen: Address, running: readonly Address[]): string {
-  return (
-    `cannot create a new cluster at ${formatAddress(listen)}: this address belongs to the original cluster, which is still running at ` +
-    `${list(running.map(formatAddress))}. Clients that use its member list would be split between two clusters.\n` +
-    'Stop those nodes or choose another --listen address. To replace one lost member, use "paxosd replace" instead. ' +
-    'To run both clusters deliberately, pass --ignore-running-members'
-  );
 }

@@ -4,29 +4,33 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Archive } from '../../backup/continuous/archive.js';
 import { readBackupKey } from '../../backup/continuous/envelope.js';
-import { testStore } from '../../backup/continuous/first-use.js';
+import {
+  automaticRestorePoint,
+  noteOfAutomaticRestore,
+  testStore,
+} from '../../backup/continuous/first-use.js';
 import { timelinesOf } from '../../backup/continuous/layout.js';
-import { hasLostLog } from '../../backup/continuous/restore-point.js';
 import { SCRATCH_PREFIX } from '../../backup/new-directory.js';
-import { rebuild } from '../../backup/rebuild.js';
-import { readRecoverySource } from '../../backup/recovery-source.js';
 import { hideCredentials } from '../../backup/store/credentials.js';
 import { openStore } from '../../backup/store/open-store.js';
-import { describeError } from '../../common/errors.js';
+import { createStoreDirectory } from '../../backup/store/directory-store.js';
+import { describeError, hasCode } from '../../common/errors.js';
 import { OptionError, type Address, type Log } from '../../index.js';
-import { initialise, readIdentity } from '../../journal/identity.js';
+import { initialise } from '../../journal/identity.js';
 import { identityPath } from '../../journal/segment.js';
-import { readBackupNote, writeBackupNote } from '../../server/backup/note.js';
+import { readBackupNote } from '../../server/backup/note.js';
 import type { BackupOptions } from '../../cluster/common/backup-options.js';
 import { reachableMembers } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { scratchParent, withBackup } from './backup-source.js';
 import { DEFAULT_NODE } from './members-request.js';
+import { createMember } from './new-member.js';
 
 interface Flags {
   readonly dataDir: string;
   readonly listen?: Address;
   readonly address?: Address;
+  readonly key?: string;
   readonly restoreIfEmpty?: true;
 }
 
@@ -52,40 +56,32 @@ export async function prepareBackup(
   });
   const is_empty = !existsSync(identityPath(data_dir));
   if (!is_empty && (await readBackupNote(data_dir)).url === url) return;
-  const catalog = await testStore(await Archive.open(url, key_file), retain_ms !== Infinity).catch(
-    (error: unknown) => {
-      throw new CommandFailure(`--backup-to: ${describeError(error)}`);
-    },
-  );
+  const archive = await Archive.open(url, key_file);
+  const restores = is_empty && restoreIfEmpty === true;
+  const refuse = (error: unknown): never => {
+    throw new CommandFailure(`--backup-to: ${describeError(error)}`);
+  };
+  if (archive.store.is_directory === true && (await createStoreDirectory(url).catch(refuse)) && restores) {
+    const text = `created ${url}, which did not exist. If its file system is not mounted, stop this node, remove ${data_dir}, mount it and start again`;
+    log('warn', 'backup-restore', text);
+  }
+  const catalog = await testStore(archive, retain_ms !== Infinity).catch(refuse);
   if (key !== undefined)
     log(
       'info',
       'backup-key',
       `store a copy of ${key_file} on another machine: the backup is unreadable without it`,
     );
-  const has_backup = catalog.histories.length > 0 || catalog.timelines.some(hasLostLog);
-  if (is_empty && restoreIfEmpty) await (has_backup ? restore(flags, backup, log) : create(flags, log));
-  else if (!is_empty && has_backup && (await isNewCluster(data_dir)))
-    throw new CommandFailure(
-      `--backup-to: ${url} contains a backup, but ${data_dir} is a new, empty cluster. ` +
-        'Remove the data directory and run "paxosd restore", or choose another URL',
-    );
-}
-
-/** An empty cluster must not become the newest timeline, which a restore would choose. */
-async function isNewCluster(data_dir: string): Promise<boolean> {
-  const { agents, joined } = await readIdentity(data_dir);
-  if (agents.length > 1 || joined !== undefined) return false;
-  const source = await readRecoverySource(data_dir);
-  await source.close();
-  return source.state.acceptor.length === 0 && source.state.learner.committed === 0;
+  if (!restores) return;
+  const has_backup = (await automaticRestorePoint(archive, catalog)) !== undefined;
+  await (has_backup ? restore(flags, archive, key_file, log) : create(flags, log));
 }
 
 /** A new key cannot read an existing backup, so creating one is advised only for an empty store. */
 async function keyAdvice(url: string): Promise<string> {
   const listing = await openStore(url)
     .list('')
-    .catch(() => undefined);
+    .catch((error: unknown) => (hasCode(error, 'ENOENT') ? { objects: [] } : undefined));
   if (listing === undefined) return '';
   return timelinesOf(listing.objects).length === 0
     ? '. Create a key with: openssl rand -hex 32'
@@ -106,8 +102,14 @@ async function create(flags: Flags, log: Log): Promise<void> {
   log('info', 'backup-restore', 'the store contains no backup; created a single-node cluster');
 }
 
-async function restore(flags: Flags, { url, key_file }: BackupOptions, log: Log): Promise<void> {
-  const { dataDir: data_dir } = flags;
+async function restore(
+  flags: Flags,
+  archive: Archive,
+  key_file: string | undefined,
+  log: Log,
+): Promise<void> {
+  const { dataDir: data_dir, key } = flags;
+  const { url } = archive.store;
   const { self } = addressesOf(flags);
   // An earlier attempt may have been killed.
   for (const name of await readdir(data_dir).catch(() => []))
@@ -118,9 +120,10 @@ async function restore(flags: Flags, { url, key_file }: BackupOptions, log: Log)
     { backupKey: key_file },
     scratchParent(data_dir),
     report,
-    async ({ source, timeline }) => {
-      const { entries } = await rebuild([source], self, data_dir);
-      await writeBackupNote(data_dir, { timeline });
+    async ({ source, point }) => {
+      const note = point && (await noteOfAutomaticRestore(archive, point));
+      const member = { listen: self, dataDir: data_dir, key, restoreIfEmpty: true } as const;
+      const { entries } = await createMember([source], member, note);
       report(`restored all entries below ${entries} from ${url}`);
     },
   );

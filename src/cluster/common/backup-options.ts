@@ -9,6 +9,8 @@ export interface BackupOptions {
   readonly key_file?: string | undefined;
   /** A URL that the leader requests every minute while the backup is healthy. */
   readonly ping_url?: string | undefined;
+  /** Whether the node is started with `--restore-if-empty`. */
+  readonly restores_if_empty?: boolean | undefined;
   /** With a managed program: the replica's command without its directory, which verification replays. */
   readonly replica?: string | undefined;
 }

@@ -1,5 +1,6 @@
 import { rm } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { isAbsolute, join, resolve } from 'node:path';
+import { createStoreDirectory } from '../../backup/store/directory-store.js';
 import { noRequests, type Operation } from '../../backup/store/object-store.js';
 import { describeError } from '../../common/errors.js';
 import { printable, type Log } from '../../common/logging.js';
@@ -17,11 +18,11 @@ import type { Journal } from '../../journal/journal.js';
 import { spareBytes } from './disk-space.js';
 import { UploadLag } from './lag.js';
 import { MemberSettings } from './member-settings.js';
-import { readBackupNote, writeBackupNote, type BackupNote } from './note.js';
+import { noteAtStart, readBackupNote, writeBackupNote, type BackupNote } from './note.js';
 import type { BackupOptions } from '../../cluster/common/backup-options.js';
 import { VERIFICATION_DIRECTORY, type BackupProgress, type UploaderReport } from './protocol.js';
 import { DAY_MS, spanText, TIMELINE_PROBLEMS, type BackupProblem, type BackupStatus } from './status.js';
-import { timestampEntry } from './timestamp.js';
+import { timestampEntry, withTimestamp } from './timestamp.js';
 import { uploadSource, type UploadSourceOptions } from './upload-source.js';
 import { UploaderProcess } from './uploader-process.js';
 
@@ -83,6 +84,8 @@ export class NodeBackup {
   #is_uploading = false;
   #is_urgent = false;
   #is_stopping = false;
+  /** True until the warning about `--restore-if-empty` has been logged. */
+  #restores_if_empty: boolean;
   #failures = 0;
   #retry_ms = 0;
   #upload_ms = -Infinity;
@@ -93,6 +96,7 @@ export class NodeBackup {
   constructor(node: NodeBackupOptions) {
     this.#node = node;
     this.#settings = node.options.backup;
+    this.#restores_if_empty = this.#settings?.restores_if_empty === true;
     this.#members = new MemberSettings(node.state, node.options);
   }
 
@@ -117,15 +121,12 @@ export class NodeBackup {
     const { options, log } = this.#node;
     const note = (this.#note = await readBackupNote(options.data_dir));
     const url = this.#settings?.url;
-    if (url !== undefined) {
-      const is_moved = note.url !== undefined && note.url !== url;
-      this.#setNote(
-        is_moved ? { url, timeline: undefined, is_stored: false, was_interrupted: false } : { url },
-      );
-    } else if (note.url !== undefined && note.was_interrupted !== true) {
+    if (url === undefined && note.url !== undefined && note.was_interrupted !== true)
       log('warn', 'backup-off', `this node was backed up to ${note.url}, but now runs without --backup-to`);
-      this.#setNote({ was_interrupted: true });
-    }
+    // After the first use, a missing directory is a missing mount. The uploader reports a failure.
+    if (url !== undefined && url !== note.url && isAbsolute(url))
+      await createStoreDirectory(url).catch(() => undefined);
+    this.#setNote(noteAtStart(note, url));
     await this.#members.open();
     await this.#noting;
     await this.#removeTemporaryFiles();
@@ -151,7 +152,7 @@ export class NodeBackup {
     const at_ms = now_ms();
     if (time_entry === undefined && at_ms - this.#stamped_ms < TIMESTAMP_MS) return undefined;
     this.#stamped_ms = at_ms;
-    return time_entry ?? timestampEntry(time_ms());
+    return time_entry ? withTimestamp(time_entry, time_ms()) : timestampEntry(time_ms());
   }
 
   get greeting(): Pick<Greeting, 'backup'> {
@@ -166,7 +167,7 @@ export class NodeBackup {
     this.#members.greeted(from, greeting);
     const { backup } = greeting;
     if (from !== knownLeader(this.#node.state)) return;
-    if (backup === undefined) return this.#setNote({ was_interrupted: true });
+    if (backup === undefined) return this.#setNote({ ...this.#note, was_interrupted: true });
     if (backup.target !== this.#members.own.target) return;
     this.#error = backup.error;
     // The leader's settings are replaced by this node's in `greeting`.
@@ -253,6 +254,17 @@ export class NodeBackup {
     this.#upload();
     this.#logProblems();
     this.#ping(now_ms);
+    this.#warnAboutRestore();
+  }
+
+  #warnAboutRestore(): void {
+    const { state, log } = this.#node;
+    if (!this.#restores_if_empty || state.learner.membership.members.length < 2) return;
+    this.#restores_if_empty = false;
+    const text =
+      'remove --restore-if-empty, because this cluster has several members: if this node loses its disk while the ' +
+      'others are unreachable, it starts a second cluster';
+    log('warn', 'backup-restore', text);
   }
 
   #upload(): void {
@@ -326,12 +338,17 @@ export class NodeBackup {
     const { timeline, uploaded, reason } = progress;
     const is_same = timeline === before.timeline;
     // Repeated verifications of an idle backup are not recorded in the store.
+    const is_valid = is_same && before.verified_ms <= this.#node.time_ms();
     this.#progress = {
       ...progress,
-      verified_ms: Math.max(progress.verified_ms, is_same ? before.verified_ms : 0),
+      verified_ms: Math.max(progress.verified_ms, is_valid ? before.verified_ms : 0),
     };
-    if (timeline !== this.#note.timeline || (is_same && uploaded > before.uploaded))
-      this.#setNote({ timeline, is_stored: true, was_interrupted: false });
+    if (
+      timeline !== this.#note.timeline ||
+      this.#note.is_stored !== true ||
+      (is_same && uploaded > before.uploaded)
+    )
+      this.#setNote({ ...this.#note, timeline, is_stored: true, was_interrupted: false });
     if (!is_same)
       this.#node.log('info', 'backup-timeline', `backing up to timeline ${timeline}`, { reason, uploaded });
     if (uploaded === before.uploaded) return;
@@ -340,9 +357,8 @@ export class NodeBackup {
     for (const listener of this.#listeners) listener(this.uploaded);
   }
 
-  #setNote(change: BackupNote): void {
+  #setNote(note: BackupNote): void {
     const { options, log } = this.#node;
-    const note = { ...this.#note, ...change };
     if (JSON.stringify(note) === JSON.stringify(this.#note)) return;
     this.#note = note;
     this.#noting = this.#noting

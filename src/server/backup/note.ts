@@ -2,16 +2,31 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { disk } from '../../journal/storage.js';
 
-/** A node's record of its backup. It is only a hint: the uploader compares the store with the log. */
+/** A node's record of its backup. Whether it may continue a timeline also depends on a comparison with its log. */
 export interface BackupNote {
-  /** The store that this node has used; absent in a directory that was just restored. */
+  /** The store that this node has used; absent in a directory that `paxosd restore` has just created. */
   readonly url?: string | undefined;
   /** The timeline last seen in use, or restored from. */
   readonly timeline?: string | undefined;
+  /** After a restore of that timeline's end: its abbreviated chain hash there. */
+  readonly head?: string | undefined;
   /** Whether that timeline was in the store at `url`. One that it was restored from may be elsewhere. */
   readonly is_stored?: boolean;
   /** Whether entries were logged without timestamps since then. */
   readonly was_interrupted?: boolean;
+  /**
+   * The first timeline of a cluster that an operator has restored or recovered replaces the backup in the store. This
+   * is false if the cluster has had its first timeline in another store.
+   */
+  readonly may_replace?: boolean;
+}
+
+/** The note of a node that starts with this store, or with none. */
+export function noteAtStart(note: BackupNote, url: string | undefined): BackupNote {
+  if (url === undefined)
+    return (note.url ?? note.timeline) === undefined ? note : { ...note, was_interrupted: true };
+  if (note.url === undefined || note.url === url) return { ...note, url };
+  return { url, may_replace: note.is_stored !== true && note.may_replace !== false };
 }
 
 const FILE = 'backup.json';

@@ -2,6 +2,7 @@
 import type { RequestCounts } from '../../backup/store/object-store.js';
 import type { Predecessor } from '../../journal/identity.js';
 import type { BackupOptions } from '../../cluster/common/backup-options.js';
+import type { BackupNote } from './note.js';
 
 /** The uploader's temporary files, in the data directory. */
 export const VERIFICATION_DIRECTORY = 'backup-verification';
@@ -20,7 +21,7 @@ export interface ClusterFacts {
   readonly has_program: boolean;
 }
 
-export interface LogState {
+export interface LogState extends BackupNote {
   /** The first entry that is not compacted. */
   readonly first: number;
   readonly committed: number;
@@ -28,12 +29,6 @@ export interface LogState {
   readonly time_ms: number;
   /** The entry from which the active application version must start. Earlier snapshots do not suit it. */
   readonly version_from: number;
-  /** The timeline that this node last saw in use, or was restored from. */
-  readonly timeline: string | undefined;
-  /** Whether entries were logged without timestamps since then. */
-  readonly was_interrupted: boolean;
-  /** Whether that timeline has been in this store. */
-  readonly is_stored: boolean;
   /** The longest retention period of the members. */
   readonly retain_ms: number;
 }

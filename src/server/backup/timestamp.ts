@@ -12,6 +12,15 @@ export function timestampEntry(time_ms: number, nonce?: string): Decree {
   return { ...NO_REQUEST, value: JSON.stringify({ backup_ms: time_ms, nonce }) };
 }
 
+/**
+ * A time entry that also serves as a timestamp. The cluster time never decreases, so it stays ahead of `time_ms` after
+ * the clocks were corrected, and the entry then records both.
+ */
+export function withTimestamp(time_entry: Decree, time_ms: number): Decree {
+  if ((timestampOf(time_entry) ?? 0) <= time_ms) return time_entry;
+  return { ...time_entry, value: JSON.stringify({ backup_ms: time_ms, ...systemEntryOf(time_entry) }) };
+}
+
 /** Returns the time in a timestamp or a system entry; undefined for any other entry. */
 export function timestampOf(decree: Decree): number | undefined {
   if (decree.id !== NO_CLIENT || decree.no !== 0 || decree.noset) return undefined;

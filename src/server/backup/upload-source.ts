@@ -47,10 +47,7 @@ export function uploadSource(
         committed: learner.committed,
         time_ms: node.time_ms(),
         version_from: learner.deciding?.from ?? 0,
-        timeline: known().timeline,
-        was_interrupted: known().was_interrupted === true,
-        is_stored: known().is_stored === true,
-        retain_ms: known().retain_ms,
+        ...known(),
       }),
     cluster: () =>
       Promise.resolve({

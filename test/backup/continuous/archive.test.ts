@@ -62,26 +62,6 @@ describe('continuous backup', () => {
       expect([await restored(), timelines()]).to.deep.equal(['abcd', 1]);
     });
 
-    for (const rewritten of [[], ['x'], ['x', 'y', 'z']])
-      it(`starts a new timeline after a disk rollback and ${rewritten.length} other writes`, async () => {
-        await node.upload('a');
-        const rolled_back = node.clone();
-        const at_ms = await node.upload('b', 'c');
-        node = rolled_back;
-        await node.upload(...rewritten);
-        expect([reason(), await restored()]).to.deep.equal(['diverged', `a${rewritten.join('')}`]);
-        expect(await restored({ at_ms })).to.equal('abc');
-      });
-
-    it("never writes to the timeline that it was restored from, even at that timeline's end", async () => {
-      await node.upload('a');
-      const parent = node.timeline!;
-      const objects = store.keys(parent);
-      node = Object.assign(node.clone(), { origin: 'rebuilt' });
-      await node.upload('b');
-      expect([reason(), await restored(), store.keys(parent)]).to.deep.equal(['restored', 'ab', objects]);
-    });
-
     it('detects a clone that writes to the same timeline, and requires a choice', async () => {
       await node.upload('a');
       const clone = node.clone();
@@ -337,19 +317,6 @@ describe('continuous backup', () => {
       node.skew_ms = 365 * DAY_MS;
       await node.maintain(HOUR_MS);
       expect(store.keys('')).to.include.members(keys);
-    });
-
-    it('expires the timeline that it was restored from, but never an unrelated one', async () => {
-      const unrelated = node.timeline!;
-      node = Object.assign(new FakeNode(store, folder), { origin: 'another' });
-      await node.upload('a');
-      const parent = node.timeline!;
-      node = Object.assign(node.clone(), { origin: 'rebuilt' });
-      await node.upload('b');
-      await node.maintain(7 * DAY_MS);
-      expect(store.keys(parent)).to.not.be.empty;
-      await node.maintain(2 * DAY_MS);
-      expect([store.keys(parent).length, store.keys(unrelated).length]).to.deep.equal([0, 2]);
     });
 
     it('verifies from the newest snapshot but one, and from the newest once the cluster is idle', async () => {

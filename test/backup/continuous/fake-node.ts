@@ -5,8 +5,13 @@ import { join } from 'node:path';
 import { Archive } from '../../../src/backup/continuous/archive.js';
 import { download } from '../../../src/backup/continuous/download.js';
 import type { BackupKey } from '../../../src/backup/continuous/envelope.js';
+import { noteOfAutomaticRestore } from '../../../src/backup/continuous/first-use.js';
 import { Maintenance } from '../../../src/backup/continuous/maintenance.js';
-import { chooseRestorePoint, readCatalog } from '../../../src/backup/continuous/restore-point.js';
+import {
+  chooseRestorePoint,
+  noteOfRestore,
+  readCatalog,
+} from '../../../src/backup/continuous/restore-point.js';
 import { Uploader } from '../../../src/backup/continuous/uploader.js';
 import { readRecoverySource } from '../../../src/backup/recovery-source.js';
 import {
@@ -41,6 +46,7 @@ const MEMBERSHIP = { ...firstMembers([SELF]), no: 1 };
 /** An in-memory store with its own clock and injectable failures. */
 export class MemoryStore implements ObjectStore {
   readonly url = 'memory';
+  is_directory = false;
   readonly requests = noRequests();
   readonly objects = new Map<string, Buffer>();
   time_ms = Date.parse('2027-01-12T09:00:00Z');
@@ -89,8 +95,11 @@ export class FakeNode implements UploadSource {
   unchosen = 0;
   first = 0;
   version_from = 0;
-  origin = '127.0.0.1:7001';
+  /** Set if the cluster was restored. */
+  name: string | undefined;
+  has_key = false;
   timeline: string | undefined;
+  head: string | undefined;
   was_interrupted = false;
   is_stored = false;
   is_deposed = false;
@@ -130,7 +139,27 @@ export class FakeNode implements UploadSource {
   clone(): FakeNode {
     const other = new FakeNode(this.store, this.directory, this.key);
     other.#newest = this.#newest;
-    return Object.assign(other, { log: [...this.log], first: this.first, timeline: this.timeline });
+    const { first, timeline, name, is_stored } = this;
+    return Object.assign(other, { log: [...this.log], first, timeline, name, is_stored });
+  }
+
+  /** A new cluster, restored by an operator or by `--restore-if-empty` from a history that this node's log contains. */
+  async replacement(how: 'automatic' | { at_ms?: number; name?: string } = 'automatic'): Promise<FakeNode> {
+    const { archive } = this;
+    const point = await chooseRestorePoint(
+      archive,
+      await readCatalog(archive),
+      how === 'automatic' ? {} : how,
+    );
+    const note = how === 'automatic' ? await noteOfAutomaticRestore(archive, point) : noteOfRestore(point);
+    const identity = {
+      name: randomBytes(16).toString('hex'),
+      is_stored: false,
+      log: this.log.slice(0, point.end),
+    };
+    const other = Object.assign(this.clone(), identity, note);
+    if ((other.#newest?.entry ?? 0) > point.end) other.#newest = undefined;
+    return other;
   }
 
   /** Logs each value a second after the previous one. Returns the time of the last. */
@@ -148,7 +177,7 @@ export class FakeNode implements UploadSource {
     const time_ms = this.write(...values);
     await this.uploader.upload();
     const { timeline } = this.uploader.progress!;
-    if (timeline !== this.timeline)
+    if (timeline !== this.timeline || !this.is_stored)
       Object.assign(this, { timeline, was_interrupted: false, is_stored: true });
     return time_ms;
   }
@@ -215,7 +244,7 @@ export class FakeNode implements UploadSource {
   }
 
   readonly state: UploadSource['state'] = () => {
-    const { first, version_from, timeline, was_interrupted, is_stored, retain_ms } = this;
+    const { first, version_from, timeline, head, was_interrupted, is_stored, retain_ms } = this;
     const [committed, time_ms] = [this.log.length - this.unchosen, this.store.time_ms + this.skew_ms];
     return Promise.resolve({
       first,
@@ -223,6 +252,7 @@ export class FakeNode implements UploadSource {
       time_ms,
       version_from,
       timeline,
+      head,
       was_interrupted,
       is_stored,
       retain_ms,
@@ -231,12 +261,13 @@ export class FakeNode implements UploadSource {
 
   readonly cluster: UploadSource['cluster'] = () =>
     Promise.resolve({
-      origin: this.origin,
+      origin: `127.0.0.1:7001${this.name ?? ''}`,
+      cluster: this.name,
       agents: ['127.0.0.1:7001'],
       before: [],
       membership: writeMembership(MEMBERSHIP),
       round: 1,
-      has_key: false,
+      has_key: this.has_key,
       has_program: false,
     });
 

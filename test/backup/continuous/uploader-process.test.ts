@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { UploaderProcess } from '../../../src/server/backup/uploader-process.js';
@@ -30,6 +30,7 @@ describe('continuous backup: the uploader process', function () {
   it('uploads the snapshot of each new application version without waiting for the periodic run', async () => {
     const data_dir = mkdtempSync(join(tmpdir(), 'paxosd-uploader-'));
     const [url, node] = [join(data_dir, 'store'), new FakeNode(new MemoryStore(), data_dir)];
+    mkdirSync(url);
     const settings = { url, data_dir, retain_ms: node.retain_ms, is_sync: true };
     let last: { readonly outcome?: string | undefined; readonly error: string } | undefined;
     const uploader = new UploaderProcess(settings, node, {
@@ -38,8 +39,7 @@ describe('continuous backup: the uploader process', function () {
     });
     cleanUp = () => uploader.stop().then(() => rmSync(data_dir, { recursive: true }));
     const until = (what: string, part: RegExp, count: number): Promise<true> => {
-      const keys = (): string[] =>
-        existsSync(url) ? readdirSync(url, { recursive: true, encoding: 'utf8' }) : [];
+      const keys = (): string[] => readdirSync(url, { recursive: true, encoding: 'utf8' });
       return eventually(what, () => keys().filter((key) => part.test(key)).length === count || undefined, {
         timeout_ms: PROMPT_MS,
         seen: () => last?.error,

@@ -1,0 +1,63 @@
+/**
+ * Decides which history is the latest (docs/explanation/continuous-backup.md, "The latest state"). A timeline
+ * records what it replaces, so no clock is needed.
+ */
+import { DAY_MS } from '../../server/backup/status.js';
+import type { Archive } from './archive.js';
+import { DamagedObject } from './envelope.js';
+import { isFork, type History } from './history.js';
+import type { Timeline } from './layout.js';
+import { getSegment } from './segment.js';
+
+/** In format 1, a history that was written this shortly before the last write of a later timeline is its rival. */
+const RIVAL_MS = DAY_MS;
+
+/** Whether the history has all entries that its cluster had when the timeline started. */
+export function isComplete({ timeline, end }: History): boolean {
+  return end >= (timeline.info?.barrier ?? 0);
+}
+
+/** Whether `timeline` replaces `old`. It does not if `old` has grown since, because its cluster still ran. */
+export function replaces({ info }: Timeline, old: History): boolean {
+  return old.end <= (info?.replaces?.[old.timeline.id] ?? -1);
+}
+
+export function supersedes(later: History, old: History): boolean {
+  const [one, other] = [later.timeline, old.timeline];
+  if (one === other) return !isFork(later, old) && old.end < later.end;
+  if (one.info?.format !== 1 || other.info?.format === 2) return replaces(one, old);
+  const is_later =
+    one.info.ancestors.includes(other.id) ||
+    (other.info?.ancestors.includes(one.id) === false && other.id < one.id);
+  return is_later && old.last_ms <= Math.max(one.started_ms, later.last_ms - RIVAL_MS);
+}
+
+/** Returns the histories that no other supersedes. If there are several, each has entries that the others lack. */
+export async function latestAmong(archive: Archive, histories: readonly History[]): Promise<History[]> {
+  const left = histories.filter((old) => !histories.some((later) => supersedes(later, old)));
+  if (left.length < 2) return left;
+  const writers = new Map<History, string | undefined>();
+  for (const history of left) writers.set(history, await writerOf(archive, history));
+  // The upload of a deposed leader can arrive after its successor has started another timeline of the same log.
+  const outruns = (later: History, old: History): boolean => {
+    const { id, info } = later.timeline;
+    if (info?.rivals === undefined || id === old.timeline.id || writers.get(old) !== info.origin)
+      return false;
+    if (info.rivals.includes(old.timeline.id) || old.timeline.info?.rivals?.includes(id)) return false;
+    const end = writers.get(later) === info.origin ? later.end : (info.barrier ?? 0);
+    return old.end < end || (old.end === end && old.timeline.id < id);
+  };
+  return left.filter((old) => !left.some((later) => outruns(later, old)));
+}
+
+/** The `origin` of the cluster that uploaded the last intact segment. */
+export async function writerOf(archive: Archive, { timeline, path }: History): Promise<string | undefined> {
+  for (const segment of path.toReversed()) {
+    try {
+      return ((await getSegment(archive, segment)).cluster ?? timeline.info)?.origin;
+    } catch (error) {
+      if (!(error instanceof DamagedObject)) throw error;
+    }
+  }
+  return timeline.info?.origin;
+}

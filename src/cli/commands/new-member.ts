@@ -1,0 +1,60 @@
+/** Creates the data directory for `restore`, `recover` and `start --restore-if-empty`. */
+import { rebuild } from '../../backup/rebuild.js';
+import type { RecoverySource } from '../../backup/recovery-source.js';
+import { needsKey } from '../../cluster/common/security.js';
+import { list } from '../../cluster/members/plan.js';
+import { formatAddress, type Address } from '../../index.js';
+import { ownCredentials } from '../../keys/credentials.js';
+import { readKeyring } from '../../keys/key-file.js';
+import type { BackupNote } from '../../server/backup/note.js';
+import { reachableMembers } from '../arguments/values.js';
+import { CommandFailure } from '../terminal/failure.js';
+import { runningMembers } from './running-members.js';
+
+export interface NewMemberFlags {
+  readonly listen: Address;
+  readonly dataDir: string;
+  readonly key?: string | undefined;
+  readonly ignoreRunningMembers?: true;
+  /** No operator has decided that the original cluster is gone, so none of its members may be running. */
+  readonly restoreIfEmpty?: true;
+}
+
+export async function createMember(
+  sources: readonly RecoverySource[],
+  { listen, dataDir, key, ignoreRunningMembers, restoreIfEmpty }: NewMemberFlags,
+  note?: BackupNote,
+): ReturnType<typeof rebuild> {
+  reachableMembers(listen, []);
+  const keyring = key === undefined ? undefined : await readKeyring(key);
+  if (ignoreRunningMembers !== true) {
+    const memberships = sources.map(({ state }) => state.learner.membership);
+    const running = await runningMembers(
+      listen,
+      memberships,
+      keyring && ownCredentials(keyring),
+      restoreIfEmpty,
+    );
+    const nodes = list(running.map(formatAddress));
+    if (running.length > 0)
+      throw new CommandFailure(restoreIfEmpty ? stillRunning(nodes) : splitWarning(listen, nodes));
+  }
+  const has_key = key !== undefined || sources.some(({ directory }) => needsKey(directory));
+  return rebuild(sources, listen, dataDir, has_key, note);
+}
+
+function stillRunning(nodes: string): string {
+  return (
+    `--restore-if-empty: the cluster of this backup is still running at ${nodes}, and a restore would create a second one. ` +
+    'To rejoin it, run "paxosd replace" and start this node with --join instead. Otherwise stop those nodes first'
+  );
+}
+
+function splitWarning(listen: Address, nodes: string): string {
+  return (
+    `cannot create a new cluster at ${formatAddress(listen)}: this address belongs to the original cluster, which is still running at ` +
+    `${nodes}. Clients that use its member list would be split between two clusters.\n` +
+    'Stop those nodes or choose another --listen address. To replace one lost member, use "paxosd replace" instead. ' +
+    'To run both clusters deliberately, pass --ignore-running-members'
+  );
+}

@@ -1,0 +1,340 @@
+import { expect } from 'chai';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+
+import { download } from '../../../src/backup/continuous/download.js';
+import { automaticRestorePoint, noteOfAutomaticRestore } from '../../../src/backup/continuous/first-use.js';
+import { infoKey } from '../../../src/backup/continuous/layout.js';
+import { chooseRestorePoint, readCatalog } from '../../../src/backup/continuous/restore-point.js';
+import { needsKey } from '../../../src/cluster/common/security.js';
+import { describeError } from '../../../src/common/errors.js';
+import { decreeOfSystemEntry, systemEntryOf } from '../../../src/core/types/system-entry.js';
+import { readIdentity } from '../../../src/journal/identity.js';
+import { noteAtStart } from '../../../src/server/backup/note.js';
+import { DAY_MS } from '../../../src/server/backup/status.js';
+import { timestampOf, withTimestamp } from '../../../src/server/backup/timestamp.js';
+import { FakeNode, MemoryStore } from './fake-node.js';
+
+const HOUR_MS = 3_600_000;
+const CONFLICT = 'several clusters have written';
+
+const failure = (work: Promise<unknown>): Promise<string> => work.then(() => 'no failure', describeError);
+
+describe('continuous backup: timelines', () => {
+  let folder: string;
+  let store: MemoryStore;
+  let node: FakeNode;
+  const restored = async (options: Parameters<FakeNode['restore']>[0] = {}): Promise<string> =>
+    (await node.restore(options)).values.join('');
+  const timelines = (): number => store.keys('timeline.json').length;
+  const reason = (): string | undefined => node.uploader.progress?.reason;
+  const remove = (part: string): void => store.keys(part).forEach((key) => store.objects.delete(key));
+
+  /** Runs `work`, whose next upload of a segment times out. Returns a function that delivers that upload. */
+  async function delaySegment(work: () => Promise<unknown>): Promise<() => void> {
+    const known = store.keys('/log/');
+    store.fault = (operation, key) => (operation === 'put' && key.includes('/log/') ? 'lost' : undefined);
+    expect(await failure(work())).to.include('cannot put');
+    store.fault = () => undefined;
+    const key = store.keys('/log/').find((one) => !known.includes(one))!;
+    const body = store.objects.get(key)!;
+    store.objects.delete(key);
+    return () => void store.objects.set(key, body);
+  }
+
+  beforeEach(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'paxosd-timelines-'));
+    store = new MemoryStore();
+    node = new FakeNode(store, folder);
+    await node.upload();
+  });
+  afterEach(() => rm(folder, { recursive: true }));
+
+  describe('after a restore', () => {
+    for (const how of ['automatic', {}] as const)
+      for (const is_compacted of [false, true])
+        it(`uploads a write with one PUT (${how === 'automatic' ? how : 'manual'}, from ${is_compacted ? 'a snapshot at the end' : 'the log'})`, async () => {
+          await node.upload('a');
+          if (is_compacted) await node.maintain(DAY_MS);
+          node = await node.replacement(how);
+          if (is_compacted) node.first = node.log.length;
+          const { put } = store.requests;
+          await node.upload('b');
+          expect([store.requests.put - put, timelines(), await restored()]).to.deep.equal([1, 1, 'ab']);
+        });
+
+    it('restores the identity and the key requirement of the cluster at the restore point', async () => {
+      const at_ms = await node.upload('a', 'b');
+      node = Object.assign(await node.replacement(), { has_key: true });
+      await node.upload('c');
+      const facts: unknown[] = [];
+      for (const [name, options] of Object.entries({ past: { at_ms: at_ms - 1 }, latest: {} })) {
+        const directory = join(folder, name);
+        await download(
+          node.archive,
+          directory,
+          await chooseRestorePoint(node.archive, await readCatalog(node.archive), options),
+        );
+        facts.push((await readIdentity(directory)).cluster, needsKey(directory));
+      }
+      expect(facts).to.deep.equal([undefined, false, node.name, true]);
+    });
+
+    it('expires old data although the machine is replaced every day', async () => {
+      const at_ms = await node.upload('a');
+      for (let day = 0; day < 5; day++) {
+        node = Object.assign(await node.replacement(), { retain_ms: HOUR_MS });
+        await node.upload('x');
+        await node.maintain(DAY_MS + HOUR_MS);
+      }
+      expect(await failure(restored({ at_ms }))).to.include('does not reach back');
+      expect([timelines(), await restored()]).to.deep.equal([1, 'axxxxx']);
+    });
+
+    it('starts a timeline after a restore to an earlier time, and expires those that it replaces', async () => {
+      const at_ms = await node.upload('a');
+      const original = node;
+      await node.upload('b');
+      for (const value of 'xy') {
+        node = await original.replacement({ at_ms });
+        await node.upload(value);
+        expect([reason(), await restored()]).to.deep.equal(['restored', `a${value}`]);
+      }
+      await node.maintain(7 * DAY_MS);
+      expect([timelines(), await restored({ name: original.timeline! })]).to.deep.equal([3, 'ab']);
+      await node.maintain(2 * DAY_MS);
+      expect([timelines(), await restored()]).to.deep.equal([1, 'ay']);
+    });
+
+    it('replaces, but never deletes, the backup of an unrelated cluster', async () => {
+      await node.upload('a');
+      const name = node.timeline!;
+      node = Object.assign(new FakeNode(store, folder), { name: 'f'.repeat(32) });
+      await node.upload('x');
+      for (let round = 0; round < 2; round++) await node.maintain(9 * DAY_MS);
+      expect([await restored(), await restored({ name })]).to.deep.equal(['x', 'a']);
+    });
+
+    it('continues a timeline of format 1, and raises its format only for another cluster', async () => {
+      const key = infoKey(node.timeline!);
+      const format = async (): Promise<unknown> =>
+        (await node.archive.getJson<{ format: number }>(key)).format;
+      await node.archive.putJson(key, { ...(await node.cluster()), reason: 'first', ancestors: [] });
+      node.restartUploader();
+      await node.upload('a');
+      expect(await format()).to.equal(1);
+      node = await node.replacement();
+      await node.upload('b');
+      expect([await format(), timelines(), await restored()]).to.deep.equal([2, 1, 'ab']);
+    });
+
+    it('records a run without the backup, and forgets the timeline in another store', () => {
+      expect(noteAtStart({ timeline: 't' }, undefined)).to.deep.equal({
+        timeline: 't',
+        was_interrupted: true,
+      });
+      expect(noteAtStart({ url: 'a', timeline: 't', is_stored: true }, 'b')).to.deep.equal({
+        url: 'b',
+        may_replace: false,
+      });
+    });
+  });
+
+  describe('the latest state', () => {
+    it('ignores a timeline until it has all entries that its cluster had', async () => {
+      await node.upload('a');
+      await node.upload(...Array.from({ length: 110 }, () => 'x'.repeat(50_000)), 'z');
+      const expected = await restored();
+      const parent = node.timeline!;
+      node = Object.assign(node.clone(), { was_interrupted: true });
+      store.fault = (operation, key) =>
+        operation === 'put' && key.includes('/log/') && !key.includes('/log/000000000000000')
+          ? 'refused'
+          : undefined;
+      expect(await failure(node.upload())).to.include('cannot put');
+      store.fault = () => undefined;
+      expect(store.keys('/log/').filter((key) => !key.startsWith(parent))).to.have.length(1);
+      expect([node.uploader.progress, (await restored()) === expected]).to.deep.equal([undefined, true]);
+      node = await node.replacement();
+      await node.upload();
+      expect(node.timeline).to.equal(parent);
+    });
+
+    for (const skew_ms of [600_000, 400 * DAY_MS])
+      it(`does not depend on a clock that was ${skew_ms / 60_000} minutes ahead`, async () => {
+        node = Object.assign(new FakeNode((store = new MemoryStore()), folder), { skew_ms });
+        await node.upload('a');
+        node = await node.replacement();
+        await node.upload('b');
+        await node.uploader.restart();
+        await node.upload('c');
+        expect([timelines(), await restored()]).to.deep.equal([2, 'abc']);
+      });
+
+    it("is not changed by a deposed leader's delayed upload", async () => {
+      const deliver = await delaySegment(() => node.upload('a'));
+      node = Object.assign(node.clone(), { was_interrupted: true });
+      const completeAborted = await delaySegment(() => node.upload('b'));
+      node = node.clone();
+      await node.upload('c');
+      deliver();
+      completeAborted();
+      await node.uploader.relist();
+      expect([timelines(), node.uploader.conflict, await restored()]).to.deep.equal([3, '', 'abc']);
+    });
+
+    it('is not taken from an older timeline if the description of the newest is lost', async () => {
+      await node.upload('a');
+      await node.uploader.restart();
+      await node.upload('b');
+      remove(infoKey(node.timeline!));
+      expect(await failure(restored())).to.include(CONFLICT);
+    });
+
+    it('stays restorable without its description, which the uploader replaces', async () => {
+      await node.upload('a');
+      remove('timeline.json');
+      expect(await restored()).to.equal('a');
+      await node.maintain();
+      expect([reason(), node.uploader.conflict, await restored()]).to.deep.equal(['damaged', '', 'a']);
+    });
+  });
+
+  describe('a cluster that lacks uploaded writes', () => {
+    for (const rewritten of [[], ['x'], ['x', 'y', 'z']])
+      it(`does not replace them after a disk rollback and ${rewritten.length} other writes`, async () => {
+        await node.upload('a');
+        const [rolled_back, name] = [node.clone(), node.timeline!];
+        await node.upload('b', 'c');
+        node = rolled_back;
+        await node.upload(...rewritten);
+        expect(reason()).to.equal('diverged');
+        for (let round = 0; round < 2; round++) await node.maintain(9 * DAY_MS);
+        expect(node.uploader.conflict).to.include(name);
+        expect(await failure(restored())).to.include(CONFLICT);
+        expect(await restored({ name })).to.equal('abc');
+        remove(name);
+        await node.maintain(60_000);
+        expect([node.uploader.conflict, await restored()]).to.deep.equal(['', `a${rewritten.join('')}`]);
+      });
+
+    for (const is_compacted of [false, true])
+      it(`does not replace those of its replacement when it returns with a ${is_compacted ? 'compacted' : 'whole'} log`, async () => {
+        await node.upload('a');
+        const [old, name] = [node.clone(), node.timeline!];
+        node = await node.replacement();
+        await node.upload('b');
+        old.write('x', 'y', 'z');
+        if (is_compacted) old.first = (await old.save()).entry;
+        await old.upload();
+        expect(await failure(restored())).to.include(CONFLICT);
+        expect(await failure(node.replacement())).to.include(CONFLICT);
+        // The operator decides.
+        node = await node.replacement({ name });
+        await node.upload('c');
+        expect([node.uploader.conflict, await restored()]).to.deep.equal(['', 'abc']);
+      });
+
+    it('does not replace those that arrive after an automatic restore', async () => {
+      await node.upload('a');
+      const point = await automaticRestorePoint(node.archive, await readCatalog(node.archive));
+      const replacement = await node.replacement();
+      await node.upload('b');
+      expect(await failure(noteOfAutomaticRestore(node.archive, point!))).to.include('still uploading');
+      await replacement.upload('x');
+      expect(await failure(restored())).to.include(CONFLICT);
+    });
+
+    it('reports a replaced cluster that continues to write', async () => {
+      const at_ms = await node.upload('a');
+      await node.upload('b');
+      const copy = await node.replacement({ at_ms });
+      await copy.upload('x');
+      await node.upload('c');
+      for (const one of [node, copy]) await one.uploader.relist();
+      expect(node.uploader.conflict).to.include(copy.timeline);
+      expect(copy.uploader.conflict).to.include(node.timeline);
+      expect(await failure(restored())).to.include(CONFLICT);
+    });
+
+    it('uploads nothing if it is a new cluster at the same addresses', async () => {
+      await node.upload('a');
+      const keys = store.keys('');
+      const other = new FakeNode(store, folder);
+      for (const values of [[], ['x', 'y', 'z']])
+        expect(await failure(other.upload(...values))).to.include('the backup of another cluster');
+      expect(store.keys('')).to.deep.equal(keys);
+    });
+
+    it('starts no timeline in a directory that lacks its own, and continues when that returns', async () => {
+      store.is_directory = true;
+      await node.upload('a');
+      const mounted = new Map(store.objects);
+      store.objects.clear();
+      expect(await failure(node.uploader.relist())).to.include('is missing from memory');
+      expect(await failure(node.upload('b'))).to.include('is missing from memory');
+      expect(store.keys('')).to.deep.equal([]);
+      for (const [key, body] of mounted) store.objects.set(key, body);
+      await node.upload('c');
+      expect([timelines(), await restored()]).to.deep.equal([1, 'abc']);
+    });
+  });
+
+  describe('a clock that is corrected', () => {
+    const steps = {
+      'two hours ahead': 2 * HOUR_MS,
+      'a year ahead': 365 * DAY_MS,
+      'a year behind': -365 * DAY_MS,
+    };
+    for (const [title, skew_ms] of Object.entries(steps))
+      for (const layout of ['a segment per write', 'one segment', 'merged segments'])
+        it(`leaves the other times restorable after it was ${title}, with ${layout}`, async () => {
+          const times = new Map<string, number>();
+          for (const value of 'abSdeSgh') {
+            node.skew_ms = value === 'S' ? skew_ms : 0;
+            const at_ms = layout === 'one segment' ? node.write(value) : await node.upload(value);
+            if (value !== 'S') times.set(node.values.join(''), at_ms);
+          }
+          await node.upload();
+          if (layout === 'merged segments') await node.maintain(2 * HOUR_MS);
+          // A write whose timestamp is too early is restored with the one before it.
+          for (const [values, at_ms] of times)
+            expect(await restored({ at_ms })).to.be.oneOf(skew_ms < 0 ? [values, `${values}S`] : [values]);
+        });
+
+    it('is reported by a restore whose time it has passed twice', async () => {
+      const before_ms = await node.upload('a');
+      await node.upload('b');
+      node.skew_ms = HOUR_MS;
+      await node.upload('c');
+      node.skew_ms = 0;
+      const after_ms = await node.upload('d');
+      const catalog = await readCatalog(node.archive);
+      const points = await Promise.all(
+        [before_ms, after_ms].map((at_ms) => chooseRestorePoint(node.archive, catalog, { at_ms })),
+      );
+      expect(points.map(({ is_ambiguous }) => is_ambiguous)).to.deep.equal([false, true]);
+    });
+
+    it('does not suspend snapshots, verification or retention', async () => {
+      node.skew_ms = 365 * DAY_MS;
+      const at_ms = await node.upload('a');
+      await node.maintain();
+      node.skew_ms = 0;
+      for (let day = 0; day < 12; day++) {
+        await node.upload('x');
+        await node.maintain(DAY_MS);
+      }
+      expect(node.uploader.progress?.verified_ms).to.equal(store.time_ms);
+      expect(await failure(restored({ at_ms: at_ms + DAY_MS }))).to.include('does not reach back');
+    });
+
+    it('is recorded in a time entry whose cluster time is ahead', () => {
+      const entry = decreeOfSystemEntry({ time_ms: 2000 });
+      const stamped = withTimestamp(entry, 1000);
+      expect([timestampOf(stamped), systemEntryOf(stamped)]).to.deep.equal([1000, { time_ms: 2000 }]);
+      expect(withTimestamp(entry, 2000)).to.equal(entry);
+    });
+  });
+});
