@@ -18,8 +18,8 @@ export interface AgentEvents {
   /** The agent stopped after `stop` or a Done message. */
   stopped: [];
   /**
-   * The agent stopped because of a disk failure, an internal error or its removal from the cluster. It sends
-   * nothing after the failure.
+   * The agent stopped because of a disk failure, an internal error or its removal from the cluster, or its last
+   * upload to the backup failed. It sends nothing after the failure.
    */
   failed: [error: Error];
 }
@@ -156,7 +156,9 @@ export class Agent extends EventEmitter<AgentEvents> {
 
   #end(): Promise<void> {
     this.#stopping ??= this.#stop().then(() => {
-      this.emit('stopped');
+      const error = this.#node?.backup_error;
+      if (error === undefined) this.emit('stopped');
+      else this.emit('failed', error);
     });
     return this.#stopping;
   }

@@ -134,6 +134,11 @@ export class Node implements StatusSource {
     return nodeStatus(this.#recovered.state, this.#sources);
   }
 
+  /** After the node has stopped: the error if the backup lacks entries that it was to upload. */
+  get backup_error(): Error | undefined {
+    return this.#backup.incomplete;
+  }
+
   get learner(): LearnerState {
     return this.#recovered.state.learner;
   }
@@ -243,6 +248,7 @@ export class Node implements StatusSource {
     await this.#members.handover.beforeStop();
     if (!hasEnded()) await this.#versions.beforeStop(this.#tiebreaker?.has_partner);
     if (!hasEnded()) await this.#tiebreaker?.awaitDemotion();
+    if (!hasEnded()) await this.#backup.drain();
     // Keep the listener open while the application exits, so that late clients are redirected to the new
     // leader.
     if (led && !hasEnded()) await application.end();

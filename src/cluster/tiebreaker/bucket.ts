@@ -12,9 +12,6 @@ import {
 } from './claim.js';
 import { isSafe, probeStore, type StoreProperties, type TiebreakerStore } from './store-probe.js';
 
-/** Expired or read-only credentials must be noticed before a failover needs them. */
-const WRITE_INTERVAL_MS = 3_600_000;
-
 const MARKER_BYTES = 16;
 
 const UNSAFE =
@@ -26,7 +23,6 @@ export type ClaimTarget = Omit<Claim, 'is_conditional'>;
 export interface BucketOptions {
   readonly store: TiebreakerStore;
   readonly drawHex: (bytes: number) => string;
-  readonly now_ms: () => number;
 }
 
 /** One node's requests to the tiebreaker's store. No method rejects; a failure sets `problem`. */
@@ -37,7 +33,6 @@ export class Bucket {
   readonly #abort = new AbortController();
   readonly #request: RequestOptions = { signal: this.#abort.signal };
   #probe: Promise<StoreProperties> | undefined;
-  #written_ms = -Infinity;
 
   constructor(options: BucketOptions) {
     this.#options = options;
@@ -62,12 +57,10 @@ export class Bucket {
     marker?: string,
     target?: ClaimTarget,
   ): Promise<{ lacks_marker: boolean; is_spent: boolean } | undefined> {
-    const { store, now_ms } = this.#options;
+    const { store } = this.#options;
     return this.#attempt(async () => {
-      if (now_ms() - this.#written_ms >= WRITE_INTERVAL_MS) {
-        await store.put(`tiebreaker/probe/member-${self}`, Buffer.from(String(self)), this.#request);
-        this.#written_ms = now_ms();
-      }
+      // Reads would not reveal credentials or a quota that no longer allow the write of a claim.
+      await store.put(`tiebreaker/probe/member-${self}`, Buffer.from(String(self)), this.#request);
       const lacks_marker = marker !== undefined && !(await this.#hasMarker(marker));
       const objects = await Promise.all(
         (target ? claimKeys(target) : []).map((key) => store.get(key, this.#request)),
@@ -124,18 +117,12 @@ export class Bucket {
 
   /** Runs `operation` only on a store that has passed the probe. A store that has failed it stays refused. */
   async #attempt<T>(operation: (properties: StoreProperties) => Promise<T>): Promise<T | undefined> {
-    const { store, drawHex, now_ms } = this.#options;
+    const { store, drawHex } = this.#options;
     try {
-      this.#probe ??= probeStore(store, drawHex(MARKER_BYTES), this.#request).then(
-        (properties) => {
-          this.#written_ms = now_ms();
-          return properties;
-        },
-        (error: unknown) => {
-          this.#probe = undefined;
-          throw error;
-        },
-      );
+      this.#probe ??= probeStore(store, drawHex(MARKER_BYTES), this.#request).catch((error: unknown) => {
+        this.#probe = undefined;
+        throw error;
+      });
       const properties = await this.#probe;
       if (!isSafe(properties)) throw new Error(UNSAFE);
       const result = await operation(properties);
@@ -143,8 +130,6 @@ export class Bucket {
       return result;
     } catch (error) {
       this.problem = describeError(error);
-      // A successful read does not show that a failed write would succeed now.
-      this.#written_ms = -Infinity;
       return undefined;
     }
   }

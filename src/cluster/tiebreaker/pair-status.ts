@@ -82,13 +82,14 @@ function alone({ state, other, backup, command }: PairFacts, since_ms: number): 
 }
 
 /** This node may lack acknowledged writes, so only the peer or the operator can end the wait. */
-function stale({ other }: PairFacts, cause: string): PairStatus {
+function stale({ state, other }: PairFacts, cause: string): PairStatus {
   return {
     state: 'waiting',
     text: `Waiting for member ${other.id}, which may have newer writes: ${cause}.`,
     advice:
-      `Start or reconnect member ${other.id}. If its disk is lost, run "paxosd restore URL": a backup continues ` +
-      'while one node runs alone, so it normally has more than this disk. Without a backup, run "paxosd recover --accept-loss".',
+      `Start or reconnect member ${other.id}. If its disk is lost, use whichever has more: this node has the entries below ` +
+      `${state.learner.committed.toLocaleString('en')}, and "paxosd backup --list URL" shows those of a backup. ` +
+      'Run "paxosd restore URL" for the backup, or "paxosd recover --accept-loss" for this node.',
   };
 }
 

@@ -119,7 +119,7 @@ const BACKUP = {
   /** The earliest restorable time, and the time of the last verification; 0 if there is none. */
   from_ms: counter(),
   verified_ms: counter(),
-  /** The cause of the current failure; empty if there is none. */
+  /** Why the leader cannot upload, or another member cannot read the timeline; empty if it can. */
   error: TEXT,
 };
 

@@ -18,7 +18,7 @@ const digest = (text: string): string => createHash('sha256').update(text).diges
 export class MemberSettings {
   #own: SharedSettings;
   /** Undefined for a member without a backup. */
-  readonly #peers = new Map<AgentIndex, SharedSettings | undefined>();
+  readonly #peers = new Map<AgentIndex, Greeting['backup']>();
 
   constructor(
     private readonly state: AgentState,
@@ -50,6 +50,11 @@ export class MemberSettings {
   /** The settings of a member; undefined if it has no backup, or has not reported them. */
   of(member: AgentIndex): SharedSettings | undefined {
     return member === this.state.config.self ? this.#own : this.#peers.get(member);
+  }
+
+  /** Whether another member reports that it cannot use the store. */
+  hasError(member: AgentIndex): boolean {
+    return (this.#peers.get(member)?.error ?? '') !== '';
   }
 
   /** The longest retention of any member, so that a node with a forgotten flag deletes no history. */

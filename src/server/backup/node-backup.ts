@@ -2,6 +2,7 @@ import { rm } from 'node:fs/promises';
 import { isAbsolute, join, resolve } from 'node:path';
 import { createStoreDirectory } from '../../backup/store/directory-store.js';
 import { noRequests, type Operation } from '../../backup/store/object-store.js';
+import { openStore } from '../../backup/store/open-store.js';
 import { describeError } from '../../common/errors.js';
 import { printable, type Log } from '../../common/logging.js';
 import { servesReads } from '../../core/clients/reads.js';
@@ -22,6 +23,7 @@ import { noteAtStart, readBackupNote, writeBackupNote, type BackupNote } from '.
 import type { BackupOptions } from '../../cluster/common/backup-options.js';
 import { VERIFICATION_DIRECTORY, type BackupProgress, type UploaderReport } from './protocol.js';
 import { DAY_MS, spanText, TIMELINE_PROBLEMS, type BackupProblem, type BackupStatus } from './status.js';
+import { StoreCheck } from './store-check.js';
 import { timestampEntry, withTimestamp } from './timestamp.js';
 import { uploadSource, type UploadSourceOptions } from './upload-source.js';
 import { UploaderProcess } from './uploader-process.js';
@@ -34,7 +36,7 @@ const CLUSTER_INTERVAL_MS = 10_000;
 /** The delay after a failure doubles between these bounds. */
 const RETRY_MIN_MS = 500;
 const RETRY_MAX_MS = 30_000;
-/** The upper bound while responses wait for the backup. */
+/** The upper bound while responses or a shutdown wait for the backup. */
 const SYNC_RETRY_MS = 1_000;
 /** The uploader outlives its leader's term by this time, because a change of voters starts a new term. */
 const LINGER_MS = 3_000;
@@ -80,10 +82,15 @@ export class NodeBackup {
   #error = '';
   #logged: readonly string[] = [];
   #uploader: UploaderProcess | undefined;
+  #check: StoreCheck | undefined;
   #timer: NodeJS.Timeout | undefined;
   #is_uploading = false;
   #is_urgent = false;
   #is_stopping = false;
+  /** The remaining time for which a shutdown may wait for uploads. */
+  #last_upload_ms = LAST_UPLOAD_MS;
+  /** Set by `stop` if this node was to upload entries that the backup still lacks. */
+  incomplete: Error | undefined;
   /** True until the warning about `--restore-if-empty` has been logged. */
   #restores_if_empty: boolean;
   #failures = 0;
@@ -134,6 +141,7 @@ export class NodeBackup {
 
   start(): void {
     if (this.#settings === undefined) return;
+    this.#check = new StoreCheck(openStore(this.#settings.url), this.#node.now_ms);
     this.committed();
     this.#timer = setInterval(() => this.#tick(), TICK_MS).unref();
   }
@@ -157,7 +165,8 @@ export class NodeBackup {
 
   get greeting(): Pick<Greeting, 'backup'> {
     if (this.#settings === undefined) return {};
-    return { backup: { ...this.#progress, ...this.#members.own, error: this.#error } };
+    const error = this.#node.state.proposer.reign === undefined ? this.#check_error : this.#error;
+    return { backup: { ...this.#progress, ...this.#members.own, error } };
   }
 
   /** Call for each greeting from an accepted member. */
@@ -185,6 +194,9 @@ export class NodeBackup {
     const { voters } = this.#node.state.learner.membership;
     if (!voters.some((voter) => this.#members.of(voter)?.sync === true)) return undefined;
     if (this.#progress.timeline === '') return 'the backup is not restorable yet';
+    const leader = knownLeader(this.#node.state);
+    if (this.#check_error !== '' || voters.some((voter) => voter !== leader && this.#members.hasError(voter)))
+      return 'a member cannot read the backup';
     const is_stuck = this.#error !== '' && this.#lag.lag_ms(this.#node.now_ms()) > this.#interval_ms;
     return is_stuck ? 'the backup is failing' : undefined;
   }
@@ -219,27 +231,48 @@ export class NodeBackup {
     this.#is_stopping = true;
   }
 
-  /** Waits a limited time for the last upload, then ends the uploader. */
-  async stop(): Promise<void> {
-    const { state, now_ms, log } = this.#node;
-    const isPending = (): boolean => this.#is_stopping && this.uploaded < state.learner.committed;
-    const uploads =
-      this.#uploader !== undefined || (this.#timer !== undefined && state.proposer.reign !== undefined);
+  /**
+   * Waits a limited time for the upload of the entries that are committed now. Call it before the node halts too,
+   * because a timeline that has not started needs a log entry.
+   */
+  async drain(): Promise<void> {
+    const { state, now_ms } = this.#node;
+    const { committed } = state.learner;
+    const end_ms = now_ms() + this.#last_upload_ms;
     this.#retry_ms = this.#failures = 0;
-    for (const end_ms = now_ms() + LAST_UPLOAD_MS; uploads && isPending() && now_ms() < end_ms;) {
+    while (this.#owes(committed) && now_ms() < end_ms) {
       this.flush();
       await new Promise((done) => setTimeout(done, TIMESTAMP_MS));
     }
+    this.#last_upload_ms = end_ms - now_ms();
+  }
+
+  /** Waits for the last upload, then ends the uploader. */
+  async stop(): Promise<void> {
+    const { state, log } = this.#node;
+    await this.drain();
+    if (this.#owes(state.learner.committed)) {
+      const cause = this.#error === '' ? '' : `: ${this.#error}`;
+      this.incomplete = new Error(
+        `stopped before the backup received entry ${this.uploaded} and later${cause}`,
+      );
+      log('warn', 'backup-incomplete', this.incomplete.message);
+    }
     clearInterval(this.#timer);
     this.#timer = undefined;
-    if (uploads && isPending())
-      log(
-        'warn',
-        'backup-incomplete',
-        `stopping before the backup has received entry ${this.uploaded} and later`,
-      );
+    this.#check?.stop();
     await this.#endUploader();
     await this.#noting;
+  }
+
+  /** Whether this node is stopping, and is responsible for uploading an entry below `end`. */
+  #owes(end: Entry): boolean {
+    const is_leader = this.#timer !== undefined && this.#node.state.proposer.reign !== undefined;
+    return this.#is_stopping && (this.#uploader !== undefined || is_leader) && this.uploaded < end;
+  }
+
+  get #check_error(): string {
+    return printable(this.#check?.error ?? '', MAX_ERROR_LENGTH);
   }
 
   get #interval_ms(): number {
@@ -252,6 +285,8 @@ export class NodeBackup {
     if (this.#node.state.proposer.reign !== undefined) this.#led_ms = now_ms;
     else if (now_ms - this.#led_ms > LINGER_MS && !this.#is_stopping) void this.#endUploader();
     this.#upload();
+    if (this.#node.state.proposer.reign === undefined) void this.#check?.poll(this.#progress.timeline);
+    else this.#check?.reset();
     this.#logProblems();
     this.#ping(now_ms);
     this.#warnAboutRestore();
@@ -270,7 +305,8 @@ export class NodeBackup {
   #upload(): void {
     const { state } = this.#node;
     const now_ms = this.#node.now_ms();
-    const is_awaited = state.learner.membership.voters.length === 1 && this.#members.own.sync;
+    const is_awaited =
+      this.#is_stopping || (state.learner.membership.voters.length === 1 && this.#members.own.sync);
     const retry_ms = Math.min(this.#retry_ms, is_awaited ? this.#upload_ms + SYNC_RETRY_MS : Infinity);
     if (this.#timer === undefined || this.#is_uploading || now_ms < retry_ms) return;
     const is_due = this.#is_urgent || now_ms - this.#upload_ms >= this.#interval_ms;
@@ -375,6 +411,12 @@ export class NodeBackup {
       found.set(this.#error.split(':')[0] ?? '', {
         text: `The backup is failing: ${this.#error}.`,
         advice: 'The service continues, and the leader retries.',
+      });
+    if (this.#check_error !== '')
+      found.set('unreadable', {
+        text: `This node cannot read the backup: ${this.#check_error}.`,
+        advice:
+          'The backup stops if this node becomes the leader. Check its credentials, or mount the same directory on every node.',
       });
     const lag_ms = this.#lag.lag_ms(now_ms());
     if (lag_ms > Math.max(MAX_LAG_MS, 2 * this.#interval_ms))

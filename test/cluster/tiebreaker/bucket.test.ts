@@ -42,10 +42,18 @@ function throttled(store: TiebreakerStore, isThrottling: () => boolean = () => t
 }
 
 function bucketOn(store: TiebreakerStore): Bucket {
-  return new Bucket({ store, drawHex: (bytes) => randomBytes(bytes).toString('hex'), now_ms: () => 0 });
+  return new Bucket({ store, drawHex: (bytes) => randomBytes(bytes).toString('hex') });
 }
 
 describe("the tiebreaker's store", () => {
+  it('fails the next check when it starts to reject writes', async () => {
+    const { store } = storeWith('atomic');
+    const bucket = bucketOn(store);
+    expect(await bucket.check(1)).to.not.equal(undefined);
+    store.put = () => Promise.reject(new StoreError('HTTP 403', 'AccessDenied', false));
+    expect([await bucket.check(1), bucket.problem]).to.deep.equal([undefined, 'HTTP 403']);
+  });
+
   for (const [condition, observed] of [
     ['atomic', 'atomic'],
     ['racy', 'broken'],
