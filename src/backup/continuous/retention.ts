@@ -1,9 +1,10 @@
 import { DAY_MS } from '../../server/backup/status.js';
 import { prefetch, type Archive } from './archive.js';
 import type { History } from './history.js';
-import { infoKey, type Base, type Timeline } from './layout.js';
+import { infoKey, type Base } from './layout.js';
 import type { Catalog } from './restore-point.js';
 import { getManifest } from './snapshot-files.js';
+import { areRelated } from './succession.js';
 
 /** Merged segments stay this long, so that a running restore rarely has to list again. */
 const MERGED_GRACE_MS = 3_600_000;
@@ -55,19 +56,13 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
   if (catalog.latest.some((one) => one.timeline !== timeline)) return;
   for (const other of catalog.timelines) {
     const last_ms = other.segments.reduce((most, { time_ms }) => Math.max(most, time_ms), other.started_ms);
-    if (other === timeline || last_ms > oldest.time_ms || !isRelated(timeline, other)) continue;
+    if (other === timeline || last_ms > oldest.time_ms) continue;
+    const is_aborted = other.segments.length === 0 && other.info?.origin === timeline.info?.origin;
+    if (!is_aborted && !areRelated(timeline, other)) continue;
     for (const list of [other.snapshots, other.segments, other.chunks, other.verified])
       await remove(archive, list, [...list]);
     await archive.delete(infoKey(other.id));
   }
-}
-
-/** Whether the timelines have a common ancestor, or `other` is an aborted start by the same cluster. */
-function isRelated(own: Timeline, other: Timeline): boolean {
-  const lineOf = ({ id, info }: Timeline): string[] => [id, ...(info?.ancestors ?? [])];
-  const line = new Set(lineOf(own));
-  const is_aborted = other.segments.length === 0 && other.info?.origin === own.info?.origin;
-  return is_aborted || lineOf(other).some((id) => line.has(id));
 }
 
 /** The newest verified base that is older than the retention period plus a day, as are all bases before it. */

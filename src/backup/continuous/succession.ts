@@ -5,9 +5,9 @@
 import { DAY_MS } from '../../server/backup/status.js';
 import type { Archive } from './archive.js';
 import { DamagedObject } from './envelope.js';
-import { isFork, type History } from './history.js';
+import { isFork, segmentAt, type History } from './history.js';
 import type { Timeline } from './layout.js';
-import { getSegment } from './segment.js';
+import { getSegment, timeOfLine } from './segment.js';
 
 /** In format 1, a history that was written this shortly before the last write of a later timeline is its rival. */
 const RIVAL_MS = DAY_MS;
@@ -36,18 +36,48 @@ export function supersedes(later: History, old: History): boolean {
 export async function latestAmong(archive: Archive, histories: readonly History[]): Promise<History[]> {
   const left = histories.filter((old) => !histories.some((later) => supersedes(later, old)));
   if (left.length < 2) return left;
-  const writers = new Map<History, string | undefined>();
-  for (const history of left) writers.set(history, await writerOf(archive, history));
-  // The upload of a deposed leader can arrive after its successor has started another timeline of the same log.
-  const outruns = (later: History, old: History): boolean => {
-    const { id, info } = later.timeline;
-    if (info?.rivals === undefined || id === old.timeline.id || writers.get(old) !== info.origin)
-      return false;
-    if (info.rivals.includes(old.timeline.id) || old.timeline.info?.rivals?.includes(id)) return false;
-    const end = writers.get(later) === info.origin ? later.end : (info.barrier ?? 0);
-    return old.end < end || (old.end === end && old.timeline.id < id);
-  };
-  return left.filter((old) => !left.some((later) => outruns(later, old)));
+  const latest = new Set(left);
+  for (const old of left)
+    for (const later of left) if (await outruns(archive, later, old)) latest.delete(old);
+  return [...latest];
+}
+
+/**
+ * Whether `old` is a shorter copy of the log of `later`. The upload of a deposed leader can arrive after its successor
+ * has started another timeline.
+ */
+async function outruns(archive: Archive, later: History, old: History): Promise<boolean> {
+  const [{ id, info }, other] = [later.timeline, old.timeline];
+  if (info?.rivals === undefined || id === other.id) return false;
+  if (info.rivals.includes(other.id) || other.info?.rivals?.includes(id)) return false;
+  if ((await writerOf(archive, old)) !== info.origin) return false;
+  const end = (await writerOf(archive, later)) === info.origin ? later.end : (info.barrier ?? 0);
+  if (old.end > end || (old.end === end && other.id > id)) return false;
+  // A new cluster at the same addresses has the same origin.
+  return areRelated(later.timeline, other) || sharesLastTimestamp(archive, later, old);
+}
+
+/** Whether one timeline descends from the other, or both from a third. */
+export function areRelated(one: Timeline, other: Timeline): boolean {
+  const lineOf = ({ id, info }: Timeline): string[] => [id, ...(info?.ancestors ?? [])];
+  const line = new Set(lineOf(one));
+  return lineOf(other).some((id) => line.has(id));
+}
+
+async function sharesLastTimestamp(archive: Archive, later: History, old: History): Promise<boolean> {
+  try {
+    for (const segment of old.path.toReversed()) {
+      const { lines } = await getSegment(archive, segment);
+      const offset = lines.findLastIndex((line) => timeOfLine(line) !== undefined);
+      if (offset < 0) continue;
+      const entry = segment.first + offset;
+      const own = segmentAt(later, entry);
+      return own !== undefined && (await getSegment(archive, own)).lines[entry - own.first] === lines[offset];
+    }
+  } catch (error) {
+    if (!(error instanceof DamagedObject)) throw error;
+  }
+  return false;
 }
 
 /** The `origin` of the cluster that uploaded the last intact segment. */

@@ -184,6 +184,16 @@ describe('continuous backup: timelines', () => {
       expect([timelines(), node.uploader.conflict, await restored()]).to.deep.equal([3, '', 'abc']);
     });
 
+    for (const is_same_cluster of [true, false])
+      it(`is ${is_same_cluster ? 'kept' : 'in conflict'} when the first upload of ${is_same_cluster ? 'a deposed leader' : 'another cluster at the same address'} arrives late`, async () => {
+        node = new FakeNode((store = new MemoryStore()), folder);
+        const deliver = await delaySegment(() => node.upload('a', 'b'));
+        node = is_same_cluster ? node.clone() : new FakeNode(store, folder);
+        await node.upload('c');
+        deliver();
+        expect(await restored().catch(describeError)).to.include(is_same_cluster ? 'abc' : CONFLICT);
+      });
+
     it('is not taken from an older timeline if the description of the newest is lost', async () => {
       await node.upload('a');
       await node.uploader.restart();
