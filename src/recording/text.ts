@@ -6,6 +6,7 @@ import { restorePart, splitState, type LargeName } from './large-collections.js'
 import type { Origin, RecordedNode, RecordedState, RecordedStep, Recording } from './recording.js';
 import { unpack } from './unpack.js';
 import { newAgent } from '../core/agent.js';
+import { INVARIANT_PREFIX } from '../core/state/invariants.js';
 
 /**
  * The file format of a recording is JSON lines: a header with this format number; the nodes and steps, each
@@ -123,7 +124,7 @@ function finish(parts: Iterator<void>): void {
 export const WITHHELD = 'an error of the program';
 
 function withoutValues(failure: string): string {
-  return failure.startsWith('invariant broken') ? failure : WITHHELD;
+  return failure.startsWith(INVARIANT_PREFIX) ? failure : WITHHELD;
 }
 
 /** Serializes a complete recording. */

@@ -41,16 +41,17 @@ import { Scheduler } from '../app/scheduler.js';
 import { nodePorts } from './node-ports.js';
 import type { StatusSource, Recovered } from './recovery.js';
 import { SNAPSHOT_LOG_BYTES } from '../cluster/snapshots/snapshot-scheduler.js';
-import { readinessInputsOf, nodeStatus, type NodeSources } from './monitoring/node-status.js';
-import { lacksApplication, NO_APPLICATION, whyNotReady } from './monitoring/readiness.js';
+import { nodeStatus, nodeConditions, type NodeSources } from './monitoring/node-status.js';
 import type { AgentStatus } from './monitoring/status.js';
 import { Monitor } from './monitoring/monitor.js';
-import { whyNoSubstitute } from '../app/runtime/app-summary.js';
 import { openTiebreakerStore } from '../cluster/tiebreaker/open-store.js';
 import { backupCopyText } from '../cluster/tiebreaker/pair-status.js';
 import { Tiebreaker } from '../cluster/tiebreaker/tiebreaker.js';
 import { requireOtherLeader } from '../cluster/members/witness.js';
 import { openBackupSync, type BackupSync } from '../cluster/tiebreaker/backup-sync.js';
+import { lacksApplication, missingApplication, whyNotReady } from './monitoring/conditions.js';
+import { replacementCondition } from '../app/runtime/app-summary.js';
+import type { BlockingCondition, Condition } from '../cluster/common/condition.js';
 
 /** Notifications from a node to its `Agent`. */
 export interface NodeCallbacks {
@@ -143,6 +144,14 @@ export class Node implements StatusSource {
     return this.#recovered.state.learner;
   }
 
+  get #conditions(): BlockingCondition[] {
+    return nodeConditions(this.#recovered.state, this.#sources);
+  }
+
+  get #not_ready(): Condition | undefined {
+    return whyNotReady(this.#conditions, this.replication.status);
+  }
+
   get #sources(): NodeSources {
     return (this.#status_sources ??= {
       ...this.#recovered,
@@ -193,6 +202,7 @@ export class Node implements StatusSource {
       log,
       monitor: this.#monitor,
       status: () => this.status,
+      whyNotReady: () => this.#not_ready,
       own: this.#listener.address,
       routes: flight_recorder.routes,
     });
@@ -328,9 +338,11 @@ export class Node implements StatusSource {
       trust: security.trust,
       lookup: options.lookup,
       onMoved: () => this.#members.reservePlaces(),
-      whyNotReady: () => whyNotReady(state, readinessInputsOf(this.#sources)),
-      whyUnfit: () => this.#members.handover.unfit,
-      whyBarred: () => application.obstacle ?? this.#whyNoApplication(),
+      conditions: () => this.#conditions,
+      ineligible: () => this.#members.handover.ineligible,
+      appCondition: () =>
+        application.divergence_condition ??
+        missingApplication(state, application.summary, (peer) => this.#peers.peerState(peer)),
       application: () => ({
         ...this.#versions.appReport,
         ...this.#scheduler.time.greeting,
@@ -340,21 +352,11 @@ export class Node implements StatusSource {
         ...(this.#tiebreaker && { tiebreaker: this.#tiebreaker.report }),
       }),
       whyNoFailover: () => pairText(this.#tiebreaker?.status, 'waiting'),
-      onObstacle: (obstacle) => this.#driver.dispatch({ type: 'obstacle', obstacle }),
+      onBlocked: (obstacle) => this.#driver.dispatch({ type: 'obstacle', obstacle }),
       onOlder: (members) => this.#driver.dispatch({ type: 'older', members }),
       onOutdated: (peer, committed) => this.#driver.dispatch({ type: 'outdated', peer, committed }),
       onForgotten: (other) => this.#callbacks.onRemoved(removalOf(state, identity, options, other)),
     });
-  }
-
-  /** A node without the cluster's application must not lead while a voter that has it is up. */
-  #whyNoApplication(): string | undefined {
-    const { state, application } = this.#recovered;
-    if (!lacksApplication(state, application.summary)) return undefined;
-    const others = state.learner.membership.voters.map((voter) => this.#peers.peerState(voter));
-    return others.some(({ is_present, version }) => is_present && version !== undefined)
-      ? NO_APPLICATION
-      : undefined;
   }
 
   #newBackup(): NodeBackup {
@@ -376,6 +378,7 @@ export class Node implements StatusSource {
       now_ms: clock.now_ms,
       state,
       status: () => this.status,
+      whyNotReady: () => this.#not_ready,
       here: security.here,
       peers: this.#peers,
       list: () => this.#members.list(),
@@ -489,7 +492,7 @@ export class Node implements StatusSource {
         this.#driver.tellMembers();
         this.#watches.tellMembers();
       },
-      noSubstitute: () => readinessInputsOf(this.#sources).no_substitute ?? this.#whyNoApplication(),
+      conditions: () => this.#conditions,
       drainCalls: (onDrained) => this.#scheduler.calls.drain(onDrained),
       clockAhead_ms: (member) => this.#scheduler.time.ahead_ms(member),
       pair: () => this.#tiebreaker?.status,
@@ -512,8 +515,7 @@ export class Node implements StatusSource {
         this.replication.own?.is_failing !== true &&
         !lacksApplication(state, application.summary) &&
         (this.#versions.appReport.standby !== undefined ||
-          whyNoSubstitute(application.summary, { follows: application.is_everywhere, is_compared: true }) ===
-            undefined),
+          replacementCondition(application, true) === undefined),
       backup: () => backupCopyText(this.#backup.status, this.#backup.is_sync),
       syncObstacle: () => this.#backup.sync_obstacle,
       command: this.#peers.command,
@@ -566,7 +568,7 @@ export class Node implements StatusSource {
   }
 
   #newReplicationPeers(): ReplicationPeers {
-    const { options, identity, state, application, security, clock } = this.#recovered;
+    const { options, identity, state, security, clock } = this.#recovered;
     const { guard } = security;
     const pass =
       guard && new NodeCredentials(options.data_dir, state.config.self + 1, 'operate', () => guard.keyring);
@@ -576,7 +578,7 @@ export class Node implements StatusSource {
       peers: this.#peers,
       handover: this.#members.handover,
       journal: identity.journal,
-      whyNoReplica: () => whyNoSubstitute(application.summary, { follows: true, is_compared: true }),
+      conditions: () => this.#conditions,
       servers: () => clientServers(this.#listener.address, state),
       credentials: async () => (await pass?.path()) ?? '',
       here: security.here,

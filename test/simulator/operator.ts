@@ -51,7 +51,7 @@ export class Operator {
     void versioned.skips.skip(entry).then((outcome) =>
       world.enter(() => {
         world.trace.note('skip', leader.index, entry, JSON.stringify(outcome));
-        if (typeof outcome === 'object') this.acted_ms = world.schedule.now_ms;
+        if (typeof outcome === 'object' && 'entry' in outcome) this.acted_ms = world.schedule.now_ms;
         // After healing, a member that is down never returns.
         const refusal = typeof outcome === 'string' ? outcome : '';
         const [, silent] = /^member (\d+) may have .* or remove it$/.exec(refusal) ?? [];
@@ -68,7 +68,9 @@ export class Operator {
     // An empty log stays empty until the first request.
     const isOver = kind === 'wait' || leader?.life?.state.learner.committed === 0;
     if (versions === undefined) return undefined;
-    return versions.obstacle ?? (isOver ? this.#awaited(nodes) : `has yet to see to versions: ${kind}`);
+    return (
+      versions.condition?.text ?? (isOver ? this.#awaited(nodes) : `has yet to see to versions: ${kind}`)
+    );
   }
 
   /** A version that can load the previous state must become active once a majority runs it. */
@@ -90,7 +92,7 @@ export class Operator {
     const { checker, counters, schedule, trace, plan } = this.world;
     const { version } = checker.model.answers;
     const leader = nodes.find(({ life }) => life?.state.proposer.reign !== undefined);
-    const obstacle = leader?.life?.versioned?.versions.obstacle;
+    const obstacle = leader?.life?.versioned?.versions.condition?.text;
     if (lacking_ms < TIMEOUT_MS || leader === undefined || obstacle === undefined) return;
     const { voters } = leader.life?.state.learner.membership ?? {};
     const here = nodes.filter(({ life, self }) => life !== undefined && voters?.includes(self) === true);

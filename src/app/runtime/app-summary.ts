@@ -2,6 +2,7 @@ import type { Entry } from '../../core/types/ids.js';
 import type { AppStatus } from './runner/app-process.js';
 import type { LogReaders } from '../../net/log/app-readers.js';
 import type { Comparisons } from './divergence/standby.js';
+import { suggesting, type Condition } from '../../cluster/common/condition.js';
 
 /**
  * The state of a node's application: none, one that connected on its own, or the process started by `--app`.
@@ -49,9 +50,27 @@ interface CommonInputs {
   readonly standby: Comparisons | undefined;
   /** The length of the log when the application connected. */
   readonly replay_to: Entry;
-  /** A condition that blocks all requests while this application runs, if any. */
-  readonly obstacle: string | undefined;
+  /** Why the application could not serve a request now; undefined if it could. */
+  readonly condition: Condition | undefined;
 }
+
+/** The part of `Application` from which the node's conditions are derived. */
+export interface LocalApp {
+  readonly summary: AppSummary;
+  readonly condition: Condition | undefined;
+  /** Whether followers run it too. */
+  readonly is_everywhere: boolean;
+  /** Whether it is the replica process of a managed program. */
+  readonly is_replica: boolean;
+}
+
+/** Names the application in a message. With a managed program, a reader would take it for the program. */
+export function subjectOf({ is_replica }: { readonly is_replica?: boolean }): string {
+  return is_replica === true ? 'the replica process' : 'the application';
+}
+
+/** The remedy if the replica process crashes. Its entries must not be skipped, and a crash has a local cause. */
+export const REPLICA_CRASH_ADVICE = 'Check the free space in the data directory';
 
 function versionOf({ version, standby }: CommonInputs): Pick<AppSummary, 'version' | 'standby'> {
   const { compared = 0, different = 0, first } = standby ?? {};
@@ -65,12 +84,11 @@ export function summaryOfProcess(
   about: CommonInputs & {
     readonly differs_at: Entry | undefined;
     readonly state_bytes: number;
-    readonly is_other: boolean;
   },
 ): AppSummary {
   const { next = null, done = null, busy = null, failing_entry = null, hanging_entry = null } = status;
-  const { replay_to, state_bytes, differs_at, is_other } = about;
-  const obstacle = about.obstacle ?? appObstacle({ ...status, replay_to, is_other }) ?? null;
+  const { replay_to, state_bytes, differs_at } = about;
+  const obstacle = about.condition?.text ?? null;
   return {
     ...status,
     next,
@@ -91,8 +109,7 @@ export function summaryOfConnection(app: LogReaders['app'], about: CommonInputs)
   if (app === undefined) return { state: 'none', ...versionOf(about) };
   const { next, done, unanswered, hanging } = app;
   const state = 'connected';
-  const progress = { state, done, hanging_entry: hanging, replay_to: about.replay_to } as const;
-  const obstacle = about.obstacle ?? appObstacle(progress) ?? null;
+  const obstacle = about.condition?.text ?? null;
   return { state, next, done, unanswered, hanging_entry: hanging ?? null, obstacle, ...versionOf(about) };
 }
 
@@ -109,61 +126,79 @@ export interface AppProgress extends Partial<Pick<AppStatus, 'last_end' | 'faili
    * Whether another version is active. That version has already processed any entry that crashes this one.
    */
   readonly is_other?: boolean;
+  readonly is_replica?: boolean;
 }
 
 /** Why the application could not serve a request now; undefined if it could. */
-export function appObstacle(app: AppProgress): string | undefined {
-  const { done = 0, replay_to, last_end = '', failing_entry, hanging_entry } = app;
+export function progressCondition(app: AppProgress): Condition | undefined {
+  const { done = 0, replay_to, last_end = '', hanging_entry } = app;
+  const of = (code: Condition['code'], predicate: string): Condition => ({
+    code,
+    text: `${subjectOf(app)} ${predicate}`,
+  });
   switch (app.state) {
     case 'stopped':
       return undefined;
     case 'starting': {
       const before = last_end === '' ? '' : `${last_end}; it `;
-      return `the application ${before}has been started and has not requested the log yet`;
+      return of('app-starting', `${before}has been started and has not requested the log yet`);
     }
     case 'restarting':
-      return `the application ${last_end}; restarting it`;
+      return of('app-starting', `${last_end}; restarting it`);
     case 'failing':
-      return (
-        `the application crashes repeatedly at entry ${failing_entry ?? 0}: it ${last_end}. ` +
-        `Fix it${app.is_other === true ? '' : ` or roll it back, or type: paxosd skip ${failing_entry ?? 0}`}`
-      );
+      return crashCondition(app);
     case 'connected':
       if (app.busy === 'loading' && last_end !== '')
-        return `the application ${last_end}; it is reloading its snapshot`;
-      if (app.busy !== undefined) return `the application is ${app.busy} a snapshot`;
-      if (hanging_entry !== undefined) return `the application is not responding to entry ${hanging_entry}`;
+        return of('app-starting', `${last_end}; it is reloading its snapshot`);
+      if (app.busy !== undefined)
+        return of(app.busy === 'saving' ? 'app-saving' : 'app-starting', `is ${app.busy} a snapshot`);
+      if (hanging_entry !== undefined)
+        return of('app-hanging', `is not responding to entry ${hanging_entry}`);
       if (done >= replay_to) return undefined;
-      return `the application is replaying the log: ${done} of ${replay_to} entries applied`;
+      return of('app-starting', `is replaying the log: ${done} of ${replay_to} entries applied`);
   }
+}
+
+function crashCondition(app: AppProgress): Condition {
+  const { failing_entry = 0, last_end = '' } = app;
+  const code = 'app-crashing';
+  const cause = `${subjectOf(app)} crashes repeatedly at entry ${failing_entry}: it ${last_end}`;
+  if (app.is_other === true) return { code, text: `${cause}. Fix it` };
+  if (app.is_replica === true) return { code, text: `${cause}. ${REPLICA_CRASH_ADVICE}` };
+  return { code, ...suggesting(`${cause}. Fix it or roll it back`, `skip ${failing_entry}`) };
+}
+
+export function divergenceCondition(app: Pick<LocalApp, 'is_replica'>, entry: number): Condition {
+  return { code: 'app-diverged', text: `${subjectOf(app)} diverges at entry ${entry}` };
 }
 
 /**
  * Why a follower's application could not replace the leader's; undefined if it could or if the node runs
- * none. Saving a snapshot does not count, because it ends soon. `follows`: the application also runs on
- * followers. `is_compared`: its responses have been compared with the leader's.
+ * none. Saving a snapshot does not count, because it ends soon. `is_compared`: its responses have been
+ * compared with the leader's.
  */
-export function whyNoSubstitute(
-  app: AppSummary,
-  { follows, is_compared }: { readonly follows: boolean; readonly is_compared: boolean },
-): string | undefined {
-  if (!('saves' in app)) return undefined;
-  const { differs_at, obstacle, busy, standby } = app;
+export function replacementCondition(app: LocalApp, is_compared: boolean): Condition | undefined {
+  const { summary } = app;
   // The rollout state covers a standby.
-  if (standby !== undefined) return undefined;
-  if (differs_at !== undefined) return `the application diverges at entry ${differs_at}`;
-  if (!follows) return undefined;
-  if (obstacle !== null && busy !== 'saving') return obstacle;
-  return is_compared ? undefined : "the application's responses are being compared with the leader's";
+  if (!('saves' in summary) || summary.standby !== undefined) return undefined;
+  if (summary.differs_at !== undefined) return divergenceCondition(app, summary.differs_at);
+  if (!app.is_everywhere) return undefined;
+  if (summary.obstacle !== null && summary.busy !== 'saving') return app.condition;
+  if (is_compared) return undefined;
+  return {
+    code: 'app-unverified',
+    text: `${subjectOf(app)}'s responses are being compared with the leader's`,
+  };
 }
 
 /** How the application last failed; undefined if it has not, or has since replayed the log. */
-export function failureOf(app: AppSummary): string | undefined {
+export function failureOf(local: Pick<LocalApp, 'summary' | 'is_replica'>): string | undefined {
+  const app = local.summary;
   if (!('saves' in app) || app.obstacle === null) return undefined;
   const { state, last_end, hanging_entry, replay_to } = app;
   if (state === 'failing' || hanging_entry !== null) return app.obstacle;
   const isDown = state === 'starting' || app.busy === 'loading' || replay_to !== undefined;
   return state === 'restarting' || (isDown && app.has_failed === true)
-    ? `the application ${last_end}`
+    ? `${subjectOf(local)} ${last_end}`
     : undefined;
 }

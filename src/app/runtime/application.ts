@@ -25,11 +25,19 @@ import { versionName } from './version-name.js';
 import { AppRole } from './app-role.js';
 import { answerEvent, clientCallbacks, newPace, readerCallbacks, type Dispatcher } from './dispatcher.js';
 import { Standby } from './divergence/standby.js';
-import { summaryOfConnection, summaryOfProcess, type AppSummary } from './app-summary.js';
+import {
+  summaryOfConnection,
+  summaryOfProcess,
+  divergenceCondition,
+  progressCondition,
+  REPLICA_CRASH_ADVICE,
+  type AppSummary,
+} from './app-summary.js';
 import { ApplyBatcher } from './apply-batcher.js';
 import { ReadCache } from './read-cache.js';
 import { Latch } from '../../cluster/common/latch.js';
 import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
+import type { Condition } from '../../cluster/common/condition.js';
 
 /** Runs the `--app` program. */
 export type AppRunner = Pick<
@@ -174,7 +182,7 @@ export class Application {
   /** Applies a change of the program or of the active version. Returns whether the local role has changed. */
   #updateVersion(): boolean {
     const active = this.#logged.deciding?.version;
-    if (this.answers.verdict === 'changed' && active !== undefined && this.#options.is_replica !== true) {
+    if (this.answers.verdict === 'changed' && active !== undefined && !this.is_replica) {
       // An unnamed new version: it becomes a standby like any other.
       this.#diverged_from = active;
       if (this.#version !== undefined) this.answers.reset();
@@ -303,8 +311,9 @@ export class Application {
       callbacks: this.#processCallbacks(driver, begin, role),
       watch: this.#program.versions,
       isStandby: () => !role.decides,
+      crash_advice: this.is_replica ? REPLICA_CRASH_ADVICE : undefined,
       log,
-      timing: { hang_ms, ...(this.#options.is_replica === true && { connect_ms: REPLICA_CONNECT_MS }) },
+      timing: { hang_ms, ...(this.is_replica && { connect_ms: REPLICA_CONNECT_MS }) },
       ...(this.#options.is_guarded && { openListener: openOwnerCheckedListener(this.#options.user) }),
     });
   }
@@ -419,7 +428,7 @@ export class Application {
   /** The entry that repeatedly crashes the active version, if that version can save its state. */
   get unsaved_crash(): Entry | undefined {
     const canSave = this.features.lacks_save !== true && this.answers.difference === undefined;
-    const isActive = this.#role?.decides === true && this.#options.is_replica !== true;
+    const isActive = this.#role?.decides === true && !this.is_replica;
     const { state, failing_entry } = this.#process?.status ?? {};
     return canSave && isActive && state !== 'stopped' ? failing_entry : undefined;
   }
@@ -466,9 +475,33 @@ export class Application {
     return this.#options.place === 'all';
   }
 
-  /** A condition that blocks all requests while this application runs, if any. */
-  get obstacle(): string | undefined {
-    return this.#divergence?.obstacle;
+  get is_replica(): boolean {
+    return this.#options.is_replica === true;
+  }
+
+  /** Set if the application is a changed program whose responses must not reach clients. */
+  get divergence_condition(): Condition | undefined {
+    const entry = this.#divergence?.changed_at;
+    return entry === undefined ? undefined : divergenceCondition(this, entry);
+  }
+
+  /** Why the application could not serve a request now; undefined if it could or if there is none. */
+  get condition(): Condition | undefined {
+    const text = this.#wants_time === true ? this.#time?.obstacle : undefined;
+    const no_time: Condition | undefined = text === undefined ? undefined : { code: 'no-time', text };
+    const common = { replay_to: this.#replay_to, is_replica: this.is_replica };
+    if (this.#process !== undefined) {
+      const is_other = this.#role?.decides === false;
+      return (
+        this.divergence_condition ??
+        no_time ??
+        progressCondition({ ...this.#process.status, ...common, is_other })
+      );
+    }
+    const app = this.#readers?.app;
+    if (app === undefined) return undefined;
+    const { done, hanging: hanging_entry } = app;
+    return no_time ?? progressCondition({ state: 'connected', done, hanging_entry, ...common });
   }
 
   /**
@@ -485,19 +518,11 @@ export class Application {
   }
 
   get summary(): AppSummary {
-    const { version, standby } = this;
-    const lacking = this.#wants_time === true ? this.#time?.obstacle : undefined;
-    const about = { version, standby: standby.life, replay_to: this.#replay_to, obstacle: lacking };
+    const { version, standby, condition } = this;
+    const about = { version, standby: standby.life, replay_to: this.#replay_to, condition };
     if (this.#process === undefined) return summaryOfConnection(this.#readers?.app, about);
-    const { difference } = this.answers;
-    const obstacle = this.obstacle ?? lacking;
-    return summaryOfProcess(this.#process.status, {
-      ...about,
-      obstacle,
-      differs_at: difference?.entry,
-      state_bytes: this.#state_bytes,
-      is_other: this.#role?.decides === false,
-    });
+    const differs_at = this.answers.difference?.entry;
+    return summaryOfProcess(this.#process.status, { ...about, differs_at, state_bytes: this.#state_bytes });
   }
 
   /** Call when the node joins the cluster. */
@@ -652,8 +677,7 @@ export class Application {
   #respondFromCache(index: Entry, reads: readonly AppRead[]): boolean {
     const [read] = reads;
     // Watches evaluate their reads without the core.
-    if (this.#options.is_replica !== true || read === undefined || reads.length > 1 || 'answered' in read)
-      return false;
+    if (!this.is_replica || read === undefined || reads.length > 1 || 'answered' in read) return false;
     const value = this.answers.mayAnswer && !this.waits ? this.#reads.lookUp(index, read) : undefined;
     if (value !== undefined) this.#driver?.dispatch({ type: 'read-answered', ticket: read.ticket, value });
     return value !== undefined;

@@ -4,6 +4,7 @@ import { quorumSize } from '../../core/types/quorum.js';
 import { list } from '../../cluster/members/plan.js';
 import type { Rollout } from '../../cluster/members/rollout.js';
 import { countWitnesses, keepsOwnState, type VoterVersion } from './version-step.js';
+import { suggesting, type Suggestion } from '../../cluster/common/condition.js';
 
 /**
  * How long a missing report of another member is awaited, which takes seconds on a busy machine. Suggesting
@@ -54,6 +55,8 @@ export interface RolloutInputs {
 export interface RolloutState extends Rollout {
   /** Set if the leader must not count this node towards a cutover. */
   readonly is_veto?: true;
+  /** Set if `reason` ends with a command. */
+  readonly suggestion?: Suggestion;
 }
 
 /**
@@ -63,10 +66,10 @@ export interface RolloutState extends Rollout {
 export function rolloutState(inputs: RolloutInputs): RolloutState {
   const { voters, leader, active_version } = inputs;
   // A leader of an early release reports no version, and responds regardless of the active one.
-  const hasActive = voters.some(({ index, is_here, is_unfit, version }) =>
+  const hasActive = voters.some(({ index, is_here, is_ineligible, version }) =>
     index === leader
       ? (version ?? active_version) === active_version
-      : is_here && !is_unfit && version === active_version,
+      : is_here && !is_ineligible && version === active_version,
   );
   if (!hasActive) return startupState(inputs) ?? withoutActiveVersion(inputs);
   const veto = whyVetoed(inputs);
@@ -136,7 +139,7 @@ function besideActiveVersion(inputs: RolloutInputs): Rollout {
 }
 
 /** Without the active version, the new one may continue only if it reproduces all responses since its snapshot. */
-function withoutActiveVersion(inputs: RolloutInputs): Rollout {
+function withoutActiveVersion(inputs: RolloutInputs): RolloutState {
   const { run, voters, active_version } = inputs;
   const entry = firstMismatch(run);
   const alike = sameVersion(inputs).filter(({ standby }) => standby?.is_alike === true);
@@ -158,15 +161,20 @@ function withoutActiveVersion(inputs: RolloutInputs): Rollout {
   const differs = run?.differs_at === entry;
   // An unreachable member may have the active version or a newer snapshot.
   const absent = voters.flatMap(({ index, is_here }) => (is_here ? [] : index + 1));
-  const advice =
+  const mismatch = `${cause}, and ${differs ? `this version diverges at entry ${entry}` : unknownResponse(entry)}`;
+  const { text, suggestion } =
     absent.length === 0
-      ? `Start one member with version ${active_version}, or type: paxosd rewrite ${entry}`
-      : `Start member ${list(absent)} again, or one member with version ${active_version} ` +
-        `(as a last resort: paxosd rewrite ${entry})`;
-  const reason = `${cause}, and ${differs ? `this version diverges at entry ${entry}` : unknownResponse(entry)}. ${advice}`;
+      ? suggesting(`${mismatch}. Start one member with version ${active_version}`, `rewrite ${entry}`)
+      : {
+          text:
+            `${mismatch}. Start member ${list(absent)} again, or one member with version ${active_version} ` +
+            `(as a last resort: paxosd rewrite ${entry})`,
+          suggestion: undefined,
+        };
   const isCertain =
     differs && voters.every((one) => one.is_here && (one.version !== undefined || one.is_witness === true));
-  return isCertain ? blocked(reason) : blockedUnlessReported(inputs, reason);
+  const rollout = isCertain ? blocked(text) : blockedUnlessReported(inputs, text);
+  return { ...rollout, ...(rollout.state === 'blocked' && suggestion && { suggestion }) };
 }
 
 /** The first entry at which a run diverges or cannot be verified. */

@@ -11,7 +11,7 @@ import { nextConfiguration } from '../../cluster/members/plan.js';
 import type { Application } from '../runtime/application.js';
 import type { SentResponses } from '../runtime/divergence/sent-responses.js';
 import { MAX_WAIT_MS } from './cutover.js';
-import { commandTimeout } from '../../cluster/common/command-timeout.js';
+import { commandTimeout, type CommandTimeout } from '../../cluster/common/command-timeout.js';
 
 /** Interval between checks whether the skip has been chosen. */
 const POLL_MS = 10;
@@ -49,7 +49,7 @@ export class Skips {
    * Resolves to an error message if refused, or to undefined if leadership has moved and the client must
    * retry.
    */
-  async skip(entry: Entry): Promise<{ readonly entry: Entry } | string | undefined> {
+  async skip(entry: Entry): Promise<{ readonly entry: Entry } | CommandTimeout | string | undefined> {
     const { state, application } = this.#options;
     if (isMarkedSkipped(state.learner, entry)) return { entry };
     const refusal = this.#whyNot(entry);
@@ -101,7 +101,7 @@ export class Skips {
     return (await Promise.all(found)).find((why) => why !== undefined);
   }
 
-  async #log(skip: Entry): Promise<{ readonly entry: Entry } | string | undefined> {
+  async #log(skip: Entry): Promise<{ readonly entry: Entry } | CommandTimeout | string | undefined> {
     const { state, driver, drawHex, now_ms } = this.#options;
     const { learner, proposer } = state;
     const round = proposer.reign?.round;

@@ -24,7 +24,7 @@ export interface VoterVersion {
   /** Whether it can be expected to vote. */
   readonly is_here: boolean;
   /** Whether it is ineligible for leadership for a reason other than its version. */
-  readonly is_unfit: boolean;
+  readonly is_ineligible: boolean;
   /**
    * Set on a stopping leader that is one of two full voters. It completes the majority for the other's version,
    * which is about to be the only one, and holds the second copy of the snapshot.
@@ -96,7 +96,7 @@ export function nextVersionStep(
     );
     return next === undefined ? { kind: 'wait' } : { kind: 'take-over', version: next };
   }
-  const old = here.find((voter) => voter.version === version && !voter.is_unfit);
+  const old = here.find((voter) => voter.version === version && !voter.is_ineligible);
   if (old !== undefined) return { kind: 'give-way', to: old.index };
   if (isMajority(own, ({ is_alike }) => is_alike, countWitnesses(voters)))
     return { kind: 'take-over', version: own };

@@ -11,7 +11,6 @@ import { describeError } from '../../common/errors.js';
 import { printable, type Log } from '../../common/logging.js';
 import { ConditionWaiter } from '../../cluster/common/condition-waiter.js';
 import type { AppReport, NextVersion, PeerState } from '../../cluster/members/peer-state.js';
-import { STOPPING } from '../../cluster/members/member-list.js';
 import { describeRollout, type Rollout } from '../../cluster/members/rollout.js';
 import type { Handover } from '../../cluster/members/handover.js';
 import type { Peers } from '../../cluster/members/peers.js';
@@ -20,7 +19,7 @@ import type { Application } from '../runtime/application.js';
 import { StandbyReloader, wantedStates, type SavedState, type SnapshotFilter } from './standby-reloader.js';
 import { unansweredFrom, type UnansweredIndex } from './unanswered-index.js';
 import { describe, type Divergence } from '../runtime/divergence/standby.js';
-import { failureOf } from '../runtime/app-summary.js';
+import { failureOf, subjectOf } from '../runtime/app-summary.js';
 import { CrashSnapshot } from './crash-snapshot.js';
 import { Cutover, RETRY_MS } from './cutover.js';
 import {
@@ -31,6 +30,7 @@ import {
   type StandbyProgress,
 } from './rollout-state.js';
 import { countWitnesses, type VersionStep, type VoterVersion } from './version-step.js';
+import type { Condition } from '../../cluster/common/condition.js';
 
 /**
  * Time limit for a cutover during shutdown, and for the final snapshot. A container is killed ten seconds
@@ -50,8 +50,6 @@ const SMALL_STATE_BYTES = 4 * 1024 * 1024;
 /** A stopping node may be made leader after its final snapshot and then has to save another. */
 const MAX_LAST_SAVES = 3;
 
-const RELOADING = 'the application has to restart from a snapshot of the active version';
-
 /** Poll interval during a rollout. Otherwise it is `RETRY_MS`. */
 const POLL_MS = 100;
 
@@ -62,6 +60,7 @@ export interface VersionsOptions {
   readonly state: AgentState;
   readonly application: Pick<
     Application,
+    | 'is_replica'
     | 'version'
     | 'is_version_sure'
     | 'waits'
@@ -199,8 +198,8 @@ export class Versions {
     const { deciding, membership } = state.learner;
     const { voters } = membership;
     const staying = voters.filter((voter) => {
-      const { is_present, unfit } = peers.peerState(voter);
-      return voter !== state.config.self && is_present && unfit !== STOPPING;
+      const { is_present, ineligible } = peers.peerState(voter);
+      return voter !== state.config.self && is_present && ineligible?.code !== 'stopping';
     });
     const isLast = !staying.some((voter) => isActiveVersion(deciding, peers.peerState(voter).version));
     return voters.includes(state.config.self) && (isLast || staying.length < quorumSize(voters.length));
@@ -269,7 +268,7 @@ export class Versions {
     if (deciding === undefined || version === undefined || runsActiveVersion(state)) return undefined;
     const leads = state.proposer.reign !== undefined;
     const isCurrent = leads ? knowsVersion(state) : !isBehind(state);
-    const obstacle = 'obstacle' in summary ? summary.obstacle : 'no application is connected';
+    const startup = 'obstacle' in summary ? summary.obstacle : 'no application is connected';
     return rolloutState({
       version,
       active_version: deciding.version,
@@ -277,8 +276,8 @@ export class Versions {
       leader: isCurrent ? knownLeader(state) : undefined,
       voters: this.#voters,
       run: this.#run,
-      failure: failureOf(summary),
-      startup: obstacle ?? (this.#reloader.is_due ? 'fetching the newest snapshot' : undefined),
+      failure: failureOf(application),
+      startup: startup ?? (this.#reloader.is_due ? 'fetching the newest snapshot' : undefined),
       crashed_at: standby.crashed_at,
       is_announced: is_fresh || this.#next?.version === version,
       cutover_failure: leads ? this.#cutover.failure : this.#leader?.cutover_failure,
@@ -287,15 +286,22 @@ export class Versions {
   }
 
   /** Why this node is not ready because of its application version, if that is the case. */
-  get obstacle(): string | undefined {
+  get condition(): Condition | undefined {
     const { rollout } = this;
     const isReady = rollout?.state === 'able' && this.#options.state.proposer.reign === undefined;
     if (rollout === undefined) return this.#missing_snapshot;
-    return isReady ? undefined : this.#describe(rollout);
+    if (isReady) return undefined;
+    const { suggestion } = rollout;
+    const describe = (reason: string): string => this.#describe({ ...rollout, reason });
+    return {
+      code: 'app-standby',
+      text: describe(rollout.reason),
+      ...(suggestion && { suggestion: { ...suggestion, text: describe(suggestion.text) } }),
+    };
   }
 
   /** Set if the local version is the active one, but has only states of its predecessor to start from. */
-  get #missing_snapshot(): string | undefined {
+  get #missing_snapshot(): Condition | undefined {
     const { state, application, snapshots } = this.#options;
     const [{ deciding }, { life }] = [state.learner, application.standby];
     if (deciding === undefined || !runsActiveVersion(state)) return undefined;
@@ -305,11 +311,14 @@ export class Versions {
         ? application.lacks_state && deciding.from !== undefined && !snapshots.kept.some(isUsable)
         : !isUsable(life.state);
     if (!is_missing) return undefined;
-    return this.#reloader.is_due ? RELOADING : missingSnapshotText(deciding);
+    if (!this.#reloader.is_due) return { code: 'app-snapshot-missing', text: missingSnapshotText(deciding) };
+    const text = `${subjectOf(application)} has to restart from a snapshot of the active version`;
+    return { code: 'app-reloading', text };
   }
 
   #describe(rollout: Rollout): string {
-    return `version ${this.#options.application.version ?? ''} of the application ${describeRollout(rollout)}`;
+    const { application } = this.#options;
+    return `version ${application.version ?? ''} of ${subjectOf(application)} ${describeRollout(rollout)}`;
   }
 
   get #fingerprint(): string {
@@ -325,12 +334,13 @@ export class Versions {
     const { rollout } = this;
     const isOutage = rollout?.state === 'blocked' && state.proposer.reign !== undefined;
     const missing = state.proposer.reign === undefined ? undefined : this.#missing_snapshot;
-    const key = rollout?.state === 'blocked' ? `${isOutage} ${rollout.reason}` : (rollout?.state ?? missing);
+    const key =
+      rollout?.state === 'blocked' ? `${isOutage} ${rollout.reason}` : (rollout?.state ?? missing?.text);
     if (key === this.#logged) return;
     this.#logged = key;
     peers.greetAll();
-    if (missing !== undefined && missing !== RELOADING)
-      log('warn', 'obstacle', `cannot serve requests: ${missing}`);
+    if (missing?.code === 'app-snapshot-missing')
+      log('warn', 'obstacle', `cannot serve requests: ${missing.text}`);
     if (rollout === undefined) return;
     const text = this.#describe(rollout);
     if (isOutage) log('warn', 'obstacle', `cannot serve requests: ${text}`);
@@ -467,17 +477,17 @@ export class Versions {
         return {
           index,
           is_here: true,
-          is_unfit: false,
+          is_ineligible: false,
           is_yielding: this.#is_yielding && runsActiveVersion(state),
           version: application.version,
           standby: this.#standbyReport,
         };
-      const { is_present, unfit, version, standby, lacks_save, serves_reads, witness } =
+      const { is_present, ineligible, version, standby, lacks_save, serves_reads, witness } =
         peers.peerState(index);
       return {
         index,
         is_here: is_present,
-        is_unfit: unfit !== undefined,
+        is_ineligible: ineligible !== undefined,
         is_witness: witness === true,
         version,
         standby,

@@ -29,7 +29,11 @@ export type MembersResponse =
 /** Long enough for an error that includes recovery commands. */
 const MAX_REFUSAL_LENGTH = 1_000;
 
-const ABSENT = 'cannot connect';
+/** A request without a response. `is_absent`: the connection failed. */
+interface Failure {
+  readonly failure: string;
+  readonly is_absent?: boolean;
+}
 
 const NOT_A_NODE = "this is not a node's client port; use the address given to init with --listen";
 
@@ -81,9 +85,9 @@ async function requestVia(
   let target = node;
   for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
     const answer = await requestOnce(target, members, timeout_ms, credentials);
-    if (typeof answer === 'string') {
-      const error = `${formatAddress(target)}: ${answer}`;
-      return { ok: false, error, ...(answer.startsWith(ABSENT) && target === node && { is_absent: true }) };
+    if ('failure' in answer) {
+      const error = `${formatAddress(target)}: ${answer.failure}`;
+      return { ok: false, error, ...(answer.is_absent === true && target === node && { is_absent: true }) };
     }
     if (answer.type === MessageType.Error)
       return {
@@ -103,25 +107,25 @@ async function requestVia(
   return { ok: false, error: 'cannot find the leader: the nodes redirect to each other; try again' };
 }
 
-/** Resolves with the first message received, or with an error text. */
+/** Resolves with the first message received. */
 function requestOnce(
   node: Address,
   members: string,
   timeout_ms: number,
   credentials: Credentials | undefined,
-): Promise<Message | string> {
+): Promise<Message | Failure> {
   return new Promise((resolve) => {
     const socket = dial(node, credentials);
-    const finish = (answer: Message | string): void => {
+    const finish = (answer: Message | Failure): void => {
       clearTimeout(timer);
       resolve(answer);
       socket.destroy();
     };
-    const timer = setTimeout(() => finish(`no response within ${timeout_ms} ms`), timeout_ms);
+    const timer = setTimeout(() => finish({ failure: `no response within ${timeout_ms} ms` }), timeout_ms);
     const input = new MessageReader({ max_line_bytes: MAX_LINE_BYTES });
     const take = (): void => {
       const decoded = input.take()?.decoded;
-      if (decoded !== undefined) finish(decoded.ok ? decoded.message : NOT_A_NODE);
+      if (decoded !== undefined) finish(decoded.ok ? decoded.message : { failure: NOT_A_NODE });
     };
     const request = { ...NO_REQUEST, noset: true };
     const question = {
@@ -134,16 +138,15 @@ function requestOnce(
     };
     onceConnected(socket, () => socket.write(`${encodeMessage(question, undefined)}\n`));
     socket
-      .once('error', (error) =>
-        finish(
-          credentials?.explain(error) ??
-            `${ABSENT} (${reasonOf(error)}); specify the client address of a running node`,
-        ),
-      )
+      .once('error', (error) => {
+        const tls_failure = credentials?.explain(error);
+        const failure = `cannot connect (${reasonOf(error)}); specify the client address of a running node`;
+        finish({ failure: tls_failure ?? failure, is_absent: tls_failure === undefined });
+      })
       .on('data', (chunk) => {
         input.put(chunk);
         take();
       })
-      .once('close', () => finish('connection closed without a response'));
+      .once('close', () => finish({ failure: 'connection closed without a response' }));
   });
 }

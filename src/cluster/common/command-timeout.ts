@@ -1,11 +1,10 @@
-const PREFIX = 'timed out, and ';
-
-/** Describes an administrative command whose entry was proposed, but not chosen in time. */
-export function commandTimeout(subject: string, advice: string): string {
-  return `${PREFIX}${subject} may still be applied; ${advice}`;
+/** An administrative command whose entry was proposed, but not chosen in time. Its outcome is unknown. */
+export interface CommandTimeout {
+  readonly ok: false;
+  readonly text: string;
+  readonly is_timeout: true;
 }
 
-/** Whether a failure is a `commandTimeout`. Its outcome is unknown, so it must not be reported as a refusal. */
-export function isCommandTimeout(text: string): boolean {
-  return text.startsWith(PREFIX);
+export function commandTimeout(subject: string, advice: string): CommandTimeout {
+  return { ok: false, text: `timed out, and ${subject} may still be applied; ${advice}`, is_timeout: true };
 }

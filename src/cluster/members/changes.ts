@@ -232,7 +232,7 @@ export class MembershipChanges {
     if (ready && this.#membership.no === no) this.#log(members);
     if (!(await this.#waitFor(() => this.#membership.no > no))) {
       const advice = `check "${this.#command('members')}" before you try again`;
-      return { ok: false, text: commandTimeout('the change', advice) };
+      return commandTimeout('the change', advice);
     }
     if (isDeepStrictEqual(this.#membership.members, members.members)) return undefined;
     return { ok: false, text: 'another membership change was applied first; try again' };

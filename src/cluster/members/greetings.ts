@@ -35,7 +35,7 @@ const ANSWER_RATE = { burst: 8, per_s: 20 };
 const SILENT_BEATS = 2.5;
 
 /** Maximum length of the not-ready reason in a greeting. */
-const MAX_OBSTACLE_LENGTH = 300;
+const MAX_REASON_LENGTH = 300;
 
 /** Interval at which the progress of the peers' journals is persisted if nothing else changes. */
 const PERSIST_INTERVAL_MS = 60_000;
@@ -54,9 +54,9 @@ export interface GreetingsOptions extends Omit<GreetingContext, 'notes'> {
   /** Number of durable batches in this node's journal. */
   reached(): number;
   /** Why this node is not ready; empty if it is. */
-  obstacle(): string;
+  notReadyReason(): string;
   /** The greeting fields that describe this node's state rather than its identity. */
-  peerState(): Pick<Greeting, 'committed' | 'changes' | 'release' | 'unfit'> & AppReport;
+  peerState(): Pick<Greeting, 'committed' | 'changes' | 'release' | 'unfit' | 'unfit_code'> & AppReport;
   greet(to: AgentIndex, greeting: Greeting): void;
   /** Persists the peer metadata. Resolves when it is durable. */
   keep(notes: MemberMetadataMap): Promise<void>;
@@ -83,7 +83,7 @@ interface Peer {
   refusal: string | undefined;
   conflict: string | undefined;
   /** The not-ready reason that the peer reports; empty if it is ready. */
-  obstacle: string;
+  not_ready_reason: string;
   /** The newest data directory format that the peer supports; 0 is the first. */
   format: number;
   /** The peer's incarnation as durably recorded here, and a lower bound on its journal's batch count. */
@@ -114,7 +114,7 @@ export class Greetings {
   /** The metadata write in progress. `#persist_again` requests another one after it. */
   #persisting: Promise<void> | undefined;
   #persist_again = false;
-  #obstacle: string | undefined;
+  #rejection: string | undefined;
   #cancel: (() => void) | undefined;
   #stopped = false;
 
@@ -149,7 +149,7 @@ export class Greetings {
       knows_us: false,
       refusal: undefined,
       conflict: undefined,
-      obstacle: '',
+      not_ready_reason: '',
       format: 0,
       kept_life: this.#notes.get(index)?.life ?? '',
       kept_reached: this.#notes.get(index)?.reached ?? 0,
@@ -205,10 +205,10 @@ export class Greetings {
     return this.#peer(from)?.may_hear === true;
   }
 
-  /** Recomputes `#obstacle`, and `may_hear` and `may_address` for every peer. */
+  /** Recomputes `#rejection`, and `may_hear` and `may_address` for every peer. */
   #updatePermissions(): void {
     const { now_ms, timeout_ms, began, cluster } = this.#options;
-    this.#obstacle = this.#conflict() ?? this.#foreign.whyExcluded(this.#agreeingCount);
+    this.#rejection = this.#conflict() ?? this.#foreign.whyExcluded(this.#agreeingCount);
     const isOver = now_ms() - this.#started_ms >= timeout_ms;
     // A node with an empty journal may be a voter whose disk was replaced, so all peers must check it first.
     const isKnown = began > 0 || this.#isKnownToAll();
@@ -217,7 +217,7 @@ export class Greetings {
       // All members of a rebuilt cluster send greetings. A peer that has sent none may belong to the old
       // cluster, which has the same IDs and addresses.
       const isMet = cluster === undefined || life !== '';
-      const isWanted = this.#obstacle === undefined && refusal === undefined && isMet;
+      const isWanted = this.#rejection === undefined && refusal === undefined && isMet;
       peer.may_hear = isWanted && unverified === undefined;
       peer.may_address = isWanted && (isOver || (isKnown && knows_us));
     }
@@ -233,8 +233,8 @@ export class Greetings {
   }
 
   /** The not-ready reason that this peer reports; empty if it is ready. */
-  obstacleOf(peer: AgentIndex): string {
-    return this.#peer(peer)?.obstacle ?? '';
+  notReadyReasonOf(peer: AgentIndex): string {
+    return this.#peer(peer)?.not_ready_reason ?? '';
   }
 
   /**
@@ -277,8 +277,8 @@ export class Greetings {
   }
 
   /** Why this node must not participate, if there is a reason. */
-  get obstacle(): string | undefined {
-    return this.#obstacle;
+  get rejection(): string | undefined {
+    return this.#rejection;
   }
 
   /** Whether the peer sends greetings, and therefore sends messages regularly while it is up. */
@@ -312,7 +312,7 @@ export class Greetings {
       began,
       reached: this.#options.reached(),
       journals: journalsOf(this.#context),
-      obstacle: this.#options.obstacle().slice(0, MAX_OBSTACLE_LENGTH),
+      obstacle: this.#options.notReadyReason().slice(0, MAX_REASON_LENGTH),
       format: NEWEST_FORMAT,
       ...this.#options.peerState(),
     };
@@ -365,7 +365,7 @@ export class Greetings {
     const { index: from } = peer;
     peer.unverified = undefined;
     peer.life = greeting.life;
-    peer.obstacle = greeting.obstacle;
+    peer.not_ready_reason = greeting.obstacle;
     peer.format = greeting.format;
     const { refusal, conflict } = peer;
     peer.refusal = refusalOf(this.#context, from, greeting);

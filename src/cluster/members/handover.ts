@@ -3,20 +3,23 @@ import type { Event } from '../../core/types/event.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { addressAt } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
-import { whyNoSuccessor, whyUnfit } from './member-list.js';
+import { whyNoSuccessor } from './member-list.js';
 import type { Peers } from './peers.js';
 import type { After } from '../../driver/ports.js';
+import { blocking, type BlockingCondition, type Condition } from '../common/condition.js';
 
 /** Upper bound on the wait for a leadership transfer, regardless of the leader timeout. */
 const MAX_HAND_OVER_MS = 3_000;
+
+const STOPPING: Condition = { code: 'stopping', text: 'it is stopping' };
 
 export interface HandoverOptions {
   readonly state: AgentState;
   readonly peers: Pick<Peers, 'peerState' | 'greetAll'>;
   readonly driver: { dispatch(event: Event): void };
   readonly after: After;
-  /** Why this node's application could not replace the leader's; undefined if it could. */
-  readonly noSubstitute: () => string | undefined;
+  /** The conditions of this node. */
+  readonly conditions: () => readonly BlockingCondition[];
   readonly now_ms: () => number;
   /** `Calls.drain`: a planned transfer waits for the running outbound calls. */
   readonly drainCalls?: ((onDrained: () => void) => () => void) | undefined;
@@ -54,9 +57,8 @@ export class Handover {
   }
 
   /** Why this node is ineligible for leadership; undefined if it is eligible. */
-  get unfit(): string | undefined {
-    const { state, noSubstitute } = this.#options;
-    return whyUnfit(state, this.#is_stopping, noSubstitute());
+  get ineligible(): Condition | undefined {
+    return this.#is_stopping ? STOPPING : blocking(this.#options.conditions(), 'lead');
   }
 
   /**
@@ -79,9 +81,13 @@ export class Handover {
    * node may have been elected before a node with a working application was available. Call periodically.
    */
   relieve(): void {
-    const { state, now_ms, noSubstitute } = this.#options;
+    const { state, now_ms, conditions } = this.#options;
     const { app_follows, request_timeout_ms } = state.config;
-    if (state.proposer.reign === undefined || app_follows !== true || noSubstitute() === undefined) {
+    if (
+      state.proposer.reign === undefined ||
+      app_follows !== true ||
+      !blocking(conditions(), 'stay-leader')
+    ) {
       this.#stuck_ms = undefined;
       return;
     }
@@ -134,7 +140,7 @@ export class Handover {
    */
   heard(from: AgentIndex): void {
     const { state, peers } = this.#options;
-    if (this.#attempt?.to === from && peers.peerState(from).unfit !== undefined)
+    if (this.#attempt?.to === from && peers.peerState(from).ineligible !== undefined)
       this.#attempt.end(state.config.self);
   }
 

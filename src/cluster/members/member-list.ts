@@ -1,6 +1,5 @@
 import { target } from '../../core/liveness/catchup.js';
-import { hasReadyApp, knownLeader } from '../../core/liveness/election.js';
-import { runsActiveVersion } from '../../core/state/versions.js';
+import { knownLeader } from '../../core/liveness/election.js';
 import { formatAddress } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { indexOf, type Member, type Role } from '../../core/types/membership.js';
@@ -9,20 +8,11 @@ import type { AgentState } from '../../core/state/state.js';
 import type { ForeignNode } from './foreign-nodes.js';
 import type { PeerState } from './peer-state.js';
 import type { Rollout } from './rollout.js';
-import { aboutReplica } from './program-status.js';
 import { VERSION } from '../common/version.js';
-import { WITNESS } from './witness.js';
+import type { Condition } from '../common/condition.js';
 
 /** A member that lags by fewer entries counts as caught up, because a leader can have this many in flight. */
 export const CAUGHT_UP_ENTRIES = 1024;
-
-/**
- * The ineligibility reason of a member that is shutting down. Peers of all releases compare this exact text.
- */
-export const STOPPING = 'it is stopping';
-
-/** The ineligibility reason of a member that exits as soon as its journal grows. Peers compare this exact text. */
-export const DISK_FULL = 'its data volume is full';
 
 /**
  * Reachability of a member: reachable (`here`), unreachable (`silent`), never seen (`unheard`), or rejected
@@ -77,7 +67,7 @@ export interface PairStatus {
 }
 
 /** The tiebreaker is usable, but a member that won it could not serve clients. */
-const UNFIT_PAIR: PairStatus = {
+const INELIGIBLE_PAIR: PairStatus = {
   state: 'unprotected',
   text: 'A failure now could stop the service: a member is not able to take over.',
   advice: 'The state of that member in "paxosd members" gives the cause.',
@@ -148,7 +138,7 @@ export type PeerStateLookup = (peer: AgentIndex) => PeerState;
 export function memberList(
   state: AgentState,
   stateOf: PeerStateLookup,
-  unfit: string | undefined,
+  ineligible: Condition | undefined,
   extras: MemberListExtras = {},
 ): MemberList {
   const { version, standby, keeps, clockAhead_ms } = extras;
@@ -160,7 +150,7 @@ export function memberList(
 
   const reachable = voters
     .map((voter) =>
-      voter === config.self ? { unfit, keeps, version, standby, is_present: true } : stateOf(voter),
+      voter === config.self ? { ineligible, keeps, version, standby, is_present: true } : stateOf(voter),
     )
     .filter(({ is_present }) => is_present);
   return {
@@ -181,7 +171,7 @@ export function memberList(
       if (index === config.self)
         return {
           ...place,
-          ...own(state, keeps && unfit ? aboutReplica(unfit) : unfit, programText(keeps, unfit) + plan),
+          ...own(state, ineligible, programText(keeps, ineligible) + plan),
           ...primaryFlag(keeps),
           ...versionFields(extras),
           ...clock,
@@ -194,7 +184,7 @@ export function memberList(
         presence,
         state:
           (presence === 'here' ? activityOf(peerState, index === leader, role) : ABSENT[presence]) +
-          programText(there, peerState.unfit) +
+          programText(there, peerState.ineligible) +
           plan,
         behind: peerState.behind ?? null,
         last_heard_ms_ago: peerState.heard_ms_ago ?? null,
@@ -230,7 +220,7 @@ function roleFlags(
 
 function own(
   state: AgentState,
-  unfit: string | undefined,
+  ineligible: Condition | undefined,
   plan: string,
 ): Omit<MemberStatus, 'id' | 'address' | 'role'> {
   const { proposer, learner } = state;
@@ -242,7 +232,7 @@ function own(
       : follows;
   return {
     presence: 'here',
-    state: (unfit === undefined ? part : `${part}; ${unfit}`) + plan,
+    state: (ineligible === undefined ? part : `${part}; ${ineligible.text}`) + plan,
     behind: Math.max(0, target(state) - learner.committed),
     last_heard_ms_ago: 0,
     release: VERSION,
@@ -257,13 +247,13 @@ function primaryFlag(keeps: PeerState['keeps']): Pick<MemberStatus, 'runs_progra
   };
 }
 
-/** Omits the cause of ineligibility if it is `unfit`, which the state already shows. */
-function programText(keeps: PeerState['keeps'], unfit: string | undefined): string {
+/** Omits the cause of ineligibility if it is `ineligible`, which the state already shows. */
+function programText(keeps: PeerState['keeps'], ineligible: Condition | undefined): string {
   if (keeps === undefined) return '';
   if (keeps.runs > 0) return '; runs the program';
   if (keeps.health !== undefined) return `; primary, ${keeps.health}`;
   if (keeps.problem === undefined) return '';
-  const is_shown = unfit !== undefined && aboutReplica(unfit) === keeps.problem;
+  const is_shown = ineligible?.text === keeps.problem;
   return `; not eligible as primary${is_shown ? '' : `: ${keeps.problem}`}`;
 }
 
@@ -282,7 +272,7 @@ function versionFields({
   };
 }
 
-type ReachableVoter = Pick<PeerState, 'unfit' | 'keeps' | 'version' | 'standby'>;
+type ReachableVoter = Pick<PeerState, 'ineligible' | 'keeps' | 'version' | 'standby'>;
 
 /** A pair is protected only if the tiebreaker is usable and either voter could serve alone. */
 function protection(
@@ -292,12 +282,12 @@ function protection(
 ): Pick<MemberList, 'may_fail' | 'pair'> {
   const has_failover = pair?.state === 'protected';
   const may_fail = tolerance(reachable, has_failover ? 1 : quorumSize(voters));
-  return { may_fail, ...(pair && { pair: has_failover && may_fail < 1 ? UNFIT_PAIR : pair }) };
+  return { may_fail, ...(pair && { pair: has_failover && may_fail < 1 ? INELIGIBLE_PAIR : pair }) };
 }
 
 /** How many of the reachable voters may fail; negative if they are no quorum. */
 function tolerance(reachable: readonly ReachableVoter[], quorum: number): number {
-  const lasting = reachable.filter(({ unfit }) => unfit !== DISK_FULL);
+  const lasting = reachable.filter(({ ineligible }) => ineligible?.code !== 'disk-full');
   const spare = Math.min(lasting.length - quorum, failuresToOutage(lasting, quorum) - 1);
   return Math.min(reachable.length - quorum, Math.max(0, spare));
 }
@@ -314,7 +304,9 @@ function failuresToOutage(voters: readonly ReachableVoter[], quorum: number): nu
     0,
     ...alike.map((one) => alike.filter(({ version }) => version === one.version).length),
   );
-  return voters.filter(({ unfit }) => unfit === undefined).length + Math.max(0, largest - quorum + 1);
+  return (
+    voters.filter(({ ineligible }) => ineligible === undefined).length + Math.max(0, largest - quorum + 1)
+  );
 }
 
 const ABSENT = { silent: 'silent', unheard: 'never heard', refused: 'refused' } as const;
@@ -325,28 +317,9 @@ function presenceOf({ refusal, is_present, heard_ms_ago }: PeerState): Presence 
   return heard_ms_ago === undefined ? 'unheard' : 'silent';
 }
 
-function activityOf({ unfit, keeps }: PeerState, leads: boolean, role: Role): string {
+function activityOf({ ineligible }: PeerState, leads: boolean, role: Role): string {
   const part = leads ? 'leads' : role === 'joining' ? 'copies' : 'follows';
-  return unfit === undefined ? part : `${part}; ${keeps ? aboutReplica(unfit) : unfit}`;
-}
-
-/**
- * Why this node is ineligible for leadership; undefined if it is eligible. `no_substitute` is the reason, if
- * any, why its application could not replace the leader's.
- */
-export function whyUnfit(
-  state: AgentState,
-  is_stopping: boolean,
-  no_substitute: string | undefined,
-): string | undefined {
-  if (is_stopping) return STOPPING;
-  if (state.config.is_witness === true) return WITNESS;
-  if (state.catchup.installs) return 'it is receiving a snapshot';
-  if (no_substitute?.startsWith(DISK_FULL.replace('its', 'the')) === true) return DISK_FULL;
-  if (!runsActiveVersion(state)) return `version ${state.clients.answers.version ?? ''} is on standby`;
-  const reason = no_substitute?.replace(/^the /, 'its ');
-  if (!hasReadyApp(state)) return reason ?? 'its application is not ready';
-  return state.proposer.reign === undefined ? reason : undefined;
+  return ineligible === undefined ? part : `${part}; ${ineligible.text}`;
 }
 
 /** Groups the addresses of foreign nodes by the description of their cluster. */
@@ -359,14 +332,14 @@ export function foreignClusters({ neighbours = [] }: Pick<MemberList, 'neighbour
 
 /** Why leadership cannot be transferred to a member now; undefined if it can. */
 export function whyNoSuccessor(id: number, address: string, peerState: PeerState): string | undefined {
-  const { refusal, is_present, heard_ms_ago, behind = 0, release, unfit } = peerState;
+  const { refusal, is_present, heard_ms_ago, behind = 0, release, ineligible } = peerState;
   const name = `member ${id}`;
   if (refusal !== undefined) return `the votes of ${name} are ignored: ${refusal}`;
   if (!is_present && heard_ms_ago === undefined) return `${name} has not responded since this node started`;
   if (!is_present) return `${name} has not responded for ${Math.round((heard_ms_ago ?? 0) / 1000)} s`;
   if (release === undefined)
     return `${name} (${address}) runs a release without leadership transfer; upgrade it first`;
-  if (unfit !== undefined) return `${name} cannot lead now: ${unfit}`;
+  if (ineligible !== undefined) return `${name} cannot lead now: ${ineligible.text}`;
   if (behind < CAUGHT_UP_ENTRIES) return undefined;
   return `${name} is ${behind.toLocaleString('en')} entries behind; it can lead when it has caught up`;
 }

@@ -17,7 +17,7 @@ import type { Peers } from './peers.js';
 import { pairText, type MemberList } from './member-list.js';
 import { acceptsMemberChange, type AgentOptions } from '../common/options.js';
 import { list } from './plan.js';
-import { isCommandTimeout } from '../common/command-timeout.js';
+import type { CommandTimeout } from '../common/command-timeout.js';
 
 type Requester = Pick<ClientConnection, 'send' | 'close' | 'is_local' | 'remote'> &
   Partial<Pick<ClientConnection, 'role'>>;
@@ -36,7 +36,7 @@ export interface Rewritten {
  */
 export interface EntryDecisions {
   rewrite(entry: Entry): Promise<Rewritten | string | undefined>;
-  skip(entry: Entry): Promise<{ readonly entry: Entry } | string | undefined>;
+  skip(entry: Entry): Promise<{ readonly entry: Entry } | CommandTimeout | string | undefined>;
 }
 
 export interface MemberRequestsOptions {
@@ -147,7 +147,7 @@ export class MemberRequests {
     const why =
       status === undefined
         ? 'this node has no managed program to move; to change the leader, run "paxosd transfer-leader"'
-        : `${whyNotServed(status)}; it can be moved when it runs`;
+        : `${whyNotServed(status)?.text}; it can be moved when it runs`;
     refuse(requester, message, 'change-refused', why);
   }
 
@@ -158,12 +158,7 @@ export class MemberRequests {
       const start = /^(add|replace) /.test(message.members) ? options.start_flags : undefined;
       if (outcome.ok) respond(requester, message, { ...outcome.answer, start });
       else if ('text' in outcome)
-        refuse(
-          requester,
-          message,
-          isCommandTimeout(outcome.text) ? 'timeout' : 'change-refused',
-          outcome.text,
-        );
+        refuse(requester, message, 'is_timeout' in outcome ? 'timeout' : 'change-refused', outcome.text);
       else redirect(requester, addressAt(state.learner.membership, knownLeader(state) ?? state.config.self));
       const has_ended = this.#waiting.get(requester)?.has_ended;
       this.#waiting.delete(requester);
@@ -304,9 +299,10 @@ function isEntry(word: string): boolean {
   return /^[0-9]{1,15}$/.test(word);
 }
 
-function decided(outcome: object | string | undefined): Outcome {
+function decided(outcome: object | CommandTimeout | string | undefined): Outcome {
   if (outcome === undefined) return { ok: false, is_elsewhere: true };
-  return typeof outcome === 'string' ? { ok: false, text: outcome } : { ok: true, answer: outcome };
+  if (typeof outcome === 'string') return { ok: false, text: outcome };
+  return 'is_timeout' in outcome ? outcome : { ok: true, answer: outcome };
 }
 
 function respond(

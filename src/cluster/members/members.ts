@@ -20,8 +20,7 @@ export interface MembersOptions {
   readonly driver: Driver;
   /** Reserves connection slots for the given hosts. */
   readonly reserve: ClientListener['reserve'];
-  /** Why this node's application could not replace the leader's; undefined if it could. */
-  readonly noSubstitute: () => string | undefined;
+  readonly conditions: HandoverOptions['conditions'];
   /** Offset of a member's clock from the cluster time; undefined if unknown or if the time is not in use. */
   readonly clockAhead_ms: MemberListExtras['clockAhead_ms'];
   readonly drainCalls?: HandoverOptions['drainCalls'];
@@ -46,12 +45,12 @@ export class Members {
   #addresses: string | undefined;
 
   constructor(private readonly options: MembersOptions) {
-    const { state, journal, peers, driver, noSubstitute } = options;
+    const { state, journal, peers, driver, conditions } = options;
     this.handover = new Handover({
       state,
       peers,
       driver,
-      noSubstitute,
+      conditions,
       drainCalls: options.drainCalls,
       after: afterTimeout,
       now_ms: () => performance.now(),
@@ -94,7 +93,7 @@ export class Members {
       unanswered,
       clockAhead_ms,
     };
-    return memberList(state, (peer) => peers.peerState(peer), this.handover.unfit, around);
+    return memberList(state, (peer) => peers.peerState(peer), this.handover.ineligible, around);
   }
 
   /**

@@ -1,6 +1,8 @@
 import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import type { Greeting } from '../../core/types/message.js';
 import { readRollout, type Rollout } from './rollout.js';
+import type { Condition } from '../common/condition.js';
+import { readCondition } from '../common/peer-condition.js';
 
 /** The greeting fields that describe the sender's application. */
 export type AppReport = Pick<
@@ -44,7 +46,8 @@ export interface PeerState {
   readonly committed?: Entry | undefined;
   /** Its paxosd version; undefined for releases that do not report it. */
   readonly release: string | undefined;
-  readonly unfit: string | undefined;
+  /** Why it should not become leader now; undefined if it is eligible. */
+  readonly ineligible: Condition | undefined;
   /** Its application version, if reported. */
   readonly version: string | undefined;
   /** The entry of its newest snapshot, if it has one. */
@@ -75,25 +78,24 @@ export type ReportedState = Omit<PeerState, 'refusal' | 'is_present' | 'heard_ms
 export const NOTHING_REPORTED: ReportedState = {
   behind: undefined,
   release: undefined,
-  unfit: undefined,
+  ineligible: undefined,
   version: undefined,
 };
 
 /** `behind` is the sender's lag in entries. */
 export function reportedBy(
-  greeting: AppReport & Pick<Greeting, 'release' | 'unfit' | 'committed'>,
+  greeting: AppReport & Pick<Greeting, 'release' | 'unfit' | 'unfit_code' | 'committed'>,
   behind: number,
 ): ReportedState {
-  const { release, unfit, version, saved, silent_from, next_version, next_state, standby, keeps } = greeting;
+  const { release, version, saved, silent_from, next_version, next_state, standby, keeps } = greeting;
   const { committed, witness, tiebreaker } = greeting;
   const { cutover_failure, lacks_save, serves_reads } = greeting;
-  const said = (text: string): string | undefined => (text === '' ? undefined : text);
   return {
     committed,
     behind,
     release,
-    unfit: said(unfit),
-    version: said(version),
+    ineligible: readCondition(greeting.unfit, greeting.unfit_code),
+    version: version === '' ? undefined : version,
     standby,
     rollout: readRollout(greeting.rollout),
     cutover_failure,

@@ -1,4 +1,5 @@
 import { randomBytes, randomInt } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { isBehind, target } from '../../core/liveness/catchup.js';
 import { formatAddress, indexOfName, sameAddress, type Address } from '../../core/types/address.js';
 import { FORMAT } from '../../core/types/configuration.js';
@@ -44,6 +45,8 @@ import { listOf } from '../common/member-lists.js';
 import { VERSION } from '../common/version.js';
 import { afterTimeout } from '../common/platform.js';
 import type { NotReadyReason } from '../../core/types/event.js';
+import { blocking, type BlockingCondition, type Condition } from '../common/condition.js';
+import { unfitFields } from '../common/peer-condition.js';
 
 /** Upper bound on the wait for a peer to record this incarnation. */
 const MAX_GREETING_TIMEOUT_MS = 400;
@@ -76,18 +79,18 @@ export interface PeersOptions {
   readonly here: LocalEndpoint;
   readonly clock: Clock;
   readonly log: Log;
-  /** Why this node cannot serve requests; undefined if it is ready. */
-  whyNotReady(): string | undefined;
+  /** The conditions of this node. */
+  conditions(): readonly BlockingCondition[];
   /** Why leadership should not be transferred to this node; undefined if it is eligible. */
-  whyUnfit(): string | undefined;
-  /** Why this node must not lead even with all peers reachable; undefined if it may. */
-  whyBarred(): string | undefined;
+  ineligible(): Condition | undefined;
+  /** Why this node's application must not lead even with all peers reachable; undefined if it may. */
+  appCondition(): Condition | undefined;
   /** Why the tiebreaker does not let this node continue without a quorum, and the remedy. */
   whyNoFailover?(): string | undefined;
   /** The application state to include in greetings. */
   application(): AppReport;
   /** Called when a condition starts to block all requests, and with undefined when it clears. */
-  onObstacle(obstacle: NotReadyReason | undefined): void;
+  onBlocked(reason: NotReadyReason | undefined): void;
   readonly trust: Pick<PeerAuth, 'renew' | 'refusalOf' | 'keyring'> | undefined;
   readonly lookup: Lookup | undefined;
   /** Called when a member's address is first resolved or changes. */
@@ -116,7 +119,7 @@ export class Peers {
   readonly #ignored_configurations = new IgnoredConfigurations();
   readonly #started_ms: number;
   readonly #poller: MembershipPoller;
-  #obstacle: NotReadyReason | undefined;
+  #condition: Condition | undefined;
   #checking = false;
   #stopped = false;
 
@@ -153,7 +156,7 @@ export class Peers {
           : KEYED_GREETING_TIMEOUT_MS,
       first_count: randomInt(2 ** 47),
       reached: () => journal.groups,
-      obstacle: () => options.whyNotReady() ?? '',
+      notReadyReason: () => blocking(options.conditions(), 'serve')?.text ?? '',
       peerState: () => this.#ownState(),
       greet: (to, greeting) => socket.greet(to, greeting),
       keep: (kept) => writeMemberMetadata(directory, agents, kept),
@@ -191,8 +194,8 @@ export class Peers {
 
   #ownState(): ReturnType<GreetingsOptions['peerState']> {
     const { committed, membership } = this.#options.state.learner;
-    const unfit = this.#options.whyUnfit() ?? '';
-    return { committed, changes: membership.no, release: VERSION, unfit, ...this.#options.application() };
+    const unfit = unfitFields(this.#options.ineligible());
+    return { committed, changes: membership.no, release: VERSION, ...unfit, ...this.#options.application() };
   }
 
   /** Formats a command addressed to this node. */
@@ -229,7 +232,14 @@ export class Peers {
     const { state } = this.#options;
     const leader = knownLeader(state);
     if (leader === undefined) return undefined;
-    return leader === state.config.self ? this.#options.whyNotReady() : this.obstacleOf(leader);
+    return leader === state.config.self
+      ? blocking(this.#options.conditions(), 'serve')?.text
+      : this.notReadyReasonOf(leader);
+  }
+
+  /** The condition that blocks all requests, as last reported to `onBlocked`. */
+  get condition(): Condition | undefined {
+    return this.#condition;
   }
 
   start(): void {
@@ -260,7 +270,7 @@ export class Peers {
     socket.follow(this.#places.found);
     this.#greetings.follow(this.#others);
     // After a demotion, requests need not wait for the next greeting interval.
-    if (this.#obstacle !== undefined && state.learner.membership.tiebreaker !== undefined)
+    if (this.#condition !== undefined && state.learner.membership.tiebreaker !== undefined)
       void this.#checkReadiness();
   }
 
@@ -439,8 +449,8 @@ export class Peers {
   }
 
   /** The not-ready reason that this peer reports; empty if it is ready. */
-  obstacleOf(peer: AgentIndex): string {
-    return this.#greetings.obstacleOf(peer);
+  notReadyReasonOf(peer: AgentIndex): string {
+    return this.#greetings.notReadyReasonOf(peer);
   }
 
   /**
@@ -452,22 +462,22 @@ export class Peers {
   }
 
   /**
-   * Reports changes of the not-ready reason. Drains the socket first, because after a pause of this process
+   * Reports changes of `condition`. Drains the socket first, because after a pause of this process
    * the peers' messages may still be queued.
    */
   async #checkReadiness(): Promise<void> {
     if (this.#checking || this.#stopped) return;
-    if (this.#notReadyReason()?.text === this.#obstacle?.text) return;
+    if (isDeepStrictEqual(this.#currentCondition(), this.#condition)) return;
     this.#checking = true;
     await this.#options.socket.drain();
     this.#checking = false;
-    const obstacle = this.#notReadyReason();
-    if (this.#hasStopped() || obstacle?.text === this.#obstacle?.text) return;
-    this.#obstacle = obstacle;
-    if (obstacle !== undefined)
-      this.#options.log('warn', 'obstacle', `cannot serve requests: ${obstacle.text}`);
+    const condition = this.#currentCondition();
+    if (this.#hasStopped() || isDeepStrictEqual(condition, this.#condition)) return;
+    this.#condition = condition;
+    if (condition !== undefined)
+      this.#options.log('warn', 'obstacle', `cannot serve requests: ${condition.text}`);
     else this.#options.log('info', 'obstacle-gone', 'requests are no longer blocked');
-    this.#options.onObstacle(obstacle);
+    this.#options.onBlocked(condition && { text: condition.text, bars: condition.code !== 'no-quorum' });
   }
 
   /** A method, because TypeScript keeps the narrowed type of a field across an await. */
@@ -475,9 +485,13 @@ export class Peers {
     return this.#stopped;
   }
 
-  #notReadyReason(): NotReadyReason | undefined {
-    const text = this.#greetings.obstacle ?? this.#options.whyBarred();
-    if (text !== undefined) return { text, bars: true };
+  #currentCondition(): Condition | undefined {
+    const text = this.#greetings.rejection;
+    if (text !== undefined) return { code: 'rejected', text };
+    return this.#options.appCondition() ?? this.#quorumCondition();
+  }
+
+  #quorumCondition(): Condition | undefined {
     const { config, learner } = this.#options.state;
     const { membership } = learner;
     const { voters } = membership;
@@ -488,7 +502,7 @@ export class Peers {
     const found = `only ${present} of ${voters.length} members ${present === 1 ? 'is' : 'are'} reachable`;
     const failover = this.#options.whyNoFailover?.();
     const missing = `${found}, and a majority is needed: no votes from ${names}`;
-    return { text: failover === undefined ? missing : `${missing}. ${failover}`, bars: false };
+    return { code: 'no-quorum', text: failover === undefined ? missing : `${missing}. ${failover}` };
   }
 
   /**

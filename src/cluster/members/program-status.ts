@@ -2,6 +2,7 @@ import { formatAddress, type Address } from '../../core/types/address.js';
 import type { Durations } from '../../common/durations.js';
 import type { Role } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
+import type { Condition } from '../common/condition.js';
 
 /** A member's report on the managed program, sent in its greeting. */
 export type ReplicationReport = NonNullable<Greeting['keeps']>;
@@ -19,9 +20,6 @@ export interface ReplicationMember extends ReplicationReport {
   /** The number of entries that the member lacked at its last progress report. */
   readonly behind: number;
 }
-
-/** The prefix of a readiness failure that is caused by the managed program. */
-export const NOT_RUNNING = 'the program is not running';
 
 /**
  * The state of the program on the primary (docs/how-to/supervise-and-administer.md). `listening` replaces
@@ -256,23 +254,25 @@ export function keptStatus(
 /**
  * Returns why the program's clients cannot be served; undefined if they can or there is no managed program.
  */
-export function whyNotServed(kept: Pick<KeptStatus, 'runs_on' | 'problem'> | undefined): string | undefined {
+export function whyNotServed(
+  kept: Pick<KeptStatus, 'runs_on' | 'problem'> | undefined,
+): Condition | undefined {
   if (kept === undefined) return undefined;
-  if (kept.runs_on !== null) return kept.problem ?? undefined;
-  return kept.problem === null ? NOT_RUNNING : `${NOT_RUNNING}: ${kept.problem}`;
+  const { runs_on, problem } = kept;
+  if (runs_on !== null) return problem === null ? undefined : { code: 'program-blocked', text: problem };
+  // The status page of a 0.4.0 node recognizes this prefix.
+  const text = 'the program is not running';
+  return problem === null
+    ? { code: 'program-stopped', text }
+    : { code: 'program-failed', text: `${text}: ${problem}` };
 }
 
 /**
- * Rewords a message about the node's application. With a managed program that is the internal replica
- * process, and a reader would take it for the program. Its entries must not be skipped; a crash has a local cause.
+ * Renames the application in a log line or an error of the components that run it. With a managed program
+ * that is the internal replica process. The result is only displayed.
  */
 export function aboutReplica(text: string): string {
-  return text
-    .replaceAll(/\b(the|its) application\b/g, '$1 replica process')
-    .replace(
-      /(Fix it or roll|Restart all nodes with a version).*paxosd skip \d+/,
-      'Check the free space in the data directory',
-    );
+  return text.replaceAll(/\b(the|its) application\b/g, '$1 replica process');
 }
 
 /** Describes the program on the primary, as in `healthy, pid 4711`. */

@@ -26,13 +26,11 @@ import {
   type SwitchoverOutcome,
 } from './switchover.js';
 import type { Peers } from './peers.js';
-import { target as catchUpTarget } from '../../core/liveness/catchup.js';
-
-import { CAUGHT_UP_ENTRIES } from './member-list.js';
 import { randomBytes } from 'node:crypto';
 import { NEWEST_FORMAT } from '../../core/types/configuration.js';
 import type { Driver } from '../../driver/driver.js';
 import { nextConfiguration } from './plan.js';
+import { blocking, type BlockingCondition } from '../common/condition.js';
 
 export interface ReplicationPeersOptions {
   readonly state: AgentState;
@@ -40,8 +38,8 @@ export interface ReplicationPeersOptions {
   readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'journalOf' | 'whyNotAll'>;
   /** The name of this node's journal. */
   readonly journal: string;
-  /** Why the replica process, which is this node's application, is not working; undefined if it is. */
-  readonly whyNoReplica: () => string | undefined;
+  /** The conditions of this node. */
+  readonly conditions: () => readonly BlockingCondition[];
   readonly handover: Pick<Members['handover'], 'transfer' | 'is_under_way'>;
   /** The client addresses of the nodes, this node first. */
   readonly servers: () => readonly string[];
@@ -178,12 +176,12 @@ export class ReplicationPeers {
   raiseFormat(): string | undefined {
     const { state, peers, driver } = this.#options;
     if ((state.learner.configuration?.format ?? 0) >= NEWEST_FORMAT) return undefined;
-    const obstacle = peers.whyNotAll(NEWEST_FORMAT);
-    if (obstacle === undefined && this.leads) {
+    const unsupported = peers.whyNotAll(NEWEST_FORMAT);
+    if (unsupported === undefined && this.leads) {
       const next = nextConfiguration(state.learner, (bytes) => randomBytes(bytes).toString('hex'));
       driver.dispatch({ type: 'configure', configuration: { ...next, format: NEWEST_FORMAT } });
     }
-    return obstacle ?? 'the leader has not raised the format of the log yet';
+    return unsupported ?? 'the leader has not raised the format of the log yet';
   }
 
   get journal(): string {
@@ -206,10 +204,7 @@ export class ReplicationPeers {
 
   /** Why this node's replica cannot be promoted now; undefined if it can. */
   get replica_problem(): string | undefined {
-    const { state, whyNoReplica } = this.#options;
-    if (state.catchup.installs || catchUpTarget(state) - this.committed >= CAUGHT_UP_ENTRIES)
-      return 'its replica is catching up';
-    return whyNoReplica()?.replace(/^the application/, 'its replica process');
+    return blocking(this.#options.conditions(), 'promote')?.text;
   }
 
   get own(): ReplicationReport | undefined {

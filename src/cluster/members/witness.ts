@@ -1,9 +1,6 @@
 import type { AgentState } from '../../core/state/state.js';
 import { OptionError } from '../common/options.js';
 
-/** The ineligibility reason that a witness reports (spec.md, "Witnesses"). */
-export const WITNESS = 'it is a witness';
-
 /** Throws an OptionError if this node is a witness and the only member, so that no node could ever lead. */
 export function requireOtherLeader({ config, learner }: AgentState): void {
   const { voters } = learner.membership;

@@ -7,6 +7,7 @@ import type { After, ClientPort, ReplyGate } from '../../driver/ports.js';
 import type { Peers } from '../members/peers.js';
 import type { AgentOptions } from '../common/options.js';
 import { afterTimeout } from '../common/platform.js';
+import type { Condition } from '../common/condition.js';
 
 /** Beyond this total length of the held responses, the oldest fail early. */
 const MAX_HELD_LENGTH = 64 * 2 ** 20;
@@ -58,8 +59,8 @@ export class BackupSync implements ReplyGate {
   }
 
   /** Why requests currently time out; undefined if they do not. */
-  get obstacle(): string | undefined {
-    return this.#overdue > this.#copied ? BLOCKED : undefined;
+  get condition(): Condition | undefined {
+    return this.#overdue > this.#copied ? { code: 'backup-behind', text: BLOCKED } : undefined;
   }
 
   pass(port: ClientPort, reply: ClientReply | undefined): void {

@@ -9,7 +9,7 @@ import type { After } from '../../driver/ports.js';
 import { ConditionWaiter } from '../common/condition-waiter.js';
 import { OptionError } from '../common/options.js';
 import type { CommandLine } from '../members/commands.js';
-import { STOPPING, type PairStatus } from '../members/member-list.js';
+import type { PairStatus } from '../members/member-list.js';
 import type { PeerState } from '../members/peer-state.js';
 import type { Peers } from '../members/peers.js';
 import { nextConfiguration, withDemoted } from '../members/plan.js';
@@ -125,8 +125,10 @@ export class Tiebreaker {
 
   /** Whether this node is one of two voters, and the other would continue alone if it stopped. */
   get has_partner(): boolean {
-    const { is_present = false, unfit, tiebreaker } = this.#peer ?? {};
-    return is_present && unfit !== STOPPING && tiebreaker !== undefined && this.#marker !== undefined;
+    const { is_present = false, ineligible, tiebreaker } = this.#peer ?? {};
+    return (
+      is_present && ineligible?.code !== 'stopping' && tiebreaker !== undefined && this.#marker !== undefined
+    );
   }
 
   /** Resolves when the leader has demoted this stopping node, or will not do so. */
@@ -181,7 +183,8 @@ export class Tiebreaker {
   whyNotReadmit(member: Member): string | undefined {
     const { state, peers } = this.#options;
     if (member.demoted_ms === undefined) return undefined;
-    if (peers.peerState(indexOf(member)).unfit === STOPPING) return STOPPING;
+    const { ineligible } = peers.peerState(indexOf(member));
+    if (ineligible?.code === 'stopping') return ineligible.text;
     if (this.#new_marker !== undefined && this.#membership.voters.length === 1)
       return 'the tiebreaker is being replaced';
     const seconds = Math.ceil((this.#readmission.remaining * state.config.leader_timeout_ms) / 1000);
@@ -301,7 +304,7 @@ export class Tiebreaker {
       return this.#demote(other, 'this node has won the tiebreaker');
     }
     if (this.#phase !== 'running' || !peer.is_present || peer.tiebreaker === undefined) return;
-    if (peer.unfit === STOPPING) return this.#demote(other, STOPPING);
+    if (peer.ineligible?.code === 'stopping') return this.#demote(other, peer.ineligible.text);
     if (peer.tiebreaker.bucket !== this.#digest) return;
     // A voter that is leaving would be removed instead of demoted.
     if (other.leaving === undefined && !members.some(({ leaving }) => leaving === true)) {

@@ -1,6 +1,6 @@
 import { isUsingClaim, knownLeader } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
-import { CAUGHT_UP_ENTRIES, STOPPING } from '../members/member-list.js';
+import { CAUGHT_UP_ENTRIES } from '../members/member-list.js';
 import type { PeerState } from '../members/peer-state.js';
 
 /**
@@ -17,7 +17,7 @@ const STALLED_PEER = [4, 8] as const;
 /** A starting node first gives its peer time to verify its journal. */
 const UNSEEN_PEER = 9;
 /** A node that could not serve lets its peer win, but is better than no node. */
-const UNFIT = 25;
+const INELIGIBLE = 25;
 /** A slow network may need this long for large values. */
 const LARGE_VALUE = 12;
 
@@ -56,8 +56,8 @@ export class FailureDetector {
   isDue(peer: PeerState, is_fit: boolean): boolean {
     if (this.state.journal.durable < this.#appended) return false;
     const [first, second] = this.#isSilent(peer) ? SILENT_PEER : STALLED_PEER;
-    const usual = this.#led_last || peer.unfit === STOPPING ? first : second;
-    const wait = is_fit ? (peer.heard_ms_ago === undefined ? UNSEEN_PEER : usual) : UNFIT;
+    const usual = this.#led_last || peer.ineligible?.code === 'stopping' ? first : second;
+    const wait = is_fit ? (peer.heard_ms_ago === undefined ? UNSEEN_PEER : usual) : INELIGIBLE;
     return this.#failed_ticks > wait * TICKS_PER_TIMEOUT;
   }
 
@@ -101,8 +101,8 @@ export class ReadmissionDelay {
     this.#healthy_ticks = 0;
   }
 
-  onDemotedTick({ is_present, behind = Infinity, unfit }: PeerState): void {
-    const is_healthy = is_present && behind < CAUGHT_UP_ENTRIES && unfit !== STOPPING;
+  onDemotedTick({ is_present, behind = Infinity, ineligible }: PeerState): void {
+    const is_healthy = is_present && behind < CAUGHT_UP_ENTRIES && ineligible?.code !== 'stopping';
     this.#healthy_ticks = is_healthy ? this.#healthy_ticks + 1 : 0;
   }
 

@@ -4,6 +4,9 @@ import type { Entry, Position, Round } from '../types/ids.js';
 import type { Candidate, LeaderState } from './proposer-state.js';
 import type { AgentState } from './state.js';
 
+/** Starts the message of an `InvariantError`. Recordings store only the message, so this is its code. */
+export const INVARIANT_PREFIX = 'invariant broken: ';
+
 /**
  * An internal invariant was violated. Invariants are always checked. A violation is a bug, never bad input,
  * and the agent stops before any effect of that step is executed.
@@ -13,7 +16,7 @@ export class InvariantError extends Error {
     readonly invariant: string,
     readonly details: Readonly<Record<string, string | number | boolean>> = {},
   ) {
-    super(`invariant broken: ${invariant} ${JSON.stringify(details)}`);
+    super(`${INVARIANT_PREFIX}${invariant} ${JSON.stringify(details)}`);
     this.name = 'InvariantError';
   }
 }

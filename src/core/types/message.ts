@@ -236,6 +236,8 @@ const GREETING = {
   witness: optional(FLAG),
   /** Absent if the sender was started without a tiebreaker. */
   tiebreaker: optional({ kind: 'object', required: true, fields: TIEBREAKER }),
+  /** The code of the reason in `unfit`. Absent in releases up to 0.4.0. */
+  unfit_code: optional(TEXT),
 };
 
 /**

@@ -1,9 +1,10 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { packageFolder } from '../../cluster/common/version.js';
-import { forStrangers } from '../monitoring/readiness.js';
 import type { AgentStatus } from '../monitoring/status.js';
 import { json, type Answer, type Route, type Routes } from './routes.js';
+import { publicText } from '../monitoring/conditions.js';
+import type { Condition } from '../../cluster/common/condition.js';
 
 /**
  * The status page and the OpenAPI description. They need no token because they contain no node data; the page
@@ -39,8 +40,10 @@ function file(path: string, type: string): Route {
  * Serves `/healthz` (liveness), `/readyz` (200 if a request would be served, otherwise 503 with the reason),
  * `/primary` (200 if it would be served by this node itself) and `/status` (the full status as JSON). The
  * first three need no token, so with a key their responses omit all identifying details.
+ * `whyNotReady` is given if the node has a key.
  */
-export function stateRoutes(status: () => AgentStatus, is_guarded: boolean): Routes {
+export function stateRoutes(status: () => AgentStatus, whyNotReady?: () => Condition | undefined): Routes {
+  const is_guarded = whyNotReady !== undefined;
   const reading = (open_to: Route['open_to'], answer: () => Answer): Route => ({
     methods: ['GET'],
     open_to,
@@ -50,8 +53,9 @@ export function stateRoutes(status: () => AgentStatus, is_guarded: boolean): Rou
     '/healthz': reading('everybody', () => json(200, { alive: true })),
     '/readyz': reading('everybody', () => {
       const { ready, reason, leader, entries, pair } = status();
+      const condition = whyNotReady?.();
       const told = is_guarded
-        ? { ready, ...(reason !== null && { reason: forStrangers(reason) }) }
+        ? { ready, ...(condition && { reason: publicText(condition) }) }
         : { ready, reason, leader, entries, pair };
       return json(ready ? 200 : 503, told);
     }),

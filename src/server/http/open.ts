@@ -19,6 +19,7 @@ import { OpenStreams } from './requests/open-streams.js';
 import { ClusterForwarder } from './requests/request-forwarder.js';
 import type { Routes } from './routes.js';
 import { serveHttp, type HttpServer } from './server.js';
+import type { Condition } from '../../cluster/common/condition.js';
 
 export interface HttpParts {
   readonly options: AgentOptions;
@@ -26,6 +27,7 @@ export interface HttpParts {
   readonly security: Security;
   readonly monitor: Monitor;
   readonly status: () => AgentStatus;
+  readonly whyNotReady: () => Condition | undefined;
   /** Additional routes. */
   readonly routes: Routes;
   /** The address on which this node listens for clients. */
@@ -41,7 +43,7 @@ export async function openHttp(parts: HttpParts): Promise<HttpServer | undefined
   if (options.http === undefined) return undefined;
   const routes = {
     ...PAGE_ROUTES,
-    ...stateRoutes(status, security.guard !== undefined),
+    ...stateRoutes(status, security.guard && parts.whyNotReady),
     ...viewRoutes(monitor),
     ...parts.routes,
   };

@@ -4,6 +4,7 @@ import type { BackupStatus } from '../backup/status.js';
 import type { CallsSummary } from '../../app/calls/calls.js';
 import type { KeptStatus, ProgramMoved } from '../../cluster/members/program-status.js';
 import type { Presence } from '../../cluster/members/member-list.js';
+import type { ConditionCode, Suggestion } from '../../cluster/common/condition.js';
 
 /** One node's view of the cluster, as shown on the status page at `/`. Times are in milliseconds. */
 export interface ClusterView {
@@ -94,6 +95,9 @@ export interface SelfReport {
   readonly ready: boolean;
   /** Why the node is not ready; null if it is. */
   readonly reason: string | null;
+  /** The other fields of that `Condition`. */
+  readonly reason_code?: ConditionCode | undefined;
+  readonly suggestion?: Suggestion | undefined;
   readonly committed: number;
   readonly uptime_ms: number;
   readonly connections: number;

@@ -17,6 +17,7 @@ import { History } from './history.js';
 import { metricsOf } from './metrics.js';
 import { Stopwatch } from './stopwatch.js';
 import { StatusCollector } from './status-collector.js';
+import type { Condition } from '../../cluster/common/condition.js';
 
 const TICK_MS = 1_000;
 
@@ -31,6 +32,7 @@ export interface MonitorOptions {
   readonly now_ms: () => number;
   readonly state: AgentState;
   readonly status: () => AgentStatus;
+  readonly whyNotReady: () => Condition | undefined;
   /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
   readonly peers: Pick<Peers, 'peerState' | 'routes'>;
@@ -137,10 +139,13 @@ export class Monitor {
     const status = this.#options.status();
     const { ready, reason, entries, uptime_ms, clients, journal, app, security, kept, alarms, calls } =
       status;
+    const { code, suggestion } = this.#options.whyNotReady() ?? {};
     return {
       member: this.#options.state.config.self + 1,
       ready,
       reason,
+      reason_code: code,
+      suggestion,
       committed: entries.chosen,
       uptime_ms,
       connections: clients.connections,
@@ -159,7 +164,7 @@ export class Monitor {
   }
 
   #tick(): void {
-    const { state, status, peers } = this.#options;
+    const { state, whyNotReady, peers } = this.#options;
     const { learner, config, proposer } = state;
     const isPresent = (peer: AgentIndex): boolean => peers.peerState(peer).is_present;
     const { membership, committed } = learner;
@@ -167,7 +172,7 @@ export class Monitor {
     this.stopwatch.tick();
     const others = membership.voters.filter((voter) => voter !== config.self);
     this.#event_log.poll({
-      reason: status().reason ?? undefined,
+      reason: whyNotReady()?.text,
       others: proposer.reign && new Map(others.map((peer) => [peer + 1, isPresent(peer)] as const)),
       flush_ms: this.#history.slowestFlush_ms(1),
       slow_ms: config.leader_timeout_ms * SLOW_FLUSH_SHARE,

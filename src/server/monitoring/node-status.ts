@@ -3,7 +3,6 @@ import type { Journal } from '../../journal/journal.js';
 import type { ClientListener } from '../../net/clients/client-listener.js';
 import type { Watches } from '../../driver/watches.js';
 import type { Counters } from '../../common/counters.js';
-import { whyNoSubstitute } from '../../app/runtime/app-summary.js';
 import { NO_ALARMS } from '../../app/time/format.js';
 import type { Application } from '../../app/runtime/application.js';
 import type { Comparison } from '../../app/runtime/divergence/comparison.js';
@@ -17,20 +16,22 @@ import type { ReplicationPeers } from '../../cluster/members/replication-peers.j
 import type { Peers } from '../../cluster/members/peers.js';
 import { versionLines } from '../../cluster/members/version-lines.js';
 import type { Monitor } from './monitor.js';
-import { NO_SPACE, type ReadinessInputs } from './readiness.js';
 import type { Security } from '../../cluster/common/security.js';
 import { statusOf, type AgentStatus } from './status.js';
 import { VERSION } from '../../cluster/common/version.js';
+import { conditionsOf, missingApplication, whyNotReady } from './conditions.js';
+import type { BlockingCondition, Condition } from '../../cluster/common/condition.js';
+import { knownLeader } from '../../core/liveness/election.js';
 
 /** The components that contribute to a node's status. */
 export interface NodeSources {
   readonly journal: Journal;
   readonly peers: Peers;
-  readonly backup_sync: { readonly obstacle: string | undefined } | undefined;
+  readonly backup_sync: { readonly condition: Condition | undefined } | undefined;
   readonly snapshots: NodeSnapshots;
   readonly application: Application;
   readonly comparison: Comparison;
-  readonly versions: Pick<Versions, 'obstacle' | 'rollout'>;
+  readonly versions: Pick<Versions, 'condition' | 'rollout'>;
   readonly monitor: Pick<Monitor, 'is_disk_full'>;
   /** Returns this node's view of the members. */
   readonly list: () => MemberList;
@@ -45,28 +46,22 @@ export interface NodeSources {
   readonly started_ms: number;
 }
 
-/** Collects the inputs of `whyNotReady` that are not part of the core's state. */
-export function readinessInputsOf({
-  application,
-  comparison,
-  versions,
-  monitor,
-  listener,
-  peers,
-  backup_sync,
-}: NodeSources): ReadinessInputs {
-  const { summary: app, is_everywhere: follows } = application;
-  const other_version = versions.obstacle;
-  return {
-    app,
-    other_version,
-    no_substitute: monitor.is_disk_full
-      ? NO_SPACE
-      : (other_version ?? whyNoSubstitute(app, { follows, is_compared: comparison.is_over })),
-    unsynced: backup_sync?.obstacle,
-    isFull: listener.isFull,
-    obstacleOf: (peer) => peers.obstacleOf(peer),
-  };
+/** Collects the conditions of a node from its components. */
+export function nodeConditions(state: AgentState, sources: NodeSources): BlockingCondition[] {
+  const { application, comparison, versions, monitor, listener, peers, backup_sync } = sources;
+  const { summary, condition, is_everywhere, is_replica } = application;
+  const leader = knownLeader(state);
+  return conditionsOf(state, {
+    app: { summary, condition, is_everywhere, is_replica },
+    is_compared: comparison.is_over,
+    version: versions.condition,
+    peers: peers.condition,
+    backup_sync: backup_sync?.condition,
+    missing_app: missingApplication(state, summary, (peer) => peers.peerState(peer)),
+    leader_reason: leader === undefined ? undefined : peers.notReadyReasonOf(leader),
+    is_disk_full: monitor.is_disk_full,
+    is_at_connection_limit: listener.isFull,
+  });
 }
 
 /** Returns the status served at `/status`. */
@@ -76,16 +71,18 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
   const { trust, is_open } = security;
   const { keys = {}, plain = [], anonymous = [] } = listener.speakers ?? {};
   const list = sources.list();
+  const kept = replication.status;
   return statusOf(state, {
     pair: list.pair,
     lastHeard: (peer) => peers.lastHeard(peer),
     refusal: (peer) => peers.refusal(peer) ?? trust?.refusalOf(peer),
     journal: { ...journal.size(), unflushed: journal.appended - journal.durable },
     snapshots: snapshots.status,
-    ...readinessInputsOf(sources),
+    reason: whyNotReady(nodeConditions(state, sources), kept)?.text,
+    app: sources.application.summary,
     versions: versionLines(list),
     rollout: sources.versions.rollout,
-    kept: replication.status,
+    kept,
     alarms: due.status,
     calls: calls.status,
     backup: sources.backup.status,
@@ -107,16 +104,19 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
 
 /** Returns the status of a node that is still reading its journal, and so has no peers or clients yet. */
 export function statusInRecovery(state: AgentState, started_ms: number): AgentStatus {
+  const app = {
+    summary: { state: 'none' },
+    condition: undefined,
+    is_everywhere: false,
+    is_replica: false,
+  } as const;
   return statusOf(state, {
     lastHeard: () => undefined,
     refusal: () => undefined,
     journal: { segments: 0, begun: 0, bytes: 0, unflushed: 0 },
     snapshots: { kept: [], coming: null },
-    app: { state: 'none' },
-    other_version: undefined,
-    no_substitute: undefined,
-    isFull: false,
-    obstacleOf: () => '',
+    reason: whyNotReady(conditionsOf(state, { app, is_compared: false }), undefined)?.text,
+    app: app.summary,
     versions: [],
     kept: undefined,
     alarms: NO_ALARMS,

@@ -8,7 +8,6 @@ import { commandsVia, type CommandLine } from '../../cluster/members/commands.js
 import { alarmProblems, NO_ALARMS } from '../../app/time/format.js';
 import { AGREEMENT_MS } from '../../app/time/cluster-clock.js';
 import { callProblems } from '../../app/calls/format.js';
-import { NOT_RUNNING } from '../../cluster/members/program-status.js';
 import { list as listed } from '../../cluster/members/plan.js';
 import type { SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
@@ -42,7 +41,7 @@ export function problemsOf(findings: ProblemInputs): Problem[] {
     ...withoutProgram(findings),
     ...failingCheck(list),
     ...list.members.flatMap((member) => absence(member, findings, command)),
-    ...list.members.flatMap((member) => condition(member, reports.get(member.id), findings)),
+    ...list.members.flatMap((member) => memberProblems(member, reports.get(member.id), findings)),
     ...alarmProblems(reports.get(list.leader ?? 0)?.alarms ?? NO_ALARMS),
     ...callProblems(reports.get(list.leader ?? 0)?.calls ?? []),
     ...(reports.get(list.self)?.backup?.problems ?? []),
@@ -128,7 +127,11 @@ function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: Co
   ];
 }
 
-function condition(member: MemberStatus, report: SelfReport | undefined, findings: ProblemInputs): Problem[] {
+function memberProblems(
+  member: MemberStatus,
+  report: SelfReport | undefined,
+  findings: ProblemInputs,
+): Problem[] {
   const { id, address, behind } = member;
   const found: Problem[] = [];
   if (behind !== null && behind >= CAUGHT_UP_ENTRIES) {
@@ -140,7 +143,7 @@ function condition(member: MemberStatus, report: SelfReport | undefined, finding
     });
   }
   if (report === undefined) return found;
-  const { differs_at, reason } = report;
+  const { differs_at, reason, reason_code, suggestion } = report;
   if (differs_at !== null) {
     found.push({
       text:
@@ -153,18 +156,18 @@ function condition(member: MemberStatus, report: SelfReport | undefined, finding
   const { leader } = findings.list;
   const isTold = leader === null || (behind ?? 0) >= CAUGHT_UP_ENTRIES;
   const isLeaders = id !== leader && findings.reports.get(leader ?? 0)?.ready === false;
-  const isProgram = reason?.startsWith(NOT_RUNNING) === true;
+  const isProgram = reason_code === 'program-stopped' || reason_code === 'program-failed';
   if (reason !== null && differs_at === null && !isTold && !isLeaders && !isProgram) {
     const advice =
       id === leader
         ? 'Requests are waiting. If this persists, check its log.'
         : 'Clients use the other nodes. If this persists, check its log.';
-    // The reason may end with a suggested command, which is shown separately.
-    const [typed = '', suggested] = /(?:, or type)?: paxosd ((?:rewrite|skip) \d+)$/.exec(reason) ?? [];
-    const command =
-      suggested === undefined ? {} : { command: commandsVia(address, findings.has_key)(suggested) };
-    const why = reason.slice(0, reason.length - typed.length);
-    found.push({ text: `Node ${id} cannot serve requests: ${why}.`, advice, ...command });
+    const command = suggestion && { command: commandsVia(address, findings.has_key)(suggestion.command) };
+    found.push({
+      text: `Node ${id} cannot serve requests: ${suggestion?.text ?? reason}.`,
+      advice,
+      ...command,
+    });
   }
   return found;
 }

@@ -1,4 +1,5 @@
 import type { NodeEvent, SelfReport } from './cluster-view.js';
+import { readCondition } from '../../cluster/common/peer-condition.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -29,6 +30,18 @@ function isEvent(value: unknown): value is SelfReport['events'][number] {
   const { kind, ago_ms } = event;
   if (typeof kind !== 'string' || !isNumber(ago_ms) || !Object.hasOwn(KINDS, kind)) return false;
   return KINDS[kind as NodeEvent['kind']](event);
+}
+
+function reasonIn(report: Fields): Pick<SelfReport, 'reason' | 'reason_code' | 'suggestion'> {
+  const condition = readCondition(textOrNull(report['reason']) ?? '', report['reason_code']);
+  const { text, command } = fieldsOf(report['suggestion']);
+  const is_suggestion =
+    typeof text === 'string' && typeof command === 'string' && /^[a-z]+ \d+$/.test(command);
+  return {
+    reason: condition?.text ?? null,
+    reason_code: condition?.code,
+    suggestion: is_suggestion ? { text, command } : condition?.suggestion,
+  };
 }
 
 function keptIn(value: unknown): SelfReport['kept'] {
@@ -105,7 +118,7 @@ export function readReport(text: string): SelfReport | undefined {
   return {
     member: said['member'],
     ready: said['ready'] === true,
-    reason: textOrNull(said['reason']),
+    ...reasonIn(said),
     committed: numberIn(said, 'committed'),
     uptime_ms: numberIn(said, 'uptime_ms'),
     connections: numberIn(said, 'connections'),

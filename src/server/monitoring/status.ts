@@ -5,14 +5,13 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import { addressAt, indexOf } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Rollout } from '../../cluster/members/rollout.js';
-import { aboutReplica, whyNotServed, type KeptStatus } from '../../cluster/members/program-status.js';
+import type { KeptStatus } from '../../cluster/members/program-status.js';
 import type { JournalSize } from '../../journal/segment-writer.js';
 import type { AlarmsStatus } from '../../app/time/format.js';
 import type { AppSummary } from '../../app/runtime/app-summary.js';
 import type { BackupStatus } from '../backup/status.js';
 import type { CallsStatus } from '../../app/calls/calls.js';
 import type { SnapshotStatus } from '../../cluster/snapshots/node-snapshots.js';
-import { whyNotReady, type ReadinessInputs } from './readiness.js';
 import type { PairStatus } from '../../cluster/members/member-list.js';
 
 /** A node's status, as served at `/status` and shown by `paxosd status`. Times are in milliseconds. */
@@ -110,7 +109,10 @@ export interface PeerStatus {
 }
 
 /** Inputs of `statusOf` that are not part of the core's state. */
-export interface StatusSources extends ReadinessInputs {
+export interface StatusSources {
+  /** Why the node is not ready; undefined if it is. */
+  readonly reason: string | undefined;
+  readonly app: AppSummary;
   readonly lastHeard: (peer: AgentIndex) => { readonly message: string; readonly ms_ago: number } | undefined;
   /** Why a peer's votes are ignored, if they are. */
   readonly refusal: (peer: AgentIndex) => string | undefined;
@@ -142,13 +144,7 @@ export function statusOf(state: AgentState, sources: StatusSources): AgentStatus
   };
   const leader = knownLeader(state);
   const role = proposer.reign ? 'leader' : proposer.candidate ? 'candidate' : 'follower';
-  const { app, kept, rollout } = sources;
-  const unready = whyNotReady(state, sources);
-  // A broken volume also stops the replica process and the program, but it is the cause.
-  const reason =
-    kept?.volume_problem ??
-    (kept && unready ? aboutReplica(unready) : unready) ??
-    (kept?.holds_requests ? undefined : whyNotServed(kept));
+  const { app, kept, rollout, reason } = sources;
   return {
     address: addressOf(config.self),
     role,

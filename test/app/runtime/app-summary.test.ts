@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { entry } from '../../../src/core/types/ids.js';
-import { appObstacle, type AppProgress } from '../../../src/app/runtime/app-summary.js';
+import { progressCondition, type AppProgress } from '../../../src/app/runtime/app-summary.js';
 
 describe('server, what of the application stands in the way of a request', () => {
   const well: AppProgress = {
@@ -12,8 +12,8 @@ describe('server, what of the application stands in the way of a request', () =>
   };
 
   it('is nothing where it works, or is not wanted', () => {
-    expect(appObstacle(well)).to.equal(undefined);
-    expect(appObstacle({ ...well, state: 'stopped', done: undefined })).to.equal(undefined);
+    expect(progressCondition(well)).to.equal(undefined);
+    expect(progressCondition({ ...well, state: 'stopped', done: undefined })).to.equal(undefined);
   });
 
   for (const [what, changes, text] of [
@@ -45,7 +45,7 @@ describe('server, what of the application stands in the way of a request', () =>
     ],
   ] as const) {
     it(`is ${what}`, () => {
-      expect(appObstacle({ ...well, ...changes })).to.equal(text);
+      expect(progressCondition({ ...well, ...changes })?.text).to.equal(text);
     });
   }
 });

@@ -98,7 +98,7 @@ class Harness {
     const all = [undefined, ...others].map((standby, i): VoterVersion => {
       const version = standby === undefined ? 'old' : 'new';
       const waits = standby && { ...report, ...standby };
-      return { index: agent(i), is_here: true, is_unfit: false, version, standby: waits };
+      return { index: agent(i), is_here: true, is_ineligible: false, version, standby: waits };
     });
     this.#voters = all;
     this.#takeover.poll();

@@ -16,7 +16,7 @@ const REPLAYS: StandbyProgress = { state: entry(0), loads: false };
 const STALLED = { stalled_ms: REPORT_TIMEOUT_MS };
 
 function voters(...members: readonly Partial<VoterVersion>[]): Pick<RolloutInputs, 'voters'> {
-  const common = { is_here: true, is_unfit: false, ...OLD };
+  const common = { is_here: true, is_ineligible: false, ...OLD };
   return { voters: members.map((member, i) => ({ index: agentIndex(i), ...common, ...member })) };
 }
 
@@ -85,7 +85,7 @@ const CASES: readonly [string, Partial<RolloutInputs>, RegExp][] = [
   ],
   [
     'an active version that cannot lead',
-    { ...voters(NEW, { is_unfit: true }, NEW), run: { ...LOADS, differs_at: entry(5) }, ...STALLED },
+    { ...voters(NEW, { is_ineligible: true }, NEW), run: { ...LOADS, differs_at: entry(5) }, ...STALLED },
     /^blocked: member 2 runs the active version old, but cannot lead/,
   ],
   [

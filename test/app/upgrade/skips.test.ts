@@ -104,7 +104,10 @@ describe('an entry that an operator wants passed over', () => {
 
   it('says so if nobody can tell yet', async () => {
     const { answer, steps } = await skip({ accepts: false });
-    expect(answer).to.match(/^timed out, and the skip may still be applied/);
+    expect(answer)
+      .to.include({ is_timeout: true })
+      .and.to.have.property('text')
+      .that.matches(/^timed out, and the skip may still be applied/);
     expect(steps).to.eql(['held', 'released']);
   });
 });

@@ -25,7 +25,7 @@ function step(deciding: string | undefined, ...voters: readonly Voter[]): Versio
   const all = voters.map((voter, i): VoterVersion => {
     const [version, about] = typeof voter === 'string' ? [voter, {}] : voter;
     const standby = version === deciding || deciding === undefined ? undefined : READY;
-    return { index: agentIndex(i), is_here: true, is_unfit: false, version, standby, ...about };
+    return { index: agentIndex(i), is_here: true, is_ineligible: false, version, standby, ...about };
   });
   return nextVersionStep(
     deciding === undefined ? undefined : { version: deciding, at: entry(1) },
@@ -66,7 +66,7 @@ describe('server, the next step of versions', () => {
 
   it('gives way to a member that has the version that decides', () => {
     expect(step('old', 'new', 'new', 'old')).to.eql({ kind: 'give-way', to: 2 });
-    expect(step('old', 'new', 'new', ['old', { is_unfit: true }])).to.eql(WAIT);
+    expect(step('old', 'new', 'new', ['old', { is_ineligible: true }])).to.eql(WAIT);
   });
 
   it('goes on without that version only where all answers are alike', () => {

@@ -7,8 +7,8 @@ import { Standby } from '../../../src/app/runtime/divergence/standby.js';
 import { Versions } from '../../../src/app/upgrade/versions.js';
 import { NOTHING_REPORTED, type PeerState } from '../../../src/cluster/members/peer-state.js';
 import { digestOf } from '../../../src/app/runtime/divergence/digests.js';
-import { whyNotReady } from '../../../src/server/monitoring/readiness.js';
 import { OneAgent } from '../../support/one-agent.js';
+import { conditionsOf, whyNotReady } from '../../../src/server/monitoring/conditions.js';
 
 const CONNECTED = { state: 'connected', next: 1, done: 1, unanswered: 0, hanging_entry: null } as const;
 
@@ -45,6 +45,7 @@ class Harness {
         ...{ version: 'new', is_version_sure: true, waits: true, standby, is_fresh: false },
         ...{
           summary: { ...CONNECTED, obstacle: null },
+          is_replica: false,
           lacks_state: false,
           features: {},
           replay_to: entry(1),
@@ -92,7 +93,7 @@ class Harness {
     this.#poll();
     this.now_ms += ms;
     this.#poll();
-    return this.versions.obstacle;
+    return this.versions.condition?.text;
   }
 }
 
@@ -114,7 +115,7 @@ describe('a leader whose version is not active', () => {
 
   it('does not suggest a rewrite while members may still report the missing digests', () => {
     const harness = new Harness();
-    expect(harness.versions.obstacle).to.equal(COMPARING);
+    expect(harness.versions.condition?.text).to.equal(COMPARING);
     expect(harness.after(9_000)).to.equal(COMPARING);
     expect(harness.log).to.eql(['info rollout']);
     expect(harness.after(1_000)).to.match(
@@ -149,14 +150,13 @@ describe("a leader whose version is active, but has started from its predecessor
   it('is not ready until it has reloaded, and warns only if it has no snapshot to reload', () => {
     const harness = new Harness();
     const { state, standby, kept, log } = harness;
-    const whyUnready = (): string | undefined =>
-      whyNotReady(state, {
-        app: { ...CONNECTED, obstacle: null },
-        other_version: harness.after(0),
-        no_substitute: undefined,
-        isFull: false,
-        obstacleOf: () => '',
-      });
+    const summary = { ...CONNECTED, obstacle: null };
+    const app = { summary, condition: undefined, is_everywhere: true, is_replica: false };
+    const whyUnready = (): string | undefined => {
+      harness.after(0);
+      const conditions = conditionsOf(state, { app, is_compared: true, version: harness.versions.condition });
+      return whyNotReady(conditions, undefined)?.text;
+    };
     state.learner.deciding = { version: 'new', from: entry(1), at: entry(1) };
     kept.push(entry(1));
     expect(whyUnready()).to.equal('the application has to restart from a snapshot of the active version');

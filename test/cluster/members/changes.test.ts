@@ -26,7 +26,7 @@ function changesOf(
         heard_ms_ago: 0,
         behind: 0,
         release: undefined,
-        unfit: undefined,
+        ineligible: undefined,
         version: undefined,
       }),
       journalOf: () => '',

@@ -115,7 +115,7 @@ export class Member {
         ...{ committed: entry(0), changes: 0, release: '', unfit: '' },
         ...{ version: '', saved: entry(0), silent_from: 0, next_version: '', next_state: 0 },
       }),
-      obstacle: () => '',
+      notReadyReason: () => '',
       command: (words) => `paxosd ${words}`,
       greet: (to, greeting) => world.send(self, agents[to]!, greeting),
       keep: (notes) =>

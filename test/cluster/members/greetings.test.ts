@@ -44,7 +44,7 @@ describe('greetings (spec.md, "Greetings")', () => {
     expect(a!.refusal(7003)).to.match(/^127\.0\.0\.1:7003 has a different journal .* replaced/);
     expect(a!.works(7003)).to.equal(false);
     expect(a!.works(7002)).to.equal(true);
-    expect(replaced.greetings.obstacle).to.match(/has recorded a different journal for this node/);
+    expect(replaced.greetings.rejection).to.match(/has recorded a different journal for this node/);
     expect(replaced.works(7001)).to.equal(false);
     expect(replaced.log).to.include('own-disk-refused');
   });
@@ -135,7 +135,7 @@ describe('greetings (spec.md, "Greetings")', () => {
     const older = world.start(7002, copy);
     await world.pass(50);
     expect(again.refusal(7002)).to.match(/has a shorter journal than before \(1 batches instead of 2\)/);
-    expect(older.greetings.obstacle).to.match(/disk was rolled back or truncated/);
+    expect(older.greetings.rejection).to.match(/disk was rolled back or truncated/);
   });
 
   it('refuse who has voted with a disk that was replaced while this member was away', async () => {
@@ -153,7 +153,7 @@ describe('greetings (spec.md, "Greetings")', () => {
     const back = world.start(7002, disk);
     await world.pass(PATIENCE_MS + 100);
     expect(back.works(7003) || back.works(7001)).to.equal(false);
-    expect(replaced.greetings.obstacle).to.match(/replaced/);
+    expect(replaced.greetings.rejection).to.match(/replaced/);
     expect(a.refusal(7002)).to.match(/and this node have recorded different journals for 127\.0\.0\.1:7003/);
   });
 
@@ -164,7 +164,7 @@ describe('greetings (spec.md, "Greetings")', () => {
     b!.kill();
     const late = world.start(7002, fresh('ee'), ADDRESSES.slice(0, 3));
     await world.pass(50);
-    expect(late.greetings.obstacle).to.match(/replaced/);
+    expect(late.greetings.rejection).to.match(/replaced/);
     expect(a!.works(7002)).to.equal(false);
   });
 
@@ -201,21 +201,21 @@ describe('greetings (spec.md, "Greetings")', () => {
         /different member list: 127\.0\.0\.1:7004 is missing at 127\.0\.0\.1:7002$/,
       );
       expect(b.works(7003) && c.works(7002), 'the majority goes on').to.equal(true);
-      expect(a.greetings.obstacle).to.match(/^127\.0\.0\.1:7002 and 127\.0\.0\.1:7003 treat this node/);
-      expect(b.greetings.obstacle).to.equal(undefined);
+      expect(a.greetings.rejection).to.match(/^127\.0\.0\.1:7002 and 127\.0\.0\.1:7003 treat this node/);
+      expect(b.greetings.rejection).to.equal(undefined);
     });
 
     it('let one step aside that takes itself for all there is', async () => {
       const world = new World();
       const alone = world.start(7001, fresh('aa'), ADDRESSES.slice(0, 1));
       await world.pass(100);
-      expect(alone.greetings.obstacle).to.equal(undefined);
+      expect(alone.greetings.rejection).to.equal(undefined);
       const others = [world.start(7002, fresh('bb')), world.start(7003, fresh('cc'))];
       await world.pass(PATIENCE_MS + 50);
-      expect(alone.greetings.obstacle).to.match(/127\.0\.0\.1:7002 and 127\.0\.0\.1:7003 are missing here/);
+      expect(alone.greetings.rejection).to.match(/127\.0\.0\.1:7002 and 127\.0\.0\.1:7003 are missing here/);
       for (const other of others) other.kill();
       await world.pass(7_000);
-      expect(alone.greetings.obstacle, 'nobody says so any more').to.equal(undefined);
+      expect(alone.greetings.rejection, 'nobody says so any more').to.equal(undefined);
     });
 
     it('stop nobody as long as they can lead no cluster of their own', async () => {
@@ -225,7 +225,7 @@ describe('greetings (spec.md, "Greetings")', () => {
       for (const port of [7004, 7005]) world.start(port, fresh(`x${port}`), [...ADDRESSES]);
       await world.pass(3_000);
       expect(a!.log).to.include('other-list');
-      expect(a!.greetings.obstacle ?? b!.greetings.obstacle).to.equal(undefined);
+      expect(a!.greetings.rejection ?? b!.greetings.rejection).to.equal(undefined);
       expect(a!.works(7002) && b!.works(7001)).to.equal(true);
     });
 
@@ -248,7 +248,7 @@ describe('greetings (spec.md, "Greetings")', () => {
       const alone = world.start(7001, fresh('aa'), ADDRESSES.slice(0, 1));
       const greeting = { ...sample(alone), members: '127.0.0.1:7004,127.0.0.1:7005' };
       alone.hear(ADDRESSES[3]!, greeting);
-      expect(alone.greetings.obstacle).to.equal(undefined);
+      expect(alone.greetings.rejection).to.equal(undefined);
     });
   });
 
@@ -259,7 +259,7 @@ describe('greetings (spec.md, "Greetings")', () => {
     for (const port of ['7002', '7003'])
       last.greetings.meet({ address: '127.0.0.1', port }, { ...sample(last), journal: port });
     await world.pass(100);
-    expect(last.greetings.obstacle).to.equal(undefined);
+    expect(last.greetings.rejection).to.equal(undefined);
     expect(last.log).to.be.empty;
   });
 
@@ -278,7 +278,7 @@ describe('greetings (spec.md, "Greetings")', () => {
       expect(one.refusal(7001)).to.match(/^127\.0\.0\.1:7001 belongs to the cluster from which this one was/);
       expect(one.refusal(7003)).to.match(/^127\.0\.0\.1:7003 belongs to another cluster that was rebuilt/);
       for (const member of [old, one, another]) {
-        expect(member.greetings.obstacle, 'each goes on').to.equal(undefined);
+        expect(member.greetings.rejection, 'each goes on').to.equal(undefined);
         for (const port of [7001, 7002, 7003])
           if (ADDRESSES[port - 7001] !== member.self) expect(member.works(port)).to.equal(false);
       }
@@ -316,9 +316,9 @@ describe('greetings (spec.md, "Greetings")', () => {
       const others = [world.start(7002, fresh('bb')), world.start(7003, fresh('cc'))];
       for (const other of others) alone.greetings.meet(other.self, sample(other));
       await world.pass(PATIENCE_MS + 50);
-      expect(alone.greetings.obstacle).to.equal(undefined);
+      expect(alone.greetings.rejection).to.equal(undefined);
       expect(alone.log).to.include('other-cluster');
-      expect(others.every((other) => other.greetings.obstacle === undefined)).to.equal(true);
+      expect(others.every((other) => other.greetings.rejection === undefined)).to.equal(true);
     });
   });
 

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { agentIndex } from '../../../src/core/types/ids.js';
 import { Handover } from '../../../src/cluster/members/handover.js';
 import { OneAgent } from '../../support/one-agent.js';
+import { readCondition } from '../../../src/cluster/common/peer-condition.js';
 
 describe('server, a leader whose application can’t answer', () => {
   /** Whom it has called after so many ms, where the others say this of themselves. */
@@ -18,7 +19,7 @@ describe('server, a leader whose application can’t answer', () => {
       peers: {
         peerState: (peer) => ({
           ...{ refusal: undefined, is_present: true, heard_ms_ago: peer, behind: 0, release: '0.3.0' },
-          unfit: unfit[peer - 1],
+          ineligible: readCondition(unfit[peer - 1] ?? '', undefined),
           version: undefined,
         }),
         greetAll: () => undefined,
@@ -29,7 +30,8 @@ describe('server, a leader whose application can’t answer', () => {
         },
       },
       after: () => () => undefined,
-      noSubstitute: () => fault,
+      conditions: () =>
+        fault === undefined ? [] : [{ code: 'app-starting', text: fault, blocks: ['stay-leader'] }],
       now_ms: () => now_ms,
     });
     handover.relieve();
@@ -59,12 +61,12 @@ describe('a planned leadership transfer', () => {
     const handover = new Handover({
       state,
       peers: {
-        peerState: () => ({ ...peer, unfit: undefined, version: undefined }),
+        peerState: () => ({ ...peer, ineligible: undefined, version: undefined }),
         greetAll: () => undefined,
       },
       driver: { dispatch: ({ type }) => void events.push(type) },
       after: () => () => undefined,
-      noSubstitute: () => undefined,
+      conditions: () => [],
       now_ms: () => 0,
       drainCalls: (listener) => {
         onDrained = listener;

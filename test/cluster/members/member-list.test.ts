@@ -1,9 +1,11 @@
 import { expect } from 'chai';
 import { clientId, entry } from '../../../src/core/types/ids.js';
-import { DISK_FULL, memberList, whyUnfit } from '../../../src/cluster/members/member-list.js';
+import { memberList } from '../../../src/cluster/members/member-list.js';
 import { NOTHING_REPORTED, type PeerState } from '../../../src/cluster/members/peer-state.js';
-import { NO_SPACE } from '../../../src/server/monitoring/readiness.js';
 import { OneAgent } from '../../support/one-agent.js';
+import type { Condition } from '../../../src/cluster/common/condition.js';
+
+const DISK_FULL: Condition = { code: 'disk-full', text: 'the data volume is full' };
 
 /** `may_fail` as reported by a healthy leader with these two peers. */
 function mayFail(...peers: readonly Partial<PeerState>[]): number {
@@ -24,7 +26,11 @@ function standby(
     is_fresh: false,
     about: '',
   };
-  return { version, unfit: 'standby', standby: { ...report, ...changes } };
+  return {
+    version,
+    ineligible: { code: 'app-standby', text: 'standby' },
+    standby: { ...report, ...changes },
+  };
 }
 
 describe('the number of members that may fail', () => {
@@ -36,39 +42,43 @@ describe('the number of members that may fail', () => {
   });
 
   it('does not count a voter whose data volume is full', () => {
-    expect(whyUnfit(new OneAgent().state, false, NO_SPACE)).to.equal(DISK_FULL);
-    expect(mayFail({}, { unfit: DISK_FULL })).to.equal(0);
-    expect(mayFail({ unfit: DISK_FULL }, { unfit: DISK_FULL }), 'they still vote').to.equal(0);
+    expect(mayFail({}, { ineligible: DISK_FULL })).to.equal(0);
+    expect(mayFail({ ineligible: DISK_FULL }, { ineligible: DISK_FULL }), 'they still vote').to.equal(0);
   });
 });
 
 describe('the state of a replica', () => {
-  function stateWith(unfit: string | undefined, problem: string): string | undefined {
+  function stateWith(text: string | undefined, problem: string): string | undefined {
     const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
     const keeps = { session: clientId(1), runs: 0, fronts: '', file: '', is_failing: false, problem };
-    const peer = { ...present, unfit, keeps };
+    const ineligible: Condition | undefined = text === undefined ? undefined : { code: 'app-starting', text };
+    const peer = { ...present, ineligible, keeps };
     return memberList(new OneAgent().lead().state, () => peer, undefined).members[1]?.state;
   }
 
   it('gives the cause of its ineligibility once', () => {
     expect(stateWith(undefined, 'no space')).to.equal('follows; not eligible as primary: no space');
-    expect(stateWith('its application has exited', 'its replica process has exited')).to.equal(
-      'follows; its replica process has exited; not eligible as primary',
+    expect(stateWith('the replica process has exited', 'the replica process has exited')).to.equal(
+      'follows; the replica process has exited; not eligible as primary',
     );
   });
 });
 
 describe('the state of a pair', () => {
   const pair = { state: 'protected', text: 'Either member may fail now.' } as const;
-  const listWith = (peer: Partial<PeerState>, unfit?: string) => {
+  const listWith = (peer: Partial<PeerState>, ineligible?: Condition) => {
     const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
-    return memberList(new OneAgent(0, 2).state, () => ({ ...present, ...peer }), unfit, { pair });
+    return memberList(new OneAgent(0, 2).state, () => ({ ...present, ...peer }), ineligible, { pair });
   };
 
   it('is protected only if either member could serve alone', () => {
     expect(listWith({})).to.deep.include({ may_fail: 1, pair });
-    const unfit = 'its application crashes repeatedly';
-    for (const list of [listWith({ unfit }), listWith({}, unfit), listWith({ unfit: DISK_FULL })]) {
+    const ineligible: Condition = { code: 'app-crashing', text: 'the application crashes repeatedly' };
+    for (const list of [
+      listWith({ ineligible }),
+      listWith({}, ineligible),
+      listWith({ ineligible: DISK_FULL }),
+    ]) {
       expect(list.may_fail).to.equal(0);
       expect(list.pair?.state).to.equal('unprotected');
     }

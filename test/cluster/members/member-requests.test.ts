@@ -13,7 +13,7 @@ import type { SwitchoverOutcome } from '../../../src/cluster/members/switchover.
 import { textOf } from '../../../src/core/types/value.js';
 import { config } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
-import { commandTimeout } from '../../../src/cluster/common/command-timeout.js';
+import { commandTimeout, type CommandTimeout } from '../../../src/cluster/common/command-timeout.js';
 
 const SELF = 1;
 
@@ -73,8 +73,8 @@ describe('a member of a rebuilt cluster', () => {
 describe('an administrative command that fails', () => {
   it('is reported as definite only if its entry cannot be chosen later', async () => {
     const { state } = new OneAgent().lead();
-    const errorFor = async (text: string): Promise<unknown> => {
-      const decisions = { skip: () => Promise.resolve(text), rewrite: () => Promise.resolve(text) };
+    const errorFor = async (failure: CommandTimeout | string): Promise<unknown> => {
+      const decisions = { skip: () => Promise.resolve(failure), rewrite: () => Promise.resolve(undefined) };
       const response = await saidBy({ around: { state, decisions } }, 'skip 7');
       return response.type === MessageType.Error && response.error.split(':')[0];
     };

@@ -2,7 +2,6 @@ import { expect } from 'chai';
 import type { ClientId } from '../../../src/core/types/ids.js';
 import { Durations } from '../../../src/common/durations.js';
 import {
-  aboutReplica,
   keptStatus,
   ProgramWatch,
   whyNotServed,
@@ -10,7 +9,6 @@ import {
   type ProgramMoved,
   type ReplicationMember,
 } from '../../../src/cluster/members/program-status.js';
-import { appObstacle } from '../../../src/app/runtime/app-summary.js';
 
 const SELF = 2;
 
@@ -97,16 +95,7 @@ describe('a kept program, as its nodes see it', () => {
     expect(status(member(2, { runs: 3 })).held_back).to.equal(REPORT.lately);
     const nowhere = status(member(1, { runs: 3, is_present: false }), member(2));
     expect(nowhere).to.include({ runs_on: null, since_ms: null });
-    expect(whyNotServed(nowhere)).to.equal('the program is not running: port 8000 is taken');
+    expect(whyNotServed(nowhere)?.text).to.equal('the program is not running: port 8000 is taken');
     expect(whyNotServed(undefined)).to.equal(undefined);
-  });
-});
-
-describe('messages about the replica process', () => {
-  it('do not advise skipping an entry', () => {
-    const crash = { state: 'failing', failing_entry: 7, last_end: 'exited with code 1' };
-    expect(aboutReplica(appObstacle(crash as Parameters<typeof appObstacle>[0]) ?? '')).to.equal(
-      'the replica process crashes repeatedly at entry 7: it exited with code 1. Check the free space in the data directory',
-    );
   });
 });

@@ -81,13 +81,13 @@ describe('--backup-sync', () => {
     world.now_ms = state.config.request_timeout_ms;
     world.timers.pop()?.();
     expect(seen).to.deep.equal(['timeout']);
-    expect(sync.obstacle).to.include('the backup has not received');
+    expect(sync.condition?.text).to.include('the backup has not received');
     state.learner.membership = { ...state.learner.membership, voters: [agentIndex(0), agentIndex(1)] };
     respond(0);
     expect(seen).to.deep.equal(['timeout']);
     world.peer_committed = 1;
     sync.poll();
     respond(1);
-    expect([seen, sync.obstacle]).to.deep.equal([['timeout', 'response 0', 'response 1'], undefined]);
+    expect([seen, sync.condition?.text]).to.deep.equal([['timeout', 'response 0', 'response 1'], undefined]);
   });
 });

@@ -142,7 +142,7 @@ describe('server: requests over HTTP', () => {
     recorder?.step({ type: 'start' });
     const routes = {
       ...PAGE_ROUTES,
-      ...stateRoutes(tell, guard !== undefined),
+      ...stateRoutes(tell, guard && (() => undefined)),
       ...viewRoutes(views),
       ...box.routes,
     };

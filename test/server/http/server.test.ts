@@ -13,7 +13,7 @@ describe('server: status over HTTP', () => {
 
   async function serving(status: () => AgentStatus): Promise<string> {
     const [port = 0] = await freePorts(1);
-    server = await serveHttp({ address: LOOPBACK, port: String(port) }, stateRoutes(status, false));
+    server = await serveHttp({ address: LOOPBACK, port: String(port) }, stateRoutes(status));
     return `http://${LOOPBACK}:${port}`;
   }
 

@@ -9,6 +9,7 @@ import { stateRoutes } from '../../../src/server/http/node-routes.js';
 import type { AgentStatus } from '../../../src/server/monitoring/status.js';
 import { fakeRemoteAddress, testGuard, tokenFor, type TestGuard } from '../../net/guarded-port.js';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
+import type { Condition } from '../../../src/cluster/common/condition.js';
 
 interface Answer {
   readonly code: number | undefined;
@@ -20,6 +21,8 @@ describe('server: status over HTTP, with a key', () => {
   let port = 0;
   let guard: TestGuard;
   const reason = 'no leader is known';
+  const NO_LEADER: Condition = { code: 'no-leader', text: reason };
+  let condition = NO_LEADER;
   const status = { ready: false, reason, leader: 'secret' } as unknown as AgentStatus;
 
   beforeEach(async () => {
@@ -27,7 +30,10 @@ describe('server: status over HTTP, with a key', () => {
     guard = testGuard();
     server = await serveHttp(
       { address: LOOPBACK, port: String(port) },
-      stateRoutes(() => status, true),
+      stateRoutes(
+        () => status,
+        () => condition,
+      ),
       { guard },
     );
   });
@@ -73,11 +79,11 @@ describe('server: status over HTTP, with a key', () => {
   }
 
   it('names nobody to those who show no token', async () => {
-    Object.assign(status, { reason: "the leader can't answer: 10.0.0.1 is secret" });
+    condition = { code: 'leader-not-ready', text: 'the leader is not ready: 10.0.0.1 is secret' };
     const { body } = await get('/readyz', 'tls');
     expect(body).to.have.all.keys('ready', 'reason');
     expect(JSON.stringify(body)).to.include('a token').and.not.include('secret');
-    Object.assign(status, { reason });
+    condition = NO_LEADER;
   });
 
   it('takes no token that was changed, revoked or has ended', async () => {

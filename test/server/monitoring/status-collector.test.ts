@@ -40,7 +40,7 @@ const PRESENT: PeerState = {
   heard_ms_ago: 1,
   behind: 0,
   release: '0.1.0',
-  unfit: undefined,
+  ineligible: undefined,
   version: undefined,
 };
 

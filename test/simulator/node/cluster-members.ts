@@ -15,6 +15,9 @@ import type { PeerGreeting } from '../world/network.js';
 import { REFUSED } from './releases.js';
 import type { Core, Process } from './process.js';
 import { Tiebreaker } from '../../../src/cluster/tiebreaker/tiebreaker.js';
+import { conditionsOf, type ConditionInputs } from '../../../src/server/monitoring/conditions.js';
+import { unfitFields } from '../../../src/cluster/common/peer-condition.js';
+import type { BlockingCondition } from '../../../src/cluster/common/condition.js';
 
 /** A peer is reachable if it sent a greeting within this many heartbeat intervals. */
 const PRESENT_BEATS = 2.5;
@@ -29,15 +32,19 @@ interface LastGreeting {
 /** The membership code's view of an application whose version changes. */
 export interface ChangingApp {
   readonly peerState: AppReport;
-  /** Why it could not replace the leader's application; undefined if it could. */
-  readonly no_substitute: string | undefined;
+  readonly condition_inputs: ConditionInputs;
   /** Called for each greeting from a member. */
   heard(from: AgentIndex): void;
 }
 
+const NO_APP: ConditionInputs = {
+  app: { summary: { state: 'none' }, condition: undefined, is_everywhere: false, is_replica: false },
+  is_compared: true,
+};
+
 const NOTHING_REPORTED: ReportedState = {
   release: 'simulated',
-  unfit: undefined,
+  ineligible: undefined,
   version: undefined,
   behind: undefined,
 };
@@ -78,8 +85,8 @@ export class ClusterMembers {
         process.world.stir();
         done();
       });
-    const noSubstitute = (): string | undefined => this.app()?.no_substitute;
-    this.handover = new Handover({ state, peers, driver, after, noSubstitute, now_ms });
+    const conditions = (): BlockingCondition[] => conditionsOf(state, this.app()?.condition_inputs ?? NO_APP);
+    this.handover = new Handover({ state, peers, driver, after, conditions, now_ms });
     this.#changes = new MembershipChanges({
       state,
       peers,
@@ -138,9 +145,9 @@ export class ClusterMembers {
     const { committed, membership } = this.core.state.learner;
     const app = this.app();
     if (app !== undefined && app.peerState.next_version !== '') world.onTakeover(machine.index);
-    const about = app && { app: { ...app.peerState, unfit: this.handover.unfit ?? '' } };
+    const about = app && { app: { ...app.peerState, ...unfitFields(this.handover.ineligible) } };
     const pair = this.tiebreaker && {
-      pair: { tiebreaker: this.tiebreaker.report, unfit: this.handover.unfit },
+      pair: { tiebreaker: this.tiebreaker.report, ineligible: this.handover.ineligible },
     };
     const card: PeerGreeting = { committed, membership, journal: machine.journal, ...about, ...pair };
     for (const [peer, listener] of network.machines.entries()) {

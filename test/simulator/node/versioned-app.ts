@@ -11,7 +11,6 @@ import type { Log } from '../../../src/journal/log.js';
 import type { Storage } from '../../../src/journal/storage.js';
 import type { queryDigests } from '../../../src/net/agents/queries.js';
 import { ResponseRecorder } from '../../../src/app/runtime/divergence/response-recorder.js';
-import { whyNoSubstitute } from '../../../src/app/runtime/app-summary.js';
 import { Application } from '../../../src/app/runtime/application.js';
 import { Comparison } from '../../../src/app/runtime/divergence/comparison.js';
 import { sentDigests } from '../../../src/app/runtime/divergence/digests.js';
@@ -31,6 +30,7 @@ import type { ChangingApp, ClusterMembers } from './cluster-members.js';
 import type { NodeApp } from './node-app.js';
 import type { Core, Process } from './process.js';
 import type { Records } from './records.js';
+import type { ConditionInputs } from '../../../src/server/monitoring/conditions.js';
 
 /** Interval at which responses are compared. */
 const COMPARE_MS = 200;
@@ -281,11 +281,12 @@ export class VersionedApp implements NodeApp, ChangingApp {
     return this.#versions.appReport;
   }
 
-  get no_substitute(): string | undefined {
-    const { summary, is_everywhere: follows } = this.#application;
-    return (
-      this.#versions.obstacle ?? whyNoSubstitute(summary, { follows, is_compared: this.#comparison.is_over })
-    );
+  get condition_inputs(): ConditionInputs {
+    return {
+      app: this.#application,
+      is_compared: this.#comparison.is_over,
+      version: this.#versions.condition,
+    };
   }
 
   /** Prepares for a graceful shutdown while the peers keep running. */

@@ -18,12 +18,12 @@ export const FIRST_CLIENT_HOST = 100;
 /** The greeting that a node sends to all peers once per heartbeat interval. */
 export interface PeerGreeting {
   /** Set if the plan has a tiebreaker. */
-  readonly pair?: Pick<PeerState, 'tiebreaker' | 'unfit'>;
+  readonly pair?: Pick<PeerState, 'tiebreaker' | 'ineligible'>;
   readonly committed: Entry;
   readonly membership: Membership;
   readonly journal: string;
   /** Its application report, if versions change. */
-  readonly app?: AppReport & Pick<Greeting, 'unfit'>;
+  readonly app?: AppReport & Pick<Greeting, 'unfit' | 'unfit_code'>;
 }
 
 /** The network interface of a machine. */

@@ -37,11 +37,10 @@ export class DivergenceHandler {
     this.#options = options;
   }
 
-  /** A condition that blocks all requests while this application runs, if any. */
-  get obstacle(): string | undefined {
+  /** The entry at which the application diverged, once it is known to be a changed program. */
+  get changed_at(): Entry | undefined {
     const { verdict, difference } = this.#options.check;
-    if (verdict !== 'changed' || difference === undefined) return undefined;
-    return `the application diverges at entry ${difference.entry}`;
+    return verdict === 'changed' ? difference?.entry : undefined;
   }
 
   /**

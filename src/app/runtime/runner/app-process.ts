@@ -97,6 +97,8 @@ export interface AppProcessOptions {
   readonly watch?: AppRunOptions['watch'];
   /** Whether another version is active, so that a crash affects no client. */
   readonly isStandby?: () => boolean;
+  /** Replaces the advice to skip an entry at which the application crashes repeatedly. */
+  readonly crash_advice?: string | undefined;
   readonly callbacks: AppProcessCallbacks;
   readonly log: Log;
   readonly timing?: Partial<AppProcessTiming>;
@@ -371,11 +373,13 @@ export class AppProcess {
     this.#crashes = entry === this.#crashEntry ? this.#crashes + 1 : 1;
     this.#crashEntry = entry;
     if (this.#crashes < CRASH_LOOP_THRESHOLD) return;
+    const {
+      crash_advice = `Restart all nodes with a version that handles that request, or skip the entry: paxosd skip ${entry}`,
+    } = this.#options;
     const advice =
       this.#options.isStandby?.() === true
         ? 'cannot become the active version. Fix its handling of that request'
-        : 'cannot serve clients. Restart all nodes with a version that handles that request, or skip the ' +
-          `entry: paxosd skip ${entry}`;
+        : `cannot serve clients. ${crash_advice}`;
     const text = `the application has crashed ${this.#crashes} times at entry ${entry} and ${advice}`;
     this.#report({ kind: 'failing', text, entry });
   }

@@ -60,13 +60,13 @@ describe('server, what follows where an application answers otherwise than clien
       'warn app-diverged',
       'begins anew',
     ]);
-    expect(harness.divergence.obstacle).to.equal(undefined);
+    expect(harness.divergence.changed_at).to.equal(undefined);
     harness.divergence.detached();
     expect(await harness.life('a', 'x', 'new')).to.deep.equal(['a']);
     expect(harness.news).to.deep.equal([
       ...['reads', 'no reads', 'others first', 'error app-changed', 'app-failed', 'another version'],
     ]);
-    expect(harness.divergence.obstacle).to.equal('the application diverges at entry 1');
+    expect(harness.divergence.changed_at).to.equal(1);
   });
 
   it('is no more than a warning and the lead for others, if it depends on more than the log', async () => {
@@ -79,7 +79,7 @@ describe('server, what follows where an application answers otherwise than clien
     harness.leads = true;
     harness.divergence.turn();
     expect(harness.news, 'nobody else leads').to.deep.equal(['reads', 'as good as others']);
-    expect(harness.divergence.obstacle).to.equal(undefined);
+    expect(harness.divergence.changed_at).to.equal(undefined);
   });
 
   it('is over when the next life answers as clients were told', async () => {

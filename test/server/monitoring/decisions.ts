@@ -1,0 +1,10 @@
+/** The functions that decide on conditions. `conditions.test.ts` builds copies of them with other texts. */
+export { progressCondition, summaryOfProcess } from '../../../src/app/runtime/app-summary.js';
+export { blocking } from '../../../src/cluster/common/condition.js';
+export { readCondition, unfitFields } from '../../../src/cluster/common/peer-condition.js';
+export { Handover } from '../../../src/cluster/members/handover.js';
+export { memberList } from '../../../src/cluster/members/member-list.js';
+export { ReadmissionDelay } from '../../../src/cluster/tiebreaker/timing.js';
+export { conditionsOf, publicText, whyNotReady } from '../../../src/server/monitoring/conditions.js';
+export { problemsOf } from '../../../src/server/monitoring/problems.js';
+export { readReport } from '../../../src/server/monitoring/read-report.js';
