@@ -19,7 +19,7 @@ export interface EligibilityOptions {
 /** Checks ahead of a failover whether this machine could run the program. */
 export class Eligibility {
   readonly #options: EligibilityOptions;
-  #fault: string | undefined;
+  #ineligible: string | undefined;
   #file_conflict: KeepError | undefined;
   #port_conflict: string | undefined;
   #logged: string | undefined;
@@ -29,8 +29,10 @@ export class Eligibility {
   }
 
   /** Why this replica cannot become the primary. */
-  get fault(): string | undefined {
-    return this.#fault ?? (this.#file_conflict?.code === 'in-use' ? undefined : this.#file_conflict?.message);
+  get ineligible(): string | undefined {
+    return (
+      this.#ineligible ?? (this.#file_conflict?.code === 'in-use' ? undefined : this.#file_conflict?.message)
+    );
   }
 
   /** Another process has the program's port or database. It may be gone by the time of a failover. */
@@ -45,7 +47,7 @@ export class Eligibility {
   async pollStandby(is_replica: boolean): Promise<void> {
     const { folder, ports, files, program, log } = this.#options;
     try {
-      this.#fault = (await program.fault()) ?? (await whyNoCheckout(folder, files.paths));
+      this.#ineligible = (await program.fault()) ?? (await whyNoCheckout(folder, files.paths));
       const port = is_replica ? ports.find(isUsedByOther) : undefined;
       this.#port_conflict =
         port === undefined
@@ -53,12 +55,12 @@ export class Eligibility {
           : (this.#port_conflict ??
             `${listenerOn(port)} listens on the program's port ${port}. Stop that process`);
       this.#file_conflict = undefined;
-      if (is_replica && this.#fault === undefined) await files.retire();
+      if (is_replica && this.#ineligible === undefined) await files.retire();
     } catch (error) {
       if (error instanceof KeepError) this.#file_conflict = error;
-      else this.#fault = describeError(error);
+      else this.#ineligible = describeError(error);
     }
-    const problem = this.fault ?? this.conflict;
+    const problem = this.ineligible ?? this.conflict;
     if (problem !== undefined && problem !== this.#logged)
       log('warn', 'keep-ineligible', `this node cannot become the primary: ${problem}`);
     this.#logged = problem;
@@ -66,6 +68,6 @@ export class Eligibility {
 
   /** Forgets the results of `pollStandby`, once this node is the primary. */
   reset(): void {
-    this.#fault = this.#file_conflict = this.#port_conflict = this.#logged = undefined;
+    this.#ineligible = this.#file_conflict = this.#port_conflict = this.#logged = undefined;
   }
 }

@@ -160,7 +160,7 @@ export class ProgramData {
   /** Called frequently. */
   pollMembers(): void {
     const { state, peers } = this.#options;
-    if (peers()?.holder?.names === this.names.digests) this.names.confirm();
+    if (peers()?.primary?.names === this.names.digests) this.names.confirm();
     if (!this.#epochs.has_files) this.#initial.poll(this.files.paths, state().primary === undefined);
   }
 
@@ -172,7 +172,7 @@ export class ProgramData {
   /** Whether the program runs on another node. */
   get #is_replica(): boolean {
     const { epochs, node } = this.#options.state();
-    return epochs.has_files && epochs.node !== node && this.#options.peers()?.holder !== undefined;
+    return epochs.has_files && epochs.node !== node && this.#options.peers()?.primary !== undefined;
   }
 
   /** Called every second, but never during a checkout. */
@@ -225,19 +225,20 @@ export class ProgramData {
   }
 
   /** Why the program must not run here. */
-  get fault(): string | undefined {
+  get ineligible(): string | undefined {
     const { primary, epochs } = this.#options.state();
     if (this.#volumes.problem !== undefined) return this.#volumes.problem;
     if (primary !== undefined && primary.stage !== 'preparing') return undefined;
     const initial = epochs.has_files ? undefined : this.#initial.problem;
-    const machine = primary === undefined ? (this.#directory?.fault ?? this.#eligibility.fault) : undefined;
+    const machine =
+      primary === undefined ? (this.#directory?.ineligible ?? this.#eligibility.ineligible) : undefined;
     return this.settings_fault ?? initial ?? machine ?? this.#options.peers()?.replica_problem;
   }
 
   /** Why this replica is not ready, although it would be promoted if it were the only candidate. */
   get checkout_wait(): string | undefined {
     const { primary, epochs } = this.#options.state();
-    if (primary !== undefined || this.#options.peers()?.holder === undefined) return undefined;
+    if (primary !== undefined || this.#options.peers()?.primary === undefined) return undefined;
     if (epochs.has_tree) return this.#directory?.checkout_wait;
     // The primary serves, so the log has data that this replica has not applied yet.
     const is_behind = this.#directory !== undefined && (!epochs.has_files || epochs.is_directory === true);
@@ -245,8 +246,8 @@ export class ProgramData {
   }
 
   /** Why the program might not work here, given `other` reasons that do not concern its data. */
-  doubt(other: string | undefined): string | undefined {
-    return this.#eligibility.conflict ?? other ?? this.#directory?.doubt;
+  warning(other: string | undefined): string | undefined {
+    return this.#eligibility.conflict ?? other ?? this.#directory?.warning;
   }
 
   /** Whether it is still unknown which initial databases this replica has. */

@@ -273,7 +273,7 @@ export class ProgramManager {
   /** Whether another node runs the program or could start it. */
   get #hasCandidate(): boolean {
     const { node, epochs } = this.#state;
-    const others = [this.#peers?.holder, ...(this.#candidates?.eligible(epochs) ?? [])];
+    const others = [this.#peers?.primary, ...(this.#candidates?.eligible(epochs) ?? [])];
     return this.#hasMajority && others.some((one) => one !== undefined && one.node !== node);
   }
 
@@ -592,12 +592,12 @@ export class ProgramManager {
     this.#members_text = text;
     candidates.followPrimary(epochs);
     if (this.#data.has_hung_volume) this.#leaveHungVolume(peers, eligible[0]);
-    const { holder } = peers;
-    this.#proxy.poll(holder !== undefined);
+    const { primary: reported } = peers;
+    this.#proxy.poll(reported !== undefined);
     peers.look();
     return (
-      holder === undefined ||
-      leads !== (holder.node === peers.self) ||
+      reported === undefined ||
+      leads !== (reported.node === peers.self) ||
       this.#is_stopping ||
       this.#proxy.problem !== undefined
     );
@@ -605,10 +605,10 @@ export class ProgramManager {
 
   /** The replica process may be blocked too, so it can neither respond as the leader nor report the next epoch. */
   #leaveHungVolume(peers: ReplicationPeers, best: Member | undefined): void {
-    const [{ primary, epochs }, { holder, leads }] = [this.#state, peers];
+    const [{ primary, epochs }, { primary: reported, leads }] = [this.#state, peers];
     if (leads && best !== undefined) void peers.handLeadTo(best.node);
-    if (primary === undefined || holder === undefined || holder.runs <= primary.epoch) return;
-    const { runs: epoch, node, session } = holder;
+    if (primary === undefined || reported === undefined || reported.runs <= primary.epoch) return;
+    const { runs: epoch, node, session } = reported;
     this.#dispatch({ type: 'epoch', epochs: { ...epochs, epoch, node, session } });
   }
 
@@ -676,14 +676,14 @@ export class ProgramManager {
   /* --- Status --- */
 
   /** Why the program might not work here. Such a node is the last choice at a failover. */
-  get #doubt(): string | undefined {
+  get #warning(): string | undefined {
     if (this.#is_serving) return this.#epoch?.problem;
     const failure =
       this.#failure && `the program failed here; ${this.#retryCommand} tries it again: ${this.#failure}`;
-    const ports = this.#peers?.holder?.fronts.split(',').length ?? 0;
+    const ports = this.#peers?.primary?.fronts.split(',').length ?? 0;
     const fronts =
       ports > this.#options.fronts.length ? 'it has fewer --front flags than the primary' : undefined;
-    return this.#data.doubt(fronts ?? failure);
+    return this.#data.warning(fronts ?? failure);
   }
 
   get #retryCommand(): string {
@@ -713,7 +713,7 @@ export class ProgramManager {
       log('info', 'keep-runs', text);
     }
     if (hasFailed(this.#state)) this.#failure ??= this.#stats.problem;
-    const fault = this.#data.fault ?? this.#epoch?.directory?.fault;
+    const ineligible = this.#data.ineligible ?? this.#epoch?.directory?.fault;
     const { is_unsettled } = this.#data;
     const is_leaving = this.#is_stopping && !isLeaving(this.#state) && !this.#proxy.is_draining;
     const is_overdue = this.#epoch?.health?.is_overdue === true;
@@ -722,8 +722,9 @@ export class ProgramManager {
       runs: this.#is_serving && this.#state.program === 'running' ? (primary?.epoch ?? 0) : 0,
       fronts: ports.join(),
       ...this.#data.report,
-      is_failing: fault !== undefined || is_unsettled || is_leaving || is_overdue || isFailing(this.#state),
-      problem: fault ?? this.#doubt,
+      is_failing:
+        ineligible !== undefined || is_unsettled || is_leaving || is_overdue || isFailing(this.#state),
+      problem: ineligible ?? this.#warning,
       modes: this.#epoch?.modes,
       tunnel: true,
       pid: this.#epoch?.health?.listener ?? this.#program.pid,
@@ -733,7 +734,7 @@ export class ProgramManager {
 
   /** While the primary changes, a load balancer must keep sending requests to the nodes that hold them. */
   get #holdsRequests(): boolean {
-    if (!this.#proxy.is_holding || this.#peers?.holder !== undefined) return false;
+    if (!this.#proxy.is_holding || this.#peers?.primary !== undefined) return false;
     return this.#peers?.members.some(({ is_present, is_failing }) => is_present && !is_failing) === true;
   }
 
@@ -742,7 +743,7 @@ export class ProgramManager {
     const data = this.#data.status;
     const { epochs } = this.#state;
     const wal_sizes = this.#epoch?.capture.readers.map(({ path }) => sizeOf(`${path}-wal`)) ?? [];
-    const fault = this.#data.fault ?? this.#data.checkout_wait;
+    const ineligible = this.#data.ineligible ?? this.#data.checkout_wait;
     const migration = this.#candidates?.migration_wait;
     const about = {
       program: run,
@@ -756,8 +757,10 @@ export class ProgramManager {
         ...(this.#epoch && !this.#epoch.directory && migration ? [migration] : []),
         ...this.#unreplicated.lines,
       ],
-      obstacle:
-        this.#epoch?.problem ?? (fault && `this node cannot be the primary: ${fault}`) ?? this.#proxy.problem,
+      not_ready:
+        this.#epoch?.problem ??
+        (ineligible && `this node cannot be the primary: ${ineligible}`) ??
+        this.#proxy.problem,
       holds_requests: this.#holdsRequests || undefined,
     };
     return { ...this.#stats.report(about, folder), ...data };

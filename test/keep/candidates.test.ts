@@ -101,7 +101,7 @@ describe('keep, candidates for primary', () => {
       { ...PRIMARY, node: 1, runs: 0, heard_ms_ago: 0, directory: 'empty' },
       { ...PRIMARY, heard_ms_ago: 0 },
     ];
-    const peers = { self: 1, leader_timeout_ms: 400, voters: 2, members, holder: members[1] };
+    const peers = { self: 1, leader_timeout_ms: 400, voters: 2, members, primary: members[1] };
     const logged: string[] = [];
     const now = performance.now.bind(performance);
     const candidates = new Candidates(peers as unknown as ReplicationPeers, (_, code) => logged.push(code));

@@ -44,7 +44,7 @@ export interface MemberRequestsOptions {
   readonly members: Members;
   readonly decisions: EntryDecisions;
   readonly peers: Pick<Peers, 'hosts' | 'command'>;
-  readonly replication: Pick<ReplicationPeers, 'status' | 'holder' | 'move' | 'self' | 'voters'>;
+  readonly replication: Pick<ReplicationPeers, 'status' | 'primary' | 'move' | 'self' | 'voters'>;
   /** Returns this node's status report. */
   readonly report: () => object;
   readonly options: AgentOptions;
@@ -128,8 +128,8 @@ export class MemberRequests {
   #needsSwitchover(verb: string, name: string): boolean {
     if (verb !== 'remove' && verb !== 'replace' && verb !== 'move') return false;
     const { replication } = this.#options;
-    const { holder } = replication;
-    return holder !== undefined && holder.node === this.#memberNamed(name)?.id && replication.voters > 1;
+    const { primary } = replication;
+    return primary !== undefined && primary.node === this.#memberNamed(name)?.id && replication.voters > 1;
   }
 
   /** After a successful switchover, the client is redirected to the leader, which makes the change. */
@@ -141,9 +141,9 @@ export class MemberRequests {
 
   /** A switchover is handled by the primary, not by the leader. */
   #moveProgram(requester: Requester, message: MembersRequest, command: () => Promise<Outcome>): void {
-    const { status, holder, self } = this.#options.replication;
-    if (holder?.node === self) return this.#execute(requester, message, command);
-    if (holder !== undefined) return redirect(requester, holder.address);
+    const { status, primary, self } = this.#options.replication;
+    if (primary?.node === self) return this.#execute(requester, message, command);
+    if (primary !== undefined) return redirect(requester, primary.address);
     const why =
       status === undefined
         ? 'this node has no managed program to move; to change the leader, run "paxosd transfer-leader"'

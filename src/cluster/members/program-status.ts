@@ -62,7 +62,7 @@ export interface ProgramReport {
   /** Why the program cannot run here or last exited; undefined if no reason is known. */
   readonly problem: string | undefined;
   /** Why this node is not ready, apart from a missing primary; undefined if nothing is known. */
-  readonly obstacle?: string | undefined;
+  readonly not_ready?: string | undefined;
   /** A full or broken volume of this node. Absent otherwise. */
   readonly volume_problem?: string | undefined;
   /** There is no primary, and the proxy holds HTTP requests for the next one. Absent otherwise. */
@@ -105,7 +105,7 @@ export interface HeldBack {
 /** The `kept` section of `/status`: the managed program as seen by one node. */
 export interface KeptStatus extends Omit<
   ProgramReport,
-  'wal_bytes' | 'held_back' | 'lately' | 'problem' | 'obstacle' | 'proxy'
+  'wal_bytes' | 'held_back' | 'lately' | 'problem' | 'not_ready' | 'proxy'
 > {
   /** The address of the primary; null if this node knows of none. */
   readonly runs_on: string | null;
@@ -169,9 +169,9 @@ export class ProgramWatch {
   look(members: readonly ReplicationMember[]): void {
     const { self, now_ms, onRuns } = this.#options;
     const now = now_ms();
-    const holder = primaryAmong(members);
-    if (holder !== undefined) {
-      const { node: member, runs: epoch, session, heard_ms_ago } = holder;
+    const primary = primaryAmong(members);
+    if (primary !== undefined) {
+      const { node: member, runs: epoch, session, heard_ms_ago } = primary;
       const before = this.#last;
       const heard_ms = now - heard_ms_ago;
       const is_new = this.#said.get(member) !== epoch;
@@ -222,11 +222,11 @@ export function keptStatus(
   self: number,
   since_ms: (member: number) => number | null,
 ): KeptStatus {
-  const holder = primaryAmong(members);
-  const { program, file, bytes, epoch, starts, lately, problem, obstacle, set_aside } = report;
+  const primary = primaryAmong(members);
+  const { program, file, bytes, epoch, starts, lately, problem, not_ready, set_aside } = report;
   const fronts = members.find(({ node }) => node === self)?.fronts ?? '';
   const { address, pid, health } =
-    holder ?? members.find((one) => one.is_present && one.health !== undefined) ?? {};
+    primary ?? members.find((one) => one.is_present && one.health !== undefined) ?? {};
   return {
     program,
     file,
@@ -242,12 +242,13 @@ export function keptStatus(
     ...(report.directory && { directory: report.directory }),
     ...(report.volume_problem !== undefined && { volume_problem: report.volume_problem }),
     ...(report.holds_requests && { holds_requests: true }),
-    unkept: holder?.node === self ? report.unkept : [],
-    runs_on: holder === undefined ? null : formatAddress(holder.address),
-    since_ms: holder === undefined ? null : since_ms(holder.node),
+    unkept: primary?.node === self ? report.unkept : [],
+    runs_on: primary === undefined ? null : formatAddress(primary.address),
+    since_ms: primary === undefined ? null : since_ms(primary.node),
     ports: fronts === '' ? [] : fronts.split(','),
-    held_back: holder?.node === self ? lately : null,
-    problem: (holder === undefined ? (problem ?? obstacle) : (obstacle ?? primaryProblem(holder))) ?? null,
+    held_back: primary?.node === self ? lately : null,
+    problem:
+      (primary === undefined ? (problem ?? not_ready) : (not_ready ?? primaryProblem(primary))) ?? null,
   };
 }
 

@@ -263,7 +263,7 @@ export class ReplicationPeers {
   }
 
   /** The member that runs the program; undefined if this node knows of none. */
-  get holder(): ReplicationMember | undefined {
+  get primary(): ReplicationMember | undefined {
     return primaryAmong(this.members);
   }
 

@@ -96,7 +96,7 @@ export class Candidates {
         : voters
       : this.#firstPrimaries(voters, format !== false);
     // While another node runs the program, this replica is merely behind.
-    this.#logWait(typeof suitable === 'string' && this.#peers.holder === undefined ? suitable : undefined);
+    this.#logWait(typeof suitable === 'string' && this.#peers.primary === undefined ? suitable : undefined);
     if (typeof suitable === 'string') return [];
     const { self } = this.#peers;
     const rank = ({ node, problem }: ReplicationMember): number =>

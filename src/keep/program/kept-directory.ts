@@ -286,10 +286,10 @@ export class KeptDirectory {
       if (error instanceof ReplicaUnavailableError) this.#status = undefined;
       else this.#problem = describeError(error);
     }
-    const { fault } = this;
-    if (fault !== undefined && fault !== this.#logged)
-      log('warn', 'keep-ineligible', `this node cannot become the primary: ${fault}`);
-    this.#logged = fault;
+    const { ineligible } = this;
+    if (ineligible !== undefined && ineligible !== this.#logged)
+      log('warn', 'keep-ineligible', `this node cannot become the primary: ${ineligible}`);
+    this.#logged = ineligible;
   }
 
   #logStatus({ staged_bytes, adopted_bytes, watches, max_watches }: DirectoryStatus): void {
@@ -318,12 +318,12 @@ export class KeptDirectory {
   }
 
   /** Why this node's directory cannot be brought up to date. */
-  get fault(): string | undefined {
+  get ineligible(): string | undefined {
     return this.#problem && `cannot update ${this.#options.path}: ${this.#problem}`;
   }
 
   /** Why a failover to this node would be slow, or would change which files are replicated. */
-  get doubt(): string | undefined {
+  get warning(): string | undefined {
     const ignore = this.#status?.ignore.map(plainPattern);
     if (this.#has_tree && ignore !== undefined && ignore.join() !== this.patterns.join())
       return `its --keep-ignore patterns differ from the cluster's (${ignore.join(' ') || 'none'}), and replace them when it becomes the primary`;

@@ -167,9 +167,9 @@ function memberView(
 function keptView(reports: ReadonlyMap<number, SelfReport>, { self, members }: MemberList): KeptView | null {
   const asked = reports.get(self)?.kept;
   if (asked === undefined || asked === null) return null;
-  const holder = members.find(({ id, address }) => reports.get(id)?.kept?.runs_on === address);
+  const primary = members.find(({ id, address }) => reports.get(id)?.kept?.runs_on === address);
   const { runs_on, ...own } = asked;
-  const member = holder?.id ?? members.find(({ address }) => address === runs_on)?.id ?? null;
+  const member = primary?.id ?? members.find(({ address }) => address === runs_on)?.id ?? null;
   const { since_ms, held_back, starts, epoch, unkept, connections } =
     reports.get(member ?? self)?.kept ?? own;
   return { ...own, since_ms, held_back, starts, epoch, unkept, member, connections };

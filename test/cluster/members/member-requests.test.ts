@@ -19,7 +19,7 @@ const SELF = 1;
 
 interface Around {
   /** The member at which the program runs. */
-  readonly holder?: number;
+  readonly primary?: number;
   readonly status?: Partial<KeptStatus>;
   readonly outcome?: SwitchoverOutcome;
   readonly is_local?: boolean;
@@ -28,11 +28,11 @@ interface Around {
 
 /** What a node of a cluster that keeps a program says to `move-program`. */
 async function saidBy(
-  { holder, status, outcome, is_local = true, around }: Around,
+  { primary, status, outcome, is_local = true, around }: Around,
   wish: string,
 ): Promise<Message> {
-  const place = holder && { node: holder, address: { address: `10.0.0.${holder}`, port: '7001' } };
-  const replication = { self: SELF, holder: place, status, move: () => Promise.resolve(outcome) };
+  const place = primary && { node: primary, address: { address: `10.0.0.${primary}`, port: '7001' } };
+  const replication = { self: SELF, primary: place, status, move: () => Promise.resolve(outcome) };
   const options = {
     ...{ state: newAgent(config(0)), options: {}, replication, report: () => ({}) },
     ...{ peers: { hosts: [] }, members: { changes: { unknown: (name: string) => `who is ${name}?` } } },
@@ -87,7 +87,7 @@ describe('a membership change that concerns the primary', () => {
   const COMMANDS = ['remove 2', 'move 2 127.0.0.1:7009', 'replace 2 127.0.0.1:7009'];
 
   /** Returns the calls that the command causes on member `self`, and the response. */
-  async function run(command: string, self: number, holder: number, voters = 3, ok = true) {
+  async function run(command: string, self: number, primary: number, voters = 3, ok = true) {
     const calls: string[] = [];
     const record = (name: string, result: object) => () => Promise.resolve(calls.push(name) && result);
     const change = record('change', { ok: true, member: 2 });
@@ -95,7 +95,7 @@ describe('a membership change that concerns the primary', () => {
       state: new OneAgent().lead().state,
       members: { changes: { remove: change, move: change, replace: change } },
       replication: {
-        ...{ self, voters, holder: { node: holder, address: { address: '10.0.0.2', port: '7001' } } },
+        ...{ self, voters, primary: { node: primary, address: { address: '10.0.0.2', port: '7001' } } },
         move: record('switchover', { ok, member: 3, text: 'member 3 is unreachable' }),
       },
     } as unknown as MemberRequestsOptions;
@@ -119,24 +119,28 @@ describe('a membership change that concerns the primary', () => {
 
 describe('a wish to move the kept program', () => {
   it('is granted by the node that runs it, and the others name that', async () => {
-    const moved = await saidBy({ holder: SELF, outcome: { ok: true, member: 3 } }, 'move-program');
+    const moved = await saidBy({ primary: SELF, outcome: { ok: true, member: 3 } }, 'move-program');
     expect(moved).to.include({ type: MessageType.ClientResponse, value: '{"member":3}' });
-    expect(await saidBy({ holder: 2 }, 'move-program 3')).to.include({
+    expect(await saidBy({ primary: 2 }, 'move-program 3')).to.include({
       ...{ type: MessageType.ClientRedirect, leaderaddress: '10.0.0.2', leaderport: '7001' },
     });
   });
 
   it('is refused with what is in the way', async () => {
     const refusals: readonly (readonly [Around, string, RegExp])[] = [
-      [{ holder: SELF, is_local: false }, 'move-program', /^not-allowed: .*--allow-remote-members/],
+      [{ primary: SELF, is_local: false }, 'move-program', /^not-allowed: .*--allow-remote-members/],
       [{}, 'move-program', /has no managed program.*transfer-leader/],
       [
         { status: { runs_on: null, problem: 'no port' } },
         'move-program',
         /is not running: no port; it can be/,
       ],
-      [{ holder: SELF }, 'move-program 77', /who is 77/],
-      [{ holder: SELF, outcome: { ok: false, text: 'it fails there' } }, 'move-program 2', /it fails there$/],
+      [{ primary: SELF }, 'move-program 77', /who is 77/],
+      [
+        { primary: SELF, outcome: { ok: false, text: 'it fails there' } },
+        'move-program 2',
+        /it fails there$/,
+      ],
     ];
     for (const [around, wish, text] of refusals) {
       const said = await saidBy(around, wish);
