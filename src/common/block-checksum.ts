@@ -1,5 +1,4 @@
 import { hash } from 'node:crypto';
-import { open } from 'node:fs/promises';
 
 /**
  * A file checksum that can be updated block by block: the XOR of the hashes of all blocks. It detects damage,
@@ -9,7 +8,6 @@ import { open } from 'node:fs/promises';
 export const BLOCK_BYTES = 4_096;
 
 const INDEX_BYTES = 8;
-const READ_BYTES = 256 * BLOCK_BYTES;
 const ZEROS = Buffer.alloc(BLOCK_BYTES);
 const scratch = Buffer.alloc(INDEX_BYTES + BLOCK_BYTES);
 
@@ -25,25 +23,6 @@ export function checksumOfBlocks(bytes: Buffer, offset: number): bigint {
     checksum ^= BigInt(`0x${hash('sha1', scratch).slice(0, 16)}`);
   }
   return checksum;
-}
-
-/** Reads a whole file, yielding to the event loop between reads. */
-export async function checksumOfFile(path: string): Promise<{ size: number; checksum: bigint }> {
-  const file = await open(path, 'r');
-  try {
-    const buffer = Buffer.allocUnsafe(Math.min(READ_BYTES, (await file.stat()).size + 1));
-    let size = 0;
-    let checksum = 0n;
-    for (;;) {
-      const { bytesRead } = await file.read(buffer, 0, buffer.length, size);
-      checksum ^= checksumOfBlocks(buffer.subarray(0, bytesRead), size);
-      size += bytesRead;
-      // A regular file returns a short read only at its end.
-      if (bytesRead < buffer.length) return { size, checksum };
-    }
-  } finally {
-    await file.close();
-  }
 }
 
 export function formatChecksum(checksum: bigint): string {

@@ -52,11 +52,6 @@ export function objectsDirectory(path: string): string {
   return join(dirname(path), 'objects');
 }
 
-/** The beginning of a snapshot file that refers to `names`. */
-export function formatObjectList(names: readonly string[]): string {
-  return `${OBJECT_LIST_MAGIC}${names.map((name) => `${name}\n`).join('')}\n`;
-}
-
 export function bytesOf(objects: readonly SnapshotObject[]): number {
   return objects.reduce((sum, { size }) => sum + size, 0);
 }

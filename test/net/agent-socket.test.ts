@@ -12,7 +12,7 @@ import {
   type Heartbeat,
   type PeerMessage,
 } from '../../src/core/types/message.js';
-import { openAgentSocket, type AgentSocket, type DropCode } from '../../src/net/agents/agent-socket.js';
+import { newAgentSocket, type AgentSocket, type DropCode } from '../../src/net/agents/agent-socket.js';
 import {
   EVIDENCE_LIFETIME_MS,
   EVIDENCE_REFRESH_MS,
@@ -60,7 +60,7 @@ describe('net: UDP between agents', () => {
     const messages: Node['messages'] = new Inbox('messages');
     const drops: Node['drops'] = new Inbox('drops');
     const dones: Node['dones'] = new Inbox('Dones');
-    const socket = await openAgentSocket({
+    const socket = newAgentSocket({
       self: index,
       agents,
       onMessage: (from, message) => messages.push({ from, message }),
@@ -69,6 +69,7 @@ describe('net: UDP between agents', () => {
       log,
       ...(clock === undefined ? {} : { now_ms: clock.now_ms }),
     });
+    await socket.bind();
     cleanups.push(() => socket.close());
     return { socket, messages, drops, dones };
   }

@@ -6,7 +6,7 @@ import type { Address } from '../../src/core/types/address.js';
 import { agentIndex, type AgentIndex } from '../../src/core/types/ids.js';
 import { MAX_LARGE_VALUE_COST, MAX_MESSAGE_BYTES } from '../../src/core/types/limits.js';
 import { MessageType, type PeerMessage } from '../../src/core/types/message.js';
-import { openAgentSocket, type AgentSocket, type DropCode } from '../../src/net/agents/agent-socket.js';
+import { newAgentSocket, type AgentSocket, type DropCode } from '../../src/net/agents/agent-socket.js';
 import { openClientListener, type ClientListener } from '../../src/net/clients/client-listener.js';
 import { encodeMessage } from '../../src/wire/codec/codec.js';
 import { acceptRequest, decree } from '../support/make.js';
@@ -46,7 +46,7 @@ describe('net: messages larger than a frame', () => {
     const closed = new Inbox<unknown>('closed connections');
     const clock = new ManualClock();
     const { log, lines } = recordingLog();
-    const socket = await openAgentSocket({
+    const socket = newAgentSocket({
       self: index,
       agents,
       onMessage: (from, message) => messages.push({ from, message }),
@@ -55,6 +55,7 @@ describe('net: messages larger than a frame', () => {
       log,
       now_ms: clock.now_ms,
     });
+    await socket.bind();
     const listener = await openClientListener({
       address: agents[index]!,
       limits,

@@ -7,17 +7,13 @@ import { SnapshotRepair } from '../../src/cluster/snapshots/snapshot-repair.js';
 import { SnapshotTransfer } from '../../src/cluster/snapshots/snapshot-transfer.js';
 import { appPath, objectsPath } from '../../src/snapshots/files.js';
 import type { ObjectRequest, ObjectSource } from '../../src/snapshots/object-download.js';
-import {
-  formatObjectList,
-  objectName,
-  OBJECT_LIST_MAGIC,
-  parseObjectNames,
-} from '../../src/snapshots/objects.js';
+import { objectName, OBJECT_LIST_MAGIC, parseObjectNames } from '../../src/snapshots/objects.js';
 import { DamagedStateError } from '../../src/snapshots/snapshot-objects.js';
 import { savedBytes, Snapshots, type StoredSnapshot } from '../../src/snapshots/snapshots.js';
 import { PART_BYTES } from '../../src/snapshots/text.js';
 import { systemError, type MemoryStorage } from '../journal/memory-storage.js';
 import { DIRECTORY, newDisk } from '../journal/support.js';
+import { formatObjectList } from '../support/object-list.js';
 
 const OBJECTS = objectsPath(DIRECTORY);
 

@@ -9,9 +9,10 @@ import { disk } from '../../src/journal/storage.js';
 import { SnapshotTransfer } from '../../src/cluster/snapshots/snapshot-transfer.js';
 import { copySnapshotFiles, objectsPath } from '../../src/snapshots/files.js';
 import type { ObjectSource } from '../../src/snapshots/object-download.js';
-import { formatObjectList, objectName, type SnapshotObject } from '../../src/snapshots/objects.js';
+import { objectName, type SnapshotObject } from '../../src/snapshots/objects.js';
 import { savedBytes, Snapshots, stateBytes, type StoredSnapshot } from '../../src/snapshots/snapshots.js';
 import { expectFewReads, expectSparse, MIB, writeSparseFile } from '../support/sparse-files.js';
+import { formatObjectList } from '../support/object-list.js';
 
 describe('sparse snapshot objects (spec.md, "Snapshot objects")', function () {
   this.timeout(120_000);

@@ -12,12 +12,12 @@ import { checksumOfBlocks } from '../../src/common/block-checksum.js';
 import { STATE_DAMAGED_EXIT_CODE } from '../../src/common/exit-codes.js';
 import { disk } from '../../src/journal/storage.js';
 import {
-  formatObjectList,
   objectName,
   objectsDirectory,
   readObjectList,
   type SnapshotObject,
 } from '../../src/snapshots/objects.js';
+import { formatObjectList } from './object-list.js';
 
 const store = mkdtempSync(join(process.argv[2] ?? '', 'store-'));
 const files = new Map<number, SnapshotObject>();

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { closeSync, ftruncateSync, openSync, readFileSync, statSync, writeSync } from 'node:fs';
-import { checksumOfFile } from '../../src/common/block-checksum.js';
+import { checksumOfFile } from './file-checksum.js';
 
 export const MIB = 2 ** 20;
 

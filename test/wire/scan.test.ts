@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { literalCost } from '../../src/core/types/limits.js';
-import { costOfLiteral, LONG_BYTES, Scanner } from '../../src/wire/bytes/scan.js';
+import { LONG_BYTES, Scanner, scan } from '../../src/wire/bytes/scan.js';
 
 /** Characters for the contents of string literals as JSON.stringify writes them. */
 const unit = fc.constantFrom(...Array.from('abc ~!/<>&"\\\n\t\r\b\f\x7f\x80é߿ࠀ漢'), '😀');
@@ -50,7 +50,8 @@ describe('the cost of long strings', () => {
     fc.assert(
       fc.property(literal, (text) => {
         const bytes = Buffer.from(text + text.padEnd(LONG_BYTES, '/'));
-        expect(costOfLiteral(bytes, 0, bytes.length)).to.equal(literalCost(bytes, 0, bytes.length));
+        const { cost, end } = scan(bytes, 0, bytes.length);
+        expect(cost + literalCost(bytes, end, bytes.length)).to.equal(literalCost(bytes, 0, bytes.length));
       }),
     );
   });

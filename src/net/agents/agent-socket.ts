@@ -100,18 +100,11 @@ export interface AgentSocket {
 }
 
 /**
- * Creates and binds an agent socket. Rejects with a `ListenError` on failure.
+ * Creates an agent socket without binding it.
  *
  * A datagram is accepted only if it comes from a configured peer and all its objects name that peer as
  * sender. A malformed object is dropped individually. Dropped input never gets a reply (spec.md, "Limits").
  */
-export async function openAgentSocket(options: AgentSocketOptions): Promise<AgentSocket> {
-  const socket = new UdpAgentSocket(options);
-  await socket.bind();
-  return socket;
-}
-
-/** Creates an agent socket without binding it. */
 export function newAgentSocket(options: AgentSocketOptions): AgentSocket {
   return new UdpAgentSocket(options);
 }

@@ -4,7 +4,6 @@ import { decodeMessage } from '../../wire/codec/codec.js';
 import { splitDatagram, type Split } from '../../wire/bytes/datagram.js';
 import { templateOf } from '../../wire/bytes/message-template.js';
 import { RawReader } from '../../wire/bytes/raw-reader.js';
-import { LeadershipCheckReader } from '../../wire/bytes/leadership-check-reader.js';
 
 /** The reason for dropping a peer's input. */
 export type UnreadCode = 'datagram-malformed' | 'datagram-forged';
@@ -18,7 +17,6 @@ export class PeerReader {
   readonly #source: string;
   readonly #proposals: RawReader<typeof MessageType.AcceptRequest>;
   readonly #votes: RawReader<typeof MessageType.Accepted>;
-  readonly #probes: LeadershipCheckReader;
   readonly #dropped: OnUnread;
 
   /** `peer` is the name in its messages (`nameOf`), which may differ from its address, `source`. */
@@ -27,16 +25,12 @@ export class PeerReader {
     this.#source = formatAddress(source);
     this.#proposals = new RawReader(templateOf(MessageType.AcceptRequest, peer));
     this.#votes = new RawReader(templateOf(MessageType.Accepted, peer));
-    this.#probes = new LeadershipCheckReader(peer);
     this.#dropped = dropped;
   }
 
   /** Returns the well-formed messages of a datagram, or undefined if the entire datagram is dropped. */
   read(bytes: Buffer): readonly Message[] | undefined {
-    const usual = this.#proposals.readAll(bytes) ?? this.#votes.readAll(bytes);
-    if (usual !== undefined) return usual;
-    const probe = this.#probes.read(bytes);
-    return probe === undefined ? this.#readAny(bytes) : [probe];
+    return this.#proposals.readAll(bytes) ?? this.#votes.readAll(bytes) ?? this.#readAny(bytes);
   }
 
   #readAny(bytes: Buffer): Message[] | undefined {

@@ -134,10 +134,3 @@ export function scan(bytes: Buffer, start: number, end: number): Scanned {
   scanner ??= new Scanner();
   return scanner.scan(bytes, start, end);
 }
-
-/** Equivalent to `literalCost`, but faster for long strings. */
-export function costOfLiteral(bytes: Buffer, start: number, end: number): number {
-  if (end - start < LONG_BYTES) return literalCost(bytes, start, end);
-  const scanned = scan(bytes, start, end);
-  return scanned.cost + literalCost(bytes, scanned.end, end);
-}

@@ -31,14 +31,10 @@ import { disk } from '../../../src/journal/storage.js';
 import type { LocalSnapshot, UploadSource } from '../../../src/server/backup/protocol.js';
 import { timestampEntry } from '../../../src/server/backup/timestamp.js';
 import { appPath } from '../../../src/snapshots/files.js';
-import {
-  formatObjectList,
-  objectName,
-  objectsDirectory,
-  readObjectList,
-} from '../../../src/snapshots/objects.js';
+import { objectName, objectsDirectory, readObjectList } from '../../../src/snapshots/objects.js';
 import { Snapshots } from '../../../src/snapshots/snapshots.js';
 import { encodeMessage } from '../../../src/wire/codec/codec.js';
+import { formatObjectList } from '../../support/object-list.js';
 
 const SELF = { address: '127.0.0.1', port: '7001' };
 const MEMBERSHIP = { ...firstMembers([SELF]), no: 1 };

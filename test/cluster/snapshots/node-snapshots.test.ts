@@ -9,7 +9,6 @@ import type { Journal } from '../../../src/journal/journal.js';
 import { ANY_SNAPSHOT } from '../../../src/net/log/snapshot-stream.js';
 import { NodeSnapshots } from '../../../src/cluster/snapshots/node-snapshots.js';
 import { entriesOfSnapshots, entryOfName, objectsPath, partOf } from '../../../src/snapshots/files.js';
-import { formatObjectList } from '../../../src/snapshots/objects.js';
 import { systemError, type MemoryStorage } from '../../journal/memory-storage.js';
 import {
   accepted,
@@ -23,6 +22,7 @@ import {
 } from '../../journal/support.js';
 import { config, decree } from '../../support/make.js';
 import { eventually } from '../../support/process.js';
+import { formatObjectList } from '../../support/object-list.js';
 
 /** Every so many entries a snapshot is due. */
 const DUE = 10;

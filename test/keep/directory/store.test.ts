@@ -3,13 +3,13 @@ import fc from 'fast-check';
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { checksumOfFile } from '../../../src/common/block-checksum.js';
 import { runSliced } from '../../../src/keep/common/work.js';
 import { Contents } from '../../../src/keep/store/contents.js';
 import { decodeRecords, encodeRecords, type ChangeRecord } from '../../../src/keep/store/records.js';
 import { parseObjectName } from '../../../src/snapshots/objects.js';
 import { describeTree, itDetecting, Pair, usePair } from './support.js';
 import { loadMutantTests } from '../../support/mutants.js';
+import { checksumOfFile } from '../../support/file-checksum.js';
 
 const inode = (id: number, type: 'file' | 'directory' | 'symlink', target = ''): ChangeRecord => ({
   kind: 'inode',
