@@ -243,6 +243,23 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
     expect(findCycle(importEdges(sources))).to.equal(undefined);
   });
 
+  it('load the conformance suite, the laboratory and the load generator only on demand', () => {
+    const loaded = new Set(['src/cli/main.ts']);
+    for (const file of loaded)
+      for (const { target, is_local, is_type_only } of importsOf(file))
+        if (is_local && target.endsWith('.ts') && !is_type_only) loaded.add(target);
+    // The help of `paxosd bench` needs `lines.ts`. The replay shares classes with the bundled core.
+    expect([...loaded].filter((file) => file.startsWith('tools/'))).to.have.members([
+      'tools/conform/cli.ts',
+      'tools/lab/cli.ts',
+      'tools/load/cli.ts',
+      'tools/load/lines.ts',
+      'tools/replay/cli.ts',
+      'tools/replay/replay.ts',
+      'tools/replay/step-text.ts',
+    ]);
+  });
+
   it('of the TypeScript client stay out of src', () => {
     const files = filesBelow('clients/typescript', '.ts');
     expect(files).to.not.be.empty;

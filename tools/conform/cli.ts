@@ -1,14 +1,7 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { agentSuite } from './agents/suite.js';
-import { appSuite } from './apps/suite.js';
-import { clientSuite } from './clients/suite.js';
-import { findingText, hasPassed, summaryText } from './report.js';
-import { chosen, run } from './run.js';
-import { endAll, isOnPath } from './harness/subject.js';
 import type { Harness, Suite } from './harness/suite.js';
 import type { Check } from './common/check.js';
-import { citation } from './common/clauses.js';
 import { splitWords } from '../../src/process/shell-words.js';
 import { wholeNumber } from '../../src/cli/arguments/values.js';
 import { Exit } from '../../src/cli/terminal/failure.js';
@@ -63,9 +56,7 @@ export function addConform(program: Command): void {
   )
     .option('--driver', 'control the client with the JSON protocol in clients/README.md, "Driver"')
     .action((command: readonly string[], flags: ClientFlags) =>
-      examine(
-        command,
-        flags,
+      examine(command, flags, ({ clientSuite }) =>
         clientSuite({ command, is_driver: flags.driver === true, timeout_ms: flags.patienceMs }),
       ),
     );
@@ -91,7 +82,7 @@ function addApp(conform: Command): void {
       collect,
     )
     .action((command: readonly string[], { value: values = PLAIN_VALUES, ...flags }: AppFlags) =>
-      examine(command, flags, appSuite({ command, values, timeout_ms: flags.patienceMs })),
+      examine(command, flags, ({ appSuite }) => appSuite({ command, values, timeout_ms: flags.patienceMs })),
     );
 }
 
@@ -106,7 +97,9 @@ function addAgent(conform: Command): void {
   )
     .option('--init <command>', 'command that creates the data directory first', splitWords)
     .action((command: readonly string[], { init = [], ...flags }: AgentFlags) =>
-      examine(command, flags, agentSuite({ command, init, timeout_ms: flags.patienceMs })),
+      examine(command, flags, ({ agentSuite }) =>
+        agentSuite({ command, init, timeout_ms: flags.patienceMs }),
+      ),
     );
 }
 
@@ -133,19 +126,24 @@ function addFlags(command: Command, what: string): Command {
 async function examine<Of extends Harness, One extends Check<Of>>(
   command: readonly string[],
   flags: ConformFlags,
-  suite: Suite<Of, One>,
+  suiteOf: (tool: typeof import('./index.js')) => Suite<Of, One>,
 ): Promise<void> {
+  const tool = await import('#tools/conform/index.js');
+  const { chosen, citation, endAll, findingText, hasPassed, isOnPath, run, summaryText } = tool;
+  const suite = suiteOf(tool);
   const { only = [] } = flags;
   const checks = chosen(suite.checks, only);
   if (checks.length === 0)
     throw new RangeError(`--only: no check is named ${only.join(' or ')}; --list shows all checks`);
   if (flags.list) {
+    const listed = ({ name, level, clause, rule }: One): string =>
+      `${name}  (${level}; ${citation(clause)})\n    ${rule}\n`;
     print(flags.json ? asJson(checks.map(describe)) : checks.map(listed).join(''));
     return;
   }
   const [file] = command;
   if (file === undefined) throw new RangeError('missing command: specify the program to test after "--"');
-  if (!isThere(file))
+  if (!(file.includes('/') ? existsSync(file) : isOnPath(file)))
     throw new RangeError(`cannot run "${file}": program not found; check the command after "--"`);
   onStopSignals(
     () => {
@@ -163,16 +161,8 @@ async function examine<Of extends Harness, One extends Check<Of>>(
   process.exitCode = hasPassed(findings, flags.strict === true) ? Exit.Ok : Exit.Failed;
 }
 
-function isThere(file: string): boolean {
-  return file.includes('/') ? existsSync(file) : isOnPath(file);
-}
-
 function describe<Of>({ name, level, clause, rule }: Check<Of>): object {
   return { name, level, clause, rule };
-}
-
-function listed<Of>({ name, level, clause, rule }: Check<Of>): string {
-  return `${name}  (${level}; ${citation(clause)})\n    ${rule}\n`;
 }
 
 function asJson(value: unknown): string {

@@ -6,7 +6,7 @@ import { readCredentials, type Credentials } from '../../src/keys/credentials.js
 import { standardError } from '../../src/cluster/common/output.js';
 import { Exit } from '../../src/cli/terminal/failure.js';
 import { maxValueBytes } from './lines.js';
-import { Load } from './load.js';
+import type { Load } from './load.js';
 import type { LoadPlan, LoadResult } from './plan.js';
 import { print } from '../../src/cli/terminal/print.js';
 import { addAs, type AsFlag } from '../../src/cli/arguments/as.js';
@@ -85,7 +85,7 @@ async function bench(servers: readonly Address[], flags: BenchFlags): Promise<Ex
   };
   const credentials = await readCredentials(flags.as);
   if (flags.reads) await putAll(plan, credentials);
-  const load = new Load(plan, credentials);
+  const load = await newLoad(plan, credentials);
   const stopProgress = isatty(2) ? showProgress(load) : undefined;
   try {
     const result = await load.run();
@@ -96,10 +96,15 @@ async function bench(servers: readonly Address[], flags: BenchFlags): Promise<Ex
   }
 }
 
+async function newLoad(plan: LoadPlan, credentials: Credentials | undefined): Promise<Load> {
+  const tool = await import('#tools/load/load.js');
+  return new tool.Load(plan, credentials);
+}
+
 /** Writes each key that the benchmark will read. */
 async function putAll(plan: LoadPlan, credentials: Credentials | undefined): Promise<void> {
   const once = { requests: plan.clients, in_flight: 1, warm_up_ms: 0, measure_ms: Infinity };
-  await new Load({ ...plan, ...once, reads: false }, credentials).run();
+  await (await newLoad({ ...plan, ...once, reads: false }, credentials)).run();
 }
 
 /** Redraws a progress line periodically. Returns a function that stops and clears it. */
