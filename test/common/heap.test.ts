@@ -6,20 +6,20 @@ import { urlOf } from '../support/project.js';
 
 const run = promisify(execFile);
 
-/** The module as a literal, for scripts that import it. */
+/** The module's URL as a string literal, for the scripts that import it. */
 const HEAP = JSON.stringify(urlOf('dist/src/common/heap.js').href);
 
 /**
- * The room for young objects, in MiB, of a process that keeps many of them: then, after a quiet time, and when it keeps many
- * again. It begins with `first`.
+ * Returns the young generation's size in MiB under load, after an idle period, and under load again. The process runs
+ * `first` before that.
  */
-async function youngRooms_mib(first: string): Promise<number[]> {
+async function youngSizes_mib(first: string): Promise<number[]> {
   const script = `
     import { setImmediate } from 'node:timers/promises';
     const { limitYoungSpace, youngSpace_bytes } = await import(${HEAP});
     ${first};
-    const rooms = [];
-    const note = () => rooms.push(Math.round(youngSpace_bytes() / 1024 / 1024));
+    const sizes = [];
+    const note = () => sizes.push(Math.round(youngSpace_bytes() / 1024 / 1024));
     async function work() {
       const kept = [];
       for (let i = 0; i < 3_000_000; i++) {
@@ -29,19 +29,19 @@ async function youngRooms_mib(first: string): Promise<number[]> {
       note();
     }
     await work();
-    // Newer platforms take the quiet for a reason to give memory back.
+    // Newer versions of V8 release memory when the process is idle.
     for (let i = 0; i < 3; i++) gc({ type: 'major', flavor: 'last-resort' });
     await setImmediate();
     note();
     await work();
-    console.log(JSON.stringify(rooms));
+    console.log(JSON.stringify(sizes));
   `;
   return (await resultOf(script)) as number[];
 }
 
 /**
- * By how many bytes old objects grow for each that a process makes, keeps for a moment and forgets, as a node does with its
- * entries. It begins with `first`.
+ * Returns the old generation's growth in bytes per short-lived object, with the allocation pattern of log entries. The
+ * process runs `first` before that.
  */
 async function growthPerObject_bytes(first: string): Promise<number> {
   const script = `
@@ -50,7 +50,7 @@ async function growthPerObject_bytes(first: string): Promise<number> {
     const { configureHeap } = await import(${HEAP});
     ${first};
     const kept = [];
-    // Only where there is much room for young objects does the platform make some of them old.
+    // V8 pretenures objects only once the young generation is large.
     for (let i = 0; i < 3_000_000; i++) {
       kept[i % 300_000] = [i];
       if (i % 10_000 === 0) await setImmediate();
@@ -59,7 +59,7 @@ async function growthPerObject_bytes(first: string): Promise<number> {
     gc();
     const record = (entry, value) => ({ verdict: 'accepted', entry, value });
     const keep = (i) => { kept[i % 4_096] = record(i, [i]); };
-    // All of the first ones outlive a collection.
+    // The first objects all survive a collection.
     for (let i = 0; i < 400; i++) keep(i);
     gc({ type: 'minor' });
     const old_bytes = () => getHeapSpaceStatistics().find((one) => one.space_name === 'old_space').space_used_size;
@@ -84,28 +84,28 @@ async function resultOf(script: string): Promise<unknown> {
   return JSON.parse(stdout);
 }
 
-describe('the heap of a node', () => {
-  it('gives young objects no more room than it is allowed, and after a quiet time as much again', async () => {
-    const [first, quiet, again] = await youngRooms_mib('limitYoungSpace(16 * 1024 * 1024)');
+describe('heap configuration', () => {
+  it('limits the young generation, and lets it grow back to the limit after an idle period', async () => {
+    const [first, quiet, again] = await youngSizes_mib('limitYoungSpace(16 * 1024 * 1024)');
     expect([first, again]).to.deep.equal([16, 16]);
-    // Node 20 keeps the room. Where it isn't given back, nothing would be tested.
+    // Node.js 20 does not shrink it. Later versions must, or the test would prove nothing.
     if (Number.parseInt(process.versions.node, 10) > 20) expect(quiet).to.be.below(16);
   });
 
-  it('would give them more otherwise', async () => {
-    const [first] = await youngRooms_mib('');
+  it('lets the young generation exceed 16 MiB without the limit', async () => {
+    const [first] = await youngSizes_mib('');
     expect(first).to.be.above(16);
   });
 
-  it('lets the room come back to its limit in one step, and not past it', () => {
+  it('computes a growth factor that reaches the limit in one step without exceeding it', () => {
     expect([1, 4, 32, 33, 63, 64, 100].map((mib) => youngGrowth(mib, 64))).to.deep.equal([
       64, 16, 2, 1, 1, 1, 1,
     ]);
   });
 
-  it('holds no object that is soon forgotten until all of it is collected', async () => {
+  it('keeps short-lived objects out of the old generation', async () => {
     expect(await growthPerObject_bytes('configureHeap()')).to.be.below(10);
-    // Otherwise it does. Where it doesn't, nothing would be tested.
+    // Without the configuration they must be promoted, or the test would prove nothing.
     expect(await growthPerObject_bytes('')).to.be.above(20);
   });
 });

@@ -6,7 +6,7 @@ import { TokenBucket } from '../../src/common/token-bucket.js';
 import { ManualClock, recordingLog } from '../net/support.js';
 
 describe('common: rate limits, counters and logging', () => {
-  it('a token bucket gives its burst, then its rate, and never more than its burst', () => {
+  it('a token bucket allows its burst, refills at its rate, and never exceeds the burst', () => {
     const clock = new ManualClock();
     const bucket = new TokenBucket({ burst: 3, per_s: 10, now_ms: clock.now_ms });
     const takeAll = (): number => {
@@ -23,7 +23,7 @@ describe('common: rate limits, counters and logging', () => {
     expect(takeAll()).to.equal(3);
   });
 
-  it('counters count by code', () => {
+  it('counters count each code separately', () => {
     const counters = new Counters<'b' | 'a'>();
     for (const code of ['b', 'a', 'b'] as const) counters.count(code);
     expect(counters.of('b')).to.equal(2);
@@ -33,19 +33,19 @@ describe('common: rate limits, counters and logging', () => {
     ]);
   });
 
-  it('foreign text cannot move a cursor, fake a line or fill the log', () => {
+  it('printable escapes control characters and truncates long text', () => {
     expect(printable('a\u001b[2Jb\r\nc\u0085\u2028\u202e\ud800é\u{1f600}')).to.equal(
       'a\\u{1b}[2Jb\\u{d}\\u{a}c\\u{85}\\u{2028}\\u{202e}\\u{d800}é\u{1f600}',
     );
     expect(printable('x'.repeat(10_000))).to.have.length.below(400);
   });
 
-  it('foreign text gives no secret away, wherever it is cut', () => {
+  it('printable redacts tokens regardless of where it truncates', () => {
     const token = 'pxt1.write.billing.0.4f1c2a9e.q83vEjRWeJCrze8SNFZ4kA';
     expect(printable(`token=${token}, ${token}`, 20)).to.equal('token=pxt1.…, pxt1.…');
   });
 
-  it('a limited log holds a flood back, says how much, and leaves other codes alone', () => {
+  it('a rate-limited log suppresses a flood of one code, reports the count, and passes other codes', () => {
     const clock = new ManualClock();
     const { log, lines } = recordingLog();
     const limited = limitedLog(log, clock.now_ms);

@@ -3,20 +3,23 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROJECT } from '../support/process.js';
 
-/** Cases that once failed, one folder per target, and the JSON texts of `json.txt`. */
+/** Holds previously failing cases, in one directory per target, and `json.txt`. */
 export const CORPUS = `${PROJECT}test/fuzz/corpus`;
 
 const EXAMPLES = `${PROJECT}schema/examples`;
 
-/** One JSON text, with what a reader that follows RFC 8259 makes of it. */
+/** A JSON text and its classification under RFC 8259. */
 export interface JsonCase {
-  /** `y`: it is JSON. `n`: it isn't. `i`: it is, and readers may set limits to it. */
+  /** `y`: valid. `n`: invalid. `i`: valid, but beyond limits that a parser may set. */
   readonly verdict: 'y' | 'n' | 'i';
   readonly name: string;
   readonly bytes: Buffer;
 }
 
-/** A JSON text of `json.txt`: `\xNN` is a byte, `\n`, `\r`, `\t` and `\\` are what they are elsewhere. */
+/**
+ * Decodes a text of `json.txt`, in which `\xNN` is a byte and `
+ * `, `\r`, `\t` and `\\` are the usual escapes.
+ */
 function unescape(text: string): Buffer {
   const latin1 = Buffer.from(text, 'utf8')
     .toString('latin1')
@@ -28,7 +31,7 @@ function unescape(text: string): Buffer {
   return Buffer.from(latin1, 'latin1');
 }
 
-/** The JSON texts, by the rules of RFC 8259 that they are about. */
+/** Reads the cases in `json.txt`. */
 export function jsonCases(): JsonCase[] {
   return readFileSync(join(CORPUS, 'json.txt'), 'utf8')
     .split('\n')
@@ -40,19 +43,19 @@ export function jsonCases(): JsonCase[] {
     });
 }
 
-/** The cases of a target that failed once. */
+/** Returns the stored regression cases of a target. */
 export function storedCases(target: string): { name: string; bytes: Buffer }[] {
-  const folder = join(CORPUS, target);
+  const directory = join(CORPUS, target);
   let names: string[];
   try {
-    names = readdirSync(folder);
+    names = readdirSync(directory);
   } catch {
     return [];
   }
-  return names.sort().map((name) => ({ name, bytes: readFileSync(join(folder, name)) }));
+  return names.sort().map((name) => ({ name, bytes: readFileSync(join(directory, name)) }));
 }
 
-/** Keeps a case that failed; the tests run it for ever. Returns its file. */
+/** Stores a failing case as a regression test, and returns its path. */
 export function storeCase(target: string, bytes: Buffer, corpus = CORPUS): string {
   const name = createHash('sha256').update(bytes).digest('hex').slice(0, 16);
   const file = join(corpus, target, `${name}.bin`);
@@ -61,20 +64,20 @@ export function storeCase(target: string, bytes: Buffer, corpus = CORPUS): strin
   return file;
 }
 
-/** The examples of the schemas, valid and invalid. */
+/** Returns the valid and invalid schema examples. */
 export function exampleTexts(kinds: readonly ('valid' | 'invalid')[] = ['valid', 'invalid']): Buffer[] {
   return readdirSync(EXAMPLES).flatMap((type) =>
     kinds.flatMap((kind) => {
-      const folder = join(EXAMPLES, type, kind);
-      return readdirSync(folder).map((name) => {
-        const text = readFileSync(join(folder, name), 'utf8');
+      const directory = join(EXAMPLES, type, kind);
+      return readdirSync(directory).map((name) => {
+        const text = readFileSync(join(directory, name), 'utf8');
         return Buffer.from(text.trim());
       });
     }),
   );
 }
 
-/** What cases for a target that reads messages are made from. */
+/** Returns the seed inputs of a target that reads messages. */
 export function seedsFor(target: string): Buffer[] {
   const embedded = jsonCases().map(({ bytes }) =>
     Buffer.concat([Buffer.from('{"type":7,"request":{"no":1,"value":'), bytes, Buffer.from('}}')]),

@@ -13,24 +13,24 @@ import { Finding, type Target } from './target.js';
 import { TARGETS } from './targets.js';
 import { SeededRandom } from '../support/random.js';
 
-/** Cases that the tests run: some seconds. `npm run fuzz` runs as many as one likes. */
+/** Takes a few seconds. `npm run fuzz` runs any number of cases. */
 const CASES = 6_000;
 
-/** Longer than they take on a busy machine. */
+/** Longer than the cases take on a busy machine. */
 const TIMEOUT_MS = 120_000;
 
 const SEED = Number(process.env['SEED'] ?? 1);
 
-/** A reader with a mistake: it can't bear a certain pair of bytes. */
-const MISTAKEN: Target = {
-  name: 'mistaken',
+/** A target with a deliberate bug: it fails on one byte sequence. */
+const BUGGY: Target = {
+  name: 'buggy',
   weight: 1,
   seeds: [Buffer.from('{"type":11,"request":{"id":7}}')],
   mutate: mutateBytes,
   smaller: smallerBytes,
   run(bytes) {
     if (bytes.includes('7}}}')) throw new Finding('three braces', bytes.toString());
-    return { codes: ['taken'], signature: String(bytes.length % 50), isTaken: true };
+    return { codes: ['taken'], signature: String(bytes.length % 50), isAccepted: true };
   },
 };
 
@@ -49,27 +49,27 @@ describe(`fuzz: mutated bytes (rows 65 to 73; SEED=${SEED})`, function () {
   for (const target of TARGETS) {
     const stored = storedCases(target.name);
     for (const { name, bytes } of stored) {
-      it(`${target.name}: ${name}, which failed once`, async () => {
+      it(`${target.name}: passes the regression case ${name}`, async () => {
         await target.run(bytes);
       });
     }
 
-    it(`${target.name}: what cases are made from is in order`, async () => {
+    it(`${target.name}: passes all seed inputs`, async () => {
       for (const seed of target.seeds) await target.run(seed);
     });
   }
 
-  it('all of them take or refuse whatever comes', async () => {
+  it('every target accepts or rejects each mutated input without a violation', async () => {
     const report = await fuzz(TARGETS, { cases: CASES, seed: SEED });
     expect(report.failure, report.failure?.file).to.equal(undefined);
     const codes = [...report.codes.keys()];
     expect(codes).to.include.members([
       ...['datagram: accepted', 'datagram: malformed', 'datagram: not valid UTF-8'],
-      ...['stream: accepted', 'stream: malformed', 'journal: booted: whole', 'journal: refused: corrupt'],
+      ...['stream: accepted', 'stream: malformed', 'journal: booted: complete', 'journal: refused: corrupt'],
     ]);
   });
 
-  it('the same seed makes the same cases', async () => {
+  it('the same seed generates the same cases', async () => {
     const wire = TARGETS.filter(({ name }) => name === 'datagram' || name === 'stream');
     const runs = [];
     for (const seed of [7, 7, 8]) runs.push((await fuzz(wire, { cases: 500, seed })).codes);
@@ -77,18 +77,18 @@ describe(`fuzz: mutated bytes (rows 65 to 73; SEED=${SEED})`, function () {
     expect([...runs[0]!]).to.not.deep.equal([...runs[2]!]);
   });
 
-  it('a mistake is found, made small, and kept', async () => {
+  it('the fuzzer finds a deliberate bug, shrinks the input and stores it', async () => {
     const corpus = mkdtempSync(join(tmpdir(), 'paxosd-corpus-'));
     try {
-      const { failure } = await fuzz([MISTAKEN], { cases: 100_000, seed: SEED, corpus });
-      expect(failure).to.include({ target: 'mistaken', kind: 'three braces' });
+      const { failure } = await fuzz([BUGGY], { cases: 100_000, seed: SEED, corpus });
+      expect(failure).to.include({ target: 'buggy', kind: 'three braces' });
       expect(readFileSync(failure!.file, 'utf8')).to.equal('7}}}');
     } finally {
       rmSync(corpus, { recursive: true });
     }
   });
 
-  it('memory that grows is noticed', () => {
+  it('the leak check detects growing memory and descriptor counts', () => {
     const report = { kept: 0, cases: 4, took_ms: 1, codes: new Map(), failure: undefined };
     expect(isFlat({ ...report, samples: samples(100, 120, 125, 118, 122) })).to.equal(true);
     expect(isFlat({ ...report, samples: samples(100, 120, 160, 200, 240) })).to.equal(false);
@@ -97,7 +97,7 @@ describe(`fuzz: mutated bytes (rows 65 to 73; SEED=${SEED})`, function () {
     expect(isFlat({ ...report, samples: leaking })).to.equal(false);
   });
 
-  it('any message survives any mutation, or is refused', () => {
+  it('every mutated message is either decoded correctly or rejected', () => {
     fc.assert(
       fc.property(anyMessage, anyMessage, fc.nat(), (one, other, seed) => {
         const [bytes, others] = [one, other].map((message) =>

@@ -4,19 +4,19 @@ import { SeededRandom } from '../support/random.js';
 import { storeCase } from './corpus.js';
 import { kindOf, type Outcome, type Target } from './target.js';
 
-/** Cases, seeds among them, that new ones are made from, of those taken and of the others; new ones push old ones out. */
+/** The size of each pool of accepted and rejected inputs. New inputs replace old ones. */
 const MAX_KEPT = 2_000;
 
-/** Longer cases are tried and not kept: most of a run would go into reading them. */
+/** Longer inputs are run but not pooled, because they would dominate the run time. */
 const MAX_KEPT_BYTES = 2_000;
 
-/** Runs of a failing case while it is made smaller. */
+/** The maximum number of runs while shrinking a failing input. */
 const MAX_SHRINKING_RUNS = 5_000;
 
-/** Signatures that are told apart; past it nothing counts as new. */
+/** The maximum number of distinct signatures. Beyond it, no input counts as new. */
 const MAX_SIGNATURES = 100_000;
 
-/** What the process takes at one moment. */
+/** The resource usage of the process at one moment. */
 export interface Sample {
   readonly cases: number;
   readonly rss_bytes: number;
@@ -28,68 +28,68 @@ export interface Failure {
   readonly target: string;
   readonly kind: string;
   readonly message: string;
-  /** Where the case is kept, made small. */
+  /** The file with the shrunk input. */
   readonly file: string;
 }
 
 export interface Report {
-  /** Cases, seeds among them, that others were made from at the end. */
+  /** The number of pooled inputs at the end, including seeds. */
   readonly kept: number;
   readonly cases: number;
   readonly took_ms: number;
-  /** What became of cases, or of each message in them, by target and code. */
+  /** Outcome counts per input or per message, by target and code. */
   readonly codes: ReadonlyMap<string, number>;
   readonly samples: readonly Sample[];
   readonly failure: Failure | undefined;
 }
 
-/** How often a case is made from one that was taken: what is refused at the first byte leads nowhere. */
-const FROM_TAKEN = 0.7;
+/** The probability of mutating an accepted input. Inputs that are rejected early rarely lead to new outcomes. */
+const ACCEPTED_SHARE = 0.7;
 
-/** A target with what was found interesting for it. */
+/** A target and the inputs that produced new outcomes for it. */
 class Pool {
-  /** Cases that were taken, and such that weren't. */
-  readonly #taken: Buffer[] = [];
-  readonly #refused: Buffer[] = [];
-  /** Their checksums: texts would make up most of the memory. */
+  readonly #accepted: Buffer[] = [];
+  readonly #rejected: Buffer[] = [];
+  /** Checksums of the signatures, because the strings would use most of the memory. */
   readonly #signatures = new Set<number>();
   #next = 0;
 
   private constructor(readonly target: Target) {}
 
-  /** Runs the seeds, to see which of them are taken. */
+  /** Runs the seeds to sort them into accepted and rejected inputs. */
   static async of(target: Target): Promise<Pool> {
     const pool = new Pool(target);
     for (const seed of target.seeds) {
-      const { isTaken } = await target.run(seed);
-      (isTaken ? pool.#taken : pool.#refused).push(seed);
+      const { isAccepted } = await target.run(seed);
+      (isAccepted ? pool.#accepted : pool.#rejected).push(seed);
     }
     return pool;
   }
 
   get size(): number {
-    return this.#taken.length + this.#refused.length;
+    return this.#accepted.length + this.#rejected.length;
   }
 
   pick(random: SeededRandom): Buffer {
-    const isTaken = this.#refused.length === 0 || (this.#taken.length > 0 && random.chance(FROM_TAKEN));
-    return random.pick(isTaken ? this.#taken : this.#refused);
+    const isAccepted =
+      this.#rejected.length === 0 || (this.#accepted.length > 0 && random.chance(ACCEPTED_SHARE));
+    return random.pick(isAccepted ? this.#accepted : this.#rejected);
   }
 
-  /** Keeps a case that came to something new. */
-  note(bytes: Buffer, { signature, isTaken }: Outcome): void {
+  /** Adds an input to the pool if its outcome is new. */
+  note(bytes: Buffer, { signature, isAccepted }: Outcome): void {
     if (bytes.length > MAX_KEPT_BYTES) return;
     const checksum = crc32(signature);
     if (this.#signatures.has(checksum) || this.#signatures.size >= MAX_SIGNATURES) return;
     this.#signatures.add(checksum);
-    const list = isTaken ? this.#taken : this.#refused;
-    // A copy: what a case was cut from must not stay in memory with it.
+    const list = isAccepted ? this.#accepted : this.#rejected;
+    // Copies the bytes, so that a slice does not retain its parent buffer.
     if (list.length < MAX_KEPT) list.push(Buffer.from(bytes));
     else list[this.#next++ % MAX_KEPT] = Buffer.from(bytes);
   }
 }
 
-/** The platform's collector, if the process was started with `--expose-gc`. */
+/** The garbage collector, if the process was started with `--expose-gc`. */
 const collect = (globalThis as { gc?: () => void }).gc;
 
 export function sample(cases: number): Sample {
@@ -98,7 +98,7 @@ export function sample(cases: number): Sample {
   return { cases, rss_bytes: rss, heap_bytes: heapUsed, descriptors: readdirSync('/proc/self/fd').length };
 }
 
-/** What a case throws, as its kind; undefined if it doesn't. */
+/** Returns the error of an input and its kind, or undefined if the input passes. */
 async function failureOf(
   target: Target,
   bytes: Buffer,
@@ -111,7 +111,7 @@ async function failureOf(
   }
 }
 
-/** The smallest case found that fails in the same way. */
+/** Returns the smallest input found that fails with the same kind of error. */
 export async function shrink(target: Target, bytes: Buffer, kind: string): Promise<Buffer> {
   let smallest = bytes;
   let runs = 0;
@@ -140,12 +140,12 @@ function pickPool(pools: readonly Pool[], random: SeededRandom): Pool {
 export interface FuzzOptions {
   readonly cases: number;
   readonly seed: number;
-  /** Where a case that fails is kept; the corpus that the tests run, if absent. */
+  /** The directory for a failing input. Defaults to the regression corpus. */
   readonly corpus?: string;
   readonly onSample?: (sample: Sample) => void;
 }
 
-/** Runs `cases` cases drawn from `seed`, up to the first that fails, which is made small and kept in `corpus`. */
+/** Runs `cases` inputs generated from `seed`. Stops at the first failure, which is shrunk and stored in `corpus`. */
 export async function fuzz(
   targets: readonly Target[],
   { cases, seed, corpus, onSample }: FuzzOptions,
@@ -169,14 +169,14 @@ export async function fuzz(
     const { target } = pool;
     const bytes = target.mutate(pool.pick(random), pool.pick(random), random);
     try {
-      // Waiting for what is there already would cost a turn per case.
+      // Awaiting a synchronous result would cost a microtask per case.
       const outcome = target.run(bytes);
-      const become = outcome instanceof Promise ? await outcome : outcome;
-      for (const code of become.codes) {
+      const result = outcome instanceof Promise ? await outcome : outcome;
+      for (const code of result.codes) {
         const name = `${target.name}: ${code}`;
         codes.set(name, (codes.get(name) ?? 0) + 1);
       }
-      pool.note(bytes, become);
+      pool.note(bytes, result);
     } catch (error) {
       failure = await explain(target, bytes, error, corpus);
     }
@@ -195,13 +195,10 @@ async function explain(target: Target, bytes: Buffer, error: unknown, corpus?: s
   return { target: target.name, kind, message, file: storeCase(target.name, small, corpus) };
 }
 
-/**
- * What may come and go: a page here, a compiled function there. This process keeps thousands of cases of its own, and its
- * heap gets fragmented, so that a small leak can't be told from that.
- */
+/** The tolerated growth. The pools fragment the heap, so a smaller leak cannot be detected. */
 const SPARE_BYTES = 64 * 1024 * 1024;
 
-/** Whether memory and descriptors stayed where they were, once everything was warm. */
+/** Whether memory and descriptor usage stayed constant after the warm-up. */
 export function isFlat({ samples }: Report): boolean {
   const [warm, last] = [samples[1], samples.at(-1)];
   if (warm === undefined || last === undefined) return true;

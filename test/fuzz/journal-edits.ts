@@ -4,8 +4,8 @@ import { SeededRandom } from '../support/random.js';
 import { mutateBytes } from './mutate.js';
 
 /**
- * Something that is done to the files of a journal. `file` is counted among the paths, `at` is a place in the file;
- * both are taken modulo what there is, so that every number means something.
+ * An edit of a journal's files. `file` indexes the paths and `at` is an offset. Both wrap around, so every number is
+ * valid.
  */
 export type Edit =
   | { readonly op: 'flip'; readonly file: number; readonly at: number; readonly bit: number }
@@ -25,7 +25,7 @@ export type Edit =
     }
   | { readonly op: 'swap'; readonly file: number; readonly from: number }
   | { readonly op: 'lose'; readonly file: number }
-  /** The text of one record becomes another, and all checksums are right again. */
+  /** Mutates the text of one record and recomputes all checksums. */
   | { readonly op: 'forge'; readonly file: number; readonly at: number; readonly seed: number };
 
 const OPS = [
@@ -42,13 +42,13 @@ const OPS = [
   'forge',
 ] as const;
 
-/** Places and lengths that sectors and segments make likely to matter. */
+/** Lengths near field, sector and segment boundaries. */
 const LENGTHS = [1, 2, 8, 9, 10, 47, 56, 100, 511, 512, 513, 1024, 2048];
 
 const MAX_AT = 4_096;
 const MAX_FILES = 16;
 
-/** Bytes that stand where they have a meaning. */
+/** Byte sequences that are significant in the format. */
 const TEXTS = ['\n', ' ', '0', '\0', 'group ', 'f'.repeat(8), 'accepted {}', '\0'.repeat(64), '}', 'é'];
 
 export function drawEdit(random: SeededRandom): Edit {
@@ -129,7 +129,7 @@ function edited(edit: Exclude<Edit, { op: 'swap' }>, bytes: Buffer, other: Buffe
 const LINE = /^[0-9a-f]{8} (.*)$/su;
 const GROUP = /^group (\d{15}) \d{8} \d{6}$/;
 
-/** The bytes of a segment in which the text of its record number `which` is mutated; as they were if there is none. */
+/** Returns the segment with record number `which` mutated, or unchanged if it has no record. */
 function forged(bytes: Buffer, which: number, seed: number): Buffer {
   const text = bytes.toString('utf8').replace(/\0+$/, '');
   const [header = '', ...lines] = text.split('\n');
@@ -167,11 +167,11 @@ function rebuilt(
       finish();
       [group, sequence] = [new GroupBuilder(), Number(begins)];
     } else {
-      const said = line === chosen ? put : text;
-      group?.append(said);
+      const content = line === chosen ? put : text;
+      group?.append(content);
     }
   }
   finish();
-  const whole = Buffer.concat(parts);
-  return Buffer.concat([whole, Buffer.alloc(Math.max(0, length - whole.length))]);
+  const joined = Buffer.concat(parts);
+  return Buffer.concat([joined, Buffer.alloc(Math.max(0, length - joined.length))]);
 }

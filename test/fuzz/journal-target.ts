@@ -11,19 +11,19 @@ import { storedCases } from './corpus.js';
 import { applyEdit, drawEdit, type Edit } from './journal-edits.js';
 import { Finding, type Outcome, type Target } from './target.js';
 
-/** A journal that is written anew for each case, and what is done to its files. */
+/** A base journal and the edits to apply to a copy of it. */
 interface JournalCase {
   readonly base: number;
   readonly edits: readonly Edit[];
 }
 
-/** A disk as a node leaves it, and what its journal holds. */
+/** A cleanly closed journal and its records. */
 interface Base {
   readonly storage: MemoryStorage;
   readonly records: readonly JournalRecord[];
 }
 
-/** Edits of one case, at most. */
+/** The maximum number of edits per case. */
 const MAX_EDITS = 6;
 
 const promised = (n: number): JournalRecord => ({
@@ -32,7 +32,7 @@ const promised = (n: number): JournalRecord => ({
 const used = (n: number): JournalRecord => ({ verdict: 'used', round: round(n), entry: entry(0) });
 const committed = (n: number): JournalRecord => ({ verdict: 'committed', committed: entry(n) });
 
-/** Longer than a sector; three of them fill a segment. */
+/** Longer than a sector. Three of these fill a segment. */
 const LONG = 'x'.repeat(620);
 
 const GROUPS: readonly (readonly (readonly JournalRecord[])[])[] = [
@@ -77,7 +77,7 @@ async function makeBases(): Promise<Base[]> {
 
 let bases: Promise<Base[]> | undefined;
 
-/** How many journals there are to begin with. */
+/** The number of base journals. */
 const BASES = 2 * GROUPS.length;
 
 function encode(one: JournalCase): Buffer {
@@ -88,7 +88,7 @@ function decode(bytes: Buffer): JournalCase {
   return JSON.parse(bytes.toString('utf8')) as JournalCase;
 }
 
-/** What opening a journal comes to: its records, or the refusal. */
+/** Opens the journal and returns its records or the error. */
 async function open(storage: MemoryStorage): Promise<JournalRecord[] | JournalError> {
   const agent = newAgent({ ...DEFAULT_TIMES, ...MEMBERS, has_app: false });
   const records: JournalRecord[] = [];
@@ -103,11 +103,11 @@ async function open(storage: MemoryStorage): Promise<JournalRecord[] | JournalEr
   } catch (error) {
     if (error instanceof JournalError) return error;
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    throw new Finding('recovery fails with something else than a refusal', text);
+    throw new Finding('recovery throws an unexpected error', text);
   }
 }
 
-/** All files, as one text. */
+/** Returns all files as one string. */
 function snapshot(storage: MemoryStorage): string {
   return storage
     .paths()
@@ -115,16 +115,16 @@ function snapshot(storage: MemoryStorage): string {
     .join('\n');
 }
 
-/** A refusal names the file, and the place in it if that is what is wrong. */
+/** Checks that the error names the file, and the offset if a segment is corrupt. */
 function checkRefusal({ code, file, offset, message }: JournalError): Outcome {
   const isNamed = file !== undefined && message.includes(file);
   const isPlaced = code !== 'corrupt' || offset === undefined || message.includes(`offset ${offset}`);
   const hasPlace = code !== 'corrupt' || offset !== undefined || !/\.log$/.test(file ?? '');
-  if (!isNamed || !isPlaced || !hasPlace) throw new Finding('a refusal that does not say where', message);
+  if (!isNamed || !isPlaced || !hasPlace) throw new Finding('an error lacks the file or offset', message);
   return {
     codes: [`refused: ${code}`],
     signature: message.replace(/[0-9a-f]+/g, '#').slice(0, 160),
-    isTaken: false,
+    isAccepted: false,
   };
 }
 
@@ -141,20 +141,20 @@ async function run(bytes: Buffer): Promise<Outcome> {
   const before = snapshot(storage);
   const once = await open(storage);
   if (once instanceof JournalError) {
-    if (snapshot(storage) !== before) throw new Finding('a refused journal is changed', once.message);
+    if (snapshot(storage) !== before) throw new Finding('a rejected journal was modified', once.message);
     return checkRefusal(once);
   }
   const isForged = edits.some(({ op }) => op === 'forge');
   if (!isForged && !startsWith(records, once)) {
-    throw new Finding('what is recovered was never written so', JSON.stringify(once));
+    throw new Finding('the recovered records differ from the written ones', JSON.stringify(once));
   }
   const after = snapshot(storage);
   const twice = await open(storage);
-  if (twice instanceof JournalError) throw new Finding('a journal is refused the second time', twice.message);
+  if (twice instanceof JournalError) throw new Finding('the second recovery fails', twice.message);
   const isSame = JSON.stringify(once) === JSON.stringify(twice) && snapshot(storage) === after;
-  if (!isSame) throw new Finding('recovering twice is not recovering once', JSON.stringify({ once, twice }));
-  const kept = isForged ? 'forged' : once.length === records.length ? 'whole' : 'cut';
-  return { codes: [`booted: ${kept}`], signature: `booted ${base} ${kept} ${once.length}`, isTaken: true };
+  if (!isSame) throw new Finding('recovery is not idempotent', JSON.stringify({ once, twice }));
+  const kept = isForged ? 'forged' : once.length === records.length ? 'complete' : 'cut';
+  return { codes: [`booted: ${kept}`], signature: `booted ${base} ${kept} ${once.length}`, isAccepted: true };
 }
 
 function mutate(one: Buffer, other: Buffer, random: SeededRandom): Buffer {
@@ -166,7 +166,7 @@ function mutate(one: Buffer, other: Buffer, random: SeededRandom): Buffer {
   return encode({ base: at, edits: [...kept, ...borrowed, ...fresh].slice(-MAX_EDITS) });
 }
 
-/** Without an edit, or with smaller numbers in one. */
+/** Yields variants with one edit removed or one number reduced. */
 function* smaller(bytes: Buffer): Generator<Buffer> {
   const { base, edits } = decode(bytes);
   for (const [i, edit] of edits.entries()) {
@@ -180,7 +180,7 @@ function* smaller(bytes: Buffer): Generator<Buffer> {
   }
 }
 
-/** What a node makes of its own data directory when it starts. */
+/** Recovery of a node's data directory at startup. */
 export const journal: Target = {
   name: 'journal',
   weight: 0.4,

@@ -11,7 +11,7 @@ import { journal } from './journal-target.js';
 const TIMEOUT_MS = 60_000;
 const SEED = Number(process.env['SEED'] ?? 1);
 
-/** Records that fit into the short segments of tests. */
+/** Records that fit in the small segments of tests. */
 const FITTING = RECORDS.filter((record) => JSON.stringify(record).length < 800);
 
 async function recovered(storage: MemoryStorage): Promise<JournalRecord[] | undefined> {
@@ -28,7 +28,7 @@ async function recovered(storage: MemoryStorage): Promise<JournalRecord[] | unde
 describe(`fuzz: damaged journals (SEED=${SEED})`, function () {
   this.timeout(TIMEOUT_MS);
 
-  it('of any records boot with a beginning of them, twice the same, or are refused', async () => {
+  it('recovery either returns the same prefix of the written records twice, or fails with a JournalError', async () => {
     let booted = 0;
     const groups = fc.array(fc.array(FITTING, { minLength: 1, maxLength: 3 }), {
       minLength: 1,
@@ -53,9 +53,9 @@ describe(`fuzz: damaged journals (SEED=${SEED})`, function () {
     expect(booted).to.be.above(30);
   });
 
-  it('whose files have changed places are refused', async () => {
-    const strange = Buffer.from('{"base":2,"edits":[{"op":"swap","file":1,"from":0}]}');
-    const { codes } = await journal.run(strange);
+  it('recovery rejects a journal whose files were swapped', async () => {
+    const swapped = Buffer.from('{"base":2,"edits":[{"op":"swap","file":1,"from":0}]}');
+    const { codes } = await journal.run(swapped);
     expect(codes[0]).to.match(/^refused/);
   });
 });

@@ -10,15 +10,15 @@ import { textOf } from '../../src/core/types/value.js';
 
 const MAX_LINE_BYTES = 64 * 1024;
 
-/** Only a long value reaches further, and one of its letters is like another. */
+/** Beyond this offset there is only the uniform content of a long value. */
 const MAX_FLIPPED_BYTES = 400;
 
-/** The case in a place of a message. */
-function within(before: string, { bytes }: JsonCase, behind: string): Buffer {
-  return Buffer.concat([Buffer.from(before), bytes, Buffer.from(behind)]);
+/** Embeds the case between two parts of a message. */
+function within(before: string, { bytes }: JsonCase, after: string): Buffer {
+  return Buffer.concat([Buffer.from(before), bytes, Buffer.from(after)]);
 }
 
-/** What an agent makes of bytes that come as a datagram: a code, or the value of what was taken. */
+/** Decodes the bytes as a datagram, and returns the error code or the accepted value. */
 function asDatagram(bytes: Buffer): string {
   const split = splitDatagram(bytes);
   if (!split.ok) return 'malformed';
@@ -34,17 +34,17 @@ function asDatagram(bytes: Buffer): string {
   return [...new Set(texts)].join();
 }
 
-/** The same over TCP, at a time and byte by byte. */
+/** Decodes the bytes as a TCP stream, both in one chunk and byte by byte. */
 function asStream(bytes: Buffer): string {
-  const [whole, pieces] = [bytes.length || 1, 1].map((size) => {
+  const [unsplit, pieces] = [bytes.length || 1, 1].map((size) => {
     const reader = new LineReader({ max_line_bytes: MAX_LINE_BYTES });
     const framed = [];
     for (let at = 0; at < bytes.length; at += size)
       framed.push(...reader.read(bytes.subarray(at, at + size)));
     return [...framed, ...reader.end()];
   });
-  expect(pieces).to.deep.equal(whole);
-  const codes = whole!.map((one) => (one.ok ? asDatagram(Buffer.from(one.text)) : one.code));
+  expect(pieces).to.deep.equal(unsplit);
+  const codes = unsplit!.map((one) => (one.ok ? asDatagram(Buffer.from(one.text)) : one.code));
   return [...new Set(codes)].join();
 }
 
@@ -52,7 +52,7 @@ function parsed({ verdict, bytes }: JsonCase): unknown {
   return verdict === 'n' ? undefined : (JSON.parse(bytes.toString('utf8')) as unknown);
 }
 
-/** How deep brackets nest; none of the cases has any in strings that deep. */
+/** Returns the nesting depth. Brackets in strings are counted too, but no case has enough of them to matter. */
 function depth({ bytes }: JsonCase): number {
   let [depth, deepest] = [0, 0];
   for (const byte of bytes) {
@@ -62,10 +62,10 @@ function depth({ bytes }: JsonCase): number {
   return deepest;
 }
 
-describe('fuzz: JSON by the rules of RFC 8259 (rows 70, 71 and 72)', () => {
+describe('fuzz: RFC 8259 conformance (rows 70, 71 and 72)', () => {
   const cases = jsonCases();
 
-  it('comes in hundreds of cases of each verdict', () => {
+  it('has a large corpus of distinct valid, invalid and implementation-defined texts', () => {
     for (const [verdict, least] of [
       ['y', 90],
       ['n', 200],
@@ -78,7 +78,7 @@ describe('fuzz: JSON by the rules of RFC 8259 (rows 70, 71 and 72)', () => {
     );
   });
 
-  it('is the platform’s parser’s opinion, too', () => {
+  it('classifies each text as JSON.parse does', () => {
     const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
     for (const { verdict, name, bytes } of cases) {
       const read = (): unknown => JSON.parse(strict.decode(bytes));
@@ -87,18 +87,18 @@ describe('fuzz: JSON by the rules of RFC 8259 (rows 70, 71 and 72)', () => {
     }
   });
 
-  it('in a field that nobody knows is taken if it is JSON and nests no deeper than it may, and refused if not', () => {
+  it('accepts a text in an unknown field only if it is valid JSON within the nesting limit', () => {
     for (const one of cases) {
       const bytes = within('{"type":11,"unknown":', one, '}');
-      // A raw newline, a blank in JSON, ends a message all the same.
-      const isTaken = one.verdict !== 'n' && depth(one) < MAX_NESTING && !one.bytes.includes(0x0a);
-      // Over TCP a message may end where its braces do, and what is wrong stands behind it.
-      expect(asDatagram(bytes), one.name).to.match(isTaken ? /^taken$/ : /^malformed$/);
-      expect(asStream(bytes), one.name).to.match(isTaken ? /^taken$/ : /(^|,)malformed(,|$)/);
+      // A raw newline is white space in JSON, but it ends a message.
+      const isAccepted = one.verdict !== 'n' && depth(one) < MAX_NESTING && !one.bytes.includes(0x0a);
+      // Over TCP a message can end at its closing brace, before the invalid part.
+      expect(asDatagram(bytes), one.name).to.match(isAccepted ? /^taken$/ : /^malformed$/);
+      expect(asStream(bytes), one.name).to.match(isAccepted ? /^taken$/ : /(^|,)malformed(,|$)/);
     }
   });
 
-  it('in the place of a value comes back equal if it is a string, and is refused if not', () => {
+  it('accepts a text as a value only if it is a string, and decodes it exactly', () => {
     for (const one of cases) {
       const bytes = within('{"type":7,"request":{"no":1,"value":', one, '}}');
       const value = parsed(one);
@@ -112,32 +112,33 @@ describe('fuzz: JSON by the rules of RFC 8259 (rows 70, 71 and 72)', () => {
     }
   });
 
-  it('in the place of a number is taken as what it says if that is a whole number that is safe', () => {
+  it('accepts a text as a request number only if it is a non-negative safe integer', () => {
     for (const one of cases) {
       const value = parsed(one);
       const decoded = decodeMessage(within('{"type":7,"request":{"no":', one, '}}').toString('utf8'));
-      const isTaken = typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
-      expect(decoded.ok, one.name).to.equal(isTaken);
+      const isAccepted = typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
+      expect(decoded.ok, one.name).to.equal(isAccepted);
       if (decoded.ok) expect(decoded.message).to.have.nested.property('request.no', Number(value) + 0);
     }
   });
 
-  it('by itself is taken if it is an object whose fields say nothing wrong, and refused if not', () => {
+  it('accepts a text as a message only if it is an object within the nesting limit', () => {
     for (const one of cases) {
       const value = parsed(one);
       const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
-      const isTaken = isObject && depth(one) <= MAX_NESTING;
+      const isAccepted = isObject && depth(one) <= MAX_NESTING;
       const decoded = decodeMessage(one.bytes.toString('utf8'));
-      if (splitDatagram(one.bytes).ok || one.verdict !== 'n') expect(decoded.ok, one.name).to.equal(isTaken);
+      if (splitDatagram(one.bytes).ok || one.verdict !== 'n')
+        expect(decoded.ok, one.name).to.equal(isAccepted);
       asStream(one.bytes);
     }
   });
 });
 
-describe('fuzz: valid messages that are damaged (row 66)', () => {
+describe('fuzz: damaged messages (row 66)', () => {
   const valid = exampleTexts(['valid']);
 
-  it('are refused when they are cut at any byte, from behind or from before', () => {
+  it('rejects every proper prefix and suffix of a valid message', () => {
     expect(valid).to.have.length.above(40);
     for (const bytes of valid) {
       for (let at = 1; at < bytes.length; at++) {
@@ -149,14 +150,14 @@ describe('fuzz: valid messages that are damaged (row 66)', () => {
     }
   });
 
-  it('are refused, or read as what they then say, when any bit is flipped', () => {
+  it('rejects or correctly decodes a valid message with any one bit flipped', () => {
     let taken = 0;
     for (const bytes of valid) {
       for (let bit = 0; bit < 8 * Math.min(bytes.length, MAX_FLIPPED_BYTES); bit++) {
         const flipped = Buffer.from(bytes);
         flipped[bit >> 3]! ^= 1 << (bit & 7);
         const split = splitDatagram(flipped);
-        if (split.ok && textsOf(split).some((text) => checkText(text).isTaken)) taken++;
+        if (split.ok && textsOf(split).some((text) => checkText(text).isAccepted)) taken++;
       }
     }
     expect(taken).to.be.above(0);

@@ -1,15 +1,15 @@
 import type { SeededRandom } from '../support/random.js';
 
-/** The longest case: what a datagram holds, and a little more. */
+/** Slightly more than a datagram holds. */
 export const MAX_CASE_BYTES = 65_600;
 
-/** Mutations of one case: often one, sometimes many. */
+/** The maximum number of mutations per case. Most cases have one. */
 const MAX_MUTATIONS = 8;
 
-/** The longest piece that is copied or taken out. */
+/** The longest slice that is copied or removed. */
 const MAX_PIECE_BYTES = 64;
 
-/** What breaks readers of JSON, of this protocol, and of text. */
+/** Tokens that commonly break parsers of JSON, of this protocol and of text. */
 const TOKENS: readonly string[] = [
   ...['{', '}', '[', ']', ':', ',', '"', '\\', '\n', '\r\n', ' ', '\t', '\0', '-', '+', '.', 'e', 'E'],
   ...['{}', '[]', '""', 'null', 'true', 'false', 'NaN', 'Infinity', '0x1', '1e400', '-0', '0.1', '00'],
@@ -28,7 +28,7 @@ const BYTE_TOKENS: readonly Buffer[] = [
   ),
 ];
 
-/** Numbers that replace numbers. */
+/** Replacements for numbers. */
 const NUMBERS = [
   ...['0', '1', '-1', '1.5', '1e400', '-0', '2', '7', '16', '17', '255', '256', '65535', '65536'],
   ...['4294967296', '9007199254740991', '9007199254740993', '1e15', '000000000000000', '"7"', 'null'],
@@ -40,13 +40,13 @@ function splice(bytes: Buffer, at: number, taken: number, put: Buffer): Buffer {
   return Buffer.concat([bytes.subarray(0, at), put, bytes.subarray(Math.min(bytes.length, at + taken))]);
 }
 
-function place(bytes: Buffer, random: SeededRandom): number {
+function randomOffset(bytes: Buffer, random: SeededRandom): number {
   return random.below(bytes.length + 1);
 }
 
-/** A stretch of `bytes`. */
+/** Returns a random slice of `bytes`. */
 function piece(bytes: Buffer, random: SeededRandom): Buffer {
-  const start = place(bytes, random);
+  const start = randomOffset(bytes, random);
   return bytes.subarray(start, start + 1 + random.below(MAX_PIECE_BYTES));
 }
 
@@ -59,30 +59,33 @@ function flipBit(bytes: Buffer, _other: Buffer, random: SeededRandom): Buffer {
 }
 
 const setByte: Mutation = (bytes, _other, random) =>
-  splice(bytes, place(bytes, random), 1, Buffer.from([random.below(256)]));
+  splice(bytes, randomOffset(bytes, random), 1, Buffer.from([random.below(256)]));
 const takeOut: Mutation = (bytes, _other, random) =>
-  splice(bytes, place(bytes, random), 1 + random.below(MAX_PIECE_BYTES), Buffer.alloc(0));
+  splice(bytes, randomOffset(bytes, random), 1 + random.below(MAX_PIECE_BYTES), Buffer.alloc(0));
 const repeatPiece: Mutation = (bytes, _other, random) =>
-  splice(bytes, place(bytes, random), 0, piece(bytes, random));
+  splice(bytes, randomOffset(bytes, random), 0, piece(bytes, random));
 const putToken: Mutation = (bytes, _other, random) =>
-  splice(bytes, place(bytes, random), random.below(4), random.pick(BYTE_TOKENS));
+  splice(bytes, randomOffset(bytes, random), random.below(4), random.pick(BYTE_TOKENS));
 const crossOver: Mutation = (bytes, other, random) =>
-  Buffer.concat([bytes.subarray(0, place(bytes, random)), other.subarray(place(other, random))]);
+  Buffer.concat([
+    bytes.subarray(0, randomOffset(bytes, random)),
+    other.subarray(randomOffset(other, random)),
+  ]);
 const putPiece: Mutation = (bytes, other, random) =>
-  splice(bytes, place(bytes, random), random.below(MAX_PIECE_BYTES), piece(other, random));
-const cut: Mutation = (bytes, _other, random) => bytes.subarray(0, place(bytes, random));
+  splice(bytes, randomOffset(bytes, random), random.below(MAX_PIECE_BYTES), piece(other, random));
+const cut: Mutation = (bytes, _other, random) => bytes.subarray(0, randomOffset(bytes, random));
 const append: Mutation = (bytes, other, random) =>
   Buffer.concat([bytes, random.chance(0.5) ? Buffer.from('\n') : Buffer.alloc(0), other]);
 
-/** Blows a case up to about what a datagram holds. */
+/** Pads an input up to about the size of a datagram. */
 function blowUp(bytes: Buffer, _other: Buffer, random: SeededRandom): Buffer {
   const filler = random.chance(0.5) ? random.pick(BYTE_TOKENS) : piece(bytes, random);
   if (filler.length === 0) return bytes;
-  const room_bytes = random.below(MAX_CASE_BYTES - Math.min(bytes.length, MAX_CASE_BYTES) + 1);
-  return splice(bytes, place(bytes, random), 0, Buffer.alloc(room_bytes, filler));
+  const padding_bytes = random.below(MAX_CASE_BYTES - Math.min(bytes.length, MAX_CASE_BYTES) + 1);
+  return splice(bytes, randomOffset(bytes, random), 0, Buffer.alloc(padding_bytes, filler));
 }
 
-/** Puts something else in the place of a number, or of a string. */
+/** Replaces a number or a string with another token. */
 function replaceToken(bytes: Buffer, _other: Buffer, random: SeededRandom): Buffer {
   const text = bytes.toString('latin1');
   const isNumber = random.chance(0.6);
@@ -118,7 +121,7 @@ function draw(random: SeededRandom): Mutation {
   return flipBit;
 }
 
-/** A case made from `one` by some mutations, with pieces of `other`. */
+/** Returns a mutation of `one`, which may include slices of `other`. */
 export function mutateBytes(one: Buffer, other: Buffer, random: SeededRandom): Buffer {
   let bytes = one;
   const count = 1 + Math.floor(random.next() ** 6 * MAX_MUTATIONS);
@@ -126,7 +129,7 @@ export function mutateBytes(one: Buffer, other: Buffer, random: SeededRandom): B
   return bytes.length > MAX_CASE_BYTES ? bytes.subarray(0, MAX_CASE_BYTES) : bytes;
 }
 
-/** Smaller cases: without a stretch, long stretches first; then with plainer bytes. */
+/** Yields smaller inputs: first with a slice removed, longest first, and then with simpler bytes. */
 export function* smallerBytes(bytes: Buffer): Generator<Buffer> {
   for (let length = bytes.length; length >= 1; length = Math.floor(length / 2)) {
     for (let at = 0; at < bytes.length; at += length) yield splice(bytes, at, length, Buffer.alloc(0));

@@ -4,10 +4,10 @@ import { decodeMessage, encodeMessage, type Decoded } from '../../src/wire/codec
 import { MAX_NESTING } from '../../src/wire/codec/nesting.js';
 import { Finding, type Outcome } from './target.js';
 
-/** What a refusal may say: printable ASCII, and the dots of a cut. */
+/** An error text may contain only printable ASCII and the ellipsis of a truncation. */
 const PRINTABLE = /^[\x20-\x7e…]+$/;
 
-/** Long explanations would be a load of their own. */
+/** Longer error texts would themselves burden the log. */
 const MAX_REFUSAL_LENGTH = 400;
 
 const ZEROS: Readonly<Record<string, unknown>> = { string: '', boolean: false };
@@ -18,7 +18,7 @@ function must(holds: boolean, kind: string, detail: () => string): asserts holds
   if (!holds) throw new Finding(kind, detail());
 }
 
-/** How deep a parsed value nests, without recursion. */
+/** Returns the nesting depth of a parsed value, without recursion. */
 function depthOf(value: unknown): number {
   let depth = 0;
   let level: unknown[] = [value];
@@ -34,7 +34,7 @@ function own(parsed: unknown, name: string): unknown {
   return (parsed as Fields)[name];
 }
 
-/** A field of a message as the text has it, told by the platform's parser and the protocol's text alone. */
+/** Returns the expected value of a field, derived only from JSON.parse and the specification. */
 function expected(parsed: unknown, message: Message, name: string): unknown {
   const request = own(parsed, 'request');
   switch (name) {
@@ -55,9 +55,9 @@ function expected(parsed: unknown, message: Message, name: string): unknown {
   }
 }
 
-/** What was said, or the zero value of what is there; field by field in an object. */
-function plainOf(said: unknown, is: unknown, name: string): unknown {
-  const [inner, found] = [own(said, name), own(is, name)];
+/** Returns the field from the input, or the zero value of its type. Recurses into objects and arrays. */
+function plainOf(input: unknown, is: unknown, name: string): unknown {
+  const [inner, found] = [own(input, name), own(is, name)];
   if (Array.isArray(found)) return found.map((_one, i) => plainOf(inner, found, String(i)));
   if (typeof found === 'object' && found !== null)
     return Object.fromEntries(Object.keys(found).map((field) => [field, plainOf(inner, found, field)]));
@@ -75,7 +75,7 @@ function roundValueOf(parsed: unknown): object {
   return { round, value: own(parsed, 'value') ?? '', request: requestOf(own(parsed, 'request')) };
 }
 
-/** As text, in which −0 is 0 and every string keeps its units. */
+/** Serializes for comparison: −0 equals 0, and strings keep their code units. */
 function textOf(value: unknown): string {
   return JSON.stringify(value);
 }
@@ -89,46 +89,46 @@ function parse(text: string): { readonly value: unknown } | undefined {
 }
 
 /**
- * Decodes a text, and holds what comes of it against the platform's parser: what isn't JSON, or no object, or nests too
- * deep, is refused; what is taken says what the text says, in every field; and it can be said again.
+ * Checks the decoder against JSON.parse. Invalid JSON, non-objects and excessive nesting must be rejected. An accepted
+ * message must match the text in every field and survive a round trip.
  */
 export function checkText(text: string): Outcome {
   const decoded = decodeMessage(text);
   const bytes = Buffer.from(text);
   const late = new InputReader().read(bytes, 0, bytes.length);
   const isSame = late === undefined || (decoded.ok && textOf(late) === textOf(decoded.message));
-  must(isSame, 'the reader of bytes reads otherwise', () => textOf([text, decoded, late]));
+  must(isSame, 'the fast path disagrees with the codec', () => textOf([text, decoded, late]));
   if (!decoded.ok) return checkRefusal(decoded);
   const parsed = parse(text);
-  must(parsed !== undefined, 'what is not JSON is taken', () => textOf(text));
+  must(parsed !== undefined, 'invalid JSON is accepted', () => textOf(text));
   const { value } = parsed;
   const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
-  must(isObject, 'what is no object is taken', () => textOf(text));
-  must(depthOf(value) <= MAX_NESTING, 'what nests too deep is taken', () => textOf(text));
+  must(isObject, 'a non-object is accepted', () => textOf(text));
+  must(depthOf(value) <= MAX_NESTING, 'excessive nesting is accepted', () => textOf(text));
   const { message, from } = decoded;
   for (const [name, is] of Object.entries(message as unknown as Fields)) {
     const should_be = expected(value, message, name);
-    must(textOf(is) === textOf(should_be), `${name} is read otherwise`, () =>
+    must(textOf(is) === textOf(should_be), `${name} is decoded incorrectly`, () =>
       textOf({ text, is, should_be }),
     );
   }
   const again = decodeMessage(encodeMessage(message, from));
-  must(textOf(again) === textOf(decoded), 'what is said again is something else', () =>
+  must(textOf(again) === textOf(decoded), 'the round trip changes the message', () =>
     textOf({ text, again }),
   );
   return {
     codes: ['accepted'],
     signature: `${message.type} ${Object.keys(value).sort().join()}`,
-    isTaken: true,
+    isAccepted: true,
   };
 }
 
 function checkRefusal({ code, text }: Extract<Decoded, { ok: false }>): Outcome {
   const isPlain = PRINTABLE.test(text) && text.length <= MAX_REFUSAL_LENGTH;
-  must(isPlain, 'a refusal that is not fit for a log', () => textOf(text));
+  must(isPlain, 'an error text is unprintable or too long', () => textOf(text));
   return {
     codes: [code],
     signature: `${code} ${text.replace(/"(?:[^"\\]|\\.)*"|-?\d+/g, '#').slice(0, 80)}`,
-    isTaken: false,
+    isAccepted: false,
   };
 }

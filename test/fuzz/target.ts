@@ -1,32 +1,30 @@
 import type { SeededRandom } from '../support/random.js';
 
-/** Something that takes bytes from outside, with what must hold whatever they are. */
+/** A parser of external input, with the invariants that it must keep for any input. */
 export interface Target {
   readonly name: string;
-  /** How often it gets a case, beside the others. */
+  /** The target's relative share of the cases. */
   readonly weight: number;
-  /** What new cases are made from. */
+  /** The initial inputs. */
   readonly seeds: readonly Buffer[];
-  /** A case made from one or two that were interesting. */
+  /** Creates an input from two pooled ones. */
   mutate(one: Buffer, other: Buffer, random: SeededRandom): Buffer;
-  /**
-   * Runs a case. Returns what became of it; the signature tells alike cases from others. Throws or rejects if anything is violated.
-   */
+  /** Runs an input and returns its outcome, whose signature groups similar inputs. Throws or rejects on a violation. */
   run(bytes: Buffer): Outcome | Promise<Outcome>;
-  /** Smaller cases that may fail as well, the smallest first. */
+  /** Yields candidates for shrinking, smallest first. */
   smaller(bytes: Buffer): Iterable<Buffer>;
 }
 
-/** What became of a case. */
+/** The result of one input. */
 export interface Outcome {
-  /** For the statistics: one for each message in it, or one for all of it. */
+  /** Codes for the statistics: one per message, or one for the entire input. */
   readonly codes: readonly string[];
   readonly signature: string;
-  /** Whether anything of it was taken, and not all refused. */
-  readonly isTaken: boolean;
+  /** Whether any part of the input was accepted. */
+  readonly isAccepted: boolean;
 }
 
-/** A violation; `kind` tells one from another while a case is made smaller. */
+/** A violation. `kind` identifies it while the input is shrunk. */
 export class Finding extends Error {
   override readonly name = 'Finding';
 
@@ -38,7 +36,7 @@ export class Finding extends Error {
   }
 }
 
-/** The kind of whatever was thrown. */
+/** Classifies a thrown value. */
 export function kindOf(error: unknown): string {
   if (error instanceof Finding) return error.kind;
   return error instanceof Error ? `${error.name} ${error.message.replace(/\d+/g, 'N')}` : String(error);

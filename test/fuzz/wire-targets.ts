@@ -9,26 +9,26 @@ import { mutateBytes, smallerBytes } from './mutate.js';
 import { checkText } from './oracle.js';
 import { Finding, type Outcome, type Target } from './target.js';
 
-/** Short, so that cases reach it. */
+/** Low enough for generated inputs to reach it. */
 const MAX_LINE_BYTES = 1_000;
 
-/** The longest piece of a stream that is read at once. */
+/** The longest chunk of a stream. */
 const MAX_CHUNK_BYTES = 60;
 
-/** A line of an application's output as the log shows it: at most so many characters, each escaped at worst. */
+/** A logged line of application output has at most this many characters, each of which may be escaped. */
 const MAX_SHOWN_LENGTH = 1_000;
 const MAX_ESCAPE_LENGTH = 10;
 
-/** One outcome of several texts. */
+/** Combines the outcomes of several texts. */
 function joined(outcomes: readonly Outcome[], none: string): Outcome {
   return {
     codes: outcomes.length === 0 ? [none] : outcomes.flatMap(({ codes }) => codes),
     signature: [...new Set(outcomes.map(({ signature }) => signature))].slice(0, 3).join(' | '),
-    isTaken: outcomes.some(({ isTaken }) => isTaken),
+    isAccepted: outcomes.some(({ isAccepted }) => isAccepted),
   };
 }
 
-/** What an agent makes of a datagram. */
+/** Decoding of a datagram. */
 export const datagram: Target = {
   name: 'datagram',
   weight: 10,
@@ -37,19 +37,19 @@ export const datagram: Target = {
   smaller: smallerBytes,
   run(bytes) {
     const split = splitDatagram(bytes);
-    if (!split.ok) return { codes: [split.reason], signature: split.reason, isTaken: false };
+    if (!split.ok) return { codes: [split.reason], signature: split.reason, isAccepted: false };
     const texts = textsOf(split);
-    if (texts.length === 0) throw new Finding('a datagram of no text is taken', '');
+    if (texts.length === 0) throw new Finding('a datagram without any text is accepted', '');
     return joined(texts.map(checkText), 'empty');
   },
 };
 
-function framedWhole(bytes: Buffer): Framed[] {
+function framedInOneChunk(bytes: Buffer): Framed[] {
   const reader = new LineReader({ max_line_bytes: MAX_LINE_BYTES });
   return [...reader.read(Buffer.from(bytes)), ...reader.end()];
 }
 
-/** The same bytes in pieces, which the bytes themselves draw. */
+/** Frames the bytes in random chunks, seeded by their length. */
 function framedInPieces(bytes: Buffer): Framed[] {
   const random = new SeededRandom(bytes.length);
   const reader = new LineReader({ max_line_bytes: MAX_LINE_BYTES });
@@ -58,14 +58,14 @@ function framedInPieces(bytes: Buffer): Framed[] {
     const length = 1 + random.below(MAX_CHUNK_BYTES);
     const chunk = Buffer.from(bytes.subarray(at, at + length));
     framed.push(...reader.read(chunk));
-    // A socket uses the room of what it has handed over again.
+    // A socket reuses its buffer after each read.
     chunk.fill(0x7b);
     at += length;
   }
   return [...framed, ...reader.end()];
 }
 
-/** What a node makes of what a client, an application or a peer sends over TCP. */
+/** Framing and decoding of a TCP stream from a client, an application or a peer. */
 export const stream: Target = {
   name: 'stream',
   weight: 10,
@@ -73,26 +73,29 @@ export const stream: Target = {
   mutate: mutateBytes,
   smaller: smallerBytes,
   run(bytes) {
-    const whole = framedWhole(bytes);
+    const unsplit = framedInOneChunk(bytes);
     const pieces = framedInPieces(bytes);
-    if (JSON.stringify(whole) !== JSON.stringify(pieces)) {
-      throw new Finding('framing depends on how the stream is cut', JSON.stringify({ whole, pieces }));
+    if (JSON.stringify(unsplit) !== JSON.stringify(pieces)) {
+      throw new Finding(
+        'framing depends on how the stream is cut',
+        JSON.stringify({ whole: unsplit, pieces }),
+      );
     }
-    const long = whole.find((one) => one.ok && Buffer.byteLength(one.text) > MAX_LINE_BYTES);
-    if (long !== undefined) throw new Finding('a text above the bound is handed on', JSON.stringify(long));
-    const outcomes = whole.map((one) =>
+    const long = unsplit.find((one) => one.ok && Buffer.byteLength(one.text) > MAX_LINE_BYTES);
+    if (long !== undefined) throw new Finding('a text above the limit is delivered', JSON.stringify(long));
+    const outcomes = unsplit.map((one) =>
       one.ok
         ? checkText(one.text)
-        : { codes: [one.code], signature: `${one.code} ${one.text}`, isTaken: false },
+        : { codes: [one.code], signature: `${one.code} ${one.text}`, isAccepted: false },
     );
     return joined(outcomes, 'nothing');
   },
 };
 
-/** What a terminal or a reader of logs would act on. */
+/** Characters that a terminal or a log reader would interpret. */
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/u;
 
-/** What the log shows of an application's output. */
+/** Logging of an application's output. */
 export const output: Target = {
   name: 'output',
   weight: 0.5,
@@ -110,9 +113,10 @@ export const output: Target = {
     source.end();
     await closed;
     const bad = lines.find((line) => UNPRINTABLE.test(line));
-    if (bad !== undefined) throw new Finding('output that is not fit for a log', JSON.stringify(bad));
+    if (bad !== undefined)
+      throw new Finding('logged output contains unprintable characters', JSON.stringify(bad));
     const long = lines.find((line) => line.length > MAX_SHOWN_LENGTH * MAX_ESCAPE_LENGTH);
-    if (long !== undefined) throw new Finding('output that is too long for a log', JSON.stringify(long));
-    return { codes: ['shown'], signature: `shown ${Math.min(lines.length, 3)}`, isTaken: true };
+    if (long !== undefined) throw new Finding('logged output is too long', JSON.stringify(long));
+    return { codes: ['shown'], signature: `shown ${Math.min(lines.length, 3)}`, isAccepted: true };
   },
 };

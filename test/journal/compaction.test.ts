@@ -20,7 +20,7 @@ import {
   segment,
 } from './support.js';
 
-/** Everything that a journal can hold, in a dozen segments: two records for every entry, and facts between them. */
+/** Every kind of record, filling a dozen segments: two decree records per entry, plus rounds, promises and commits. */
 const ALL: JournalRecord[] = Array.from({ length: 40 }, (_, n): JournalRecord[] => [
   { verdict: 'used', round: round(3 * n + 1), entry: entry(n) },
   {
@@ -35,41 +35,41 @@ const ALL: JournalRecord[] = Array.from({ length: 40 }, (_, n): JournalRecord[] 
   { verdict: 'committed', committed: entry(n + 1) },
 ]).flat();
 
-/** Where a life gives up what lies below an entry: behind so many records. */
+/** The compactions of a run: after `after_records` records, the journal is compacted below `first`. */
 const CUTS = [
-  { behind: 60, first: entry(7) },
-  { behind: 110, first: entry(15) },
-  { behind: 160, first: entry(31) },
+  { after_records: 60, first: entry(7) },
+  { after_records: 110, first: entry(15) },
+  { after_records: 160, first: entry(31) },
 ];
 
-interface Life {
+interface RunResult {
   promised: number;
-  /** The last compaction that was over, and the last that began. */
+  /** The last completed compaction, and the last one started. */
   compacted: number;
-  begun: number;
+  started: number;
 }
 
-/** Opens, appends what is missing, and compacts on the way, until death or the end. */
-async function live(storage: MemoryStorage): Promise<Life> {
-  const life: Life = { promised: 0, compacted: 0, begun: 0 };
+/** Opens the journal, and appends and compacts until it finishes or the storage fails. */
+async function run(storage: MemoryStorage): Promise<RunResult> {
+  const run_result: RunResult = { promised: 0, compacted: 0, started: 0 };
   try {
     const { first } = await readBase(storage, DIRECTORY, MEMBERS);
-    Object.assign(life, { compacted: first, begun: first });
+    Object.assign(run_result, { compacted: first, started: first });
     const opened = await Opened.on(storage);
-    for (let at = life.promised; at < ALL.length; at += 4) {
+    for (let at = run_result.promised; at < ALL.length; at += 4) {
       await opened.write(...ALL.slice(at, at + 4));
-      life.promised = at + 4;
-      const cut = CUTS.find(({ behind }) => behind === life.promised);
+      run_result.promised = at + 4;
+      const cut = CUTS.find(({ after_records }) => after_records === run_result.promised);
       if (cut === undefined) continue;
-      life.begun = cut.first;
+      run_result.started = cut.first;
       await opened.journal.compact(cut.first);
-      life.compacted = cut.first;
+      run_result.compacted = cut.first;
     }
     await opened.journal.close();
   } catch {
-    return life;
+    return run_result;
   }
-  return life;
+  return run_result;
 }
 
 const foldOf = (
@@ -80,37 +80,40 @@ const foldOf = (
   return from;
 };
 
-/** What is there is the end of what was written, whole from the first entry on, and its beginning says what is gone. */
-async function expectWhole(image: MemoryStorage, life: Life, what: string): Promise<void> {
+/**
+ * Asserts that the journal holds a suffix of the written records with every entry from `first`, and that its base
+ * summarizes the rest.
+ */
+async function expectConsistent(image: MemoryStorage, run_result: RunResult, label: string): Promise<void> {
   const opened = await Opened.on(image);
   const base = await readBase(image, DIRECTORY, MEMBERS);
   const { first } = base;
-  expect([life.compacted, life.begun], what).to.include(first);
+  expect([run_result.compacted, run_result.started], label).to.include(first);
   const { recovered, journal } = opened;
   const [oldest] = recovered;
   const gone =
     oldest === undefined ? 0 : ALL.findIndex((one) => JSON.stringify(one) === JSON.stringify(oldest));
   const until = gone + recovered.length;
-  expect(until, what).to.be.at.least(life.promised);
-  expect(recovered, what).to.deep.equal(ALL.slice(gone, until));
+  expect(until, label).to.be.at.least(run_result.promised);
+  expect(recovered, label).to.deep.equal(ALL.slice(gone, until));
   for (const record of ALL.slice(0, gone)) {
-    if ('decree' in record) expect(record.entry, what).to.be.below(first);
+    if ('decree' in record) expect(record.entry, label).to.be.below(first);
   }
-  expect(foldOf(recovered, new JournalSummaryBuilder(base.before)), what).to.deep.equal(
+  expect(foldOf(recovered, new JournalSummaryBuilder(base.before)), label).to.deep.equal(
     foldOf(ALL.slice(0, until)),
   );
   const entries = until < ALL.length ? Math.floor(until / 5) : 40;
   const read = await journal.readRange(first, { entries: 40, bytes: 1e6 });
-  expect(read.length, what).to.be.at.least(entries - first);
+  expect(read.length, label).to.be.at.least(entries - first);
   for (const { entry: at, decree } of read) {
     const last = ALL.slice(0, until).findLast((record) => 'decree' in record && record.entry === at);
-    expect(last && 'decree' in last && last.decree.value, what).to.equal(decree.value);
+    expect(last && 'decree' in last && last.decree.value, label).to.equal(decree.value);
   }
   await journal.close();
 }
 
-describe('a journal that is compacted (spec.md, "Compaction")', () => {
-  it('keeps all from the asked entry on, and frees the segments before it', async () => {
+describe('journal compaction (spec.md, "Compaction")', () => {
+  it('keeps all entries from the given one, and deletes the segments before it', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     await opened.write(...ALL.slice(0, 100));
@@ -125,10 +128,10 @@ describe('a journal that is compacted (spec.md, "Compaction")', () => {
     expect([...storage.paths(), ...storage.open_files]).not.to.include(segment(1));
     await opened.write(...ALL.slice(100));
     await opened.journal.close();
-    await expectWhole(storage, { promised: ALL.length, compacted: 15, begun: 15 }, 'afterwards');
+    await expectConsistent(storage, { promised: ALL.length, compacted: 15, started: 15 }, 'afterwards');
   });
 
-  it('gives up nothing when asked for what it has given up', async () => {
+  it('does nothing for an entry at or below the current first entry', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     await opened.write(...ALL);
@@ -141,7 +144,7 @@ describe('a journal that is compacted (spec.md, "Compaction")', () => {
     await opened.journal.close();
   });
 
-  it('begins where it is told though nothing was ever written: a new member takes over a snapshot', async () => {
+  it('moves the first entry of an empty journal, as when a new member installs a snapshot', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     await opened.journal.compact(entry(20));
@@ -155,7 +158,7 @@ describe('a journal that is compacted (spec.md, "Compaction")', () => {
     await again.journal.close();
   });
 
-  it('gives nothing of what is before its beginning, though the records may still be there', async () => {
+  it('returns no entry below the first one, even if its record is still on disk', async () => {
     const opened = await Opened.on(await newDisk());
     await opened.write(accepted(0, 'a'), accepted(1, 'only accepted'), accepted(2, 'c'));
     await opened.journal.compact(entry(2));
@@ -165,11 +168,11 @@ describe('a journal that is compacted (spec.md, "Compaction")', () => {
     await opened.journal.close();
   });
 
-  it('loses nothing when it dies at any step of it', async () => {
+  it('loses no durable record after a crash at any step', async () => {
     const fresh = await newDisk();
     const counted = fresh.clone();
     counted.calls = [];
-    await live(counted);
+    await run(counted);
     const steps = counted.calls.length;
     const survivors: ((sector: number) => boolean)[] = [() => false, () => true, (n) => n % 2 === 0];
     for (let k = 1; k <= steps; k++) {
@@ -181,13 +184,13 @@ describe('a journal that is compacted (spec.md, "Compaction")', () => {
         if (calls >= k) throw new Error('dead');
         return undefined;
       };
-      const life = await live(storage);
+      const run_result = await run(storage);
       const keep = survivors[k % survivors.length]!;
-      await expectWhole(storage.crash(keep, k % 2 === 0), life, `step ${k}`);
+      await expectConsistent(storage.crash(keep, k % 2 === 0), run_result, `step ${k}`);
     }
   });
 
-  it('says in the identity that earlier releases cannot read it, and not before', async () => {
+  it('raises the format in the identity at the first compaction, and not before', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     await opened.write(...ALL);
@@ -198,19 +201,19 @@ describe('a journal that is compacted (spec.md, "Compaction")', () => {
     await opened.journal.close();
   });
 
-  it('says the later format also where a group needs that while a compaction says the earlier one', async () => {
+  it('keeps the higher format when a write and a compaction raise it concurrently', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     await opened.write(...ALL.slice(0, 60));
     const replacing = new Promise<() => void>((resolve) => {
       storage.before = ({ operation, path }) => {
         if (operation !== 'replace' || path !== identityPath(DIRECTORY)) return undefined;
-        storage.relent();
+        storage.clearFailures();
         return new Promise((go) => resolve(() => go(undefined)));
       };
     });
     const compacted = opened.journal.compact(entry(7));
-    const goOn = await replacing;
+    const resume = await replacing;
     const at = { entry: entry(50), round: round(500), owner: agentIndex(0) };
     const written = opened.write({
       verdict: 'accepted',
@@ -218,13 +221,13 @@ describe('a journal that is compacted (spec.md, "Compaction")', () => {
       decree: decreeOfSystemEntry({ time_ms: 1_000 }),
     });
     for (let turn = 0; turn < 20; turn++) await new Promise(setImmediate);
-    goOn();
+    resume();
     await Promise.all([compacted, written]);
     expect(await readIdentity(DIRECTORY, storage)).to.include({ format: 3 });
     await opened.journal.close();
   });
 
-  it('refuses a beginning that was damaged, or taken away', async () => {
+  it('refuses to open if the base file is corrupt or missing', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     await opened.write(...ALL);
@@ -238,7 +241,7 @@ describe('a journal that is compacted (spec.md, "Compaction")', () => {
     expect(await refusal(recover(storage))).to.include({ code: 'missing' });
   });
 
-  it('is printed with where it begins', async () => {
+  it('prints the first entry of a compacted journal', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     await opened.write(...ALL);

@@ -13,13 +13,13 @@ import {
   SEGMENT_BYTES,
 } from './support.js';
 
-/** Records whose size makes several segments, in groups of one to three. */
+/** Groups of one to three records, which fill several segments. */
 const GROUPS: JournalRecord[][] = Array.from({ length: 14 }, (_, n) =>
   Array.from({ length: 1 + (n % 3) }, (_, i) => accepted(3 * n + i, 'x'.repeat((n * 53) % 300))),
 );
 const ALL = GROUPS.flat();
 
-/** Which of the sectors that weren't flushed a crash leaves written. */
+/** Patterns of unflushed sectors that survive a crash. */
 const SURVIVORS: [string, (sector: number) => boolean][] = [
   ['none', () => false],
   ['all', () => true],
@@ -28,12 +28,12 @@ const SURVIVORS: [string, (sector: number) => boolean][] = [
   ['the first', (sector) => sector === 0],
 ];
 
-interface Life {
-  /** Records that were reported durable. */
+interface RunResult {
+  /** The number of records reported durable. */
   promised: number;
 }
 
-/** Makes every operation fail from the k-th on: the process is dead. A write that it died in may have got anywhere. */
+/** Simulates a crash: every operation from the k-th fails. A write in progress may be partly or fully applied. */
 function dieAt(storage: MemoryStorage, k: number): void {
   let calls = 0;
   storage.before = (call) => {
@@ -44,8 +44,8 @@ function dieAt(storage: MemoryStorage, k: number): void {
   };
 }
 
-/** Opens, and appends all groups that aren't there yet, until death. */
-async function live(storage: MemoryStorage): Promise<Life> {
+/** Opens the journal and appends the missing records until it finishes or the storage fails. */
+async function runJournal(storage: MemoryStorage): Promise<RunResult> {
   let opened: Opened;
   try {
     opened = await Opened.on(storage);
@@ -53,18 +53,18 @@ async function live(storage: MemoryStorage): Promise<Life> {
     return { promised: 0 };
   }
   const { recovered } = opened;
-  const life = { promised: recovered.length };
+  const result = { promised: recovered.length };
   expect(recovered).to.deep.equal(ALL.slice(0, recovered.length));
   try {
     for (let at = recovered.length; at < ALL.length; at += 2) {
       await opened.write(...ALL.slice(at, at + 2));
-      life.promised = Math.min(at + 2, ALL.length);
+      result.promised = Math.min(at + 2, ALL.length);
     }
     await opened.journal.close();
   } catch {
-    return life;
+    return result;
   }
-  return life;
+  return result;
 }
 
 async function callsOf(
@@ -77,25 +77,25 @@ async function callsOf(
   return storage.calls.length;
 }
 
-/** Nothing promised is lost, nothing invented, and recovering again changes nothing. */
-async function expectSafe(image: MemoryStorage, promised: number, what: string): Promise<void> {
+/** Asserts that no durable record is lost, that no record is invented, and that recovery is idempotent. */
+async function expectSafe(image: MemoryStorage, promised: number, label: string): Promise<void> {
   const records = await recover(image);
-  expect(records.length, what).to.be.at.least(promised);
-  expect(records, what).to.deep.equal(ALL.slice(0, records.length));
+  expect(records.length, label).to.be.at.least(promised);
+  expect(records, label).to.deep.equal(ALL.slice(0, records.length));
   const after = image.crash(() => false, false);
-  expect(await recover(after), `${what}, again`).to.deep.equal(records);
+  expect(await recover(after), `${label}, again`).to.deep.equal(records);
 }
 
-describe('crashes of the journal (spec.md, "Durability")', () => {
-  it('loses nothing durable at any step of writing and changing segments', async () => {
+describe('journal crashes (spec.md, "Durability")', () => {
+  it('loses no durable record after a crash at any step of writing or switching segments', async () => {
     const fresh = await newDisk();
-    const steps = await callsOf(live, fresh);
+    const steps = await callsOf(runJournal, fresh);
     expect(steps).to.be.above(80);
     for (let k = 1; k <= steps; k++) {
       for (const [name, keep] of SURVIVORS) {
         const storage = fresh.clone();
         dieAt(storage, k);
-        const { promised } = await live(storage);
+        const { promised } = await runJournal(storage);
         for (const names of [false, true]) {
           await expectSafe(storage.crash(keep, names), promised, `step ${k}, sectors kept: ${name}`);
         }
@@ -103,7 +103,7 @@ describe('crashes of the journal (spec.md, "Durability")', () => {
     }
   });
 
-  it('loses nothing at any step of recovering from a torn tail, and then of going on', async () => {
+  it('loses no durable record after a crash at any step of repairing a torn tail and appending', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     for (let at = 0; at < 20; at += 4) await opened.write(...ALL.slice(at, at + 4));
@@ -119,12 +119,12 @@ describe('crashes of the journal (spec.md, "Durability")', () => {
     const kept = (await recover(torn.clone())).length;
     expect(kept).to.equal(19);
     const durable = torn.clone();
-    const steps = await callsOf(live, durable);
+    const steps = await callsOf(runJournal, durable);
     for (let k = 1; k <= steps; k++) {
       for (const [name, keep] of SURVIVORS) {
         const dying = durable.clone();
         dieAt(dying, k);
-        const { promised } = await live(dying);
+        const { promised } = await runJournal(dying);
         for (const names of [false, true]) {
           const image = dying.crash(keep, names);
           await expectSafe(image, Math.max(promised, kept), `step ${k}, sectors kept: ${name}`);
@@ -133,27 +133,27 @@ describe('crashes of the journal (spec.md, "Durability")', () => {
     }
   });
 
-  it('survives crashes in recovery, again and again', async () => {
+  it('loses no durable record after repeated crashes during recovery', async () => {
     let storage = await newDisk();
     let promised = 0;
     for (let k = 1; promised < ALL.length; k++) {
       dieAt(storage, 8 + k);
-      promised = Math.max(promised, (await live(storage)).promised);
+      promised = Math.max(promised, (await runJournal(storage)).promised);
       storage = storage.crash((sector) => (sector + k) % 2 === 0, k % 2 === 0);
-      await expectSafe(storage.clone(), promised, `life ${k}`);
+      await expectSafe(storage.clone(), promised, `run ${k}`);
     }
     expect(await recover(storage)).to.deep.equal(ALL);
   });
 
-  it('loses nothing when the process is killed at any step, and the power fails later', async () => {
+  it('loses no durable record when a kill at any step is followed by a power failure', async () => {
     const fresh = await newDisk();
-    const steps = await callsOf(live, fresh);
+    const steps = await callsOf(runJournal, fresh);
     for (let k = 1; k <= steps; k++) {
       const storage = fresh.clone();
       dieAt(storage, k);
-      await live(storage);
+      await runJournal(storage);
       storage.before = () => undefined;
-      expect((await live(storage)).promised, `step ${k}`).to.equal(ALL.length);
+      expect((await runJournal(storage)).promised, `step ${k}`).to.equal(ALL.length);
       await expectSafe(
         storage.crash(() => false, false),
         ALL.length,
@@ -162,7 +162,7 @@ describe('crashes of the journal (spec.md, "Durability")', () => {
     }
   });
 
-  it('makes durable again what a failed flush may have lost without leaving a mark', async () => {
+  it('rewrites the records of a failed flush even if no failure marker could be written', async () => {
     for (const change of [false, true]) {
       const storage = await newDisk();
       const opened = await Opened.on(storage);
@@ -181,7 +181,7 @@ describe('crashes of the journal (spec.md, "Durability")', () => {
     }
   });
 
-  it('makes a segment anew that was torn while it was begun', async () => {
+  it('recreates a segment whose first write was torn', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     let n = 0;
@@ -214,7 +214,7 @@ describe('crashes of the journal (spec.md, "Durability")', () => {
     await last.journal.close();
   });
 
-  it('relies on no name that an earlier life gave and a power failure could take back', async () => {
+  it('flushes the directory before it uses a segment that a previous run created', async () => {
     const storage = await newDisk();
     storage.before = (call) => {
       if (
@@ -239,7 +239,7 @@ describe('crashes of the journal (spec.md, "Durability")', () => {
     expect(await recover(storage.crash(() => false, false))).to.have.length(n);
   });
 
-  it('makes the journal durable before the identity that vouches for it', async () => {
+  it('makes the first segment durable before it writes the identity file', async () => {
     const storage = new MemoryStorage();
     await writeNewJournal(storage, DIRECTORY, IDENTITY, SEGMENT_BYTES);
     const steps = storage.calls.map(({ operation, path }) => `${operation} ${path}`);
@@ -254,11 +254,11 @@ describe('crashes of the journal (spec.md, "Durability")', () => {
     expect(steps.filter((step) => order.includes(step))).to.deep.equal(order);
   });
 
-  it('flushes what an earlier life wrote and didn’t flush before it hands it out', async () => {
+  it('flushes the unflushed records of a previous run before it returns them', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     await opened.write(accepted(0));
-    /* The process is killed between write and flush: the system still has the bytes. */
+    /* The process is killed between write and flush, so the bytes remain in the page cache. */
     storage.before = (call) => {
       if (call.operation === 'datasync') throw new Error('killed');
       return undefined;
@@ -278,7 +278,7 @@ describe('crashes of the journal (spec.md, "Durability")', () => {
     let n = 0;
     while (opened.journal.size().begun < 3) {
       await opened.write(accepted(n++));
-      /* The change itself is one write and one flush: whatever it depends on is durable. */
+      /* Switching segments takes one write and one flush, because everything else is already durable. */
       const image = storage.crash(() => false, false);
       expect((await recover(image)).length).to.equal(n);
     }

@@ -22,11 +22,11 @@ const GROUPS = [
   [accepted(0), accepted(1)],
   [accepted(2), accepted(3), accepted(4, 'the last one')],
 ];
-const WHOLE = GROUPS.flat();
+const ALL = GROUPS.flat();
 
 interface Tail {
   storage: MemoryStorage;
-  /** Where the last group's header, last record and zeros begin. */
+  /** The offsets of the last group's header, of its last record and of the trailing zeros. */
   group: number;
   record: number;
   end: number;
@@ -41,9 +41,9 @@ async function twoGroups(): Promise<Tail> {
   return { storage, group, record, end };
 }
 
-/** Recovers twice, and appends: the tail was cut for good, and the journal is whole again. */
+/** Asserts that recovery keeps `kept` records, is idempotent, and leaves a journal that accepts appends. */
 async function expectCut(storage: MemoryStorage, kept: number): Promise<void> {
-  const records = WHOLE.slice(0, kept);
+  const records = ALL.slice(0, kept);
   const opened = await Opened.on(storage);
   expect(opened.recovered).to.deep.equal(records);
   await opened.journal.close();
@@ -57,7 +57,7 @@ async function expectCut(storage: MemoryStorage, kept: number): Promise<void> {
   expect(await recover(storage)).to.deep.equal([...records, accepted(9)]);
 }
 
-/** Refuses with the file and the offset, and changes nothing. */
+/** Asserts that recovery fails with the file and offset, and modifies nothing. */
 async function expectRefused(storage: MemoryStorage, file: number, offset: number): Promise<void> {
   const before = storage.paths().map((path) => Buffer.from(storage.bytes(path)));
   const error = await refusal(recover(storage));
@@ -69,8 +69,8 @@ async function expectRefused(storage: MemoryStorage, file: number, offset: numbe
   expect(after.every((bytes, i) => bytes.equals(before[i]!))).to.equal(true);
 }
 
-describe('damage to the journal (spec.md, "Durability")', () => {
-  it('drops the last record when it is cut at any byte, and keeps those before it', async () => {
+describe('journal corruption (spec.md, "Durability")', () => {
+  it('drops only the last record when it is truncated at any byte', async () => {
     const { storage, record, end } = await twoGroups();
     for (let cut = record; cut < end; cut++) {
       const zeroed = storage.clone();
@@ -82,7 +82,7 @@ describe('damage to the journal (spec.md, "Durability")', () => {
     }
   });
 
-  it('drops the whole last group when its header is cut at any byte', async () => {
+  it('drops the entire last group when its header is truncated at any byte', async () => {
     const { storage, group } = await twoGroups();
     for (let cut = group; cut <= group + GROUP_HEADER_BYTES; cut++) {
       const zeroed = storage.clone();
@@ -94,12 +94,12 @@ describe('damage to the journal (spec.md, "Durability")', () => {
     }
   });
 
-  it('takes a segment whose zeros were cut off', async () => {
+  it('opens a segment whose trailing zeros were truncated', async () => {
     const { storage, end } = await twoGroups();
     for (const length of [end, end + 1, SEGMENT_BYTES - 1]) {
       const shorter = storage.clone();
       shorter.put(segment(1), storage.bytes(segment(1)).subarray(0, length));
-      expect(await recover(shorter)).to.deep.equal(WHOLE);
+      expect(await recover(shorter)).to.deep.equal(ALL);
       const opened = await Opened.on(shorter);
       for (let n = 5; n < 20; n++) await opened.write(accepted(n));
       await opened.journal.close();
@@ -107,7 +107,7 @@ describe('damage to the journal (spec.md, "Durability")', () => {
     }
   });
 
-  it('refuses a bit flipped at any byte of the last group', async () => {
+  it('refuses to open after a bit flip in any byte of the last group', async () => {
     const { storage, group, record, end } = await twoGroups();
     for (let at = group; at < end; at++) {
       const flipped = storage.clone();
@@ -121,7 +121,7 @@ describe('damage to the journal (spec.md, "Durability")', () => {
     }
   });
 
-  it('cuts at the record that has a zeroed sector, whatever was written behind it', async () => {
+  it('truncates the last group at a record with a zeroed sector, even if later records are intact', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     const records = [accepted(0), accepted(1, 'x'.repeat(900)), accepted(2)];
@@ -136,18 +136,18 @@ describe('damage to the journal (spec.md, "Durability")', () => {
       expect(await recover(torn)).to.deep.equal(records.slice(0, 1));
       expect(await recover(torn)).to.deep.equal(records.slice(0, 1));
     }
-    /* One byte short of a sector: no crash leaves that. */
+    /* A crash cannot leave a zeroed range that is one byte short of a sector. */
     const record = bytes.indexOf(' accepted', bytes.indexOf(' accepted') + 1) - 8;
     storage.bytes(segment(1)).fill(0, SECTOR_BYTES + 1, 2 * SECTOR_BYTES);
     await expectRefused(storage, 1, record);
   });
 
-  it('cuts a last group whose header lies in a zeroed sector', async () => {
+  it('drops a last group whose header is in a zeroed sector', async () => {
     const storage = await newDisk(4096);
     const opened = await Opened.on(storage, { segment_bytes: 4096 });
     await opened.write(accepted(0));
     const start = endOf(storage.bytes(segment(1)));
-    /* Fills up so that the next header begins at a sector. */
+    /* Finds the padding that aligns the next header with a sector. */
     const overhead = GROUP_HEADER_BYTES + 150;
     let filler = 1024 - start - overhead;
     await opened.journal.close();
@@ -171,7 +171,7 @@ describe('damage to the journal (spec.md, "Durability")', () => {
     }
   });
 
-  it('refuses damage before a good group, whatever it looks like', async () => {
+  it('refuses to open if any damage precedes a valid group', async () => {
     const { storage, group } = await twoGroups();
     const first = storage.bytes(segment(1)).indexOf(' group 000000000000001 0') - 8;
     for (let at = first; at < group; at++) {
@@ -190,14 +190,14 @@ describe('damage to the journal (spec.md, "Durability")', () => {
     await expectRefused(headless, 1, first);
   });
 
-  it('cuts what a crash left of a group whose first sectors it lost', async () => {
+  it('erases the remains of a group whose first sectors were lost', async () => {
     const { storage } = await twoGroups();
     storage.bytes(segment(1))[SEGMENT_BYTES - 1] = 0x41;
-    await expectCut(storage, WHOLE.length);
+    await expectCut(storage, ALL.length);
     expect(storage.bytes(segment(1)).at(-1)).to.equal(0);
   });
 
-  it('refuses anything but zeros where no torn group can reach', async () => {
+  it('refuses to open if data follows beyond the reach of a torn group', async () => {
     const { storage, end } = await twoGroups();
     const longer = Buffer.concat([storage.bytes(segment(1)), Buffer.alloc(MAX_GROUP_BYTES)]);
     longer[longer.length - 1] = 0x41;
@@ -205,35 +205,35 @@ describe('damage to the journal (spec.md, "Durability")', () => {
     await expectRefused(storage, 1, end);
   });
 
-  it('restores the size of a segment when it cuts a tail', async () => {
+  it('restores the segment size when it drops a torn tail', async () => {
     const { storage, end } = await twoGroups();
     storage.put(segment(1), storage.bytes(segment(1)).subarray(0, end - 1));
-    expect(await recover(storage)).to.deep.equal(WHOLE.slice(0, 4));
+    expect(await recover(storage)).to.deep.equal(ALL.slice(0, 4));
     expect(storage.bytes(segment(1)).length).to.equal(SEGMENT_BYTES);
   });
 
-  it('refuses a torn group that something else was written behind', async () => {
+  it('refuses to open if data follows a torn group', async () => {
     const { storage, record, end } = await twoGroups();
     storage.bytes(segment(1)).fill(0, record, end);
     storage.bytes(segment(1))[end + 50] = 0x41;
     await expectRefused(storage, 1, record);
   });
 
-  it('refuses a header whose end alone is zero, while its records are there', async () => {
+  it('refuses to open if a header ends in zeros but its records are present', async () => {
     const { storage, group } = await twoGroups();
     const header = group + GROUP_HEADER_BYTES;
     storage.bytes(segment(1)).fill(0, header - 5, header);
     await expectRefused(storage, 1, group);
   });
 
-  it('refuses groups that are out of order', async () => {
+  it('refuses to open if groups are out of order', async () => {
     const { storage, group, end } = await twoGroups();
     const bytes = storage.bytes(segment(1));
     bytes.copy(bytes, end, group, end);
     await expectRefused(storage, 1, end);
   });
 
-  it('refuses a record with a right checksum that makes no sense', async () => {
+  it('refuses to open if a record has a valid checksum but invalid content', async () => {
     const storage = await newDisk();
     const group = new GroupBuilder();
     const text = 'accepted {"type":4,"request":7}';
@@ -244,7 +244,7 @@ describe('damage to the journal (spec.md, "Durability")', () => {
   });
 });
 
-/** Four segments with groups, and a prepared one. */
+/** Returns a disk with four used segments and a prepared one. */
 async function manySegments(): Promise<MemoryStorage> {
   const storage = await newDisk();
   const opened = await Opened.on(storage);
@@ -255,11 +255,11 @@ async function manySegments(): Promise<MemoryStorage> {
   return storage;
 }
 
-describe('damage to whole files (spec.md, "Durability")', () => {
-  it('refuses a journal from which a segment is missing, and names it', async () => {
-    const whole = await manySegments();
+describe('damage to entire journal files (spec.md, "Durability")', () => {
+  it('refuses to open and names the segment if one is missing', async () => {
+    const intact = await manySegments();
     for (const missing of [1, 2, 3, 4]) {
-      const storage = whole.clone();
+      const storage = intact.clone();
       storage.put(segment(missing), undefined);
       const error = await refusal(recover(storage));
       expect(error).to.include({ code: 'missing', file: segment(missing) });
@@ -267,7 +267,7 @@ describe('damage to whole files (spec.md, "Durability")', () => {
     }
   });
 
-  it('refuses a journal without any segment, and one without its directory', async () => {
+  it('refuses to open if all segments or the journal directory are missing', async () => {
     const storage = await newDisk();
     storage.put(segment(1), undefined);
     expect(await refusal(recover(storage))).to.include({ code: 'missing' });
@@ -278,39 +278,39 @@ describe('damage to whole files (spec.md, "Durability")', () => {
     expect(error.message).to.match(/journal is missing.*must not vote/);
   });
 
-  it('refuses a segment that was emptied, blanked or filled with NULs from any point', async () => {
-    const whole = await manySegments();
+  it('refuses to open if a segment is empty or zeroed from any offset', async () => {
+    const intact = await manySegments();
     for (const number of [1, 2, 3, 4]) {
-      const emptied = whole.clone();
+      const emptied = intact.clone();
       emptied.put(segment(number), Buffer.alloc(0));
       expect(await refusal(recover(emptied))).to.include({ code: 'corrupt', file: segment(number) });
-      const blank = whole.clone();
+      const blank = intact.clone();
       blank.bytes(segment(number)).fill(0);
       expect(await refusal(recover(blank))).to.include({ code: 'corrupt', file: segment(number), offset: 0 });
       if (number === 4) continue;
-      for (let from = 0; from < endOf(whole.bytes(segment(number))); from += 97) {
-        const padded = whole.clone();
+      for (let from = 0; from < endOf(intact.bytes(segment(number))); from += 97) {
+        const padded = intact.clone();
         padded.bytes(segment(number)).fill(0, from);
         const error = await refusal(recover(padded));
         expect(error).to.include({ code: 'corrupt', file: segment(number) });
         expect(error.offset).to.be.at.most(from);
       }
     }
-    const prepared = whole.clone();
+    const prepared = intact.clone();
     prepared.put(segment(5), Buffer.alloc(0));
     expect(await refusal(recover(prepared))).to.include({ code: 'corrupt', file: segment(5) });
   });
 
-  it('refuses a segment that was cut short and isn’t the last', async () => {
-    const whole = await manySegments();
-    for (let length = 1; length < endOf(whole.bytes(segment(2))); length += 61) {
-      const storage = whole.clone();
-      storage.put(segment(2), whole.bytes(segment(2)).subarray(0, length));
+  it('refuses to open if a segment before the last is truncated', async () => {
+    const intact = await manySegments();
+    for (let length = 1; length < endOf(intact.bytes(segment(2))); length += 61) {
+      const storage = intact.clone();
+      storage.put(segment(2), intact.bytes(segment(2)).subarray(0, length));
       expect(await refusal(recover(storage)), `${length}`).to.include({ code: 'corrupt', file: segment(2) });
     }
   });
 
-  it('refuses a cut last group in a segment that another one follows', async () => {
+  it('refuses to open if a torn group is followed by another segment', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     let n = 0;
@@ -322,7 +322,7 @@ describe('damage to whole files (spec.md, "Durability")', () => {
     await expectRefused(storage, 1, record);
   });
 
-  it('refuses a segment that lost its header, and nothing else', async () => {
+  it('refuses to open if only the header of a segment is zeroed', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     let n = 0;
@@ -334,44 +334,44 @@ describe('damage to whole files (spec.md, "Durability")', () => {
     await expectRefused(storage, 2, 0);
   });
 
-  it('refuses segments that were swapped, copied, or taken from elsewhere', async () => {
-    const whole = await manySegments();
-    const swapped = whole.clone();
+  it('refuses segments that were swapped or that belong to another node or journal', async () => {
+    const intact = await manySegments();
+    const swapped = intact.clone();
     const third = Buffer.from(swapped.bytes(segment(3)));
     swapped.put(segment(3), swapped.bytes(segment(2)));
     swapped.put(segment(2), third);
     const error = await refusal(recover(swapped));
     expect(error).to.include({ code: 'foreign', file: segment(2) });
     expect(error.message).to.include('it is segment 3');
-    const foreign = whole.clone();
+    const foreign = intact.clone();
     const other = { ...IDENTITY, self: AGENTS[0]! };
     foreign.put(identityPath(DIRECTORY), Buffer.from(encodeIdentity(other)));
     expect((await refusal(recover(foreign))).message).to.include('belongs to the node 127.0.0.1:7002');
-    const reborn = whole.clone();
-    reborn.put(
+    const reinitialised = intact.clone();
+    reinitialised.put(
       identityPath(DIRECTORY),
       Buffer.from(encodeIdentity({ ...IDENTITY, journal: 'f'.repeat(32) })),
     );
-    expect((await refusal(recover(reborn))).message).to.include('initialised separately');
+    expect((await refusal(recover(reinitialised))).message).to.include('initialised separately');
   });
 
-  it('refuses whole records that contradict each other, and says where', async () => {
+  it('refuses valid records that contradict each other, and reports the offset', async () => {
     const storage = await diskWith(...GROUPS);
     const { record } = await twoGroups();
     const seen: unknown[] = [];
     const onRecord = (one: unknown): void => {
-      if (seen.push(one) === WHOLE.length) throw new Error('a promise only rises');
+      if (seen.push(one) === ALL.length) throw new Error('a promise only rises');
     };
     const error = await refusal(Opened.on(storage, { onRecord }));
     expect(error).to.include({ code: 'corrupt', file: segment(1), offset: record });
     expect(error.message).to.include('"accepted" contradicts').and.to.include('a promise only rises');
   });
 
-  it('refuses a damaged segment header', async () => {
-    const whole = await manySegments();
+  it('refuses to open if a segment header is corrupt', async () => {
+    const intact = await manySegments();
     for (const number of [1, 2, 4]) {
       for (let at = 0; at < 120; at += 7) {
-        const storage = whole.clone();
+        const storage = intact.clone();
         storage.bytes(segment(number))[at]! ^= 4;
         const error = await refusal(recover(storage));
         expect(error).to.include({ code: 'corrupt', file: segment(number), offset: 0 });
@@ -379,7 +379,7 @@ describe('damage to whole files (spec.md, "Durability")', () => {
     }
   });
 
-  it('refuses a large file of garbage within bounded memory', async () => {
+  it('refuses a large file of garbage using bounded reads', async () => {
     const garbage = Buffer.alloc(8 * 1024 * 1024);
     for (let at = 0; at < garbage.length; at++) garbage[at] = (at * 2654435761) >>> 13;
     for (const number of [1, 2]) {
@@ -391,18 +391,18 @@ describe('damage to whole files (spec.md, "Durability")', () => {
       expect(largest).to.be.at.most(2 * 1024 * 1024);
     }
     const storage = await diskWith([accepted(0)]);
-    const behind = Buffer.concat([storage.bytes(segment(1)), garbage]);
-    storage.put(segment(1), behind);
+    const extended = Buffer.concat([storage.bytes(segment(1)), garbage]);
+    storage.put(segment(1), extended);
     expect(await refusal(recover(storage))).to.include({ code: 'corrupt', file: segment(1) });
   });
 
-  it('takes any number of zeros behind the last group', async () => {
+  it('accepts any number of zeros after the last group', async () => {
     const storage = await diskWith([accepted(0)]);
     storage.put(segment(1), Buffer.concat([storage.bytes(segment(1)), Buffer.alloc(3 * 1024 * 1024)]));
     expect(await recover(storage)).to.deep.equal([accepted(0)]);
   });
 
-  it('leaves files that aren’t its own alone', async () => {
+  it('keeps unknown files and removes its own temporary ones', async () => {
     const storage = await diskWith([accepted(0)]);
     storage.put(`${DIRECTORY}/journal/notes.txt`, Buffer.from('mine'));
     storage.put(`${segment(3)}.new`, Buffer.from('left by a crash'));

@@ -48,16 +48,16 @@ const member = async (): Promise<string> => {
   return directory;
 };
 
-const silent = (): void => undefined;
+const noop = (): void => undefined;
 
 function open(directory: string, agents = AGENTS, recovered: JournalRecord[] = []): Promise<Journal> {
   const onRecord = (record: JournalRecord): void => void recovered.push(record);
-  const events = { onRecord, onDurable: silent, onFailure: silent, log: silent };
+  const events = { onRecord, onDurable: noop, onFailure: noop, log: noop };
   return openJournal({ directory, agents, segment_bytes: SMALL, ...events });
 }
 
-describe('a member’s data directory (spec.md, "Durability")', () => {
-  it('is made with all that a start needs, parents included', async () => {
+describe('a member\'s data directory (spec.md, "Durability")', () => {
+  it('is created with its parent directories, and can be opened, written and reopened', async () => {
     const directory = join(base, 'a', 'b', 'data');
     const agents = [...AGENTS].reverse();
     await initialise(directory, { self: SELF, agents });
@@ -75,7 +75,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     await again.close();
   });
 
-  it('keeps a small file as it is where the system takes only a part of what is to replace it', async () => {
+  it('keeps the old content of a small file when writing its replacement fails partway', async () => {
     const file = join(base, 'small');
     await writeFile(file, 'old');
     const program = `
@@ -95,7 +95,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     expect(await readdir(base)).to.deep.equal(['small']);
   });
 
-  it('is opened again, however long the names of its cluster are, and however many clusters were before it', async () => {
+  it('reopens with the longest member names and the longest cluster history', async () => {
     const directory = join(base, 'data');
     const names = Array.from({ length: 31 }, (_, i) => `${String(i).padStart(2, '0')}${'n'.repeat(251)}`);
     const agents = names.map((address) => ({ address, port: '65535' }));
@@ -115,13 +115,13 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     expect(recovered).to.deep.equal([accepted(0)]);
   });
 
-  it('draws another journal id for every one', async () => {
+  it('gets a unique journal id', async () => {
     const first = await readIdentity(await member());
     await initialise(join(base, 'other'), { self: SELF, agents: AGENTS, segment_bytes: SMALL });
     expect((await readIdentity(join(base, 'other'))).journal).not.to.equal(first.journal);
   });
 
-  it('is never made where anything is', async () => {
+  it('is not created in a non-empty directory or in place of a file', async () => {
     const directory = await member();
     const before = await readFile(identityPath(directory), 'utf8');
     const again = await refusal(initialise(directory, { self: SELF, agents: AGENTS }));
@@ -139,7 +139,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     expect(file.code).to.equal('not-a-file');
   });
 
-  it('is made in an empty directory, on a new file system, and where a node was started too early', async () => {
+  it('is created in a directory that holds only lost+found and a lock file', async () => {
     const directory = join(base, 'disk');
     await mkdir(join(directory, 'lost+found'), { recursive: true });
     await (await lockDirectory(directory)).release();
@@ -147,7 +147,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     await (await open(directory)).close();
   });
 
-  it('is made once by all who make it at the same moment', async () => {
+  it('is created by exactly one of several concurrent calls', async () => {
     const directory = join(base, 'data');
     const tries = Array.from({ length: 5 }, () =>
       initialise(directory, { self: SELF, agents: AGENTS, segment_bytes: SMALL }),
@@ -158,7 +158,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     await (await open(directory)).close();
   });
 
-  it('is made over what was left of one that was broken off, but never over a journal with records', async () => {
+  it('is created over an interrupted initialisation, but never over a journal with records', async () => {
     const directory = await member();
     await rename(identityPath(directory), `${identityPath(directory)}.123`);
     await writeFile(`${segmentPath(directory, 1)}.new`, '');
@@ -170,7 +170,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     expect((await refusal(member())).code).to.equal('not-empty');
   });
 
-  it('isn’t made for a cluster that can’t be', async () => {
+  it('is not created for an invalid member list', async () => {
     const rejects = async (self: Address, agents: readonly Address[], text: string): Promise<void> => {
       const error = await initialise(join(base, 'x'), { self, agents }).catch((why: unknown) => why as Error);
       expect(error?.message).to.include(text);
@@ -181,7 +181,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     await rejects(SELF, many, 'at most 31');
   });
 
-  it('is refused without an identity, and never taken for one that hasn’t voted', async () => {
+  it('is not opened if the identity or the journal is missing', async () => {
     for (const directory of [base, join(base, 'nowhere')]) {
       const error = await refusal(open(directory));
       expect(error).to.include({ code: 'missing', file: identityPath(directory) });
@@ -194,7 +194,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     expect((await refusal(open(directory))).message).to.match(/contains no segment/);
   });
 
-  it('is refused if its identity has any byte changed, or is cut', async () => {
+  it('is not opened if any byte of the identity is changed or the file is truncated', async () => {
     const directory = await member();
     const path = identityPath(directory);
     const text = await readFile(path);
@@ -203,7 +203,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
       changed[at]! ^= 1;
       await writeFile(path, changed);
       const error = await readIdentity(directory).catch((why: unknown) => why as Error);
-      /* A blank that becomes another blank changes nothing. */
+      /* Replacing one white space character with another does not change the content. */
       if (error instanceof Error)
         expect(error.message).to.match(/is damaged|was written by an incompatible release/);
       else expect(String.fromCharCode(text[at]!)).to.match(/\s/);
@@ -222,7 +222,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     expect((await refusal(readIdentity(directory))).message).to.include('exceeds its size limit');
   });
 
-  it('is refused if another release with other constants made it', async () => {
+  it('is not opened if the identity has other constants, an unknown format or invalid fields', async () => {
     const directory = await member();
     const { crc32 } = await import('node:zlib');
     const rewrite = async (change: (body: Record<string, unknown>) => void): Promise<string> => {
@@ -252,7 +252,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     expect(await rewrite((body) => delete body['journal'])).to.include('has no journal id');
   });
 
-  it('keeps the name of a cluster that was rebuilt, which has to be one', async () => {
+  it('validates and stores the name of a rebuilt cluster', async () => {
     const cluster = '8c1f0a5e6d7b4c3f9e2d1a0b5c4d3e2f';
     const directory = join(base, 'data');
     const wrong = initialise(directory, { self: SELF, agents: AGENTS, cluster: 'ours' });
@@ -266,7 +266,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     expect(await readIdentity(directory)).to.have.nested.property('listen.port', '7999');
   });
 
-  it('is refused for another cluster', async () => {
+  it('is not opened with a different member list', async () => {
     const directory = await member();
     for (const agents of [
       AGENTS.slice(0, 2),
@@ -278,7 +278,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     }
   });
 
-  it('is refused where a file is a link, a FIFO or a directory', async () => {
+  it('is not opened if one of its files is a symbolic link, a FIFO or a directory', async () => {
     const makers: [string, (path: string) => Promise<unknown>][] = [
       ['a symbolic link', (path) => symlink('/dev/null', path)],
       ['a FIFO', (path) => promisify(execFile)('mkfifo', [path])],
@@ -304,21 +304,21 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     }
   });
 
-  it('is opened as soon as the system has descriptors again, and not tried for ever, nor where something else is wrong', async () => {
+  it('retries opening a file a limited number of times, and only when descriptors are exhausted', async () => {
     const trying = async (code: string, refusals: number): Promise<string> => {
       let tries = 0;
       const act = (): Promise<string> =>
         tries++ < refusals ? Promise.reject(systemError(code, 'file')) : Promise.resolve('open');
-      const rests: number[] = [];
-      const end = await withRetry(act, (ms) => Promise.resolve(rests.push(ms))).catch(String);
-      return `${end} after ${rests.length}`;
+      const delays: number[] = [];
+      const end = await withRetry(act, (ms) => Promise.resolve(delays.push(ms))).catch(String);
+      return `${end} after ${delays.length}`;
     };
     expect(await trying('EMFILE', 3)).to.equal('open after 3');
     expect(await trying('ENFILE', 100)).to.equal('Error: ENFILE: file after 19');
     expect(await trying('EIO', 1)).to.equal('Error: EIO: file after 0');
   });
 
-  it('is refused if its only segment was emptied', async () => {
+  it('is not opened if its only segment is empty', async () => {
     const directory = await member();
     await truncate(segmentPath(directory, 1), 0);
     expect(await refusal(open(directory))).to.include({ code: 'corrupt', file: segmentPath(directory, 1) });
@@ -326,7 +326,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
 });
 
 describe('the lock of a data directory (spec.md, "Durability")', () => {
-  it('is refused to a second holder, which is told who has it, and free again when released', async () => {
+  it("rejects a second owner with the first owner's pid, until it is released", async () => {
     const directory = await member();
     const lock = await lockDirectory(directory);
     const error = await refusal(lockDirectory(directory));
@@ -336,7 +336,7 @@ describe('the lock of a data directory (spec.md, "Durability")', () => {
     await (await lockDirectory(directory)).release();
   });
 
-  it('is held by another process until that one dies, however it dies', async () => {
+  it('is released when the owning process is killed', async () => {
     const directory = await member();
     const module = urlOf('dist/src/journal/lock.js').href;
     const script = `
@@ -360,7 +360,7 @@ describe('the lock of a data directory (spec.md, "Durability")', () => {
     await (await lockDirectory(directory)).release();
   });
 
-  it('says so when nobody’s name is in the file', async () => {
+  it('reports an unknown owner if the lock file has no pid', async () => {
     const directory = await member();
     const lock = await lockDirectory(directory);
     await truncate(lockPath(directory), 0);
@@ -368,7 +368,7 @@ describe('the lock of a data directory (spec.md, "Durability")', () => {
     await lock.release();
   });
 
-  it('needs a directory', async () => {
+  it('suggests `paxosd init` if the directory does not exist', async () => {
     const error = await refusal(lockDirectory(join(base, 'nowhere')));
     expect(error.message).to.include("doesn't exist").and.to.include('paxosd init');
   });

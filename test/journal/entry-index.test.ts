@@ -10,7 +10,7 @@ import { accepted, learnt, newDisk, Opened, refusal, segment } from './support.j
 const NO_LIMIT = { entries: 100_000, bytes: 100_000_000 };
 const SEGMENT_BYTES = 256 * 1024;
 
-/** What the journal should give back, found by remembering every entry. */
+/** The reference model: the latest stored form of every entry. */
 type Model = ReadonlyMap<number, StoredEntry>;
 
 function modelOf(records: readonly JournalRecord[]): Model {
@@ -29,13 +29,13 @@ function rangeOf(model: Model, first: number): StoredEntry[] {
   return found;
 }
 
-/** Both give the same, whichever entry is asked for first. */
+/** Asserts that the journal and the model return the same range from each first entry. */
 async function compare(journal: Journal, model: Model, firsts: Iterable<number>): Promise<void> {
   for (const first of firsts)
     expect(await journal.readRange(entry(first), NO_LIMIT)).to.deep.equal(rangeOf(model, first));
 }
 
-/** What looks like the entry of a record, and lengths by which the places of neighbours are parted. */
+/** Values that resemble an entry field, and long values that separate neighbouring records. */
 const VALUES = fc.oneof(
   { weight: 20, arbitrary: fc.string({ maxLength: 20 }) },
   fc.constantFrom('"entry":7', '","entry":7,"', 'x'.repeat(3_000), 'x'.repeat(30_000), 'x'.repeat(70_000)),
@@ -52,8 +52,8 @@ const RECORD: fc.Arbitrary<JournalRecord> = fc
   )
   .map(([n, isAccepted, value, at]) => (isAccepted ? accepted(n, value, at) : learnt(n, value)));
 
-describe('the index of entries', () => {
-  it('leads to the latest record of each, in whatever order they were written', async () => {
+describe('entry index', () => {
+  it('finds the latest record of each entry, for any write order', async () => {
     const groups = fc.array(fc.array(RECORD, { minLength: 1, maxLength: 80 }), {
       minLength: 1,
       maxLength: 8,
@@ -74,7 +74,7 @@ describe('the index of entries', () => {
     await fc.assert(property, { numRuns: 40 });
   });
 
-  it('leads to entries that were written by turns with others, as by a node that catches up', async () => {
+  it('finds entries from two interleaved ranges, as written during catch-up', async () => {
     const storage = await newDisk(SEGMENT_BYTES);
     const opened = await Opened.on(storage, { segment_bytes: SEGMENT_BYTES });
     const records: JournalRecord[] = [];
@@ -87,25 +87,25 @@ describe('the index of entries', () => {
     await opened.journal.close();
   });
 
-  it('never gives an older record in the place of one that was damaged', async () => {
+  it('reports corruption instead of returning an older record of the entry', async () => {
     const storage = await newDisk(SEGMENT_BYTES);
     const opened = await Opened.on(storage, { segment_bytes: SEGMENT_BYTES });
     await opened.write(accepted(0), accepted(1, 'older', 1), accepted(1, 'newest', 2));
     const bytes = storage.bytes(segment(1));
-    for (const [what, at] of [
+    for (const [label, at] of [
       ['the value', bytes.indexOf('newest')],
       ['the entry', bytes.lastIndexOf('"entry":1') + '"entry":'.length],
       ['the newline', bytes.indexOf('newest') + 'newest"}'.length],
     ] as const) {
       bytes[at]! ^= 1;
-      expect((await refusal(opened.journal.read(entry(1)))).code, what).to.equal('corrupt');
+      expect((await refusal(opened.journal.read(entry(1)))).code, label).to.equal('corrupt');
       bytes[at]! ^= 1;
     }
     expect((await opened.journal.read(entry(1))).decree.value).to.equal('newest');
     await opened.journal.close();
   });
 
-  it('reads little more than once what was lost, and came later', async () => {
+  it('reads entries that were written late with little read amplification', async () => {
     const segment_bytes = 4 * 1024 * 1024;
     const storage = await newDisk(segment_bytes);
     const opened = await Opened.on(storage, { segment_bytes });
@@ -119,11 +119,11 @@ describe('the index of entries', () => {
     await compare(opened.journal, modelOf(records), [0]);
     const reads = storage.calls.filter(({ operation }) => operation === 'read');
     const bytes = reads.reduce((sum, { length }) => sum + length, 0);
-    expect(bytes / 6_000, 'read for an entry of 180 bytes').to.be.within(180, 400);
+    expect(bytes / 6_000, 'bytes read per entry of 180 bytes').to.be.within(180, 400);
     await opened.journal.close();
   });
 
-  it('says so when a file has become shorter', async () => {
+  it('reports corruption if a segment has been truncated', async () => {
     const storage = await newDisk(SEGMENT_BYTES);
     const opened = await Opened.on(storage, { segment_bytes: SEGMENT_BYTES });
     await opened.write(accepted(0, 'older', 1), accepted(0, 'newest', 2));
@@ -135,7 +135,7 @@ describe('the index of entries', () => {
     await opened.journal.close();
   });
 
-  it('takes hardly any memory for an entry, however long the log is', async () => {
+  it('uses at most a few bytes of memory per entry in a long log', async () => {
     const script = `
       import { EntryIndex } from './dist/src/journal/entry-index.js';
       const used = () => {
@@ -144,7 +144,7 @@ describe('the index of entries', () => {
         return heapUsed + arrayBuffers;
       };
       const ENTRIES = 1_000_000;
-      // What was let go may be given back at any time.
+      // Retains the indexes, because released memory could be freed during a later measurement.
       const kept = [];
       const each = (bytes, entryOf = (n) => n) => {
         const index = new EntryIndex();
@@ -154,7 +154,7 @@ describe('the index of entries', () => {
           index.set(entryOf(n), 1 + Math.floor(n / a_segment), (n % a_segment) * bytes, bytes);
         const after = used();
         kept.push(index);
-        if (index.find(entryOf(ENTRIES - 1)) === undefined) throw new Error('it is not there');
+        if (index.find(entryOf(ENTRIES - 1)) === undefined) throw new Error('the last entry is missing');
         return (after - before) / ENTRIES;
       };
       each(300);

@@ -4,7 +4,7 @@ import { failureMarkerPath } from '../../src/journal/segment.js';
 import type { Call, MemoryStorage } from './memory-storage.js';
 import { accepted, DIRECTORY, endOf, newDisk, Opened, recover, segment, SEGMENT_BYTES } from './support.js';
 
-/** Fails the k-th call of this kind on a segment, and from then on only that one. */
+/** Fails only the k-th call of `operation` on `path`. */
 function failOnce(storage: MemoryStorage, operation: Call['operation'], path: string, k: number): void {
   let seen = 0;
   storage.before = (call) => {
@@ -13,7 +13,7 @@ function failOnce(storage: MemoryStorage, operation: Call['operation'], path: st
   };
 }
 
-/** Any but the first, under its own name. */
+/** Matches the final name of any segment but the first. */
 const LATER_SEGMENT = /\/0{9}[2-9]\.log$/;
 
 async function failed(storage: MemoryStorage, opened: Opened): Promise<Error> {
@@ -33,9 +33,9 @@ async function oneRecord(): Promise<{ storage: MemoryStorage; opened: Opened }> 
   return { storage, opened };
 }
 
-describe('a disk that fails under the journal (spec.md, "Durability")', () => {
+describe('disk failures under the journal (spec.md, "Durability")', () => {
   for (const operation of ['datasync', 'write'] as const) {
-    it(`never tries again after a failed ${operation}: reports it, leaves a mark, stops`, async () => {
+    it(`reports a failed ${operation}, writes a failure marker and stops without retrying`, async () => {
       const { storage, opened } = await oneRecord();
       failOnce(storage, operation, segment(1), 1);
       const error = await failed(storage, opened);
@@ -57,9 +57,9 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
     });
   }
 
-  it('takes a short write for a failure, and cuts what it left', async () => {
-    const { storage: whole } = await oneRecord();
-    const { length } = whole.calls.findLast(
+  it('treats a short write as a failure, and drops the partial record on recovery', async () => {
+    const { storage: intact } = await oneRecord();
+    const { length } = intact.calls.findLast(
       ({ operation, path }) => operation === 'write' && path === segment(1),
     )!;
     for (let taken = 0; taken < length; taken += 9) {
@@ -79,7 +79,7 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
     }
   });
 
-  it('copies what is valid into a new file at the next start, and then removes the mark', async () => {
+  it('copies the valid records to a new file at the next start, and then removes the marker', async () => {
     const { storage, opened } = await oneRecord();
     failOnce(storage, 'datasync', segment(1), 1);
     await failed(storage, opened);
@@ -107,7 +107,7 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
     expect(await recover(storage)).to.deep.equal([accepted(0), accepted(1), accepted(2)]);
   });
 
-  it('keeps the mark until the copy is durable', async () => {
+  it('keeps the marker until the copy is durable', async () => {
     const { storage, opened } = await oneRecord();
     failOnce(storage, 'datasync', segment(1), 1);
     await failed(storage, opened);
@@ -124,7 +124,7 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
     expect(await recover(failing)).to.deep.equal([accepted(0), accepted(1)]);
   });
 
-  it('stops even if no mark can be left', async () => {
+  it('stops even if the marker cannot be written', async () => {
     const { storage, opened } = await oneRecord();
     storage.before = (call) => {
       if (call.operation === 'datasync' || call.operation === 'replace') throw new Error('EROFS');
@@ -137,7 +137,7 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('stops when a new segment can’t be begun, and recovers', async () => {
+  it('stops when it cannot start a new segment, and recovers at the next start', async () => {
     for (const operation of ['write', 'datasync', 'open'] as const) {
       const storage = await newDisk();
       const opened = await Opened.on(storage);
@@ -161,18 +161,18 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
     }
   });
 
-  /** A disk without room for another file until `free` says so. */
+  /** Returns a disk on which new files fail with ENOSPC until `free` returns true. */
   async function fullDisk(free: () => boolean): Promise<MemoryStorage> {
     const storage = await newDisk();
     storage.before = (call) => {
-      const lacks_room = call.operation === 'write' && call.path.endsWith('.new') && !free();
-      if (lacks_room) throw new Error('ENOSPC: no space left');
+      const is_full = call.operation === 'write' && call.path.endsWith('.new') && !free();
+      if (is_full) throw new Error('ENOSPC: no space left');
       return undefined;
     };
     return storage;
   }
 
-  it('prepares the next segment later if there is room by then', async () => {
+  it('prepares the next segment once space becomes available', async () => {
     let free = false;
     const storage = await fullDisk(() => free);
     const opened = await Opened.on(storage);
@@ -194,7 +194,7 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
     expect(await recover(storage)).to.deep.equal(Array.from({ length: n }, (_, i) => accepted(i)));
   });
 
-  it('tries it a last time in the moment in which it is needed, and not at every group before', async () => {
+  it('retries the preparation occasionally, and a last time when the segment is needed', async () => {
     let free = false;
     const storage = await fullDisk(() => free);
     const opened = await Opened.on(storage);
@@ -214,7 +214,7 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('tells at once that the next segment can’t be prepared, and stops when it is needed', async () => {
+  it('logs a failed preparation immediately, and stops only when the segment is needed', async () => {
     const storage = await fullDisk(() => false);
     const opened = await Opened.on(storage);
     let durable = 0;
@@ -237,7 +237,7 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
     await again.journal.close();
   });
 
-  it('loses nothing when the system refuses any one operation of a start, or all from there on', async () => {
+  it('loses nothing when one operation at startup fails, or all from that one onwards', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     for (let n = 0; n < 20; n++) await opened.write(accepted(n, 'x'.repeat(300)));
@@ -260,14 +260,14 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
           await start(disk).catch((error: unknown) => {
             expect(String(error), `call ${k}`).to.contain('EMFILE');
           });
-          disk.relent();
+          disk.clearFailures();
           expect(await recover(disk), `call ${k}`).to.deep.equal(records);
         }
       }
     }
   });
 
-  it('believes a mark that can’t be read', async () => {
+  it('treats an unreadable failure marker as valid', async () => {
     const { storage, opened } = await oneRecord();
     await opened.journal.close();
     storage.put(failureMarkerPath(DIRECTORY), Buffer.from('\0\0\0'));

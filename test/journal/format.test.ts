@@ -36,7 +36,7 @@ function build(texts: readonly Encoded[], sequence = 7): Buffer {
 }
 
 describe('journal format (spec.md, "Durability")', () => {
-  it('gives every record back as it was', () => {
+  it('decodes every encoded record unchanged', () => {
     fc.assert(
       fc.property(RECORDS, (record) => {
         const text = encodeRecord(record, MEMBERS);
@@ -46,7 +46,7 @@ describe('journal format (spec.md, "Durability")', () => {
     );
   });
 
-  it('writes a raw value without parsing it, and as it would have been written', () => {
+  it('writes a raw value without parsing it, with the same bytes as for a string', () => {
     const value = 'a "quoted" value';
     for (const record of [accepted(6, value, 2), learnt(5, value)]) {
       if (!('decree' in record)) throw new Error('no decree');
@@ -57,14 +57,14 @@ describe('journal format (spec.md, "Durability")', () => {
       });
       expect(source).to.be.an('object');
       expect(lineBytes(source)).to.equal(lineBytes(text));
-      // Behind others, and in a builder that has to grow for it.
+      // Also after other records, and in a builder that must grow.
       const others = ['first', 'x'.repeat(20_000)];
       expect(build([...others, source])).to.deep.equal(build([...others, text]));
       expect(build(Array<Encoded>(200).fill(source))).to.deep.equal(build(Array<string>(200).fill(text)));
     }
   });
 
-  it('copies the message that a value came in, if the record says what that message does', () => {
+  it('copies the received message only if it matches the record', () => {
     const message = encodeMessage(
       {
         ...{ type: MessageType.AcceptRequest, request: decree('hi'), entry: entry(3), round: round(4) },
@@ -72,10 +72,10 @@ describe('journal format (spec.md, "Durability")', () => {
       },
       AGENTS[0],
     );
-    const [came] = new RawReader(templateOf(MessageType.AcceptRequest, AGENTS[0]!)).readAll(
+    const [received] = new RawReader(templateOf(MessageType.AcceptRequest, AGENTS[0]!)).readAll(
       Buffer.from(message),
     )!;
-    const value = came!.value;
+    const value = received!.value;
     const written = (record: JournalRecord, is_copied: boolean): void => {
       if (!('decree' in record)) throw new Error('no decree');
       const raw = new RecordWriter(MEMBERS).write({ ...record, decree: { ...record.decree, value } });
@@ -89,14 +89,14 @@ describe('journal format (spec.md, "Durability")', () => {
     written(learnt(3, 'hi'), false);
   });
 
-  it('writes the received message and the verdict on it, readable as text', () => {
+  it('writes a record as its verdict followed by the message in JSON', () => {
     expect(encodeRecord(accepted(3, 'hi', 4), MEMBERS)).to.equal(
       'accepted {"type":4,"fromaddress":"127.0.0.1","fromport":"7001","request":{"id":65537,"no":1,"entry":3},' +
         '"entry":3,"round":4,"value":"hi"}',
     );
   });
 
-  it('gives every group back as it was, whatever its records', () => {
+  it('decodes every encoded group unchanged', () => {
     fc.assert(
       fc.property(fc.array(RECORDS, { minLength: 1, maxLength: 20 }), fc.nat(), (records, sequence) => {
         const texts = records.map((record) => encodeRecord(record, MEMBERS));
@@ -110,7 +110,7 @@ describe('journal format (spec.md, "Durability")', () => {
     );
   });
 
-  it('reuses the memory of a group', () => {
+  it('builds a correct group after the builder is cleared', () => {
     const group = new GroupBuilder();
     group.append('first');
     group.finish(1);
@@ -119,7 +119,7 @@ describe('journal format (spec.md, "Durability")', () => {
     expect(Buffer.from(group.finish(2))).to.deep.equal(build(['second'], 2));
   });
 
-  it('refuses a group header with any bit flipped, of any other length, or too large', () => {
+  it('rejects a group header that has a flipped bit, is truncated, or has an invalid size', () => {
     const header = groupHeader({ sequence: 5, bytes: 100, records: 2 });
     expect(header.length).to.equal(GROUP_HEADER_BYTES);
     for (let bit = 0; bit < header.length * 8; bit++) {
@@ -133,7 +133,7 @@ describe('journal format (spec.md, "Durability")', () => {
     expect(parseGroupHeader(groupHeader({ sequence: 5, bytes: 0, records: 0 }))).to.equal(undefined);
   });
 
-  it('finds the first bad record, and refuses a number of records that is not the header’s', () => {
+  it('locates the first corrupt record, and rejects a record count that differs from the header', () => {
     const bytes = build(['a {}', 'b {}', 'c {}']).subarray(GROUP_HEADER_BYTES);
     const header = { sequence: 7, bytes: bytes.length, records: 3 };
     const damaged = Buffer.from(bytes);
@@ -144,7 +144,7 @@ describe('journal format (spec.md, "Durability")', () => {
     expect(splitGroup(bytes, { ...header, records: 2 }).bad).to.deep.equal({ start: 0, end: bytes.length });
   });
 
-  it('refuses records that no agent of this cluster could have written', () => {
+  it('rejects records with invalid syntax, sender, verdict or commit index', () => {
     const cases: [string, RegExp][] = [
       ['accepted {"type":4', /can't be read/],
       [
@@ -168,7 +168,7 @@ describe('journal format (spec.md, "Durability")', () => {
     }
   });
 
-  it('tells whose segment it is, and which', () => {
+  it('distinguishes foreign, misnumbered and corrupt segment headers', () => {
     const header = segmentHeader(STAMP, 3, 40);
     expect(header.length).to.be.below(MAX_SEGMENT_HEADER_BYTES);
     const longest = { node: { address: 'n'.repeat(253), port: '65535' }, journal: STAMP.journal };
@@ -184,7 +184,7 @@ describe('journal format (spec.md, "Durability")', () => {
     expect(differenceOfHeader(header, STAMP, 3, 40)).to.deep.equal({ kind: 'damaged' });
   });
 
-  it('tells a cut and a lost sector from flipped bits', () => {
+  it('distinguishes truncation and zeroed sectors from other corruption', () => {
     const bytes = Buffer.alloc(1500, 'x');
     const bad = { start: 100, end: 1500 };
     expect(isCutShort(bytes, bad, 1500)).to.equal(false);
@@ -194,14 +194,14 @@ describe('journal format (spec.md, "Durability")', () => {
     expect(hasZeroSector(bytes, 0, bad)).to.equal(false);
     bytes[1023] = 0;
     expect(hasZeroSector(bytes, 0, bad)).to.equal(true);
-    expect(hasZeroSector(bytes, 1, bad), 'placed so that no sector is all zero').to.equal(false);
+    expect(hasZeroSector(bytes, 1, bad), 'at an offset where no sector is entirely zero').to.equal(false);
     expect(isCutShort(bytes, bad, 1500)).to.equal(false);
     bytes[1499] = 0;
     expect(isCutShort(bytes, bad, 1500)).to.equal(true);
     expect(hasZeroSector(Buffer.from('\0'), 512, { start: 0, end: 1 })).to.equal(true);
   });
 
-  it('knows zeros of any length', () => {
+  it('detects an all-zero buffer of any length', () => {
     for (const length of [0, 1, 65_535, 65_536, 65_537, 200_000]) {
       const bytes = Buffer.alloc(length);
       expect(isZero(bytes)).to.equal(true);
@@ -211,7 +211,7 @@ describe('journal format (spec.md, "Durability")', () => {
     }
   });
 
-  it('names members by their place among the agents', () => {
+  it("writes a member index as that member's address", () => {
     const record = { verdict: 'promised', owner: agentIndex(2) } as const;
     const text = encodeRecord({ ...record, round: 5 as never, entry: 0 as never }, MEMBERS);
     expect(text).to.include('"fromport":"7003"');

@@ -6,7 +6,7 @@ import { encodeRecord } from '../../src/journal/record-writer.js';
 import { accepted, MEMBERS, newDisk, Opened, recover, RECORDS, segment, SEGMENT_BYTES } from './support.js';
 import type { Call, MemoryStorage } from './memory-storage.js';
 
-/** Holds back every flush of a segment until it is let go. */
+/** Blocks each flush until the test releases it. */
 class Gate {
   readonly waiting: (() => void)[] = [];
   private arrived: (() => void)[] = [];
@@ -16,7 +16,7 @@ class Gate {
       if (call.operation !== 'datasync') return undefined;
       await new Promise<void>((resolve) => {
         this.waiting.push(resolve);
-        for (const tell of this.arrived.splice(0)) tell();
+        for (const notify of this.arrived.splice(0)) notify();
       });
       return undefined;
     };
@@ -33,7 +33,7 @@ function count(calls: readonly Call[], operation: Call['operation'], path: strin
 }
 
 describe('group commit (spec.md, "Durability")', () => {
-  it('gives back what was appended, in order, after any grouping', async () => {
+  it('recovers all appended records in order, for any grouping', async () => {
     const groups = fc.array(fc.array(RECORDS, { minLength: 1, maxLength: 5 }), { maxLength: 6 });
     await fc.assert(
       fc.asyncProperty(groups, async (batches) => {
@@ -47,7 +47,7 @@ describe('group commit (spec.md, "Durability")', () => {
     );
   });
 
-  it('writes and flushes once for all that one turn appends', async () => {
+  it('writes and flushes once for all records appended in one turn', async () => {
     const storage = await newDisk(64 * 1024);
     const opened = await Opened.on(storage, { segment_bytes: 64 * 1024 });
     storage.calls = [];
@@ -64,7 +64,7 @@ describe('group commit (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('has one group in flight, and lets the next one gather meanwhile', async () => {
+  it('keeps one group in flight and collects the next one meanwhile', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     const gate = new Gate(storage);
@@ -91,7 +91,7 @@ describe('group commit (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('writes what is appended while durability is being reported', async () => {
+  it('writes a record that is appended from the durability callback', async () => {
     const storage = await newDisk();
     const seen: number[] = [];
     let done: () => void = () => undefined;
@@ -109,7 +109,7 @@ describe('group commit (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('writes what is appended in every microtask after a group is done', async () => {
+  it('writes a record that is appended any number of microtasks after a flush', async () => {
     const storage = await newDisk(64 * 1024);
     const opened = await Opened.on(storage, { segment_bytes: 64 * 1024 });
     for (let gap = 0; gap < 12; gap++) {
@@ -121,7 +121,7 @@ describe('group commit (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('bounds a group, and splits what doesn’t fit into one', async () => {
+  it('splits records that exceed the group limit into several groups', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     const records = Array.from({ length: 40 }, (_, n) => accepted(n, 'x'.repeat(100)));
@@ -135,7 +135,7 @@ describe('group commit (spec.md, "Durability")', () => {
     expect(await recover(storage)).to.deep.equal(records);
   });
 
-  it('refuses a record that no group could hold, and stays usable', async () => {
+  it('rejects an oversized record and remains usable', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     expect(() => opened.journal.append(accepted(0, 'x'.repeat(MAX_RECORD_BYTES)))).to.throw(RangeError);
@@ -145,7 +145,7 @@ describe('group commit (spec.md, "Durability")', () => {
     expect(await recover(storage)).to.deep.equal([accepted(1)]);
   });
 
-  it('writes what is pending when it is closed, and takes nothing after that', async () => {
+  it('flushes pending records on close, and rejects later appends', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     opened.journal.append(accepted(0));
@@ -157,17 +157,17 @@ describe('group commit (spec.md, "Durability")', () => {
     expect(await recover(storage)).to.deep.equal([accepted(0)]);
   });
 
-  it('goes on where an earlier life ended, with positions of its own', async () => {
+  it('appends after the recovered records, with positions that restart at 1', async () => {
     const storage = await newDisk();
-    for (let life = 0; life < 5; life++) {
+    for (let run = 0; run < 5; run++) {
       const opened = await Opened.on(storage);
-      expect(opened.recovered).to.deep.equal(Array.from({ length: life }, (_, n) => accepted(n)));
-      expect(opened.journal.append(accepted(life))).to.equal(1);
+      expect(opened.recovered).to.deep.equal(Array.from({ length: run }, (_, n) => accepted(n)));
+      expect(opened.journal.append(accepted(run))).to.equal(1);
       await opened.journal.close();
     }
   });
 
-  it('says how large it is', async () => {
+  it('reports its number of segments and its size', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     for (let n = 0; n < 30; n++) await opened.write(accepted(n));
@@ -175,7 +175,7 @@ describe('group commit (spec.md, "Durability")', () => {
     await opened.journal.close();
     const logs = storage.paths().filter((path) => path.endsWith('.log'));
     const { segments, begun, bytes } = opened.journal.size();
-    expect(logs, 'those begun, and the one that is prepared').to.have.length(begun + 1);
+    expect(logs, 'the used segments and the prepared one').to.have.length(begun + 1);
     expect(segments).to.equal(logs.length);
     expect(bytes).to.equal(logs.length * SEGMENT_BYTES);
     const again = await Opened.on(storage);
@@ -184,27 +184,27 @@ describe('group commit (spec.md, "Durability")', () => {
     await again.journal.close();
   });
 
-  it('lets go what leaves beside a group before it writes it, and knows its entries all the time', async () => {
+  it('calls onWriting before the write, and can read the entry at every stage', async () => {
     const storage = await newDisk();
     const writes: number[] = [];
     const found: Promise<unknown>[] = [];
-    const look = (): void => {
+    const observe = (): void => {
       writes.push(count(storage.calls, 'write', segment(1)));
       found.push(opened.journal.read(entry(0)));
     };
     let isDurable = (): void => undefined;
     const durable = new Promise<void>((resolve) => (isDurable = resolve));
     const opened = await Opened.on(storage, {
-      onWriting: look,
+      onWriting: observe,
       onDurable: () => {
-        look();
+        observe();
         isDurable();
       },
     });
     storage.calls = [];
     opened.journal.append(accepted(0));
     await durable;
-    look();
+    observe();
     expect(writes).to.deep.equal([0, 1, 1]);
     const [first, ...others] = await Promise.all(found);
     expect(first).to.have.property('entry', 0);
@@ -212,7 +212,7 @@ describe('group commit (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('begins a group when it may, or is told to, and puts all that came meanwhile into it', async () => {
+  it('holds a group until it is permitted or released, and includes all records appended meanwhile', async () => {
     const storage = await newDisk(64 * 1024);
     let may = false;
     let begun = 0;
@@ -235,7 +235,7 @@ describe('group commit (spec.md, "Durability")', () => {
     opened.journal.append(accepted(2));
     await opened.durableUpTo(2);
     await turn();
-    expect([opened.durable, opened.journal.held], 'the next one waits as well').to.deep.equal([[2], true]);
+    expect([opened.durable, opened.journal.held], 'the next group is held too').to.deep.equal([[2], true]);
     may = true;
     opened.journal.release();
     await opened.durableUpTo(3);
@@ -243,6 +243,6 @@ describe('group commit (spec.md, "Durability")', () => {
     may = false;
     opened.journal.append(accepted(3));
     await opened.journal.close();
-    expect(opened.durable, 'closing waits for nothing but the disk').to.deep.equal([2, 3, 4]);
+    expect(opened.durable, 'close writes the held group').to.deep.equal([2, 3, 4]);
   });
 });

@@ -14,7 +14,7 @@ const LARGE = 'v'.repeat(MAX_VALUE_COST + 1);
 const SEGMENT_BYTES = 4 * 1024 * 1024;
 
 describe('large values in a journal (spec.md, "Large values")', () => {
-  it('are there again after a restart, and can be read back', async () => {
+  it('recovers and reads back large values', async () => {
     const storage = await newDisk(SEGMENT_BYTES);
     const records = [accepted(0), accepted(1, LARGEST), accepted(2, '"'.repeat(500_000)), learnt(3, LARGE)];
     const opened = await Opened.on(storage, { segment_bytes: SEGMENT_BYTES });
@@ -31,7 +31,7 @@ describe('large values in a journal (spec.md, "Large values")', () => {
     expect(await recover(storage)).to.deep.equal([...records, accepted(4)]);
   });
 
-  it('make a segment longer that is too short for one', async () => {
+  it('extends a segment that is too short for the value', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     await opened.write(accepted(0), accepted(1, LARGEST));
@@ -42,7 +42,7 @@ describe('large values in a journal (spec.md, "Large values")', () => {
     expect(await recover(storage)).to.deep.equal([accepted(0), accepted(1, LARGEST), accepted(2)]);
   });
 
-  it('are dropped when a crash tore them', async () => {
+  it('drops a large value that a crash has torn', async () => {
     const storage = await newDisk(SEGMENT_BYTES);
     const opened = await Opened.on(storage, { segment_bytes: SEGMENT_BYTES });
     await opened.write(accepted(0));
@@ -54,32 +54,34 @@ describe('large values in a journal (spec.md, "Large values")', () => {
   });
 });
 
-/** The format of the directory when each of these records is about to be written. */
+/** Returns the directory's format just before each record is written. */
 async function formatsWhile(...records: JournalRecord[]): Promise<(number | undefined)[]> {
   const storage = await newDisk(SEGMENT_BYTES);
   const formats: (number | undefined)[] = [];
-  let looked = Promise.resolve();
+  let observed = Promise.resolve();
   const opened = await Opened.on(storage, {
     segment_bytes: SEGMENT_BYTES,
     onWriting: () => {
-      looked = looked.then(async () => void formats.push((await readIdentity(DIRECTORY, storage)).format));
+      observed = observed.then(
+        async () => void formats.push((await readIdentity(DIRECTORY, storage)).format),
+      );
     },
   });
   for (const record of records) await opened.write(record);
-  await looked;
+  await observed;
   await opened.journal.close();
   return formats;
 }
 
-describe('releases that know only format 1 refuse the directory (spec.md, "Compaction")', () => {
-  it('before the first large value is written, and not sooner', async () => {
+describe('raising the directory to format 2 (spec.md, "Compaction")', () => {
+  it('happens just before the first large value is written', async () => {
     const largest = accepted(0, 'v'.repeat(MAX_VALUE_COST));
-    // Its text is far shorter than a datagram, and an agent that escapes more could not report it.
+    // Its UTF-8 is far shorter than a datagram, but it would not fit if an agent escaped every character.
     const large = accepted(1, 'é'.repeat(MAX_VALUE_COST / 6 + 1));
     expect(await formatsWhile(largest, large)).to.deep.equal([undefined, 2]);
   });
 
-  it('before the first change of the members is: they would go on counting by the old list', async () => {
+  it('happens just before the first membership change is written', async () => {
     const cluster = { cluster: 'c', format: 2 };
     const list = { next: 5, members: firstMembers(addresses(3)).members };
     const record = (at: number, decree: Decree): JournalRecord =>

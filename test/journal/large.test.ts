@@ -11,10 +11,10 @@ import { accepted, AGENTS, SELF } from './support.js';
 
 const ENTRIES = 100_000;
 const SEGMENT_BYTES = 4 * 1024 * 1024;
-/** A group, its header, and some room. */
+/** The size of a group and its header, plus a margin. */
 const MAX_READ_BYTES = 1024 * 1024 + 4096;
 
-/** The real disk, telling the largest read. */
+/** Wraps the real disk and reports the size of each read. */
 function watched(onRead: (bytes: number) => void): Storage {
   return {
     ...disk,
@@ -58,7 +58,7 @@ describe('a large journal (spec.md, "Durability")', () => {
       ...options,
     });
 
-  it(`recovers ${ENTRIES} entries, reading a bounded stretch at a time`, async () => {
+  it(`recovers ${ENTRIES} entries using bounded reads`, async () => {
     const journal = await open(() => undefined);
     for (let n = 0; n < ENTRIES; n++) journal.append(accepted(n));
     await journal.close();

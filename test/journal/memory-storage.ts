@@ -1,7 +1,7 @@
 import { dirname } from 'node:path';
 import type { OpenMode, Storage, StorageFile } from '../../src/journal/storage.js';
 
-/** One file operation, before it is carried out. */
+/** A file operation that is about to be executed. */
 export interface Call {
   readonly operation:
     | 'open'
@@ -32,7 +32,7 @@ export function systemError(code: string, path: string): Error {
   return Object.assign(new Error(`${code}: ${path}`), { code });
 }
 
-/** Puts as many of `bytes` as are taken into a file, not durable yet. */
+/** Writes the first `length` of `bytes` to a file, without making them durable. */
 function put(inode: Inode, bytes: Buffer, offset: number, length = bytes.length): number {
   const end = offset + length;
   if (end > inode.current.length) {
@@ -44,15 +44,15 @@ function put(inode: Inode, bytes: Buffer, offset: number, length = bytes.length)
 }
 
 /**
- * A disk in memory that keeps apart what programs see and what a crash would leave: bytes become durable by a sync of
- * their file, names by a sync of their directory. As on Linux, a sync that fails leaves the bytes readable and takes
- * them for written, so that no later sync brings them to the disk.
+ * An in-memory disk that separates visible data from durable data. File contents become durable by a sync of the file,
+ * and names by a sync of the directory. As on Linux, a failed sync leaves the bytes readable but marks them clean, so
+ * no later sync writes them.
  */
 export class MemoryStorage implements Storage {
-  /** Called before each operation: throws to fail it, waits to delay it; a number cuts a write short. */
+  /** Called before each operation. It can throw to fail it, wait to delay it, or return a length for a short write. */
   before: (call: Call) => Promise<number | undefined> | number | undefined = () => undefined;
   calls: Call[] = [];
-  /** Paths of files that were opened and not closed, as often as that. */
+  /** The path of each open file handle. */
   open_files: string[] = [];
   rest?: (ms: number) => Promise<void>;
   private names = new Map<string, Inode>();
@@ -106,14 +106,14 @@ export class MemoryStorage implements Storage {
     for (const name of this.namesIn(this.names, path)) this.durable_names.set(name, this.names.get(name)!);
   }
 
-  /** The bytes of a file as programs see them, to be looked at or damaged. */
+  /** Returns the visible contents of a file, which the test may inspect or corrupt. */
   bytes(path: string): Buffer {
     const inode = this.names.get(path);
     if (!inode) throw systemError('ENOENT', path);
     return inode.current;
   }
 
-  /** Puts a file there, durably; `undefined` takes it away. */
+  /** Creates a file durably, or deletes it if `bytes` is undefined. */
   put(path: string, bytes: Buffer | undefined): void {
     if (bytes) {
       const inode = { current: Buffer.from(bytes), durable: Buffer.from(bytes), dirty: new Set<number>() };
@@ -125,7 +125,7 @@ export class MemoryStorage implements Storage {
     }
   }
 
-  /** The system refuses the k-th operation from now on, and all after it until `for_calls` were refused. */
+  /** Fails `for_calls` operations with `code`, starting with the k-th from now. */
   refuse(k: number, code: string, for_calls = 1): void {
     let calls = 0;
     this.before = ({ path }) => {
@@ -135,8 +135,8 @@ export class MemoryStorage implements Storage {
     };
   }
 
-  /** From now on it refuses nothing. */
-  relent(): void {
+  /** Removes any injected failure. */
+  clearFailures(): void {
     this.before = () => undefined;
   }
 
@@ -144,14 +144,14 @@ export class MemoryStorage implements Storage {
     return [...this.names.keys()].sort();
   }
 
-  /** A second disk with the same files, all of them durable. */
+  /** Returns a copy of the disk in which all files are durable. */
   clone(): MemoryStorage {
     return this.copy(this.names, ({ current }) => Buffer.from(current));
   }
 
   /**
-   * The disk that a crash leaves. `keepSector` says which of the sectors that were written and not synced got there,
-   * `keepNames` whether the names that weren't synced did.
+   * Returns the disk after a crash. `keepSector` selects the unsynced sectors that survive, and `keepNames` whether
+   * unsynced names do.
    */
   crash(keepSector: (sector: number) => boolean, keepNames: boolean): MemoryStorage {
     return this.copy(keepNames ? this.names : this.durable_names, ({ current, durable }) => {
@@ -181,18 +181,18 @@ export class MemoryStorage implements Storage {
     return this.before(call);
   }
 
-  /** As `call`, for what can't be delayed. */
+  /** Like `call`, for synchronous operations, which cannot be delayed. */
   private callNow(operation: Call['operation'], path: string, length: number): number | undefined {
     const call = { operation, path, length };
     this.calls.push(call);
-    const answer = this.before(call);
-    return answer instanceof Promise ? undefined : answer;
+    const result = this.before(call);
+    return result instanceof Promise ? undefined : result;
   }
 
   private file(path: string, inode: Inode): StorageFile {
     let isClosed = false;
     this.open_files.push(path);
-    /** By then its descriptor may be another file's. */
+    /** After a close, the descriptor may belong to another file. */
     const requireOpen = (): void => {
       if (isClosed) throw systemError('EBADF', path);
     };

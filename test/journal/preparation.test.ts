@@ -8,7 +8,7 @@ import { accepted, endOf, newDisk, Opened, segment } from './support.js';
 
 const PART_BYTES = 256 * 1024;
 
-/** The real disk, with a list of what was asked of it. */
+/** Wraps the real disk and records its writes and flushes. */
 function watched(done: string[]): Storage {
   return {
     ...disk,
@@ -47,8 +47,8 @@ describe('journal: preparing a segment', () => {
 
   afterEach(() => rm(directory, { recursive: true }));
 
-  /** Notes the rests between parts. */
-  function restful(done: string[], due: () => number): FillPace {
+  /** Records the pauses between parts. */
+  function recordingPace(done: string[], due: () => number): FillPace {
     const rest = (): Promise<void> => {
       done.push('rest');
       return Promise.resolve();
@@ -56,9 +56,9 @@ describe('journal: preparing a segment', () => {
     return { due, rest };
   }
 
-  it('leaves the disk to others between its parts', async () => {
+  it('flushes and pauses after each part', async () => {
     const done: string[] = [];
-    const pace = restful(done, () => 0);
+    const pace = recordingPace(done, () => 0);
     await createSegment(watched(done), directory, 1, 2 * PART_BYTES + 10, [Buffer.from('head')], pace);
     const part = [`write ${PART_BYTES}`, 'flush', 'rest'];
     expect(done).to.deep.equal(['write 4', ...part, ...part, 'write 6', 'flush all']);
@@ -68,22 +68,22 @@ describe('journal: preparing a segment', () => {
     );
   });
 
-  it('does at once what is overdue, and rests no more until it is done', async () => {
+  it('writes overdue parts at once, without further pauses', async () => {
     const done: string[] = [];
     const due = [0, 0, 4 * PART_BYTES, 5 * PART_BYTES];
-    const pace = restful(done, () => due.shift() ?? 7 * PART_BYTES);
+    const pace = recordingPace(done, () => due.shift() ?? 7 * PART_BYTES);
     await createSegment(watched(done), directory, 1, 7 * PART_BYTES, [], pace);
     const parts = [`write ${PART_BYTES}`, 'flush', 'rest', `write ${3 * PART_BYTES}`, 'flush'];
     expect(done).to.deep.equal([...parts, `write ${3 * PART_BYTES}`, 'flush all']);
   });
 
-  it('does it in one go where nobody is to be left anything', async () => {
+  it('writes the segment in one operation if no pace is given', async () => {
     const done: string[] = [];
     await createSegment(watched(done), directory, 1, 2 * PART_BYTES);
     expect(done).to.deep.equal([`write ${2 * PART_BYTES}`, 'flush all']);
   });
 
-  it('is done before half of this one is full, however fast that is filled', async () => {
+  it('finishes without further pauses once the current segment is half full', async () => {
     const bytes = 8 * PART_BYTES;
     const storage = await newDisk(bytes);
     const rests: (() => void)[] = [];
@@ -92,7 +92,7 @@ describe('journal: preparing a segment', () => {
     const value = 'x'.repeat(PART_BYTES / 8);
     let n = 0;
     while (endOf(storage.bytes(segment(1))) < bytes / 2) await opened.write(accepted(n++, value));
-    expect(rests, 'it rests after the first part').to.have.length(1);
+    expect(rests, 'one pause after the first part').to.have.length(1);
     for (const end of rests.splice(0)) end();
     while (!storage.paths().includes(segment(2))) {
       expect(rests).to.deep.equal([]);

@@ -39,7 +39,7 @@ const RECORDS: JournalRecord[] = [
 ];
 
 describe('printing a journal (spec.md, "Durability")', () => {
-  it('shows every record with its place, and sums up', async () => {
+  it('prints every record with its offset, and a summary', async () => {
     const storage = await diskWith(RECORDS.slice(0, 4), RECORDS.slice(4));
     const { lines, found } = await print(storage);
     expect(found).to.deep.equal({
@@ -69,7 +69,7 @@ describe('printing a journal (spec.md, "Durability")', () => {
     expect(storage.bytes(segment(1)).toString('latin1', offset + 9, offset + 18)).to.equal('committed');
   });
 
-  it('changes nothing, also where recovery would', async () => {
+  it('reports a torn tail without modifying any file', async () => {
     const storage = await diskWith(RECORDS);
     const bytes = storage.bytes(segment(1));
     bytes.fill(0, endOf(bytes) - 5);
@@ -86,7 +86,7 @@ describe('printing a journal (spec.md, "Durability")', () => {
     expect([...operations]).to.have.members(['open', 'read', 'list']);
   });
 
-  it('shows what is whole before damage, and names file and offset', async () => {
+  it('prints the records before a corruption, and its file and offset', async () => {
     const storage = await diskWith(RECORDS.slice(0, 2), RECORDS.slice(2, 4), RECORDS.slice(4));
     const bytes = storage.bytes(segment(1));
     const at = bytes.indexOf('hello');
@@ -98,7 +98,7 @@ describe('printing a journal (spec.md, "Durability")', () => {
     expect(lines.at(-1)).to.match(/^DAMAGED: .*0000000001\.log, offset \d+/);
   });
 
-  it('shows nothing that a terminal would act upon', async () => {
+  it('escapes terminal control characters', async () => {
     const storage = await diskWith([accepted(0, '\u001b[31mred\u009b1m\u007f\u202e')]);
     const { lines } = await print(storage);
     // oxlint-disable-next-line no-control-regex
@@ -106,7 +106,7 @@ describe('printing a journal (spec.md, "Durability")', () => {
     expect(lines.join('\n')).to.include('\\u009b');
   });
 
-  it('follows a node that is writing meanwhile', async () => {
+  it('reports no damage while a node is appending', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     const records = Array.from({ length: 60 }, (_, n) => accepted(n));
@@ -127,7 +127,7 @@ describe('printing a journal (spec.md, "Durability")', () => {
     expect((await print(storage)).found.records).to.equal(60);
   });
 
-  it('goes on behind what a node gives up meanwhile, and takes nothing for damage', async () => {
+  it('continues after segments that are compacted during printing', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     for (let n = 0; n < 40; n++) await opened.write(accepted(n, 'x'.repeat(200)));
@@ -143,15 +143,15 @@ describe('printing a journal (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('looks again where a node has written since', async () => {
-    const whole = await diskWith(RECORDS.slice(0, 2), RECORDS.slice(2));
-    const bytes = Buffer.from(whole.bytes(segment(1)));
+  it('rereads an apparently torn tail that the node has completed since', async () => {
+    const intact = await diskWith(RECORDS.slice(0, 2), RECORDS.slice(2));
+    const bytes = Buffer.from(intact.bytes(segment(1)));
     const second = bytes.lastIndexOf(' group ') - 8;
     for (let cut = second; cut < endOf(bytes); cut += 5) {
-      const storage = whole.clone();
+      const storage = intact.clone();
       storage.bytes(segment(1)).fill(0, cut);
       const printing = printJournal(DIRECTORY, storage);
-      /* The title, the file, the first group: by now its segment has been looked at. */
+      /* After the title, the file and the first group, the segment has been read. */
       for (let line = 0; line < 3; line++) await printing.next();
       bytes.copy(storage.bytes(segment(1)));
       let next = await printing.next();
@@ -160,27 +160,27 @@ describe('printing a journal (spec.md, "Durability")', () => {
     }
   });
 
-  it('refuses without an identity', async () => {
+  it('fails if the identity is missing', async () => {
     const storage = await diskWith(RECORDS);
     storage.put(identityPath(DIRECTORY), undefined);
     expect(await refusal(print(storage))).to.include({ code: 'missing' });
   });
 
-  it('says what the cluster has agreed on about itself', async () => {
+  it('prints the cluster name and format of a configuration entry', async () => {
     const decree = decreeOfConfiguration({ no: 1, cluster: 'c0ffee', format: 2 });
     const { lines } = await print(await diskWith([{ ...accepted(0), decree } as JournalRecord]));
     expect(lines.join('\n')).to.include(': the cluster is c0ffee, of format 2  {"type":4');
   });
 
-  it('says which version of the application answers, and what is passed over', async () => {
+  it('prints the active application version and skipped entries', async () => {
     const about = { cluster: 'c0ffee', format: 3 };
     const [from, void_from] = [entry(9), entry(5)];
-    const said = [
+    const records = [
       { ...about, no: 1, app: { version: 'one' } },
       { ...about, no: 2, app: { version: 'two', from, void_from } },
       { ...about, no: 3, skip: entry(7) },
     ].map((one, i) => ({ ...accepted(i), decree: decreeOfConfiguration(one) }) as JournalRecord);
-    const text = (await print(await diskWith(said))).lines.join('\n');
+    const text = (await print(await diskWith(records))).lines.join('\n');
     expect(text).to.include('of format 3; version one of the application is active  {');
     expect(text).to.include(
       '; version two of the application is active, starting from the state at entry 9; responses from entry 5 on are void  {',

@@ -9,13 +9,13 @@ import { accepted, decree, learnt, MEMBERS, newDisk, Opened, refusal, segment } 
 
 const NO_LIMIT = { entries: 1000, bytes: 1_000_000 };
 
-/** What is accepted is kept, and given back, as it was written down. */
+/** The stored form of an accepted entry is the record itself. */
 const stored = (n: number, value?: string, at?: number): StoredEntry => accepted(n, value, at) as StoredEntry;
 
 const numbers = (found: readonly StoredEntry[]): number[] => found.map((one) => one.entry);
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, i) => from + i);
 
-/** Entries 0…49 over several segments, one group each. */
+/** Returns a journal with entries 0 to 49 in several segments, one per group. */
 async function fifty(): Promise<{ storage: MemoryStorage; opened: Opened }> {
   const storage = await newDisk();
   const opened = await Opened.on(storage);
@@ -29,11 +29,11 @@ async function expectAll(journal: Journal): Promise<void> {
   expect(await journal.readRange(entry(0), NO_LIMIT)).to.deep.equal(range(0, 50).map((n) => stored(n)));
 }
 
-/** What comes into a sink: messages of those entries that it wants so, and all others read. */
+/** A sink that takes the entries selected by `wants` as raw messages, and all others decoded. */
 class Messages implements EntrySink {
   readonly all: string[] = [];
   readonly entries: number[] = [];
-  /** The entries that came read. */
+  /** The entries that were received decoded. */
   readonly read: number[] = [];
 
   constructor(private readonly wants: (entry: number) => boolean = () => true) {}
@@ -45,16 +45,22 @@ class Messages implements EntrySink {
     return true;
   }
 
-  take({ entry: at, round: r, decree: what }: StoredEntry): void {
-    const record = { verdict: 'accepted', entry: at, round: r, owner: agentIndex(0), decree: what } as const;
+  take({ entry: at, round: r, decree: stored_decree }: StoredEntry): void {
+    const record = {
+      verdict: 'accepted',
+      entry: at,
+      round: r,
+      owner: agentIndex(0),
+      decree: stored_decree,
+    } as const;
     this.all.push(encodeRecord(record, MEMBERS).slice('accepted '.length));
     this.entries.push(at);
     this.read.push(at);
   }
 }
 
-describe('reading old entries back (spec.md, "Durability")', () => {
-  it('finds each entry in any segment, in this life and in the next', async () => {
+describe('reading entries from the journal (spec.md, "Durability")', () => {
+  it('finds each entry in any segment, before and after a restart', async () => {
     const { storage, opened } = await fifty();
     await expectAll(opened.journal);
     await opened.journal.close();
@@ -63,7 +69,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
     await again.journal.close();
   });
 
-  it('finds entries that are not flushed, being flushed, and flushed, in one range', async () => {
+  it('reads one range across flushed, flushing and buffered entries', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     await opened.write(accepted(0), accepted(1));
@@ -94,7 +100,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('gives the latest acceptance, or the decree learnt after it', async () => {
+  it('returns the latest accepted or learned record of an entry', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     const check = async (expected: StoredEntry): Promise<void> => {
@@ -115,7 +121,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
     await again.journal.close();
   });
 
-  it('gives a newer acceptance that waits behind one being flushed', async () => {
+  it('returns the newest record when it is queued behind an older one being flushed', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     await opened.write(...range(0, 5).map((n) => accepted(n)));
@@ -152,7 +158,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('ends a range at the first entry that isn’t held, and at its limits', async () => {
+  it('ends a range at the first missing entry or at the entry or byte limit', async () => {
     const { opened } = await fifty();
     const read = async (first: number, entries: number, bytes: number): Promise<number[]> =>
       numbers(await opened.journal.readRange(entry(first), { entries, bytes }));
@@ -160,7 +166,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
     expect(await read(50, 100, 1_000_000)).to.deep.equal([]);
     expect(await read(5, 3, 1_000_000)).to.deep.equal([5, 6, 7]);
     expect(await read(5, 0, 1_000_000)).to.deep.equal([]);
-    expect(await read(5, 100, 1), 'the first one is given whatever its size').to.deep.equal([5]);
+    expect(await read(5, 100, 1), 'the first entry is returned regardless of its size').to.deep.equal([5]);
     const some = await read(5, 100, 700);
     expect(some.length).to.be.within(3, 5);
     opened.journal.append(accepted(50));
@@ -171,7 +177,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('reads entries in a row that were accepted in any order', async () => {
+  it('returns entries in log order even if they were written out of order', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     const order = range(0, 40).sort((a, b) => ((a * 7) % 40) - ((b * 7) % 40));
@@ -184,7 +190,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('gives messages as they stand on the disk, to many readers at once', async () => {
+  it('passes stored messages undecoded to several concurrent readers', async () => {
     const { opened } = await fifty();
     opened.journal.append(accepted(50));
     const read = async (first: number): Promise<Messages> => {
@@ -205,7 +211,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('fetches neighbouring records by few reads', async () => {
+  it('fetches adjacent records with one read', async () => {
     const storage = await newDisk(64 * 1024);
     const opened = await Opened.on(storage, { segment_bytes: 64 * 1024 });
     await opened.write(...range(0, 200).map((n) => accepted(n)));
@@ -215,7 +221,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('bounds what one read takes into memory', async () => {
+  it('limits the size of each read', async () => {
     const segment_bytes = 4 * 1024 * 1024;
     const storage = await newDisk(segment_bytes);
     const opened = await Opened.on(storage, { segment_bytes });
@@ -227,7 +233,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('reads few files at a time, however many ask, and gives a failed one’s turn to the next', async () => {
+  it('limits concurrent file reads, and releases the slot of a failed read', async () => {
     const { storage, opened } = await fifty();
     let open = 0;
     let most = 0;
@@ -251,7 +257,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('keeps far-away entries without room for those between', async () => {
+  it('stores distant entries without allocating for those between them', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     await opened.write(accepted(0), accepted(10 ** 15), accepted(2 ** 40));
@@ -260,7 +266,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
     await opened.journal.close();
   });
 
-  it('rejects what it doesn’t hold, and what was damaged since, with file and offset', async () => {
+  it('fails for a missing, corrupt or unreadable entry, with the file and offset of a corruption', async () => {
     const { storage, opened } = await fifty();
     expect((await refusal(opened.journal.read(entry(50)))).message).to.include('does not contain entry 50');
     const bytes = storage.bytes(segment(2));

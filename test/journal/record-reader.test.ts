@@ -13,7 +13,7 @@ import { encodeRecord } from '../../src/journal/record-writer.js';
 import { edited, edits } from '../wire/arbitraries.js';
 import { accepted, AGENTS, decree, learnt, MEMBERS, plainRecord, RECORDS } from './support.js';
 
-/** The line of a text, as it is found in a group behind another one. */
+/** Returns the line of `text` as the second record of a group. */
 function lineOf(text: string): RecordLine {
   const group = new GroupBuilder();
   group.append('first');
@@ -27,7 +27,7 @@ function plain(parsed: Parsed): Parsed {
   return parsed.ok ? { ok: true, record: plainRecord(parsed.record) } : parsed;
 }
 
-/** As agents make them, with texts that hold nothing unusual. */
+/** Typical records, with printable values. */
 const USUAL = fc
   .tuple(fc.integer({ min: 1, max: 9_999 }), fc.nat({ max: 3 }), fc.string({ minLength: 1 }))
   .chain(([n, at, value]) => fc.constantFrom(accepted(n, value, at), learnt(n, value)));
@@ -36,10 +36,10 @@ function isFromBytes(parsed: Parsed): boolean {
   return parsed.ok && 'decree' in parsed.record && typeof parsed.record.decree.value === 'object';
 }
 
-describe('journal: records from the bytes of their lines', () => {
+describe('journal: fast path for records', () => {
   const reader = new RecordReader(MEMBERS);
 
-  it('are what their texts say', () => {
+  it('decodes every record unchanged', () => {
     let from_bytes = 0;
     fc.assert(
       fc.property(fc.oneof(RECORDS, USUAL), (record) => {
@@ -53,7 +53,7 @@ describe('journal: records from the bytes of their lines', () => {
     expect(from_bytes).to.be.above(300);
   });
 
-  it('are those of every member, and of nobody else', () => {
+  it('accepts records from every member, and rejects other senders', () => {
     AGENTS.forEach((agent, sender) => {
       const [at, by] = [entry(3), agentIndex(sender)];
       for (const record of [
@@ -64,8 +64,8 @@ describe('journal: records from the bytes of their lines', () => {
         const read = reader.read(lineOf(text));
         expect(isFromBytes(read)).to.equal(true);
         expect(plain(read)).to.deep.equal(plain(parseRecord(text, MEMBERS)));
-        const stranger = text.replace(`"fromport":"${agent.port}"`, '"fromport":"9"');
-        expect(reader.read(lineOf(stranger))).to.deep.equal({
+        const foreign = text.replace(`"fromport":"${agent.port}"`, '"fromport":"9"');
+        expect(reader.read(lineOf(foreign))).to.deep.equal({
           ok: false,
           reason: 'the sender of its message is not a member of the cluster',
         });
@@ -73,7 +73,7 @@ describe('journal: records from the bytes of their lines', () => {
     });
   });
 
-  it('changed in any way, are refused or read as their texts are', () => {
+  it('agrees with the text parser on edited records', () => {
     fc.assert(
       fc.property(fc.oneof(RECORDS, USUAL), edits, (record, edit) => {
         const line = lineOf(edited(encodeRecord(record, MEMBERS), edit).replaceAll('\n', ' '));
@@ -81,15 +81,15 @@ describe('journal: records from the bytes of their lines', () => {
       }),
       { numRuns: 2_000 },
     );
-    for (const behind of [',"committed":5}', '} ', '}}', '']) {
+    for (const suffix of [',"committed":5}', '} ', '}}', '']) {
       for (const record of [accepted(3, 'hi', 4), learnt(3, 'hi')]) {
-        const text = encodeRecord(record, MEMBERS).slice(0, -1) + behind;
+        const text = encodeRecord(record, MEMBERS).slice(0, -1) + suffix;
         expect(plain(reader.read(lineOf(text)))).to.deep.equal(plain(parseRecord(text, MEMBERS)));
       }
     }
   });
 
-  it('stay as they are while others are read, whatever becomes of what was read', () => {
+  it('keeps earlier records intact when the input buffer is overwritten', () => {
     const fresh = new RecordReader(MEMBERS);
     const records = Array.from({ length: 3_000 }, (_, n) => (n % 3 ? learnt(n + 1) : accepted(n + 1)));
     const read = records.map((record) => {
@@ -102,7 +102,7 @@ describe('journal: records from the bytes of their lines', () => {
     expect(read.map(plain)).to.deep.equal(records.map((record) => ({ ok: true, record })));
   });
 
-  it('keep no others in memory, however few of them are kept', () => {
+  it('packs the values of distant entries into one buffer, so that they retain no others', () => {
     const fresh = new RecordReader(MEMBERS);
     const kept = new Set<ArrayBufferLike>();
     for (let n = 1; n <= 20_000; n++) {

@@ -7,19 +7,19 @@ import { ResponseDigests } from '../../src/journal/response-digests.js';
 import { disk } from '../../src/journal/storage.js';
 import { MemoryStorage } from './memory-storage.js';
 
-describe('journal, what clients were answered', () => {
-  let folder = '';
+describe('journal, response digests', () => {
+  let directory = '';
   const notes: string[] = [];
   const open = (): Promise<ResponseDigests> =>
-    ResponseDigests.open(disk, folder, (_level, code) => void notes.push(code));
+    ResponseDigests.open(disk, directory, (_level, code) => void notes.push(code));
 
   beforeEach(async () => {
     notes.length = 0;
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-'));
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-'));
   });
-  afterEach(() => rm(folder, { recursive: true }));
+  afterEach(() => rm(directory, { recursive: true }));
 
-  it('is known again in the next life, but for what was cut off', async () => {
+  it('keeps digests across a restart, except those that were cut', async () => {
     const first = await open();
     for (let at = 0; at < 3_000; at++) first.set(entry(at), at % 7);
     await first.write();
@@ -33,11 +33,11 @@ describe('journal, what clients were answered', () => {
     expect(notes).to.deep.equal([]);
   });
 
-  it('has a bounded size, and keeps the newest', async () => {
+  it('bounds the file size and keeps the newest digests', async () => {
     const record = await open();
     for (const at of [5, 1_000_000, 3_000_000, 6]) record.set(entry(at), at);
     await record.close();
-    expect((await stat(join(folder, 'answers'))).size).to.be.at.most(4 * 1024 * 1024);
+    expect((await stat(join(directory, 'answers'))).size).to.be.at.most(4 * 1024 * 1024);
     const again = await open();
     expect(again.get(entry(3_000_000))).to.equal(3_000_000);
     expect(again.end).to.equal(3_000_001);
@@ -45,7 +45,7 @@ describe('journal, what clients were answered', () => {
     expect(again.get(entry(3_000_000))).to.equal(0);
   });
 
-  it('has one file, though that is wanted again while it is being opened', async () => {
+  it('opens its file once under concurrent calls', async () => {
     const record = await open();
     record.set(entry(1), 5);
     await Promise.all([record.prepare(), record.write()]);
@@ -54,20 +54,20 @@ describe('journal, what clients were answered', () => {
     expect((await open()).get(entry(1))).to.equal(5);
   });
 
-  it('leaves no file open, though it is closed while that is being opened', async () => {
+  it('leaves no file open if it is closed while opening', async () => {
     const storage = new MemoryStorage();
-    const record = await ResponseDigests.open(storage, folder, () => undefined);
+    const record = await ResponseDigests.open(storage, directory, () => undefined);
     const prepared = record.prepare();
     await record.close();
     await prepared;
     expect(storage.open_files).to.deep.equal([]);
   });
 
-  it('takes what is damaged for unknown', async () => {
+  it('treats digests in corrupt blocks as unknown', async () => {
     const record = await open();
     for (let at = 0; at < 3_000; at++) record.set(entry(at), 5);
     await record.close();
-    const path = join(folder, 'answers');
+    const path = join(directory, 'answers');
     const bytes = await readFile(path);
     bytes.writeUInt8(1, 5_000);
     await writeFile(path, bytes.subarray(0, -1));
@@ -75,9 +75,9 @@ describe('journal, what clients were answered', () => {
     expect([0, 1_500, 2_999].map((at) => again.get(entry(at)))).to.deep.equal([5, 0, 0]);
   });
 
-  it('harms nobody where it can’t be written, and says so once', async () => {
+  it('logs once and does not throw if the file cannot be written', async () => {
     const record = await open();
-    await writeFile(join(folder, 'answers'), 'somebody else’s');
+    await writeFile(join(directory, 'answers'), 'a foreign file');
     for (const at of [1, 2]) {
       record.set(entry(at), 5);
       await record.write();

@@ -28,7 +28,7 @@ export const MEMBERS = { agents: AGENTS, self: agentIndex(1) };
 export const IDENTITY: Identity = { self: SELF, agents: AGENTS, journal: '0123456789abcdef0123456789abcdef' };
 export const DIRECTORY = '/data';
 
-/** Small, so that a few records fill it. */
+/** Small enough for a few records to fill a segment. */
 export const SEGMENT_BYTES = 2048;
 
 export function decree(value: string, id = 65537, no = 1): Decree {
@@ -77,13 +77,13 @@ export const RECORDS: fc.Arbitrary<JournalRecord> = fc.oneof(
   fc.record({ verdict: fc.constant('committed' as const), committed: ENTRIES }),
 );
 
-/** A record whose decree has plain fields, however it was kept. */
+/** Returns the record with its value decoded to a string. */
 export function plainRecord(record: JournalRecord): JournalRecord {
   if (!('decree' in record)) return record;
   return { ...record, decree: { ...record.decree, value: textOf(record.decree.value) } };
 }
 
-/** A disk with a new member's data directory. */
+/** Returns a disk with a new member's data directory. */
 export async function newDisk(segment_bytes = SEGMENT_BYTES): Promise<MemoryStorage> {
   const storage = new MemoryStorage();
   await writeNewJournal(storage, DIRECTORY, IDENTITY, segment_bytes);
@@ -91,18 +91,18 @@ export async function newDisk(segment_bytes = SEGMENT_BYTES): Promise<MemoryStor
   return storage;
 }
 
-/** A journal that has been opened, with all that it reported. */
+/** An open journal and the events that it has reported. */
 export class Opened {
   readonly recovered: JournalRecord[] = [];
   readonly durable: Position[] = [];
   readonly failures: Error[] = [];
-  /** Codes of all that was logged, and of the errors among that. */
+  /** The codes of all log lines, and of those at level error. */
   readonly notes: string[] = [];
   readonly errors: string[] = [];
   private waiting: { position: number; resolve: () => void; reject: (error: Error) => void }[] = [];
   journal!: Journal;
 
-  /** `open`: as the sources have it, or with a mistake in it. */
+  /** `open` may be a mutant of `openJournal`. */
   static async on(
     storage: MemoryStorage,
     options: Partial<JournalOptions> = {},
@@ -126,7 +126,7 @@ export class Opened {
     return opened;
   }
 
-  /** Appends, and waits until all of it is durable; rejects when the journal fails. */
+  /** Appends the records and waits until they are durable. Rejects if the journal fails. */
   async write(...records: JournalRecord[]): Promise<void> {
     for (const record of records) this.journal.append(record);
     await this.durableUpTo(this.journal.appended);
@@ -152,14 +152,14 @@ export class Opened {
   }
 }
 
-/** What a journal on this disk hands out; the disk is left as recovery leaves it. */
+/** Recovers the journal on this disk, which may modify it, and returns the records. */
 export async function recover(storage: MemoryStorage): Promise<JournalRecord[]> {
   const opened = await Opened.on(storage);
   await opened.journal.close();
   return opened.recovered;
 }
 
-/** A disk that was written to and closed properly, each list of records a group. */
+/** Returns a disk with a cleanly closed journal, with one group per list of records. */
 export async function diskWith(...groups: JournalRecord[][]): Promise<MemoryStorage> {
   const storage = await newDisk();
   const opened = await Opened.on(storage);
@@ -179,7 +179,7 @@ export async function refusal(promise: Promise<unknown>): Promise<JournalError> 
 
 export const segment = (number: number): string => segmentPath(DIRECTORY, number);
 
-/** Where the bytes of a segment end and its zeros begin. */
+/** Returns the offset at which a segment's trailing zeros begin. */
 export function endOf(bytes: Buffer): number {
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end--;

@@ -3,18 +3,18 @@ import { entry } from '../../src/core/types/ids.js';
 import { failureMarkerPath } from '../../src/journal/segment.js';
 import { accepted, diskWith, DIRECTORY, newDisk, Opened, segment } from './support.js';
 
-describe('the trace that a life leaves in its journal (spec.md, "Greetings")', () => {
-  it('makes the journal longer than a copy that was made before, with nothing new in it', async () => {
+describe('the start record of a journal (spec.md, "Greetings")', () => {
+  it('adds one group per start without changing the recovered state', async () => {
     const storage = await diskWith(
       [accepted(0)],
       [accepted(1), { verdict: 'committed', committed: entry(1) }],
     );
-    for (const life of [0, 1, 2]) {
+    for (const run of [0, 1, 2]) {
       const opened = await Opened.on(storage);
-      expect(opened.journal.groups).to.equal(2 + life);
+      expect(opened.journal.groups).to.equal(2 + run);
       await opened.journal.writeStartRecord(entry(1));
-      expect(opened.journal.groups).to.equal(3 + life);
-      expect(opened.durable, 'positions are those of the records that were appended').to.be.empty;
+      expect(opened.journal.groups).to.equal(3 + run);
+      expect(opened.durable, 'the start record has no position').to.be.empty;
       await opened.journal.close();
     }
     const opened = await Opened.on(storage);
@@ -24,7 +24,7 @@ describe('the trace that a life leaves in its journal (spec.md, "Greetings")', (
     await opened.journal.close();
   });
 
-  it('is left in an empty journal, too', async () => {
+  it('is also written to an empty journal', async () => {
     const opened = await Opened.on(await newDisk());
     expect(opened.journal.groups).to.equal(0);
     await opened.journal.writeStartRecord(entry(0));
@@ -33,7 +33,7 @@ describe('the trace that a life leaves in its journal (spec.md, "Greetings")', (
     await opened.journal.close();
   });
 
-  it('marks a disk that does not take it, like any other write that fails', async () => {
+  it('leaves a failure marker if its write fails', async () => {
     const storage = await newDisk();
     const opened = await Opened.on(storage);
     storage.before = ({ operation, path }) => {

@@ -1,6 +1,6 @@
 import { altered, type Change } from '../support/altered.js';
 
-/** What is looked for mistakes, as one module. */
+/** The files that are combined into one module for mutation. */
 const FILES = [
   'certificate',
   'cluster-key',
@@ -21,7 +21,7 @@ export type Keys = typeof import('../../src/keys/certificate.js') &
   typeof import('../../src/keys/seal.js') &
   typeof import('../../src/keys/token.js');
 
-/** The room `src/keys` with these changes. */
+/** Returns the module `src/keys` with these changes applied. */
 export function keysWith(...changes: readonly Change[]): Promise<Keys> {
   return altered(
     FILES.map((file) => `keys/${file}`),

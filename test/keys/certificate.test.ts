@@ -18,7 +18,7 @@ describe('keys, certificates', () => {
   const key = newKey();
   const authority = new X509Certificate(authorityCertificate(key));
 
-  it('of an authority have no end, and are the same for the same key', () => {
+  it('derives a non-expiring authority certificate deterministically from the key', () => {
     expect(authority.ca).to.equal(true);
     expect(authority.subject).to.equal(`CN=paxosd cluster ${key.name}`);
     expect(authority.validTo).to.include('9999');
@@ -28,7 +28,7 @@ describe('keys, certificates', () => {
     expect(again.serialNumber).to.equal(authority.serialNumber);
   });
 
-  it('of a node are for its names, and valid from 30 days before', () => {
+  it('issues a node certificate for its names, valid from 30 days earlier', () => {
     const names = ['10.0.0.1', 'db-1.example', '2001:db8::7', '::ffff:1.2.3.4', '::'];
     const made = nodeCertificate(key, names, NOW_MS);
     const certificate = new X509Certificate(made.cert);
@@ -46,23 +46,23 @@ describe('keys, certificates', () => {
     expect(new Date(later.validTo).getUTCFullYear()).to.equal(2050);
   });
 
-  it(`are taken by openssl at its strictest${HAS_OPENSSL ? '' : ' (left out: no openssl)'}`, async function () {
+  it(`passes strict verification by openssl${HAS_OPENSSL ? '' : ' (left out: no openssl)'}`, async function () {
     if (!HAS_OPENSSL) return this.skip();
-    const folder = await mkdtemp(join(tmpdir(), 'paxosd-certificate-'));
+    const directory = await mkdtemp(join(tmpdir(), 'paxosd-certificate-'));
     try {
       const ring = newKeyring(2);
-      const [client, node] = [join(folder, 'client'), join(folder, 'node')];
+      const [client, node] = [join(directory, 'client'), join(directory, 'node')];
       await writeFile(client, credentialsFile(ring, { name: 'billing', role: 'read', ends_s: 0 }));
       await writeFile(node, nodeCertificate(ring.keys.at(-1)!, ['10.0.0.1'], Date.now()).cert);
       const words = ['verify', '-x509_strict', '-purpose', 'sslserver', '-verify_ip', '10.0.0.1', '-CAfile'];
       const { status, stderr } = spawnSync('openssl', [...words, client, node], { encoding: 'utf8' });
       expect(status, stderr).to.equal(0);
     } finally {
-      await rm(folder, { recursive: true });
+      await rm(directory, { recursive: true });
     }
   });
 
-  it('let a client in that has nothing but its file, and no stranger fool it', async () => {
+  it("lets a client verify a node with only its credentials file, and reject another cluster's node", async () => {
     const ring = newKeyring(2);
     const ca = credentialsFile(ring, { name: 'billing', role: 'read', ends_s: 0 });
     for (const [signer, isRight] of [

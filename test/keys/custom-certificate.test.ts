@@ -14,23 +14,23 @@ import { newKey } from './support.js';
 const DAY_MS = 24 * 3_600_000;
 const NOW_MS = Date.UTC(2027, 0);
 
-/** Another authority than a cluster's; that it makes its certificates as one doesn't matter here. */
+/** An authority other than the cluster's. It is irrelevant here that it issues certificates in the same way. */
 const company = newKey();
 
-describe('keys, certificates of another authority', () => {
-  let folder = '';
+describe('keys, custom certificates', () => {
+  let directory = '';
   let files: { readonly cert: string; readonly key: string };
-  let told: Inbox<string>;
+  let events: Inbox<string>;
   let now_ms: number;
-  let look: () => void;
+  let poll: () => void;
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-given-'));
-    files = { cert: join(folder, 'db.pem'), key: join(folder, 'db.key') };
-    told = new Inbox('news');
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-given-'));
+    files = { cert: join(directory, 'db.pem'), key: join(directory, 'db.key') };
+    events = new Inbox('events');
     now_ms = NOW_MS;
   });
-  afterEach(() => rm(folder, { recursive: true }));
+  afterEach(() => rm(directory, { recursive: true }));
 
   const write = async (name: string, from_ms = NOW_MS): Promise<void> => {
     const { cert, key } = nodeCertificate(company, [name], from_ms);
@@ -40,54 +40,54 @@ describe('keys, certificates of another authority', () => {
   const watch = (): Promise<CertificateWatch> =>
     watchCertificate(files, {
       now_ms: () => now_ms,
-      onTaken: () => told.push('taken'),
-      onEnding: (text) => told.push(text),
-      onRefused: ({ message }) => told.push(message),
+      onTaken: () => events.push('loaded'),
+      onEnding: (text) => events.push(text),
+      onRefused: ({ message }) => events.push(message),
       every: (act) => {
-        look = act;
-        return () => (look = () => undefined);
+        poll = act;
+        return () => (poll = () => undefined);
       },
     });
 
-  it('speak for their names, and are taken anew when their files have changed, both of them', async () => {
+  it("matches the certificate's names, and reloads it only when certificate and key match", async () => {
     await write('db.example');
     const watched = await watch();
     const { certificate } = watched;
-    const places = ['db.example', '127.0.0.1', 'other.example', '10.0.0.1'];
-    expect(places.map((place) => certificate.isFor(place))).to.eql([true, true, false, false]);
+    const hosts = ['db.example', '127.0.0.1', 'other.example', '10.0.0.1'];
+    expect(hosts.map((host) => certificate.isFor(host))).to.eql([true, true, false, false]);
     const { key } = nodeCertificate(company, [], NOW_MS);
     await writeFile(files.key, key);
-    look();
-    expect(await told.next()).to.equal(
+    poll();
+    expect(await events.next()).to.equal(
       `the private key in ${files.key} does not match the certificate in ${files.cert}`,
     );
     expect(watched.certificate).to.equal(certificate);
     await write('other.example');
-    look();
-    expect(await told.next()).to.equal('taken');
+    poll();
+    expect(await events.next()).to.equal('loaded');
     expect(watched.certificate.isFor('other.example')).to.equal(true);
     watched.end();
   });
 
-  it('are shown to their end and beyond, of which one is told two weeks before', async () => {
+  it('warns two weeks before expiry, and still loads an expired certificate', async () => {
     await write('db.example');
     const { certificate, end } = await watch();
-    look();
+    poll();
     now_ms = certificate.ends_ms - 13 * DAY_MS;
-    look();
-    look();
-    expect(await told.next()).to.match(/db\.pem expires on 2028-01-01; replace the file/);
+    poll();
+    poll();
+    expect(await events.next()).to.match(/db\.pem expires on 2028-01-01; replace the file/);
     end();
     now_ms = certificate.ends_ms + DAY_MS;
     (await watch()).end();
-    expect(await told.next()).to.include('expired on 2028-01-01');
-    expect(told.all).to.have.length(2);
+    expect(await events.next()).to.include('expired on 2028-01-01');
+    expect(events.all).to.have.length(2);
   });
 
-  it('are refused at first if they are no good, and it is said which file is', async () => {
+  it('rejects unreadable or invalid files at startup and names the file', async () => {
     const refusal = (): Promise<string> =>
       watch().then(
-        () => 'taken',
+        () => 'loaded',
         (error: unknown) => String(error),
       );
     expect(await refusal()).to.match(/cannot read .*db\.pem/);
@@ -96,14 +96,14 @@ describe('keys, certificates of another authority', () => {
     await writeFile(files.cert, authorityCertificate(company) + own);
     expect(await refusal()).to.match(/the certificates in .*db\.pem are in the wrong order/);
     await writeFile(files.cert, own + authorityCertificate(company));
-    expect(await refusal()).to.equal('taken');
+    expect(await refusal()).to.equal('loaded');
     await writeFile(files.key, 'nonsense');
     expect(await refusal()).to.match(/cannot parse a private key in .*db\.key/);
     await writeFile(files.cert, 'nonsense');
     expect(await refusal()).to.match(/cannot parse a certificate in .*db\.pem/);
   });
 
-  it('of authorities are read without what else stands in their files', async () => {
+  it('reads only the certificates from an authority file', async () => {
     const [text, other] = [authorityCertificate(company), authorityCertificate(newKey())];
     const { key } = nodeCertificate(company, [], NOW_MS);
     await writeFile(files.cert, `# ours\n${text}\n${key}${other}`);

@@ -8,10 +8,10 @@ import { readCredentials } from '../../src/keys/credentials.js';
 import { dial } from '../../src/net/common/dial.js';
 import { LOOPBACK } from '../support/cluster-ports.js';
 import { Lock } from '../support/lock.js';
-import { trustingAnybody } from './guards.js';
+import { withoutTlsVerification } from './guards.js';
 
-/* Agents' calls are in guards.ts. Nothing else of ours speaks TLS to anybody. */
-describe('keys, in an environment that tells Node to trust anybody', () => {
+/* guards.ts covers connections between agents. There is no other TLS client. */
+describe('keys, with NODE_TLS_REJECT_UNAUTHORIZED=0', () => {
   const [ours, theirs] = [new Lock(), new Lock()];
   const servers: Server[] = [];
   after(() => {
@@ -26,10 +26,10 @@ describe('keys, in an environment that tells Node to trust anybody', () => {
     return (server.address() as AddressInfo).port;
   }
 
-  /** What becomes of a call: the error's code, or that whoever answered was taken for a node. */
+  /** Returns the error code of the handshake, or a marker if the server was accepted. */
   async function endOf(socket: Socket): Promise<string> {
     const error: unknown = await once(socket, 'secureConnect').then(
-      () => ({ code: 'taken for a node' }),
+      () => ({ code: 'accepted' }),
       (reason: unknown) => reason,
     );
     socket.on('error', () => undefined).destroy();
@@ -37,16 +37,16 @@ describe('keys, in an environment that tells Node to trust anybody', () => {
   }
 
   const callers: Readonly<Record<string, (file: string, port: number) => Promise<Socket>>> = {
-    'the commands': async (file, port) =>
+    'the command line client': async (file, port) =>
       dial({ address: LOOPBACK, port: String(port) }, await readCredentials(file)),
-    'the client for TypeScript': (file, port) =>
+    'the TypeScript client': (file, port) =>
       Promise.resolve(new ClientFile(file).connect({ host: LOOPBACK, port }, lookup).socket),
   };
-  for (const [who, call] of Object.entries(callers)) {
-    it(`${who} know their nodes all the same`, () =>
-      trustingAnybody(async () => {
+  for (const [client, call] of Object.entries(callers)) {
+    it(`${client} still verifies the node's certificate`, () =>
+      withoutTlsVerification(async () => {
         const file = ours.file('write');
-        expect(await endOf(await call(file, await portOf(ours)))).to.equal('taken for a node');
+        expect(await endOf(await call(file, await portOf(ours)))).to.equal('accepted');
         expect(await endOf(await call(file, await portOf(theirs)))).to.match(/^(CERT|UNABLE|SELF_SIGNED)_/);
       }));
   }

@@ -9,44 +9,44 @@ import { watchKeyring } from '../../src/keys/keyring-watch.js';
 import { Inbox } from '../net/support.js';
 
 describe('keys, watched files', () => {
-  /** What happens when a file has these texts, one after the other; an Error: it can't be read. */
+  /** Polls a file once for each of these contents, and returns the events. An Error makes the read fail. */
   async function watch(...texts: readonly (string | Error)[]): Promise<string[]> {
-    const told: string[] = [];
-    const looks: (() => void)[] = [];
+    const events: string[] = [];
+    const polls: (() => void)[] = [];
     let now: string | Error = 'one';
-    let looked: () => void = () => undefined;
+    let polled: () => void = () => undefined;
     const end = watchFiles({
       text: 'one',
       read: () => {
-        setImmediate(looked);
+        setImmediate(polled);
         return now instanceof Error ? Promise.reject(now) : Promise.resolve(now);
       },
       take: (text) => {
         if (text.startsWith('bad')) throw new Error(text);
-        told.push(`takes ${text}`);
+        events.push(`takes ${text}`);
       },
-      onRefused: ({ message }) => told.push(`refuses ${message}`),
-      every: (look) => {
-        looks.push(look);
-        return () => void looks.pop();
+      onRefused: ({ message }) => events.push(`refuses ${message}`),
+      every: (poll) => {
+        polls.push(poll);
+        return () => void polls.pop();
       },
     });
     for (const text of texts) {
       now = text;
-      const done = new Promise<void>((resolve) => (looked = resolve));
-      looks[0]?.();
+      const done = new Promise<void>((resolve) => (polled = resolve));
+      polls[0]?.();
       await done;
     }
     end();
-    expect(looks).to.deep.equal([]);
-    return told;
+    expect(polls).to.deep.equal([]);
+    return events;
   }
 
-  it('are taken when they have changed', async () => {
+  it('reloads a file only when its content changes', async () => {
     expect(await watch('one', 'two', 'two', 'one')).to.deep.equal(['takes two', 'takes one']);
   });
 
-  it('are refused once if they are no good, and all stays as it was', async () => {
+  it('reports an invalid or unreadable file once, and keeps the previous content', async () => {
     const gone = new Error('gone');
     expect(await watch('bad', 'bad', 'worse', 'one')).to.deep.equal([
       'refuses bad',
@@ -63,39 +63,39 @@ describe('keys, watched files', () => {
 });
 
 describe('keys, a watched key file', () => {
-  let folder = '';
+  let directory = '';
   before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-watch-'));
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-watch-'));
   });
-  after(() => rm(folder, { recursive: true }));
+  after(() => rm(directory, { recursive: true }));
 
-  it('is taken when its key was exchanged, unless it lacks the one in force', async () => {
-    const path = join(folder, 'cluster.key');
+  it('reloads the file during a key rotation, unless it lacks the active key', async () => {
+    const path = join(directory, 'cluster.key');
     await writeFile(path, newKeyLine(), { mode: 0o600 });
-    const told = new Inbox<string>('news');
-    let look = (): void => undefined;
+    const events = new Inbox<string>('events');
+    let poll = (): void => undefined;
     const watch = await watchKeyring(path, {
-      onTaken: ({ keys }) => told.push(`${keys.length} keys`),
-      onRefused: ({ message }) => told.push(message),
+      onTaken: ({ keys }) => events.push(`${keys.length} keys`),
+      onRefused: ({ message }) => events.push(message),
       every: (act) => {
-        look = act;
-        return () => (look = () => undefined);
+        poll = act;
+        return () => (poll = () => undefined);
       },
     });
     const [old] = watch.keyring.keys;
     const right = await readFile(path, 'utf8');
     await writeFile(path, newKeyLine());
-    look();
-    expect(await told.next()).to.include(`does not contain the active key ${old.name}, which stays in use`);
+    poll();
+    expect(await events.next()).to.include(`does not contain the active key ${old.name}, which stays in use`);
     expect(watch.keyring.keys).to.deep.equal([old]);
 
     await writeFile(path, right);
     const [fresh] = (await beginRotation(path)).keys;
-    look();
-    expect(await told.next()).to.equal('2 keys');
+    poll();
+    expect(await events.next()).to.equal('2 keys');
     await finishRotation(path);
-    look();
-    expect(await told.next()).to.equal('1 keys');
+    poll();
+    expect(await events.next()).to.equal('1 keys');
     expect(watch.keyring.keys.map(({ name }) => name)).to.deep.equal([fresh.name]);
     watch.end();
   });

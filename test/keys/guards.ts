@@ -8,7 +8,7 @@ import { onFirstByte } from '../../src/net/common/first-byte.js';
 import type { Keys } from './altered.js';
 import { newKey, newKeyring } from './support.js';
 
-/** Both ends of a new TCP connection. */
+/** Returns both ends of a new TCP connection. */
 export type Pipe = () => Promise<[caller: Socket, called: Socket]>;
 
 export const CALL = { from: 'a:1', to: 'b:2', purpose: 'keys' };
@@ -17,8 +17,8 @@ export const NAMES = {
   isSelf: (name: string): boolean => name === 'b:2',
 };
 
-/** Whether somebody was taken for an agent. */
-export async function isTaken(proof: Promise<unknown>): Promise<boolean> {
+/** Whether the handshake authenticated the other side as an agent. */
+export async function isAuthenticated(proof: Promise<unknown>): Promise<boolean> {
   return proof.then(
     () => true,
     (error: unknown) => {
@@ -28,43 +28,45 @@ export async function isTaken(proof: Promise<unknown>): Promise<boolean> {
   );
 }
 
-/** Takes the byte by which agents begin. */
-export async function begun(called: Socket): Promise<Socket> {
+/** Consumes the byte with which an agent starts a connection. */
+export async function afterFirstByte(called: Socket): Promise<Socket> {
   expect(await new Promise((resolve) => onFirstByte(called, resolve))).to.equal('agent');
   return called;
 }
 
-/** Somebody who speaks TLS as he likes. */
-function stranger(socket: Socket, options: ConnectionOptions): TLSSocket {
+/** A TLS client with arbitrary options that does not verify the server. */
+function rawTlsClient(socket: Socket, options: ConnectionOptions): TLSSocket {
   socket.write(Buffer.from([1]));
   const trusting = { rejectUnauthorized: false, checkServerIdentity: () => undefined };
   return connect({ minVersion: 'TLSv1.3', ...trusting, ...options, socket }).on('error', () => undefined);
 }
 
-/** A wrong key, and a suite for which keys are passed over: the handshake must not go on without one. */
+/** A wrong key with a cipher suite that ignores pre-shared keys must not complete the handshake. */
 export async function wrongKeyWithOtherSuite({ answerAgent }: Keys, pipe: Pipe): Promise<void> {
   const key = newKey();
   const [caller, called] = await pipe();
   const identity = `paxosd1 ${key.name} a:1 b:2 keys`;
-  stranger(caller, {
+  rawTlsClient(caller, {
     ciphers: 'TLS_AES_256_GCM_SHA384',
     pskCallback: () => ({ identity, psk: randomBytes(32) }),
   });
-  expect(await isTaken(answerAgent(await begun(called), { keys: [key], ...NAMES }))).to.equal(false);
+  expect(
+    await isAuthenticated(answerAgent(await afterFirstByte(called), { keys: [key], ...NAMES })),
+  ).to.equal(false);
 }
 
-/** An impostor who has no key, but a certificate from somebody who is trusted. */
+/** A server without the key must be rejected, even with a certificate from a trusted authority. */
 export async function certificateForKey({ callAgent, nodeCertificate }: Keys, pipe: Pipe): Promise<void> {
   const [caller, called] = await pipe();
   const impostor = createServer(nodeCertificate(TRUSTED, ['b'], Date.now()));
   impostor.on('tlsClientError', () => undefined);
-  const proof = isTaken(callAgent(caller, { ...CALL, key: newKey() }));
-  impostor.emit('connection', await begun(called));
+  const proof = isAuthenticated(callAgent(caller, { ...CALL, key: newKey() }));
+  impostor.emit('connection', await afterFirstByte(called));
   expect(await proof).to.equal(false);
 }
 
-/** Companies set this in images, for proxies that show certificates of their own. */
-export async function trustingAnybody<T>(act: () => T | Promise<T>): Promise<T> {
+/** Runs `act` with NODE_TLS_REJECT_UNAUTHORIZED=0, which some images set for intercepting proxies. */
+export async function withoutTlsVerification<T>(act: () => T | Promise<T>): Promise<T> {
   const before = process.env.NODE_TLS_REJECT_UNAUTHORIZED;
   process.env.NODE_TLS_REJECT_UNAUTHORIZED = '0';
   // Node.js warns about the variable at the first connection.
@@ -78,65 +80,65 @@ export async function trustingAnybody<T>(act: () => T | Promise<T>): Promise<T> 
   }
 }
 
-/** The same where the environment tells the platform to trust anybody. */
+/** Like `certificateForKey`, with certificate verification disabled by the environment. */
 export function certificateForEnvironment(keys: Keys, pipe: Pipe): Promise<void> {
-  return trustingAnybody(() => certificateForKey(keys, pipe));
+  return withoutTlsVerification(() => certificateForKey(keys, pipe));
 }
 
-/** Who trusts nobody by himself is made to trust this authority. */
+/** The authority that the `any_certificate` test makes the client trust. */
 export const TRUSTED = newKey();
 
-/** Somebody who has had the key, and keeps what he was given with it. */
+/** A session ticket from a former key must not authenticate a connection. */
 export async function ticketForKey({ answerAgent }: Keys, pipe: Pipe): Promise<void> {
   const key = newKey();
   const [caller, called] = await pipe();
   const sessions: Buffer[] = [];
   const identity = `paxosd1 ${key.name} a:1 b:2 keys`;
-  const before = stranger(caller, {
+  const before = rawTlsClient(caller, {
     ciphers: 'TLS_AES_128_GCM_SHA256',
     pskCallback: () => ({ identity, psk: key.peers.export() }),
   }).on('session', (session) => sessions.push(session));
-  const { socket } = await answerAgent(await begun(called), { keys: [key], ...NAMES });
+  const { socket } = await answerAgent(await afterFirstByte(called), { keys: [key], ...NAMES });
   socket.end('bye');
   await once(before.resume(), 'end');
   for (const session of sessions) {
     const [again, calledAgain] = await pipe();
-    stranger(again, { session, ciphers: 'TLS_AES_128_GCM_SHA256' });
-    const answered = answerAgent(await begun(calledAgain), { keys: [newKey()], ...NAMES });
-    expect(await isTaken(answered)).to.equal(false);
+    rawTlsClient(again, { session, ciphers: 'TLS_AES_128_GCM_SHA256' });
+    const accepted = answerAgent(await afterFirstByte(calledAgain), { keys: [newKey()], ...NAMES });
+    expect(await isAuthenticated(accepted)).to.equal(false);
   }
 }
 
-/** A call that was meant for another agent, and is sent on to this one. */
+/** A connection addressed to another agent must be rejected. */
 export async function callForAnother({ answerAgent, callAgent }: Keys, pipe: Pipe): Promise<void> {
   const key = newKey();
   const [caller, called] = await pipe();
   const proofs = [
     callAgent(caller, { ...CALL, to: 'c:3', key }),
-    answerAgent(await begun(called), { keys: [key], ...NAMES }),
+    answerAgent(await afterFirstByte(called), { keys: [key], ...NAMES }),
   ];
-  expect(await Promise.all(proofs.map(isTaken))).to.deep.equal([false, false]);
+  expect(await Promise.all(proofs.map(isAuthenticated))).to.deep.equal([false, false]);
 }
 
-/** What was said in an earlier life is sent again to an agent that has begun anew, and has forgotten what came. */
-export async function earlierLife({ answerAgent, callAgent }: Keys, pipe: Pipe): Promise<void> {
+/** A datagram from a previous run must be rejected by a restarted agent, whose replay window is empty. */
+export async function replayAfterRestart({ answerAgent, callAgent }: Keys, pipe: Pipe): Promise<void> {
   const key = newKey();
   const seals = async (): Promise<[InstanceType<Keys['Seal']>, InstanceType<Keys['Seal']>]> => {
     const [caller, called] = await pipe();
-    const [there, here] = await Promise.all([
+    const [remote, local] = await Promise.all([
       callAgent(caller, { ...CALL, key }),
-      answerAgent(await begun(called), { keys: [key], ...NAMES }),
+      answerAgent(await afterFirstByte(called), { keys: [key], ...NAMES }),
     ]);
-    return [there.seal, here.seal];
+    return [remote.seal, local.seal];
   };
   const [before] = await seals();
   const repeated = Buffer.concat(before.seal(TEXT));
-  const [there, here] = await seals();
-  expect(here.open(repeated)).to.equal('forged');
-  expect(here.open(Buffer.concat(there.seal(TEXT)))).to.deep.equal(TEXT);
+  const [remote, local] = await seals();
+  expect(local.open(repeated)).to.equal('forged');
+  expect(local.open(Buffer.concat(remote.seal(TEXT)))).to.deep.equal(TEXT);
 }
 
-/** The seals of two agents, as a handshake gives them. */
+/** Returns the seals of two agents, as a handshake creates them. */
 export function sealPair({ Seal }: Keys): [InstanceType<Keys['Seal']>, InstanceType<Keys['Seal']>] {
   const material = randomBytes(67);
   return [new Seal(Buffer.from(material), true, 'k'), new Seal(material, false, 'k')];
@@ -145,16 +147,16 @@ export function sealPair({ Seal }: Keys): [InstanceType<Keys['Seal']>, InstanceT
 const TEXT = Buffer.from('{"type":6}');
 
 export function anyByteChanged(keys: Keys): void {
-  const [there, here] = sealPair(keys);
-  const datagram = Buffer.concat(there.seal(TEXT));
+  const [remote, local] = sealPair(keys);
+  const datagram = Buffer.concat(remote.seal(TEXT));
   for (const at of datagram.keys()) {
     const changed = Buffer.from(datagram);
     changed[at]! ^= 1 << (at % 8);
     const seals = new keys.PeerSeals();
-    seals.add(here, 0);
+    seals.add(local, 0);
     expect(seals.open(changed, 0), `byte ${at}`).to.be.a('string');
   }
-  expect(here.open(datagram)).to.deep.equal(TEXT);
+  expect(local.open(datagram)).to.deep.equal(TEXT);
 }
 
 export function plainDatagram(keys: Keys): void {
@@ -164,27 +166,27 @@ export function plainDatagram(keys: Keys): void {
 }
 
 export function repeatedDatagram(keys: Keys): void {
-  const [there, here] = sealPair(keys);
-  const datagrams = Array.from({ length: 1_025 }, () => Buffer.concat(there.seal(TEXT)));
+  const [remote, local] = sealPair(keys);
+  const datagrams = Array.from({ length: 1_025 }, () => Buffer.concat(remote.seal(TEXT)));
   const [first, second, ...others] = datagrams as [Buffer, Buffer, ...Buffer[]];
-  expect(here.open(second)).to.deep.equal(TEXT);
-  for (const datagram of others.reverse()) expect(here.open(datagram)).to.deep.equal(TEXT);
-  for (const datagram of datagrams) expect(here.open(datagram)).to.equal('repeated');
-  expect(here.open(first)).to.equal('repeated');
+  expect(local.open(second)).to.deep.equal(TEXT);
+  for (const datagram of others.reverse()) expect(local.open(datagram)).to.deep.equal(TEXT);
+  for (const datagram of datagrams) expect(local.open(datagram)).to.equal('repeated');
+  expect(local.open(first)).to.equal('repeated');
 }
 
-/** No key may ever see a counter twice. */
+/** A counter must never be used twice with one key. */
 export function everyCounterOnce(keys: Keys): void {
   const seen = new Set<string>();
-  const [there, here] = sealPair(keys);
+  const [remote, local] = sealPair(keys);
   for (let i = 0; i < 5_000; i++) {
-    for (const [side, seal] of [there, here].entries())
+    for (const [side, seal] of [remote, local].entries())
       seen.add(`${side} ${seal.seal(TEXT)[0].toString('hex')}`);
   }
   expect(seen.size).to.equal(10_000);
 }
 
-/** Each character of a token counts. */
+/** A change of any character must invalidate a token. */
 export function anyCharacterChanged({ makeToken, readToken }: Keys): void {
   const keyring = newKeyring();
   const token = makeToken(keyring, { name: 'billing', role: 'write', ends_s: 0 });

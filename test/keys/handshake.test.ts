@@ -1,65 +1,65 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { answerAgent, callAgent, HandshakeError, type CallOptions } from '../../src/keys/handshake.js';
-import { begun, CALL, NAMES } from './guards.js';
+import { afterFirstByte, CALL, NAMES } from './guards.js';
 import { newKey, usePipes } from './support.js';
 
 async function refusal(proof: Promise<unknown>): Promise<HandshakeError> {
   const error: unknown = await proof.then(
-    () => new Error('it was taken for an agent'),
+    () => new Error('the handshake succeeded'),
     (reason: unknown) => reason,
   );
   if (error instanceof HandshakeError) return error;
   throw error;
 }
 
-/* What gets past which guard is in guards.ts, and tried with each guard gone in mutants.test.ts. */
-describe("keys, the agents' handshake", () => {
+/* guards.ts has the security checks, and mutants.test.ts runs them against mutants. */
+describe('keys, agent handshake', () => {
   const pipe = usePipes();
   const key = newKey();
 
-  it('proves both, and gives them a seal and a connection to go on with', async () => {
+  it('authenticates both sides and returns a seal and an open connection', async () => {
     const [caller, called] = await pipe();
-    const [there, here] = await Promise.all([
+    const [remote, local] = await Promise.all([
       callAgent(caller, { ...CALL, key }),
-      answerAgent(await begun(called), { keys: [newKey(), key], ...NAMES }),
+      answerAgent(await afterFirstByte(called), { keys: [newKey(), key], ...NAMES }),
     ]);
-    expect(here.call).to.deep.equal(CALL);
-    expect([there.seal.isShared, here.seal.isShared]).to.deep.equal([false, true]);
+    expect(local.call).to.deep.equal(CALL);
+    expect([remote.seal.isShared, local.seal.isShared]).to.deep.equal([false, true]);
     const vote = Buffer.from('vote');
     for (const [from, to] of [
-      [here, there],
-      [there, here],
+      [local, remote],
+      [remote, local],
     ] as const) {
       expect(to.seal.open(Buffer.concat(from.seal.seal(vote)))).to.deep.equal(vote);
       from.socket.write('{}\n');
       expect(String((await once(to.socket, 'data'))[0])).to.equal('{}\n');
     }
-    there.socket.end();
-    await once(here.socket, 'end');
+    remote.socket.end();
+    await once(local.socket, 'end');
   });
 
   const refused: Readonly<Record<string, { code: string; call: Partial<CallOptions> }>> = {
-    'a key that the other side has not': { code: 'unknown', call: { key: newKey() } },
+    'a key that the other side lacks': { code: 'unknown', call: { key: newKey() } },
     'another key under the same name': { code: 'failed', call: { key: { ...newKey(), name: key.name } } },
-    'a caller that is no peer': { code: 'unknown', call: { from: 'c:3' } },
+    'a caller that is not a peer': { code: 'unknown', call: { from: 'c:3' } },
     'a call for another agent': { code: 'unknown', call: { to: 'a:1' } },
   };
-  for (const [what, { code, call }] of Object.entries(refused)) {
-    it(`refuses ${what}`, async () => {
+  for (const [description, { code, call }] of Object.entries(refused)) {
+    it(`rejects ${description}`, async () => {
       const [caller, called] = await pipe();
-      const [there, here] = await Promise.all([
+      const [remote, local] = await Promise.all([
         refusal(callAgent(caller, { ...CALL, key, ...call })),
-        begun(called).then((socket) => refusal(answerAgent(socket, { keys: [key], ...NAMES }))),
+        afterFirstByte(called).then((socket) => refusal(answerAgent(socket, { keys: [key], ...NAMES }))),
       ]);
-      expect(there.code).to.equal(code);
-      expect(there.message).to.include('as an agent of this cluster (ERR_SSL');
-      expect(here.message).to.include('cannot authenticate an incoming connection');
+      expect(remote.code).to.equal(code);
+      expect(remote.message).to.include('as an agent of this cluster (ERR_SSL');
+      expect(local.message).to.include('cannot authenticate an incoming connection');
       expect([caller.destroyed, called.destroyed]).to.deep.equal([true, true]);
     });
   }
 
-  it('gives up on those who are silent, leave, or say something else', async () => {
+  it('fails if the other side times out, disconnects or uses another protocol', async () => {
     for (const act of ['wait', 'leave', 'talk'] as const) {
       const [caller, called] = await pipe();
       const [other, answering] = await pipe();
@@ -76,7 +76,7 @@ describe("keys, the agents' handshake", () => {
     }
   });
 
-  it('ends when its own side gives up', async () => {
+  it('fails if its own socket is closed before or during the handshake', async () => {
     for (const when of ['before', 'meanwhile']) {
       const [[caller], [, called]] = [await pipe(), await pipe()];
       const end = (): void => [caller, called].forEach((socket) => socket.destroy());
@@ -87,11 +87,15 @@ describe("keys, the agents' handshake", () => {
     }
   });
 
-  it('takes names as long as the system carries them, and none with spaces', async () => {
+  it('accepts names up to the 255-byte identity limit, and rejects longer, empty or spaced names', async () => {
     const [caller, called] = await pipe();
     const from = 'a'.repeat(255 - 'paxosd1 01234567  b:2 keys'.length);
     const proof = callAgent(caller, { ...CALL, from, key });
-    const answered = await answerAgent(await begun(called), { keys: [key], ...NAMES, isPeer: () => true });
+    const answered = await answerAgent(await afterFirstByte(called), {
+      keys: [key],
+      ...NAMES,
+      isPeer: () => true,
+    });
     expect(answered.call.from).to.equal(from);
     await proof;
     for (const name of [`${from}a`, 'a b', '']) {

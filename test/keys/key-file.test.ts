@@ -9,17 +9,17 @@ import { parseKeyring } from '../../src/keys/keyring.js';
 import { withoutSecrets } from '../../src/common/secrets.js';
 import { textVariants, utf16Variants } from '../support/text-variants.js';
 
-/** Made once, and to be read for ever: or a new release would shut out the nodes of an older one. */
+/** A fixed key. Its derived keys must never change, or nodes of different releases could not communicate. */
 const KNOWN = 'pxk1.66687aad.AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA';
 
 describe('keys, the key file', () => {
-  let folder = '';
+  let directory = '';
   let path = '';
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-keys-'));
-    path = join(folder, 'cluster.key');
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-keys-'));
+    path = join(directory, 'cluster.key');
   });
-  afterEach(() => rm(folder, { recursive: true }));
+  afterEach(() => rm(directory, { recursive: true }));
 
   async function refusal(act: Promise<unknown>): Promise<string> {
     const error: unknown = await act.then(
@@ -35,7 +35,7 @@ describe('keys, the key file', () => {
   const write = (text: string, mode = 0o600): Promise<void> => writeFile(path, text, { mode });
   const modeOf = async (): Promise<number> => (await stat(path)).mode & 0o777;
 
-  it('gives the same parts for the same key, always', () => {
+  it('derives the same subkeys from a fixed key in every release', () => {
     const key = readKeyLine(KNOWN)!;
     expect(key.name).to.equal('66687aad');
     expect(key.peers.export().toString('hex')).to.equal(
@@ -47,17 +47,17 @@ describe('keys, the key file', () => {
     expect(key.authority.export({ format: 'jwk' }).d).to.equal('SBb1sRQOXLG0lCPnJAThLDEbWeQNG6vf5xGraqthxOs');
   });
 
-  it('is made for its owner only, and never over another one', async () => {
+  it('is created with mode 0600, and never overwrites an existing file', async () => {
     const made = await makeKeyFile(path);
     expect(await modeOf()).to.equal(0o600);
     expect((await readKeyring(path)).keys.map(({ name }) => name)).to.deep.equal([made.keys[0].name]);
     const text = await readFile(path, 'utf8');
     expect(await refusal(makeKeyFile(path))).to.include(`${path} already exists`);
     expect(await readFile(path, 'utf8')).to.equal(text);
-    expect(await refusal(makeKeyFile(join(folder, 'a', 'b')))).to.include('no such directory');
+    expect(await refusal(makeKeyFile(join(directory, 'a', 'b')))).to.include('no such directory');
   });
 
-  it('is refused if a character of a key was changed, lost or added', () => {
+  it('rejects a key with any character changed, removed or added', () => {
     const line = newKeyLine();
     for (const at of Array.from(line).keys()) {
       for (const other of ['A', 'B', '.', ''])
@@ -68,7 +68,7 @@ describe('keys, the key file', () => {
     expect(readKeyLine(line)).to.have.property('name', line.slice(5, 13));
   });
 
-  it('may hold comments and revoked names, with the line ends of any system', () => {
+  it('accepts comments, revoked names and CRLF line endings', () => {
     const { keys, revoked } = parseKeyring(
       `# mine\r\n\r\n  ${KNOWN}\r\nrevoked billing\r\nrevoked shop-2`,
       path,
@@ -77,7 +77,7 @@ describe('keys, the key file', () => {
     expect([...revoked]).to.deep.equal(['billing', 'shop-2']);
   });
 
-  it('is refused with the line that is wrong, and without what stands there', async () => {
+  it('reports the number of an invalid line without its content', async () => {
     const wrong: Readonly<Record<string, string>> = {
       [KNOWN.slice(0, -1)]: 'line 2: the key is altered or truncated',
       [KNOWN]: 'line 2: duplicate key 66687aad',
@@ -93,7 +93,7 @@ describe('keys, the key file', () => {
     expect(await refusal(readKeyring(path))).to.include('contains no key');
   });
 
-  it('may be open to its group, and to nobody else', async () => {
+  it('may be accessible to the group, but not to other users', async () => {
     await write(KNOWN);
     for (const mode of [0o400, 0o640, 0o660]) {
       await chmod(path, mode);
@@ -105,37 +105,37 @@ describe('keys, the key file', () => {
     }
   });
 
-  it('is a file, or a link to one', async () => {
+  it('must be a regular file of limited size, or a link to one', async () => {
     await write(KNOWN);
-    const link = join(folder, 'link');
+    const link = join(directory, 'link');
     await symlink(path, link);
     expect((await readKeyring(link)).keys).to.have.length(1);
-    expect(await refusal(readKeyring(folder))).to.equal(`${folder} is not a file`);
-    expect(await refusal(readKeyring(join(folder, 'none')))).to.include(': no such file');
-    const fifo = join(folder, 'fifo');
+    expect(await refusal(readKeyring(directory))).to.equal(`${directory} is not a file`);
+    expect(await refusal(readKeyring(join(directory, 'none')))).to.include(': no such file');
+    const fifo = join(directory, 'fifo');
     if (spawnSync('mkfifo', [fifo]).status === 0)
       expect(await refusal(readKeyring(fifo))).to.include('is not a file');
     await write('#'.repeat(70_000));
     expect(await refusal(readKeyring(path))).to.include('too large');
   });
 
-  it('is never taken for a key by itself', async () => {
+  it('rejects a key that is passed instead of a file name', async () => {
     for (const act of [readKeyring, makeKeyFile])
       expect(await refusal(act(KNOWN))).to.include('pass the file name');
-    expect(await readdir(folder)).to.deep.equal([]);
+    expect(await readdir(directory)).to.deep.equal([]);
   });
 
-  it('keeps what several have changed at once', async () => {
+  it('applies all of several concurrent changes', async () => {
     await makeKeyFile(path);
     const names = ['a', 'b', 'c', 'd', 'e'];
     await Promise.all([beginRotation(path), ...names.map((name) => revoke(path, name))]);
     const { keys, revoked } = await readKeyring(path);
     expect(keys).to.have.lengthOf(2);
     expect([...revoked].toSorted()).to.deep.equal(names);
-    expect(await readdir(folder)).to.deep.equal(['cluster.key']);
+    expect(await readdir(directory)).to.deep.equal(['cluster.key']);
   });
 
-  it('has its key exchanged in two steps, and keeps all else', async () => {
+  it('rotates the key in two steps, and preserves comments, revocations and mode', async () => {
     await write(`# ours\n${KNOWN}\nrevoked billing\n`, 0o640);
     expect(await refusal(finishRotation(path))).to.include('only one key');
     const both = await beginRotation(path);
@@ -148,7 +148,7 @@ describe('keys, the key file', () => {
     expect(keys.map(({ name }) => name)).to.deep.equal([both.keys[0].name]);
     expect([...revoked]).to.deep.equal(['billing']);
     expect(await readFile(path, 'utf8')).to.match(/^pxk1[^\n]+\n# ours\nrevoked billing\n$/);
-    expect(await readdir(folder)).to.deep.equal(['cluster.key']);
+    expect(await readdir(directory)).to.deep.equal(['cluster.key']);
   });
 
   it('is read and edited with any line endings, trailing whitespace and a byte-order mark', async () => {
@@ -163,7 +163,7 @@ describe('keys, the key file', () => {
     }
   });
 
-  it('is refused in UTF-16, with the cause and the remedy', async () => {
+  it('is rejected in UTF-16, with the cause and the remedy', async () => {
     for (const [name, variant] of Object.entries(utf16Variants(`${KNOWN}\n`))) {
       await writeFile(path, variant, { mode: 0o600 });
       expect(await refusal(readKeyring(path)), name).to.include(
@@ -174,7 +174,7 @@ describe('keys, the key file', () => {
 });
 
 describe('keys, secrets', () => {
-  it('are taken out of texts, and nothing else is', () => {
+  it('redacts keys and tokens from a text and leaves the rest unchanged', () => {
     const token = 'pxt1.write.billing.0.4f1c2a9e.q83vEjRWeJCrze8SNFZ4kA';
     expect(withoutSecrets(`"${KNOWN}" and {"token":"${token}"}, pxk1 too`)).to.equal(
       '"pxk1.…" and {"token":"pxt1.…"}, pxk1 too',

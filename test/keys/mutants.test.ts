@@ -5,17 +5,17 @@ import { keysWith, type Keys } from './altered.js';
 import * as guards from './guards.js';
 import { usePipes } from './support.js';
 
-interface Mistake {
+interface Mutant {
   readonly guard: (keys: Keys, pipe: guards.Pipe) => void | Promise<void>;
   readonly changes: readonly Change[];
-  /** What makes the guard stand alone where there is a second one. */
+  /** Changes that disable a redundant check, so that the mutated one is tested alone. */
   readonly alone?: readonly Change[];
 }
 
 const SERVER = '...OPTIONS,\n      handshakeTimeout: timeout_ms,';
 
-/** Each guard of the room is gone once, and is missed (tools/mutants/README.md has the table). */
-const MISTAKES: Readonly<Record<string, Mistake>> = {
+/** Each mutant removes one check of `src/keys`. tools/mutants/README.md lists them. */
+const MUTANTS: Readonly<Record<string, Mutant>> = {
   one_tls_server: {
     guard: guards.wrongKeyWithOtherSuite,
     changes: [
@@ -53,7 +53,7 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
     changes: [["if (!this.#received.isNew(counter)) return 'repeated';", '']],
   },
   keys_kept: {
-    guard: guards.earlierLife,
+    guard: guards.replayAfterRestart,
     changes: [['new Seal(material, ', 'new Seal(Buffer.alloc(SEAL_MATERIAL_BYTES, key.name), ']],
   },
   counter_reset: {
@@ -72,19 +72,19 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
   never_renewed: { guard: guards.oldCertificate, changes: [[' || now_ms >= made_ms + RENEW_MS', '']] },
 };
 
-describe('keys, deliberate mistakes', () => {
+describe('keys, mutants', () => {
   const pipe = usePipes();
 
-  for (const [name, { guard, changes, alone = [] }] of Object.entries(MISTAKES)) {
-    it(`${name} is seen`, async () => {
+  for (const [name, { guard, changes, alone = [] }] of Object.entries(MUTANTS)) {
+    it(`detects ${name}`, async () => {
       await guard(await keysWith(...alone), pipe);
-      const mistaken = await keysWith(...alone, ...changes);
+      const mutated = await keysWith(...alone, ...changes);
       const error: unknown = await Promise.resolve()
-        .then(() => guard(mistaken, pipe))
+        .then(() => guard(mutated, pipe))
         .catch((reason: unknown) => reason);
       expect(error).to.be.instanceOf(Error).with.property('name', 'AssertionError');
     });
   }
 
-  it('stand in the table of tools/mutants/README.md', () => expectInTable(Object.keys(MISTAKES)));
+  it('lists its mutants in tools/mutants/README.md', () => expectInTable(Object.keys(MUTANTS)));
 });

@@ -5,8 +5,8 @@ import { holds, roleFor, ROLES, type Role } from '../../src/keys/roles.js';
 import { decodeMessage } from '../../src/wire/codec/codec.js';
 import { messagesByType } from '../wire/arbitraries.js';
 
-/** What clients can say, and who may. */
-const SAID: readonly (readonly [text: string, ...who: ('anybody' | Role)[]])[] = [
+/** The client messages and the roles that may send each. */
+const PERMISSIONS: readonly (readonly [text: string, ...roles: ('anybody' | Role)[]])[] = [
   ['{"type":0}', 'anybody', ...ROLES],
   ['{"type":7,"request":{"id":65537,"no":1,"value":"x"}}', 'write', 'operate'],
   ['{"type":7,"request":{"noset":true},"entry":3}', ...ROLES],
@@ -15,7 +15,7 @@ const SAID: readonly (readonly [text: string, ...who: ('anybody' | Role)[]])[] =
   ['{"type":7,"request":{"noset":true},"members":"join 10.0.0.4:7001"}', ...ROLES],
   ['{"type":7,"request":{"noset":true},"members":"remove 2"}', 'operate'],
   ['{"type":7,"request":{"noset":true},"members":"listen"}', 'operate'],
-  // No query: it would be logged, whatever it says of members.
+  // This is not a query, so it would be logged regardless of `members`.
   ['{"type":7,"request":{"no":1,"value":"x"},"members":"list"}', 'write', 'operate'],
   ['{"type":11}', 'write', 'operate'],
   ['{"type":13}', ...ROLES],
@@ -23,31 +23,31 @@ const SAID: readonly (readonly [text: string, ...who: ('anybody' | Role)[]])[] =
   ['{"type":15}', 'operate'],
 ];
 
-/** Who may say it: everybody, or those with these roles. */
-function whoMay(message: Message): ('anybody' | Role)[] {
+/** Returns the roles that may send the message, with `anybody` if it needs no token. */
+function permittedRoles(message: Message): ('anybody' | Role)[] {
   const needed = roleFor(message);
   if (needed === undefined) return ['anybody', ...ROLES];
   return ROLES.filter((role) => holds(role, needed));
 }
 
 describe('keys, roles', () => {
-  it('decide what may be said', () => {
-    for (const [text, ...who] of SAID) {
+  it('permits each client message to exactly the specified roles', () => {
+    for (const [text, ...roles] of PERMISSIONS) {
       const decoded = decodeMessage(text);
       if (!decoded.ok) expect.fail(`${text}: ${decoded.text}`);
-      expect(whoMay(decoded.message), text).to.deep.equal(who);
+      expect(permittedRoles(decoded.message), text).to.deep.equal(roles);
     }
   });
 
-  it('let nobody but an operator say what clients have no business with', () => {
-    const known = new Set(SAID.map(([text]) => (JSON.parse(text) as { type: number }).type));
+  it('requires the operate role for all other message types', () => {
+    const known = new Set(PERMISSIONS.map(([text]) => (JSON.parse(text) as { type: number }).type));
     const others = messagesByType.filter((_, type) => !known.has(type));
     expect(others.length + known.size).to.equal(MESSAGE_NAMES.length);
     for (const message of others.flatMap((some) => fc.sample(some, 5)))
-      expect(whoMay(message)).to.deep.equal(['operate']);
+      expect(permittedRoles(message)).to.deep.equal(['operate']);
   });
 
-  it('are nothing without a token', () => {
+  it('grants no role without a token', () => {
     for (const role of ROLES) expect(holds(undefined, role)).to.equal(false);
   });
 });

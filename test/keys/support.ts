@@ -8,13 +8,13 @@ export function newKey(): ClusterKey {
   return readKeyLine(newKeyLine())!;
 }
 
-/** A keyring with so many keys, and these names revoked. */
+/** Returns a keyring with `keys` keys and these revoked names. */
 export function newKeyring(keys = 1, ...revoked: readonly string[]): Keyring {
   const lines = Array.from({ length: keys }, newKeyLine);
   return parseKeyring([...lines, ...revoked.map((name) => `revoked ${name}`)].join('\n'), 'a key file');
 }
 
-/** Both ends of TCP connections over the loopback; all are gone after each test. */
+/** Returns a function that creates loopback TCP connections, which are closed after each test. */
 export function usePipes(): () => Promise<[caller: Socket, called: Socket]> {
   const server = createServer({ allowHalfOpen: true });
   let sockets: Socket[] = [];

@@ -10,10 +10,10 @@ import { onFirstByte } from '../../src/net/common/first-byte.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { Inbox } from '../net/support.js';
 
-/** As much of an agent as knows its peer and speaks to it: all of the room put together, over real sockets. */
+/** A minimal agent that combines all parts of `src/keys` over real sockets. */
 class SmallAgent {
-  readonly heard = new Inbox<string>('datagrams');
-  /** All that came, to be sent again. */
+  readonly received = new Inbox<string>('datagrams');
+  /** All received datagrams, for replay. */
   readonly raw: Buffer[] = [];
   readonly #seals = new PeerSeals();
   readonly #tcp: Server;
@@ -27,12 +27,12 @@ class SmallAgent {
   ) {
     this.#tcp = createServer({ allowHalfOpen: true }, (socket) => {
       this.#hold(socket);
-      // Who is refused tries another key.
+      // A rejected caller tries its next key.
       onFirstByte(socket, () => void this.#answer(socket).catch(() => undefined));
     });
     this.#udp.on('message', (datagram) => {
       this.raw.push(datagram);
-      this.heard.push(String(this.#seals.open(datagram, performance.now())));
+      this.received.push(String(this.#seals.open(datagram, performance.now())));
     });
   }
 
@@ -55,7 +55,7 @@ class SmallAgent {
     this.#seals.keepOnly(keyring.keys.map(({ name }) => name));
   }
 
-  /** Agrees on a new seal. Resolves with the name of the key that both know. */
+  /** Negotiates a new seal, and resolves with the name of the shared key. */
   async call(): Promise<string> {
     const { seal, socket } = await this.#prove();
     this.#seals.add(seal, performance.now());
@@ -94,7 +94,7 @@ class SmallAgent {
     socket.once('close', () => this.#open.delete(socket));
   }
 
-  say(text: string): void {
+  send(text: string): void {
     this.#udp.send(this.#seals.seal(Buffer.from(text))!, this.peer, LOOPBACK);
   }
 
@@ -116,54 +116,54 @@ describe('keys, two agents', () => {
   });
   afterEach(() => Promise.all([one, two].map((agent) => agent.stop())));
 
-  async function talk(): Promise<void> {
+  async function expectExchange(): Promise<void> {
     for (const [from, to] of [
       [one, two],
       [two, one],
     ] as const) {
-      from.say('{"type":6}');
-      expect(await to.heard.next()).to.equal('{"type":6}');
+      from.send('{"type":6}');
+      expect(await to.received.next()).to.equal('{"type":6}');
     }
   }
 
-  it('who call each other at once hear each other from then on', async () => {
+  it('exchange datagrams after simultaneous handshakes', async () => {
     await Promise.all([one.call(), two.call()]);
-    await talk();
+    await expectExchange();
   });
 
-  it('go on when one of them begins anew, and nothing of its earlier life counts', async () => {
+  it('reconnect after one restarts, and reject datagrams from its previous run', async () => {
     await one.call();
-    await talk();
+    await expectExchange();
     const [earlier, { port, peer }] = [two.raw, two];
     await two.stop();
     two = new SmallAgent(port, peer, old);
     await two.start();
-    one.say('lost');
-    expect(await two.heard.next()).to.equal('unknown-seal');
+    one.send('lost');
+    expect(await two.received.next()).to.equal('unknown-seal');
     one.repeat(earlier);
-    expect(await two.heard.next()).to.equal('unknown-seal');
+    expect(await two.received.next()).to.equal('unknown-seal');
     await two.call();
     one.repeat([...earlier, ...two.raw]);
-    for (const refusal of await two.heard.take(3)) expect(refusal).to.equal('unknown-seal');
-    // It is there that the other one looks for it now.
-    two.say('here');
-    expect(await one.heard.next()).to.equal('here');
-    await talk();
+    for (const refusal of await two.received.take(3)) expect(refusal).to.equal('unknown-seal');
+    // This datagram makes the other agent switch to the new seal.
+    two.send('here');
+    expect(await one.received.next()).to.equal('here');
+    await expectExchange();
   });
 
-  it('get another key one by one, and never stop hearing each other', async () => {
+  it('keep exchanging datagrams while the key is rotated on one after the other', async () => {
     const both = parseKeyring(withNewKey(text), 'a key file');
     const [fresh] = both.keys;
     expect(await one.call()).to.equal(old.keys[0].name);
     one.take(both);
-    await talk();
+    await expectExchange();
     expect([await one.call(), await two.call()]).to.deep.equal([old.keys[0].name, old.keys[0].name]);
     two.take(both);
-    await talk();
+    await expectExchange();
     expect(await two.call()).to.equal(fresh.name);
     for (const agent of [one, two]) {
       agent.take({ ...both, keys: [fresh] });
-      await talk();
+      await expectExchange();
     }
   });
 });

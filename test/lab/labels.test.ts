@@ -3,8 +3,8 @@ import { labelsFor } from '../../tools/lab/labels.js';
 
 const labelled = (...texts: string[]): string[] => texts.map(labelsFor(texts));
 
-describe('laboratory: what values are called', () => {
-  it('is what tells commands apart', () => {
+describe('laboratory: value labels', () => {
+  it('uses only the words in which the values differ', () => {
     const put = (key: string, value: string): string => JSON.stringify({ op: 'put', key, value });
     expect(labelled(put('a', 'x y'), put('b', '1'), put('c', '2'))).to.deep.equal(['a x y', 'b 1', 'c 2']);
     expect(labelled(put('a', '1'), put('b', '2'), '{"op":"del","key":"c"}')).to.deep.equal([
@@ -18,13 +18,13 @@ describe('laboratory: what values are called', () => {
     ]);
   });
 
-  it('is all of a value that is short, or alone', () => {
+  it('uses the entire value if it is short or the only one', () => {
     expect(labelled('two cups', 'two plates', '')).to.deep.equal(['two cups', 'two plates', '']);
     expect(labelled('{"op":"put","n":[1,{"a":true}]}')).to.deep.equal(['put 1 true']);
     expect(labelled('{}', '[]')).to.deep.equal(['{}', '[]']);
   });
 
-  it('is found in one that was cut, too', () => {
+  it('labels truncated JSON values', () => {
     const long = (key: string): string => `{"op":"put","key":"${key}","value":"the beginning of a lo…`;
     expect(labelled(long('a'), long('b'))).to.deep.equal(['a', 'b']);
   });

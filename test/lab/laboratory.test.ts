@@ -4,7 +4,7 @@ import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 const FREE = '> cluster 3\n> start all\n';
 
-/** Everything that there is to see, and what is told of it. */
+/** Serializes the visible state and its description. */
 function seen({ agents, packets, news, now_ms }: Laboratory): string {
   return JSON.stringify([agents, packets, news, now_ms]);
 }
@@ -15,31 +15,31 @@ function opened(text: string): Laboratory {
   return lab;
 }
 
-/** Lets it go on by itself until something is so. */
-function until(lab: Laboratory, isSo: () => boolean): void {
-  for (let i = 0; i < 300 && !isSo(); i++) lab.forward();
-  expect(isSo(), lab.write()).to.equal(true);
+/** Steps forward until the condition holds. */
+function until(lab: Laboratory, condition: () => boolean): void {
+  for (let i = 0; i < 300 && !condition(); i++) lab.forward();
+  expect(condition(), lab.write()).to.equal(true);
 }
 
 describe('laboratory', () => {
-  const told = (lab: Laboratory): string[] => [...(lab.scenario.clients.get('ann')?.told.values() ?? [])];
+  const replies = (lab: Laboratory): string[] => [...(lab.scenario.clients.get('ann')?.told.values() ?? [])];
 
-  it('goes on by itself: a leader is elected, dies, and its client is answered by the next one', () => {
+  it('automatically elects a leader, and serves the client from a new leader after a crash', () => {
     const lab = opened(FREE);
     const leader = (): number | undefined => lab.agents.find(({ part }) => part.kind === 'leads')?.self;
     until(lab, () => leader() !== undefined);
     lab.do('client ann 0 connect');
     lab.do('client ann request no=1 value="two words"');
-    until(lab, () => told(lab).length === 1);
+    until(lab, () => replies(lab).length === 1);
     lab.do('client ann request no=2 value=b');
     lab.do(`crash ${leader()}`);
-    until(lab, () => told(lab).length === 2);
+    until(lab, () => replies(lab).length === 2);
     until(lab, () => lab.isQuiet);
-    expect(told(lab)).to.deep.equal(['two words', 'b']);
+    expect(replies(lab)).to.deep.equal(['two words', 'b']);
     expect(lab.scenario.broken).to.be.empty;
   });
 
-  it('goes back to what was, and on to the same again', () => {
+  it('restores the same states when stepping backwards and replaying', () => {
     const lab = opened(FREE);
     const moments = new Map<number, string>();
     for (let i = 0; i < 25; i++) {
@@ -57,7 +57,7 @@ describe('laboratory', () => {
     expect(seen(copy)).to.equal(seen(lab));
   });
 
-  it('leaves a story for a way of its own, and comes back to it', () => {
+  it('branches from a script on a different command, and can return to the script', () => {
     const lab = new Laboratory(`${FREE}\n# One.\n\n> timer 0 leader\n\n# Your turn: kill it.\n\n> crash 0\n`);
     lab.goTo(3);
     expect(lab.isWanted('crash 0')).to.equal(true);
@@ -70,13 +70,13 @@ describe('laboratory', () => {
     expect([lab.hasBranched, lab.length]).to.deep.equal([false, 4]);
   });
 
-  it('knows that a story is over, also behind its end', () => {
+  it('reports the end of a script, also after stepping beyond it', () => {
     const lab = new Laboratory(`${FREE}\n# One.\n\n> timer 0 leader\n\n# The end.\n`);
-    const told = Array.from({ length: 5 }, () => {
+    const replies = Array.from({ length: 5 }, () => {
       lab.forward();
       return [lab.isOver, lab.hasBranched];
     });
-    expect(told).to.deep.equal([
+    expect(replies).to.deep.equal([
       [false, false],
       [false, false],
       [true, false],
@@ -85,7 +85,7 @@ describe('laboratory', () => {
     ]);
   });
 
-  it('knows a deed by whatever words it is told', () => {
+  it('recognizes the expected command in an equivalent form', () => {
     const lab = opened(`${FREE}> elect 0\n> client ann 0 connect\n> client ann request no=1 value=x\n`);
     const text = `${lab.text}\n# Your turn: lose it.\n\n> drop 0->2 AcceptRequest entry=0\n`;
     const lesson = new Laboratory(text);
@@ -94,7 +94,7 @@ describe('laboratory', () => {
     expect(lesson.isWanted('drop 0->1 AcceptRequest')).to.equal(false);
   });
 
-  it('takes no value for a command', () => {
+  it('does not interpret a value as a command', () => {
     const lab = opened(`${FREE}> elect 0\n> client ann 0 connect\n`);
     lab.do(`client ann request no=1 value=${JSON.stringify('a\n> crash 0\n')}`);
     expect(opened(lab.write()).agents.map(({ part }) => part.kind)).to.deep.equal([
@@ -104,13 +104,13 @@ describe('laboratory', () => {
     ]);
   });
 
-  it('refuses what is no scenario, and says why', () => {
+  it('rejects an invalid scenario with the reason', () => {
     expect(() => new Laboratory('hello')).to.throw('must begin with a cluster command');
     expect(() => opened('> cluster 1000000')).to.throw('has 1 to 31 agents');
     expect(() => opened('> cluster 3\n> mistake none')).to.throw('there is no mistake "none"');
   });
 
-  it('is as it was after a command that makes no sense', () => {
+  it('keeps its state after an invalid command', () => {
     const lab = opened(`${FREE}> elect 0\n`);
     lab.do('crash 2');
     const before = seen(lab);
@@ -119,7 +119,7 @@ describe('laboratory', () => {
     expect(seen(lab)).to.equal(before);
   });
 
-  itWithMutants('tells what is unsafe, and goes on, once a mistake is switched on', () => {
+  itWithMutants('reports a safety violation and continues when a mutant is enabled', () => {
     const lab = opened(`> mistake commit_at_acceptor\n${FREE}> elect 0\n> client ann 0 connect\n`);
     lab.do('client ann request no=1 value=x');
     expect(lab.violations).to.deep.equal([

@@ -5,7 +5,7 @@ import { generatePlan } from '../simulator/generate-plan.js';
 import { record } from '../recording/support.js';
 
 describe('laboratory: recordings', () => {
-  it('are gone through in both directions, to the same states', async () => {
+  it('shows the same states when stepping forwards and backwards', async () => {
     const { text } = await record({ ...generatePlan(3), duration_ms: 2_000, prehistory: 0 });
     const playback = new Playback(readRecording(text));
     const seen = (): string => JSON.stringify([playback.at, playback.agents, playback.news]);

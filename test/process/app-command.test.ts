@@ -17,50 +17,50 @@ import { splitWords } from '../../src/process/shell-words.js';
 const run = promisify(execFile);
 
 describe('the --app command (spec.md, "Applications")', () => {
-  let folder: string;
+  let directory: string;
 
   before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'app-command-'));
-    await writeFile(join(folder, 'program'), '#!/bin/sh\n');
-    await chmod(join(folder, 'program'), 0o755);
-    await writeFile(join(folder, 'text'), 'not to be run\n');
-    await chmod(join(folder, 'text'), 0o644);
-    await mkdir(join(folder, 'folder'));
+    directory = await mkdtemp(join(tmpdir(), 'app-command-'));
+    await writeFile(join(directory, 'program'), '#!/bin/sh\n');
+    await chmod(join(directory, 'program'), 0o755);
+    await writeFile(join(directory, 'text'), 'not to be run\n');
+    await chmod(join(directory, 'text'), 0o644);
+    await mkdir(join(directory, 'subdirectory'));
   });
 
-  after(() => rm(folder, { recursive: true, force: true }));
+  after(() => rm(directory, { recursive: true, force: true }));
 
   const options = (command: string, more: Partial<CommandOptions> = {}): CommandOptions => ({
     command,
     ownCommands: { kvapp: ['/usr/bin/node', '/somewhere/kvapp.js'] },
-    env: { PATH: `/nowhere-at-all:${folder}` },
+    env: { PATH: `/nowhere-at-all:${directory}` },
     ...more,
   });
 
-  const faultOf = async (command: string) => {
+  const errorOf = async (command: string) => {
     const checked = await checkCommand(options(command));
-    return checked.ok ? expect.fail(`${command} was taken`) : checked.text;
+    return checked.ok ? expect.fail(`${command} was accepted`) : checked.text;
   };
 
   it('splits as a shell would and finds the program on PATH', async () => {
     const command = `program --name "two words" 'it''s' a\\ b "" '{"json":1}'`;
     expect(await checkCommand(options(command))).to.deep.equal({
       ok: true,
-      file: join(folder, 'program'),
+      file: join(directory, 'program'),
       args: ['--name', 'two words', 'its', 'a b', '', '{"json":1}'],
     });
   });
 
-  it('takes a path, and runs nothing through a shell', async () => {
-    const checked = await checkCommand(options(`${folder}/program '$HOME;' "*"`));
-    expect(checked).to.deep.equal({ ok: true, file: join(folder, 'program'), args: ['$HOME;', '*'] });
+  it('accepts a path, and passes quoted shell characters literally', async () => {
+    const checked = await checkCommand(options(`${directory}/program '$HOME;' "*"`));
+    expect(checked).to.deep.equal({ ok: true, file: join(directory, 'program'), args: ['$HOME;', '*'] });
   });
 
   it('warns that shell expansions are passed literally', async () => {
     for (const word of ['$HOME/data', '*.txt', '~/data', '`date`', 'http://host/?a=1&b=2']) {
       expect(await checkCommand(options(`program -x ${word}`))).to.deep.equal({
         ok: true,
-        file: join(folder, 'program'),
+        file: join(directory, 'program'),
         args: ['-x', word],
         note: `--app: the command is not run by a shell: the application receives ${word} literally`,
       });
@@ -69,15 +69,15 @@ describe('the --app command (spec.md, "Applications")', () => {
 
   it('rejects shell operators and suggests an equivalent command', async () => {
     const advice = 'has no effect; use: --app';
-    expect(await faultOf('program > out.txt')).to.equal(
+    expect(await errorOf('program > out.txt')).to.equal(
       `--app: the command is not run by a shell, so > ${advice} "sh -c 'program > out.txt'"`,
     );
-    expect(await faultOf('kvapp 2>&1 | cat')).to.include(
+    expect(await errorOf('kvapp 2>&1 | cat')).to.include(
       `so 2>&1 ${advice} "sh -c '/usr/bin/node /somewhere/kvapp.js 2>&1 | cat'"`,
     );
-    expect(await faultOf('cd data; program')).to.include(`so data; ${advice} "sh -c 'cd data; program'"`);
+    expect(await errorOf('cd data; program')).to.include(`so data; ${advice} "sh -c 'cd data; program'"`);
     const awkward = `program "a b" && echo 'it' $X`;
-    const [, line = ''] = (await faultOf(awkward)).split(' --app ');
+    const [, line = ''] = (await errorOf(awkward)).split(' --app ');
     const { stdout } = await run('sh', ['-c', `printf %s ${line}`]);
     expect(splitWords(stdout)).to.deep.equal(['sh', '-c', awkward]);
     for (const command of [
@@ -90,7 +90,7 @@ describe('the --app command (spec.md, "Applications")', () => {
     }
   });
 
-  it('takes the backslash away where a shell does', async () => {
+  it('removes backslashes exactly as a shell does', async () => {
     const command = String.raw`program "exec app --port \$PORT \`x\` \\ \" \n" '\$PORT' \$PORT`;
     const { stdout } = await run('sh', ['-c', `printf '%s\\0' ${command}`]);
     const checked = await checkCommand(options(command));
@@ -104,26 +104,26 @@ describe('the --app command (spec.md, "Applications")', () => {
       args: ['/somewhere/kvapp.js', '--verbose'],
     });
     const shadowed = options('program x', { ownCommands: { program: ['/usr/bin/node', 'own.js'] } });
-    expect(await checkCommand(shadowed)).to.deep.include({ file: join(folder, 'program') });
-    expect(await faultOf('constructor')).to.include('no such program "constructor" on PATH');
+    expect(await checkCommand(shadowed)).to.deep.include({ file: join(directory, 'program') });
+    expect(await errorOf('constructor')).to.include('no such program "constructor" on PATH');
   });
 
-  it('looks into its own bin folder last', async () => {
-    const own = { env: { PATH: '/nowhere-at-all', PAXOS_MAX_LINE_BYTES: '5' }, binFolder: folder };
-    expect(await checkCommand(options('program', own))).to.deep.include({ file: join(folder, 'program') });
+  it("searches its own bin directory last, and sets the application's environment", async () => {
+    const own = { env: { PATH: '/nowhere-at-all', PAXOS_MAX_LINE_BYTES: '5' }, binFolder: directory };
+    expect(await checkCommand(options('program', own))).to.deep.include({ file: join(directory, 'program') });
     const environment = childEnvironment(options('program', own), { address: '127.0.0.1', port: '7' }, 2000);
     expect(environment).to.deep.equal({
       PYTHONUNBUFFERED: '1',
       PYTHONHASHSEED: '0',
-      PATH: `/nowhere-at-all:${folder}`,
+      PATH: `/nowhere-at-all:${directory}`,
       PAXOS_ADDR: '127.0.0.1',
       PAXOS_PORT: '7',
       PAXOS_MAX_LINE_BYTES: '2000',
     });
-    const asked = { env: { PYTHONHASHSEED: 'random', PYTHONUNBUFFERED: '' } };
-    expect(childEnvironment(options('program', asked), { address: '127.0.0.1', port: '7' }, 2000)).to.include(
-      asked.env,
-    );
+    const overrides = { env: { PYTHONHASHSEED: 'random', PYTHONUNBUFFERED: '' } };
+    expect(
+      childEnvironment(options('program', overrides), { address: '127.0.0.1', port: '7' }, 2000),
+    ).to.include(overrides.env);
     expect(listenerFlags({ address: '127.0.0.1', port: '7' })).to.deep.equal([
       '-paxos_addr=127.0.0.1',
       '-paxos_port=7',
@@ -131,20 +131,22 @@ describe('the --app command (spec.md, "Applications")', () => {
   });
 
   it('reports the cause and remedy for an invalid command', async () => {
-    expect(await faultOf('')).to.equal('--app: the command is empty; give a program, such as --app kvapp');
-    expect(await faultOf('  ')).to.include('is empty');
-    expect(await faultOf('""')).to.include('is empty');
-    expect(await faultOf('program "open')).to.equal('--app: unterminated quote or escape in: program "open');
-    expect(await faultOf('program \\')).to.include('unterminated');
-    expect(await faultOf('program \0')).to.equal('--app: the command contains a NUL character');
-    expect(await faultOf('missing one')).to.equal(
+    expect(await errorOf('')).to.equal('--app: the command is empty; give a program, such as --app kvapp');
+    expect(await errorOf('  ')).to.include('is empty');
+    expect(await errorOf('""')).to.include('is empty');
+    expect(await errorOf('program "open')).to.equal('--app: unterminated quote or escape in: program "open');
+    expect(await errorOf('program \\')).to.include('unterminated');
+    expect(await errorOf('program \0')).to.equal('--app: the command contains a NUL character');
+    expect(await errorOf('missing one')).to.equal(
       '--app: no such program "missing" on PATH; install it, or give its path (./missing)',
     );
-    expect(await faultOf(`${folder}/missing`)).to.equal(`--app: no such program ${folder}/missing`);
-    expect(await faultOf(`${folder}/folder`)).to.equal(`--app: ${folder}/folder is not a regular file`);
-    expect(await faultOf(`${folder}/text`)).to.equal(
-      `--app: ${folder}/text is not executable; run chmod +x on it, or start the command with its interpreter`,
+    expect(await errorOf(`${directory}/missing`)).to.equal(`--app: no such program ${directory}/missing`);
+    expect(await errorOf(`${directory}/subdirectory`)).to.equal(
+      `--app: ${directory}/subdirectory is not a regular file`,
     );
-    expect(await faultOf('\u001b[31mred')).to.include('"\\u{1b}[31mred"');
+    expect(await errorOf(`${directory}/text`)).to.equal(
+      `--app: ${directory}/text is not executable; run chmod +x on it, or start the command with its interpreter`,
+    );
+    expect(await errorOf('\u001b[31mred')).to.include('"\\u{1b}[31mred"');
   });
 });

@@ -8,7 +8,7 @@ import { GUARD_SCRIPT } from '../../src/process/app-guard.js';
 import { itWith } from '../support/it-with.js';
 import { eventually, findOnPath, gone, isAlive } from '../support/process.js';
 
-/** Runs the guard with this shell and PATH, and closes its input as the death of a node does. */
+/** Runs the guard with this shell and PATH, and closes its input as the exit of a node does. */
 async function expectCleanup(shell: string, path: string): Promise<void> {
   const tag = randomBytes(16).toString('hex');
   const start = (env: NodeJS.ProcessEnv) =>
@@ -35,12 +35,12 @@ describe('process, the application guard', () => {
     expectCleanup('/bin/sh', '/usr/bin:/bin'));
 
   itWith('busybox')('does the same with the BusyBox utilities (needs busybox)', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'paxosd-busybox-'));
+    const directory = await mkdtemp(join(tmpdir(), 'paxosd-busybox-'));
     try {
-      for (const name of ['sh', 'grep', 'tr']) await symlink(findOnPath('busybox')!, join(folder, name));
-      await expectCleanup(join(folder, 'sh'), folder);
+      for (const name of ['sh', 'grep', 'tr']) await symlink(findOnPath('busybox')!, join(directory, name));
+      await expectCleanup(join(directory, 'sh'), directory);
     } finally {
-      await rm(folder, { recursive: true });
+      await rm(directory, { recursive: true });
     }
   });
 });

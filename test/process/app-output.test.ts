@@ -17,7 +17,7 @@ async function shown(...chunks: (string | Buffer)[]): Promise<string[]> {
 }
 
 describe("an application's output in the log", () => {
-  it('comes line by line with a prefix, however it is cut into chunks', async () => {
+  it('is logged line by line with a prefix, for any chunk boundaries', async () => {
     const euro = Buffer.from('€');
     expect(await shown('one\ntw', 'o\r\n\nthree\t3')).to.deep.equal([
       'app | one',
@@ -29,13 +29,13 @@ describe("an application's output in the log", () => {
     expect(await shown()).to.deep.equal([]);
   });
 
-  it('cannot move the cursor or fake a line', async () => {
+  it('has its control characters escaped', async () => {
     expect(await shown('\u001b[2Jgone\u0007\rfake\u2028line\n')).to.deep.equal([
       'app | \\u{1b}[2Jgone\\u{7}\\u{d}fake\\u{2028}line',
     ]);
   });
 
-  it('is cut to a length', async () => {
+  it('is truncated to 1,000 characters per line', async () => {
     const [first, second, ...rest] = await shown('x'.repeat(999), 'x'.repeat(500_000), '\nshort\n');
     expect(first).to.equal(`app | ${'x'.repeat(1000)}…`);
     expect(second).to.equal('app | short');
@@ -43,7 +43,7 @@ describe("an application's output in the log", () => {
     expect(await shown('y'.repeat(1000))).to.deep.equal([`app | ${'y'.repeat(1000)}`]);
   });
 
-  it('is shown at a limited rate, and what is not shown is counted', async () => {
+  it('is rate-limited, with a count of the suppressed lines', async () => {
     const lines = await shown('flood\n'.repeat(50_000));
     expect(lines.length).to.be.within(200, 2000);
     const held_back = lines

@@ -17,7 +17,7 @@ import { generatePlan } from '../simulator/generate-plan.js';
 import { anyMessage } from '../wire/arbitraries.js';
 import { ORIGIN, record, replayAll, textOf } from './support.js';
 
-/** Short runs, in which nodes start again, fetch, read, fall behind and lead by turns, and carry large values. */
+/** Short runs that include restarts, catch-up, reads, leader changes and large values. */
 const SEEDS = [22, 36, 37, 140, 269];
 const LONGEST_MS = 3_000;
 
@@ -26,13 +26,13 @@ function toClients(message: Message): boolean {
   return type === MessageType.ClientRequest || type === MessageType.ClientConnectRequest;
 }
 
-/** Any message as the event that it comes in. */
+/** Generates the event for any peer or client message. */
 const anyEvent = anyMessage
   .filter((message) => isPeerMessage(message) || toClients(message))
   .map((message): Event => {
     if (!toClients(message)) return { type: 'message', from: agentIndex(1), message: message as PeerMessage };
-    const said = message as Message & { type: typeof MessageType.ClientRequest };
-    return { type: 'client', connection: connectionId(7), message: said };
+    const request = message as Message & { type: typeof MessageType.ClientRequest };
+    return { type: 'client', connection: connectionId(7), message: request };
   });
 
 function configOf(self: number): AgentConfig {
@@ -40,7 +40,7 @@ function configOf(self: number): AgentConfig {
   return { self: agentIndex(self), agents, has_app: false, ...DEFAULT_TIMES };
 }
 
-/** A copy in which no text says who somebody is. */
+/** Returns a copy of the event without its token. */
 function withoutToken(event: Event): unknown {
   if (event.type !== 'client') return event;
   const message = Object.entries(event.message).filter(([name]) => name !== 'token');
@@ -48,7 +48,7 @@ function withoutToken(event: Event): unknown {
 }
 
 describe('recordings', () => {
-  it('hold what a simulated cluster did: from the text alone the same comes again, to the last state', async function () {
+  it('replays a simulated cluster to the same effects and final states', async function () {
     this.timeout(60_000);
     for (const seed of SEEDS) {
       const { text, states } = await record(generatePlan(seed, LONGEST_MS));
@@ -64,7 +64,7 @@ describe('recordings', () => {
     }
   });
 
-  it('hold a snapshot that was taken over, with its sessions and answers', () => {
+  it('replays the installation of a snapshot with sessions and responses', () => {
     const chosen = newAgent(configOf(0));
     for (let no = 1; no <= 40; no++) {
       const decree = { id: clientId(65_537), no: requestNumber(no), noset: false, value: `v${no}` };
@@ -77,13 +77,17 @@ describe('recordings', () => {
       });
     }
     recover(chosen, { verdict: 'committed', committed: entry(40) });
-    const answers = [[entry(38), 'an answer'] as const, [entry(39), undefined] as const];
-    const snapshot = snapshotOf(chosen, { cluster: 'x', format: 2 }, answers.values());
+    const responses = [[entry(38), 'an answer'] as const, [entry(39), undefined] as const];
+    const snapshot = snapshotOf(chosen, { cluster: 'x', format: 2 }, responses.values());
     const lines: string[] = [];
     const writer = new RecordingWriter((line) => lines.push(line));
     writer.begin(ORIGIN);
     const state = newAgent(configOf(1));
-    new StepRecorder(writer).step(state, { type: 'installed', snapshot: { ...snapshot, answers } }, 0);
+    new StepRecorder(writer).step(
+      state,
+      { type: 'installed', snapshot: { ...snapshot, answers: responses } },
+      0,
+    );
     writer.end();
     expect(state.learner.committed).to.equal(40);
     const { differences, states } = replayAll(readRecording(lines.join('')));
@@ -91,7 +95,7 @@ describe('recordings', () => {
     expect(textOf([...states.values()][0]!)).to.equal(textOf(state));
   });
 
-  it('keep any message as it was, but for the token in it', () => {
+  it('preserves every message except for its token', () => {
     fc.assert(
       fc.property(anyEvent, (event) => {
         const packed = JSON.stringify(pack(event));
@@ -102,7 +106,7 @@ describe('recordings', () => {
     );
   });
 
-  it('have maps of entries as older releases wrote them, and as these can read them', () => {
+  it('reads entry maps of older releases, and writes them in a compatible form', () => {
     const pairs = [[5, { ticks: 1 }]] as const;
     const written: Packed[] = [{ $pages: pairs }, { $entries: [512, ...pairs] }];
     for (const older of written) {
@@ -112,22 +116,22 @@ describe('recordings', () => {
     }
   });
 
-  it('are replayed that release 0.2.0 has made, whose nodes knew less', () => {
+  it('replays a recording of release 0.2.0', () => {
     const recording = readRecording(readFileSync(urlOf('test/recording/release-0.2.0.recording'), 'utf8'));
     expect(recording.steps).to.have.length(52);
     expect(replayAll(recording).differences).to.deep.equal([]);
   });
 
-  it('of release 0.3.0 are replayed although messages were reworded since', () => {
+  it('replays a recording of release 0.3.0 although messages have been reworded since', () => {
     const recording = readRecording(readFileSync(urlOf('test/recording/release-0.3.0.recording'), 'utf8'));
     expect(replayAll(recording).differences).to.deep.equal([]);
-    // Texts still count in recordings of later releases, and effects count in all of them.
+    // Texts are still compared for later releases, and effects for all releases.
     expect(replayAll({ ...recording, release: '0.4.0' }).differences).to.have.length(3);
     const steps = recording.steps.filter((_, index) => index !== 4);
     expect(replayAll({ ...recording, steps }).differences).to.have.length(1);
   });
 
-  it('say in which line something is wrong', async () => {
+  it('reports the line number and cause for an invalid recording', async () => {
     const { text } = await record(generatePlan(5, LONGEST_MS));
     const lines = text.split('\n');
     const refused = (changed: string): string => {
@@ -159,7 +163,7 @@ describe('recordings', () => {
     expect(refused(withLine(step, unknown))).to.match(/unknown tag \$heap/);
   });
 
-  it('name the release that they were made with', async () => {
+  it('stores the release that created the recording', async () => {
     const { text } = await record(generatePlan(5, LONGEST_MS));
     const { nodes, steps, ...origin } = readRecording(text);
     expect(origin).to.deep.equal(ORIGIN);

@@ -7,38 +7,38 @@ import { newRedaction } from '../../src/recording/redact.js';
 import { EVERY } from '../faults/support/mode.js';
 import { anyString, valueLike } from '../wire/arbitraries.js';
 
-describe('recordings, the redact over values', () => {
-  it('puts something as long and as heavy in the place of any value', () => {
+describe('recordings, redaction of values', () => {
+  it('preserves the length, encoded size and cost of any value', () => {
     fc.assert(
       fc.property(fc.oneof(anyString, valueLike), (value) => {
-        const veiled = newRedaction()(value);
+        const redacted = newRedaction()(value);
         const weigh = (text: string): number[] => [
           text.length,
           Buffer.byteLength(JSON.stringify(text)),
           valueCost(text),
         ];
-        expect(weigh(veiled)).to.deep.equal(weigh(value));
+        expect(weigh(redacted)).to.deep.equal(weigh(value));
       }),
       { numRuns: EVERY ? 1000 : 200 },
     );
   });
 
-  it('gives the same for the same, and another for any other', () => {
+  it('maps equal values to equal results, and different values to different results', () => {
     const redact = newRedaction();
     const values = Array.from({ length: 5000 }, (_, i) => `{"op":"put","key":"k${i % 2500}","value":"é"}`);
-    const veiled = values.map(redact);
-    expect(new Set(veiled).size).to.equal(2500);
-    expect(veiled.slice(0, 2500)).to.deep.equal(veiled.slice(2500));
+    const redacted = values.map(redact);
+    expect(new Set(redacted).size).to.equal(2500);
+    expect(redacted.slice(0, 2500)).to.deep.equal(redacted.slice(2500));
   });
 
-  it('tells nothing of a value', () => {
+  it("reveals none of a value's content", () => {
     const redact = newRedaction();
     expect(redact('correct horse')).to.equal('aaaaaaaaaaaaa');
     expect(redact('battery stapl')).to.equal('baaaaaaaaaaaa');
     expect(redact('{"pin":1234}')).to.equal('aaaaaaaaaa""');
   });
 
-  it('leaves the time of the log as it is, and nothing of what somebody was answered', () => {
+  it('keeps the time in a system entry, and redacts the response of a call', () => {
     const decree = decreeOfSystemEntry({
       time_ms: 1797935468031,
       of: '2.3af4868b88fae430',

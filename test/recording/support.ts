@@ -12,7 +12,7 @@ import { simulate } from '../simulator/simulation.js';
 
 export const ORIGIN = { release: '1.2.3', made: '2026-01-01T00:00:00.000Z', why: 'a test', is_veiled: false };
 
-/** What was simulated: as a recording, and the states in which it ended, by the nodes' addresses. */
+/** The recording of a simulation, and the final states by node address. */
 export interface Simulated {
   readonly text: string;
   readonly states: ReadonlyMap<string, AgentState>;
@@ -23,18 +23,18 @@ export async function record(plan: Plan): Promise<Simulated> {
   const writer = new RecordingWriter((line) => lines.push(line));
   writer.begin(ORIGIN);
   const states = new Map<string, AgentState>();
-  class Noting extends StepRecorder {
+  class StateCapturingRecorder extends StepRecorder {
     override step(state: AgentState, event: Event, at_ms: number): Effect[] {
       states.set(addressOf(state), state);
       return super.step(state, event, at_ms);
     }
   }
-  await simulate(plan, undefined, new Noting(writer));
+  await simulate(plan, undefined, new StateCapturingRecorder(writer));
   writer.end();
   return { text: lines.join(''), states };
 }
 
-/** Runs a recording to its end. Returns what differs, in words, and the states by address. */
+/** Replays a recording. Returns descriptions of the differences, and the states by address. */
 export function replayAll(recording: Recording): { differences: string[]; states: Map<string, AgentState> } {
   const replay = new Replay(recording);
   const differences: string[] = [];
@@ -51,7 +51,7 @@ export function replayAll(recording: Recording): { differences: string[]; states
   return { differences, states };
 }
 
-/** All of a state, but for how often others were given its sessions to read, which no step does. */
+/** Serializes a state without the session table's sharing counters, which no step changes. */
 export function textOf(state: AgentState): string {
   return JSON.stringify(pack(state)).replaceAll(/"(shared|since)":\d+/g, '');
 }

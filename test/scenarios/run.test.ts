@@ -7,17 +7,17 @@ import { PROJECT } from '../support/project.js';
 import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 /**
- * Runs the scenarios beside this file: each is a text of prose, commands (`> …`) and, indented under each command, what
- * it brought about. `REWRITE=1` writes down what happens now; read the difference before you keep it.
+ * Runs the scenarios in this directory. Each has prose, commands (`> …`), and the indented result of each command.
+ * `REWRITE=1` regenerates the results. Review the diff before committing it.
  */
 
-const FOLDERS = {
+const DIRECTORIES = {
   scenarios: `${PROJECT}test/scenarios`,
-  // What the laboratory tells, with what becomes of it.
+  // The lessons that the laboratory shows, with their results.
   'lessons of the laboratory': `${PROJECT}tools/lab/page/lessons`,
 };
 
-/** The text as it would read if everything under each command were written down afresh. */
+/** Returns the scenario with all results regenerated. */
 function replay(text: string): string {
   const scenario = new Scenario();
   const lines: string[] = [];
@@ -28,23 +28,23 @@ function replay(text: string): string {
     try {
       lines.push(...scenario.run(line.slice(2)).map((shown) => `  ${shown}`));
     } catch (error) {
-      const what = error instanceof Error ? error.message : String(error);
-      throw new Error(`line ${index + 1}, "${line}": ${what}`, { cause: error });
+      const message = error instanceof Error ? error.message : String(error);
+      throw new Error(`line ${index + 1}, "${line}": ${message}`, { cause: error });
     }
   }
   return lines.join('\n');
 }
 
-for (const [title, folder] of Object.entries(FOLDERS))
+for (const [title, directory] of Object.entries(DIRECTORIES))
   describe(title, () => {
-    const names = readdirSync(folder).filter((name) => name.endsWith('.txt'));
+    const names = readdirSync(directory).filter((name) => name.endsWith('.txt'));
 
-    it('are there', () => {
+    it('finds at least one scenario', () => {
       expect(names).to.not.be.empty;
     });
 
     for (const name of names) {
-      const file = join(folder, name);
+      const file = join(directory, name);
       const text = readFileSync(file, 'utf8');
       const declare = text.includes('> mistake ') ? itWithMutants : it;
       declare(name.replace(/\.txt$/, '').replaceAll('-', ' '), () => {

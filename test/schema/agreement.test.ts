@@ -9,13 +9,13 @@ import { addMissingFields, sentenceOf } from './missing-fields.js';
 import { urlOf } from '../support/project.js';
 
 /**
- * The schemas and spec.md say of every message what its description says (src/core/types/message.ts). With REWRITE=1 in the
- * environment, a field that a schema lacks is put there, with its sentence out of spec.md.
+ * Checks that the schemas and spec.md agree with src/core/types/message.ts. With REWRITE=1, a missing field is added to
+ * its schema, with its description from spec.md.
  */
 
 type Name = keyof typeof MessageType;
 
-/** A field's kind, in the words that `kindOf` has for its schema. */
+/** Returns a field's kind, in the terms that `kindOf` uses for a schema. */
 function kindOfField(field: Field): string {
   if (field.kind === 'number') return field.most === MAX_ROUND - 1 ? 'round' : 'counter';
   const leader = { address: 'leader', host: 'leader', port: 'leader' };
@@ -28,7 +28,7 @@ function kindsOfFields(fields: Fields): Record<string, string> {
   return Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, kindOfField(field)]));
 }
 
-/** What describes an object that stands in some message. */
+/** Returns the fields of an object that is nested in a message. */
 function fieldsWithin(object: string): Fields {
   const fields = Object.values<Fields>(MESSAGES).map((message) => message[object]);
   const found = fields.find((field) => field?.kind === 'object');
@@ -54,7 +54,7 @@ const envelope: Schema = loadSchema('envelope.json');
 const schemaNamed = (name: Name): Schema => loadSchema(schemaFileOf(name));
 const keysOf = (o: object | undefined): string[] => Object.keys(o ?? {}).sort();
 
-/** What a property's schema comes down to, in the words of the tables above. */
+/** Returns the kind of a property's schema. */
 function kindOf(schema: Schema): string {
   const { $ref } = schema;
   const target = $ref === undefined ? schema : (envelope.$defs?.[$ref.split('/').at(-1) ?? ''] ?? {});
@@ -74,7 +74,7 @@ describe('schema: agreement with the types', () => {
   });
 
   for (const name of MESSAGE_NAMES) {
-    it(`${name} has the same fields, of the same kinds`, () => {
+    it(`${name} has the same fields and kinds in its schema`, () => {
       const schema = schemaNamed(name);
       expect(schema.properties?.type).to.deep.equal({ const: MessageType[name] });
       const { type, ...kinds } = kindsOf(schema);
@@ -88,7 +88,7 @@ describe('schema: agreement with the types', () => {
       }
     });
 
-    it(`${name} requires what isn't a zero value, and only that`, () => {
+    it(`${name} requires exactly the fields that cannot be omitted as zero values`, () => {
       const type = MessageType[name];
       const required = [
         ...(type === MessageType.Empty ? [] : ['type']),
@@ -101,24 +101,24 @@ describe('schema: agreement with the types', () => {
     });
   }
 
-  it('request has the fields of the type, and entry, which is lifted out of it', () => {
+  it('request has the fields of its type, plus entry', () => {
     expect(kindsOf(envelope.$defs?.request)).to.deep.equal({ ...kindsOfFields(REQUEST), entry: 'counter' });
   });
 
-  it("a client's request has value as well, which is lifted out of it, and no other type's has", () => {
+  it('only the request of a ClientRequest has a value field', () => {
     for (const name of MESSAGE_NAMES) {
       const inside = keysOf(schemaNamed(name).properties?.request?.properties);
       expect(inside, name).to.deep.equal(name === 'ClientRequest' ? ['value'] : []);
     }
   });
 
-  it('roundvalue has the fields of the type, and alone a round below 0', () => {
+  it('roundvalue has the fields of its type, and the only round that may be negative', () => {
     expect(kindsOf(envelope.$defs?.roundvalue)).to.deep.equal(kindsOfFields(fieldsWithin('roundvalue')));
     expect(envelope.$defs?.roundvalue?.properties?.round).to.include({ minimum: -1 });
     expect(envelope.$defs?.round).to.include({ minimum: 0 });
   });
 
-  it('greeting has the fields of the type', () => {
+  it('greeting has the fields of its type', () => {
     expect(kindsOf(envelope.$defs?.greeting)).to.deep.equal(kindsOfFields(fieldsWithin('greeting')));
   });
 
@@ -129,7 +129,7 @@ describe('schema: agreement with the types', () => {
   });
 });
 
-/** The fenced blocks of spec.md whose info string is `json message <TypeName>`. */
+/** Returns the fenced blocks of spec.md whose info string is `json message <TypeName>`. */
 function examplesInSpec(): [name: string, text: string][] {
   const spec = readFileSync(urlOf('spec.md'), 'utf8');
   const blocks = spec.matchAll(/^ {0,3}```json message (\w+)[ \t]*\n(.*?)^ {0,3}```[ \t]*$/gms);
@@ -143,7 +143,7 @@ describe('schema: agreement with spec.md', () => {
   });
 
   for (const name of MESSAGE_NAMES) {
-    it(`has a sentence and an example for every field of ${name}`, () => {
+    it(`has a description and an example for every field of ${name}`, () => {
       const texts = examplesInSpec().filter(([example]) => example === name);
       const hasExample = (field: string): boolean => texts.some(([, text]) => text.includes(`"${field}":`));
       for (const [field, described] of Object.entries<Field>(MESSAGES[name])) {
@@ -158,7 +158,7 @@ describe('schema: agreement with spec.md', () => {
       }
     });
 
-    it(`the examples of ${name} are read, and written just so`, () => {
+    it(`the examples of ${name} survive decoding and encoding unchanged`, () => {
       for (const [, text] of examplesInSpec().filter(([example]) => example === name)) {
         const result = decodeMessage(text);
         if (!result.ok) throw new Error(`${result.text}: ${text}`);

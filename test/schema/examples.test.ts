@@ -10,33 +10,33 @@ import { urlOf } from '../support/project.js';
 const SCHEMA = urlOf('schema/');
 const EXAMPLES = new URL('examples/', SCHEMA);
 
-/** The examples of a type: name and text, of which valid ones are taken and invalid ones refused. */
-function examplesOf(folder: string, kind: 'valid' | 'invalid'): [string, string][] {
-  const directory = new URL(`${folder}/${kind}/`, EXAMPLES);
+/** Returns the file names and texts of a type's valid or invalid examples. */
+function examplesOf(type_dir: string, kind: 'valid' | 'invalid'): [string, string][] {
+  const directory = new URL(`${type_dir}/${kind}/`, EXAMPLES);
   return readdirSync(directory).map((file) => [file, readFileSync(new URL(file, directory), 'utf8')]);
 }
 
-const folderOf = (name: string): string => schemaFileOf(name).replace(/\.json$/, '');
+const directoryOf = (name: string): string => schemaFileOf(name).replace(/\.json$/, '');
 
 describe('schema: examples', () => {
-  it('has a schema and a folder of examples for each type, and nothing else', () => {
-    const folders = MESSAGE_NAMES.map(folderOf).sort();
-    expect(readdirSync(EXAMPLES).sort()).to.deep.equal(folders);
+  it('has exactly one schema and one directory of examples per type', () => {
+    const type_dirs = MESSAGE_NAMES.map(directoryOf).sort();
+    expect(readdirSync(EXAMPLES).sort()).to.deep.equal(type_dirs);
     const files = readdirSync(SCHEMA).filter((file) => file.endsWith('.json'));
     expect(files.sort()).to.deep.equal(
-      [...folders.map((folder) => `${folder}.json`), 'envelope.json'].sort(),
+      [...type_dirs.map((type_dir) => `${type_dir}.json`), 'envelope.json'].sort(),
     );
     for (const file of files) expect(loadSchema(file)).to.include({ $id: file });
   });
 
-  it('has schemas that are valid JSON Schema, by the strictest reading', () => {
+  it('has schemas that compile in strict mode', () => {
     const ajv = new Ajv2020({ strict: true, validateSchema: true });
     ajv.addSchema(loadSchema('envelope.json'), 'envelope.json');
     for (const name of MESSAGE_NAMES) ajv.compile(loadSchema(schemaFileOf(name)));
     expect(() => ajv.compile({ type: 'no such type' })).to.throw();
   });
 
-  it('has checks that were made of the schemas as they are', () => {
+  it('has compiled validators that match the current schemas', () => {
     const checks = readFileSync(urlOf('dist/checks.cjs'), 'utf8');
     for (const name of MESSAGE_NAMES) {
       const isThere = checks.includes(JSON.stringify(loadSchema(schemaFileOf(name))));
@@ -45,11 +45,11 @@ describe('schema: examples', () => {
   });
 
   MESSAGE_NAMES.forEach((name, type) => {
-    const folder = folderOf(name);
+    const type_dir = directoryOf(name);
     const validate = validatorOf(type as MessageType);
 
-    for (const [file, text] of examplesOf(folder, 'valid')) {
-      it(`${folder}/valid/${file} is taken`, () => {
+    for (const [file, text] of examplesOf(type_dir, 'valid')) {
+      it(`accepts ${type_dir}/valid/${file}`, () => {
         expect(validate(JSON.parse(text)), JSON.stringify(validate.errors)).to.equal(true);
         const result = decodeMessage(text);
         if (!result.ok) throw new Error(result.text);
@@ -58,8 +58,8 @@ describe('schema: examples', () => {
       });
     }
 
-    for (const [file, text] of examplesOf(folder, 'invalid')) {
-      it(`${folder}/invalid/${file} is refused for that reason`, () => {
+    for (const [file, text] of examplesOf(type_dir, 'invalid')) {
+      it(`rejects ${type_dir}/invalid/${file} for the field in its name`, () => {
         expect(validate(JSON.parse(text))).to.equal(false);
         const result = decodeMessage(text);
         if (result.ok) throw new Error(`taken: ${JSON.stringify(result.message)}`);
@@ -70,9 +70,9 @@ describe('schema: examples', () => {
       });
     }
 
-    it(`${folder} has several examples of both kinds`, () => {
-      expect(examplesOf(folder, 'valid')).to.have.length.above(1);
-      expect(examplesOf(folder, 'invalid')).to.have.length.above(1);
+    it(`${type_dir} has several valid and several invalid examples`, () => {
+      expect(examplesOf(type_dir, 'valid')).to.have.length.above(1);
+      expect(examplesOf(type_dir, 'invalid')).to.have.length.above(1);
     });
   });
 });

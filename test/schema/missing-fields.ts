@@ -13,15 +13,15 @@ interface Schema {
 
 const SPEC = readFileSync(new URL('spec.md', ROOT), 'utf8');
 
-/** What the tables of spec.md say of a field: those of its message, or any if it stands in an object. */
+/** Returns a field's description from the tables in spec.md: from the section of `message`, or else from any table. */
 export function sentenceOf(field: string, message?: string): string | undefined {
   const section = message && new RegExp(`^### \\d+ ${message}\\n.*?(?=^##)`, 'ms').exec(SPEC)?.[0];
   const row = new RegExp(`^\\|[^|]*\`(?:\\w+\\.)?${field}(?:\\.\\w+)?\`[^|]*\\|[^|]*\\|([^|]*)\\|`, 'm');
-  const said = row.exec(section ?? SPEC)?.[1]?.trim();
-  return said && `${said.charAt(0).toUpperCase()}${said.slice(1)}.`;
+  const description = row.exec(section ?? SPEC)?.[1]?.trim();
+  return description && `${description.charAt(0).toUpperCase()}${description.slice(1)}.`;
 }
 
-/** Puts what is described and has no schema yet into the files of `schema/`. */
+/** Adds the fields that the schemas in `schema/` lack. */
 export function addMissingFields(): void {
   for (const name of MESSAGE_NAMES) {
     const fields: Fields = MESSAGES[name];
@@ -45,7 +45,7 @@ function addTo(
   const envelope = message === undefined ? '' : 'envelope.json';
   for (const [field, described] of missing)
     properties[field] = { description: sentenceOf(field, message), ...schemaOf(field, described, envelope) };
-  // In the layout of the others: short lists stand on one line.
+  // Keeps short lists on one line, as in the existing files.
   const text = JSON.stringify(schema, null, 2).replace(/\[\s+([^[\]{}]*?)\s+\]/g, (_, items: string) => {
     return `[${items.replace(/\n\s+/g, ' ')}]`;
   });

@@ -8,12 +8,12 @@ import { MemoryStorage } from '../journal/memory-storage.js';
 import { DIRECTORY, newDisk } from '../journal/support.js';
 import { SeededRandom } from '../support/random.js';
 
-/** Six parts, the last one short, of which no two are alike. */
+/** Six distinct parts, of which the last is short. */
 const STATE = Buffer.from(
   Uint32Array.from({ length: (5.5 * PART_BYTES) / 4 }, (_, i) => i * 2654435761).buffer,
 );
 
-/** As much as may be lost, or torn, in a crash. */
+/** The most that a crash may lose or tear. */
 const UNFLUSHED_BYTES = 2 * PART_BYTES;
 
 interface Sent {
@@ -21,7 +21,7 @@ interface Sent {
   readonly node: Buffer;
 }
 
-/** A snapshot as another node has it. */
+/** Returns a snapshot as the sender has it. */
 async function sent(): Promise<Sent> {
   const storage = await newDisk();
   const log = (): void => undefined;
@@ -37,7 +37,7 @@ async function sent(): Promise<Sent> {
 const arrivalOn = (storage: MemoryStorage, name: string): IncomingSnapshot =>
   new IncomingSnapshot(storage, DIRECTORY, name, UNFLUSHED_BYTES);
 
-/** Sends the rest of it, part by part. */
+/** Sends the remaining parts. */
 async function receive(arrival: IncomingSnapshot, { node }: Sent): Promise<void> {
   if (arrival.app_bytes === 0) {
     await arrival.take('node', 0, node);
@@ -54,8 +54,8 @@ async function emptyDisk(): Promise<MemoryStorage> {
   return storage.clone();
 }
 
-describe('a snapshot that is being received', () => {
-  it('is gone on with after a crash at any step, from where it is as it was sent', async () => {
+describe('an incoming snapshot', () => {
+  it('resumes from an intact prefix after a crash at any step', async () => {
     const snapshot = await sent();
     const random = new SeededRandom(1);
     const fresh = await emptyDisk();
@@ -84,13 +84,13 @@ describe('a snapshot that is being received', () => {
       await receive(isFound ? arrival : arrivalOn(after, snapshot.name), snapshot);
       expect(after.bytes(appPath(DIRECTORY, snapshot.name)).equals(STATE), `step ${k}`).to.equal(true);
     }
-    expect(new Set(found).size, 'places to go on from').to.be.above(3);
-    expect(Math.max(...found), 'bytes that a late crash leaves').to.be.at.least(
+    expect(new Set(found).size, 'distinct resume offsets').to.be.above(3);
+    expect(Math.max(...found), 'bytes that survive a late crash').to.be.at.least(
       STATE.length - UNFLUSHED_BYTES,
     );
   });
 
-  it('takes a part once that comes twice, and none behind a gap', async () => {
+  it('ignores a duplicate part, and rejects a part after a gap', async () => {
     const snapshot = await sent();
     const storage = await emptyDisk();
     const arrival = arrivalOn(storage, snapshot.name);
@@ -107,7 +107,7 @@ describe('a snapshot that is being received', () => {
     expect(storage.bytes(appPath(DIRECTORY, snapshot.name)).equals(STATE)).to.equal(true);
   });
 
-  it('is refused when its first part came damaged, before the rest is sent', async () => {
+  it('is rejected before the state is sent if its node file is corrupt', async () => {
     const { name, node } = await sent();
     const arrival = arrivalOn(await emptyDisk(), name);
     const damaged = Buffer.from(node);

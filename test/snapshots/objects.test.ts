@@ -45,7 +45,7 @@ async function failureOf(work: Promise<unknown>): Promise<Error> {
   return error as Error;
 }
 
-/** The snapshots of one node, on a disk in memory. */
+/** The snapshots of one node, on an in-memory disk. */
 class Node {
   readonly requests: Pick<ObjectRequest, 'names' | 'offset'>[] = [];
 
@@ -182,7 +182,7 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
       return node;
     }
 
-    it('remain if any snapshot names them, as do files of other kinds', async () => {
+    it('remain if any snapshot refers to them, as do unrelated files', async () => {
       const node = await withGarbage();
       for (const name of [`${LARGE.name}.part`, `${A.name}.bad`, 'notes'])
         node.storage.put(`${OBJECTS}/${name}`, A.bytes);
@@ -193,7 +193,7 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
       expect((await Node.open(node.storage.crash(() => false, false))).snapshots.whole).to.have.length(2);
     });
 
-    const obstacles: Record<string, (node: Node) => unknown> = {
+    const conditions: Record<string, (node: Node) => unknown> = {
       'a snapshot is being saved': ({ snapshots }) => snapshots.begin(entry(4)),
       'a snapshot is being received': ({ snapshots }) => snapshots.receive('000000000000009-0badcafe'),
       'a list is damaged': ({ snapshots, storage }) =>
@@ -205,7 +205,7 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
         };
       },
     };
-    for (const [title, arrange] of Object.entries(obstacles))
+    for (const [title, arrange] of Object.entries(conditions))
       it(`all remain while ${title}`, async () => {
         const node = await withGarbage();
         await arrange(node);
@@ -249,7 +249,7 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
       expect(receiver.objects).to.deep.equal([]);
     });
 
-    it('replace a damaged file that an interrupted save has left', async () => {
+    it('replace a damaged file left by an interrupted save', async () => {
       const sender = await Node.with(1, A);
       const receiver = await Node.open();
       await receiver.link(A);
@@ -259,7 +259,7 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
     });
 
     for (const is_torn of [false, true])
-      it(`resume within a large one after a crash${is_torn ? ' that tears it' : ''}`, async () => {
+      it(`resume within a large object after a crash${is_torn ? ' that tears it' : ''}`, async () => {
         const sender = await Node.with(1, LARGE);
         const receiver = await Node.open();
         const breaking: ObjectSource = async ({ offset, onBytes }) => {
@@ -350,7 +350,7 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
       expect(node.objects).to.deep.equal([`${A.name}.bad`, `${B.name}.bad`]);
     });
 
-    it('give way to a later snapshot if an intact one leads to damage twice', async () => {
+    it('are replaced by a later snapshot if the application reports damage twice for intact ones', async () => {
       const copies: number[] = [];
       const repair = repairOf(await Node.with(5, A), 5, (least) => copies.push(least));
       for (const expected of [[], [6]]) {

@@ -13,7 +13,7 @@ import { withMutant } from '../../tools/mutants/switches.js';
 import { linesOf, SnapshotReader } from '../../src/snapshots/text.js';
 import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
-/** A table with all the sessions that there may be, of which the first has forgotten some of its numbers, and was used last. */
+/** Returns a full table whose most recently used session is the oldest one and has evicted some numbers. */
 function fullTable(): SessionTable {
   const table = newSessionTable();
   let at = 0;
@@ -24,7 +24,7 @@ function fullTable(): SessionTable {
   return table;
 }
 
-/** The table as it comes back from the text of a snapshot. */
+/** Returns the table after a round trip through a snapshot. */
 function throughText(table: SessionTable): SessionTable {
   const snapshot = {
     entry: entry(9999),
@@ -38,7 +38,7 @@ function throughText(table: SessionTable): SessionTable {
   return restoreTable(reader.contents!.snapshot);
 }
 
-/** What becomes of requests that tell two tables apart: old numbers, and sessions that go as new ones come. */
+/** Returns the verdicts for requests that reveal differences between tables: old numbers and session evictions. */
 function verdicts(table: SessionTable): string[] {
   const requests: [number, number][] = [1, 2, 5, 9, 10, MAX_NUMBERS_PER_SESSION].map((no) => [3, no]);
   requests.push(
@@ -64,10 +64,10 @@ function expectSame(): void {
 }
 
 describe('snapshots, sessions (spec.md, "Exactly-once execution")', () => {
-  it('decide every request as the log before them would', expectSame);
+  it('gives the same verdicts after a round trip through a snapshot', expectSame);
 
   for (const mutant of ['floors_not_saved', 'sessions_saved_by_id'] as const) {
-    itWithMutants(`are told from those that ${mutant} makes`, () => {
+    itWithMutants(`detects the mutant ${mutant}`, () => {
       expect(() => withMutant(mutant, expectSame)).to.throw('to deeply equal');
     });
   }

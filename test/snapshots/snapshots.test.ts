@@ -51,7 +51,7 @@ async function open(storage: MemoryStorage): Promise<Opened> {
   return { snapshots, notes };
 }
 
-/** What an application does when it is told to save. */
+/** Writes a state file, as an application does on a save. */
 async function writeFile(storage: MemoryStorage, path: string, bytes: Buffer): Promise<void> {
   const file = await storage.open(path, 'create');
   await file.write(bytes, 0);
@@ -76,7 +76,7 @@ const plain = (snapshot: Snapshot): unknown => ({
 });
 
 describe('snapshots (spec.md, "Snapshots")', () => {
-  it('are read back as they were written, by the next life too', async () => {
+  it('are read back unchanged after a restart', async () => {
     const storage = await newDisk();
     const { snapshots } = await open(storage);
     expect(snapshots.whole).to.be.empty;
@@ -95,8 +95,8 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     expect(again.notes).to.be.empty;
   });
 
-  it('hold any text and any number', async () => {
-    const answer = fc.tuple(
+  it('preserve any responses and session numbers', async () => {
+    const response = fc.tuple(
       fc.nat().map(entry),
       fc.option(fc.string({ unit: 'binary' }), { nil: undefined }),
     );
@@ -105,7 +105,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
       floor: fc.integer({ min: -1 }),
       numbers: fc.array(fc.maxSafeNat(), { maxLength: 8 }),
     });
-    const property = fc.asyncProperty(fc.array(answer), fc.array(session), async (answers, sessions) => {
+    const property = fc.asyncProperty(fc.array(response), fc.array(session), async (answers, sessions) => {
       const storage = await newDisk();
       const { snapshots } = await open(storage);
       const draft = snapshots.begin(entry(9));
@@ -117,7 +117,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     await fc.assert(property, { numRuns: 100 });
   });
 
-  it('are two at most, the newest ones', async () => {
+  it('are pruned to the newest two', async () => {
     const storage = await newDisk();
     const { snapshots } = await open(storage);
     for (const e of [7, 9, 30]) await save(storage, snapshots, e);
@@ -127,9 +127,9 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     expect(storage.paths().filter((path) => path.startsWith(snapshotsPath(DIRECTORY)))).to.have.length(4);
   });
 
-  it('are whole, or not there, after a crash at any step', async () => {
+  it('are either complete or absent after a crash at any step', async () => {
     const fresh = await newDisk();
-    const live = async (storage: MemoryStorage): Promise<number[]> => {
+    const run = async (storage: MemoryStorage): Promise<number[]> => {
       const done: number[] = [];
       try {
         const { snapshots } = await open(storage);
@@ -144,7 +144,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     };
     const counted = fresh.clone();
     counted.calls = [];
-    await live(counted);
+    await run(counted);
     for (let k = 1; k <= counted.calls.length; k++) {
       for (const keep of [() => false, () => true, (n: number) => n % 2 === 0]) {
         const storage = fresh.clone();
@@ -153,7 +153,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
           if (++calls >= k) throw new Error('dead');
           return undefined;
         };
-        const done = await live(storage);
+        const done = await run(storage);
         const { snapshots, notes } = await open(storage.crash(keep, k % 2 === 0));
         const found = entriesOf(snapshots);
         expect(found.length, `step ${k}`).to.be.at.least(Math.min(2, done.length));
@@ -165,7 +165,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     }
   });
 
-  it('are set aside when they are damaged, and the one before serves', async () => {
+  it('are set aside when corrupt, and the previous snapshot is used', async () => {
     const storage = await newDisk();
     const { snapshots } = await open(storage);
     for (const e of [7, 9]) await save(storage, snapshots, e);
@@ -192,10 +192,10 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     expect(await refusal(app.snapshots.read(newest!))).to.have.property('code');
   });
 
-  /** What the system refuses now and then, where files are whole. */
-  const REFUSALS = ['EMFILE', 'EIO', 'EACCES', 'ENFILE', 'ENOMEM', 'EINTR'];
+  /** Transient errors that do not indicate a corrupt file. */
+  const TRANSIENT_ERRORS = ['EMFILE', 'EIO', 'EACCES', 'ENFILE', 'ENOMEM', 'EINTR'];
 
-  it('stay where they are when the system refuses any operation, and are all there the next time', async () => {
+  it('are all kept when any operation fails, and are all found at the next start', async () => {
     const storage = await newDisk();
     const { snapshots } = await open(storage);
     for (const e of [7, 9]) await save(storage, snapshots, e);
@@ -209,7 +209,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     const outcomes = new Set<string>();
     for (let k = 1; k <= counted.calls.length; k++) {
       for (const for_calls of [1, Infinity]) {
-        const code = REFUSALS[k % REFUSALS.length]!;
+        const code = TRANSIENT_ERRORS[k % TRANSIENT_ERRORS.length]!;
         const disk = storage.clone();
         disk.refuse(k, code, for_calls);
         const outcome = await begin(disk).catch((error: unknown) => {
@@ -217,20 +217,20 @@ describe('snapshots (spec.md, "Snapshots")', () => {
           return 'refused';
         });
         outcomes.add(String(outcome));
-        disk.relent();
+        disk.clearFailures();
         expect(disk.paths(), `${code} at call ${k}`).to.deep.equal(files);
         const next = await open(disk);
         expect(entriesOf(next.snapshots)).to.deep.equal([7, 9]);
         expect(next.notes).to.be.empty;
       }
     }
-    // With the newest one, with the one before while that is refused, or not yet.
+    // Startup uses the newest snapshot, uses the previous one if that is unreadable, or fails.
     expect([...outcomes].sort()).to.deep.equal(
       [...snapshots.whole.map(({ name }) => name), 'refused'].sort(),
     );
   });
 
-  it('that were refused when the node began are removed once two later ones are there', async () => {
+  it('that were unreadable at startup are deleted only once two newer ones exist', async () => {
     const storage = await newDisk();
     const first = await open(storage);
     for (const e of [7, 9]) await save(storage, first.snapshots, e);
@@ -249,7 +249,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     expect(await entriesOfSnapshots(storage, DIRECTORY)).to.deep.equal([9, 30]);
   });
 
-  it('can be begun and given up, and leave nothing', async () => {
+  it('leave no files when a draft is discarded', async () => {
     const storage = await newDisk();
     const { snapshots } = await open(storage);
     const draft = snapshots.begin(entry(7));
@@ -258,7 +258,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     expect(storage.paths().filter((path) => path.startsWith(snapshotsPath(DIRECTORY)))).to.be.empty;
   });
 
-  it('can’t be read by other users of the machine, whatever rights the application gives its file', async () => {
+  it('are inaccessible to other users, regardless of the mode that the application sets', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'paxosd-rights-'));
     try {
       const options = { storage: disk, directory, draw: () => '0badcafe', log: () => undefined };
@@ -268,12 +268,12 @@ describe('snapshots (spec.md, "Snapshots")', () => {
       await writeText(draft.app_file, 'state');
       await chmod(draft.app_file, 0o644);
       await snapshots.finish(draft, snapshotAt(7));
-      const folder = snapshotsPath(directory);
-      const files = (await readdir(folder)).map((name) => join(folder, name));
-      const rights = await Promise.all(
-        [folder, ...files].map(async (path) => (await stat(path)).mode & 0o007),
+      const snapshots_dir = snapshotsPath(directory);
+      const files = (await readdir(snapshots_dir)).map((name) => join(snapshots_dir, name));
+      const modes = await Promise.all(
+        [snapshots_dir, ...files].map(async (path) => (await stat(path)).mode & 0o007),
       );
-      expect(rights).to.deep.equal([0, 0, 0]);
+      expect(modes).to.deep.equal([0, 0, 0]);
     } finally {
       await rm(directory, { recursive: true });
     }

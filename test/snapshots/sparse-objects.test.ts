@@ -84,7 +84,7 @@ describe('sparse snapshot objects (spec.md, "Snapshot objects")', function () {
     expect(await save(object).catch(describeError)).to.include('has the wrong checksum');
   });
 
-  it('are transferred, repaired and copied to a disk that is smaller than they are', async () => {
+  it('are transferred, repaired and copied to a disk smaller than their apparent size', async () => {
     const { name } = await save(addDense(2, 5_001), object, addDense(3, 1));
     await expectFewReads(receive);
     await expectSparse(pathAt('receiver'), object);
@@ -125,7 +125,7 @@ describe('sparse snapshot objects (spec.md, "Snapshot objects")', function () {
     await expectSparse(pathAt('receiver'), object);
   });
 
-  it('stop before the disk is full if they need more space than at the sender', async () => {
+  it('fail before the disk is full if they need more space than on the sender', async () => {
     free_bytes = 100 * MIB;
     await save(addDense(2, 40 * MIB));
     const failure = await receive((request) => {
