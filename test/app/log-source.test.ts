@@ -13,7 +13,7 @@ import { config } from '../support/make.js';
 
 const LIMIT = { entries: 100, bytes: 1_000_000 };
 
-/** A log in a journal, of which all below `committed` is chosen and nothing is in memory. */
+/** Returns a log that is only in the journal, and is chosen below `committed`. */
 async function logOf(
   records: readonly JournalRecord[],
   committed: number,
@@ -26,7 +26,7 @@ async function logOf(
   return { source: logSource(state, opened.journal), opened };
 }
 
-/** What the lines say is what reading the entries gives, from this node, as chosen. */
+/** Asserts that `readLines` returns the same entries as `read`, with this node as the sender. */
 async function expectSame(source: AppSource, first: number): Promise<number> {
   const { entries, bytes } = await source.readLines(entry(first), LIMIT);
   const read = await source.read(entry(first), LIMIT);
@@ -42,7 +42,7 @@ async function expectSame(source: AppSource, first: number): Promise<number> {
   return lines.length;
 }
 
-describe('server, the log as others read it', () => {
+describe('the log source for readers', () => {
   const records = [
     accepted(0),
     accepted(1, 'a "quoted" line\n, 𝄞'),
@@ -54,13 +54,13 @@ describe('server, the log as others read it', () => {
     accepted(7, 'only accepted'),
   ];
 
-  it('is the same in lines and in entries, whatever the records are, and ends at the commit index', async () => {
+  it('returns the same entries as lines and decoded, up to the commit index', async () => {
     const { source, opened } = await logOf(records, 7);
     for (const first of [0, 1, 3, 6]) expect(await expectSame(source, first)).to.equal(7 - first);
     await opened.journal.close();
   });
 
-  it('is the same where it is not flushed yet, or in memory', async () => {
+  it('returns the same for entries that are unflushed or only in memory', async () => {
     const { source, opened } = await logOf(records.slice(0, 4), 7);
     for (const record of records.slice(4)) opened.journal.append(record);
     expect(await expectSame(source, 1)).to.equal(6);

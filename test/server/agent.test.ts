@@ -10,23 +10,23 @@ import { readIdentity } from '../../src/journal/identity.js';
 import { freePorts } from '../support/cluster-ports.js';
 
 describe('server, the agent as a library', () => {
-  let folder: string;
+  let directory: string;
   let agent: Agent;
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-agent-'));
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-agent-'));
     const [port] = await freePorts(1);
     const self = { address: '127.0.0.1', port: String(port) };
-    await initialise(join(folder, 'node'), { self, agents: [self] });
-    agent = createAgent({ data_dir: join(folder, 'node') });
+    await initialise(join(directory, 'node'), { self, agents: [self] });
+    agent = createAgent({ data_dir: join(directory, 'node') });
   });
 
   afterEach(async () => {
     await agent.stop();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
-  it('leads alone, tells so, and can be started once', async () => {
+  it('becomes leader of a single-node cluster, emits the event, and cannot be started twice', async () => {
     const led = once(agent, 'leader');
     await agent.start();
     const [leader] = (await led) as [string];
@@ -38,7 +38,7 @@ describe('server, the agent as a library', () => {
       .with.property('message', 'an agent can be started only once; create a new one');
   });
 
-  it('answers one connection in the order in which it was asked, though it refuses some of it', async () => {
+  it('sends responses and errors on a connection in request order', async () => {
     const led = once(agent, 'leader');
     await agent.start();
     await led;
@@ -52,7 +52,7 @@ describe('server, the agent as a library', () => {
     expect(types).to.deep.equal([10, 16, 10, 16, 10]);
   });
 
-  it('gives everything back when it is stopped while it starts', async () => {
+  it('releases its directory and ports when it is stopped during startup', async () => {
     const starting = agent.start().catch((error: unknown) => error);
     await agent.stop();
     expect(await starting)
@@ -60,21 +60,21 @@ describe('server, the agent as a library', () => {
       .with.property('message')
       .that.contains('during startup');
 
-    agent = createAgent({ data_dir: join(folder, 'node') });
-    await agent.start(); // the directory and the port are free again
+    agent = createAgent({ data_dir: join(directory, 'node') });
+    await agent.start(); // The directory and the port are free again.
     expect(agent.status.role).to.be.oneOf(['leader', 'candidate', 'follower']);
   });
 
-  it('gives everything back when it can take only one of its ports', async () => {
-    const { self } = await readIdentity(join(folder, 'node'));
+  it('releases its directory and ports when one port is in use', async () => {
+    const { self } = await readIdentity(join(directory, 'node'));
     const other = createServer();
     await new Promise<void>((resolve) => other.listen(Number(self.port), self.address, resolve));
     const error: unknown = await agent.start().catch((reason: unknown) => reason);
     await new Promise((resolve) => other.close(resolve));
     expect(error).to.be.an('error').with.property('name', 'ListenError');
-    expect(agent.status, 'it can still be asked').to.include({ role: 'follower', ready: false });
+    expect(agent.status, 'the status is still available').to.include({ role: 'follower', ready: false });
 
-    agent = createAgent({ data_dir: join(folder, 'node') });
+    agent = createAgent({ data_dir: join(directory, 'node') });
     await agent.start();
   });
 });

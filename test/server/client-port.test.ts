@@ -20,7 +20,7 @@ describe('ClientWriter', () => {
     return JSON.parse(joined([writer.write(message)]).toString()) as Record<string, unknown>;
   }
 
-  it('says in a redirect to a name by which number this node has found the leader', () => {
+  it("adds the leader's resolved address to a redirect to a host name", () => {
     expect(redirect('db-2.example', '10.0.0.2')).to.include({
       leaderaddress: 'db-2.example',
       leaderport: '7001',
@@ -30,14 +30,14 @@ describe('ClientWriter', () => {
     expect(redirect('10.0.0.2', '10.0.0.2')).to.not.have.property('leaderhost');
   });
 
-  it('tells those who read without a session where the members are, once these have changed', () => {
+  it('adds the member list to responses without a session after a membership change', () => {
     let membership = first;
     const writer = new ClientWriter(SELF, {
       leader: () => undefined,
       members: () => membership,
       agents,
     });
-    const told = (id: number): unknown => {
+    const membersFor = (id: number): unknown => {
       const message = {
         type: MessageType.ClientResponse,
         request: request(id, 1),
@@ -47,8 +47,8 @@ describe('ClientWriter', () => {
       const text = joined([writer.write({ ...message, read: true })]).toString();
       return (JSON.parse(text) as Record<string, unknown>)['members'];
     };
-    expect(told(0)).to.equal(undefined);
+    expect(membersFor(0)).to.equal(undefined);
     membership = { ...first, members: first.members.slice(1) };
-    expect([told(0), told(9)]).to.eql([agents.slice(1).map(formatAddress).join(','), undefined]);
+    expect([membersFor(0), membersFor(9)]).to.eql([agents.slice(1).map(formatAddress).join(','), undefined]);
   });
 });

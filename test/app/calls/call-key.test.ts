@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { callKey } from '../../../src/app/calls/call-key.js';
 
 describe('the key of a call', () => {
-  it('names the cluster in whose log it was wished', () => {
+  it('is prefixed with the cluster in whose log the call was requested', () => {
     expect(callKey({ key: '7.aa' }, 'c')).to.equal('c.7.aa');
     const before = [
       { cluster: 'a', entry: 5 },

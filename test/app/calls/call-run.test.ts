@@ -3,10 +3,10 @@ import { CallRun, outcomeOfCode, type CallRunOptions } from '../../../src/app/ca
 import type { CallEnd } from '../../../src/app/calls/target.js';
 import { gone, isAlive } from '../../support/process.js';
 
-/** Longer than a shell takes to begin on a busy machine. */
-const PATIENCE_MS = 30_000;
+/** Longer than a shell takes to start on a busy machine. */
+const LONG_TIMEOUT_MS = 30_000;
 
-describe('a program that is called', () => {
+describe('a call that runs a command', () => {
   const lines: string[] = [];
 
   function options(script: string, more: Partial<CallRunOptions> = {}): Omit<CallRunOptions, 'onOver'> {
@@ -20,7 +20,7 @@ describe('a program that is called', () => {
       },
       key: '5.2.3af4868b88fae430',
       value: '17 €',
-      timeout_ms: PATIENCE_MS,
+      timeout_ms: LONG_TIMEOUT_MS,
       log: (_, code, text) => lines.push(`${code}: ${text}`),
       ...more,
     };
@@ -31,24 +31,24 @@ describe('a program that is called', () => {
       new CallRun({ ...options(script, more), onOver: resolve });
     });
 
-  it('gets the value on standard input, and its key; what it prints is the answer', async () => {
+  it('passes the value on standard input and the key in the environment, and returns standard output', async () => {
     expect(await call('printf "%s: " "$PAXOS_CALL"; cat /dev/stdin; echo')).to.eql({
       outcome: 'done',
       answer: '5.2.3af4868b88fae430: 17 €',
       reason: 'exited with code 0',
       has_begun: true,
     });
-    // It needn't read any of it, and a large value doesn't fit into a pipe.
+    // The command need not read its input, even if the value exceeds the pipe's capacity.
     expect(await call('exit 3', { value: 'x'.repeat(1_000_000) })).to.include({ outcome: 'again' });
     expect((await call('wc -c', { value: 'x'.repeat(1_000_000) })).answer?.trim()).to.equal('1000000');
   });
 
-  it('finds its value also where it comes to that late', async () => {
-    // By then whoever has written it has long ended.
+  it('provides the value to a command that opens its input late', async () => {
+    // The writer of the value has exited by then.
     expect(await call('sleep 0.1; cat /dev/stdin; cat /dev/stdin')).to.include({ answer: '17 €17 €' });
   });
 
-  it('tells by its code what came of it', async () => {
+  it('derives the outcome from the exit status', async () => {
     for (let code = 0; code < 256; code++) {
       const expected = code === 0 ? 'done' : code >= 64 && code <= 78 && code !== 75 ? 'refused' : 'again';
       expect(outcomeOfCode(code), String(code)).to.equal(expected);
@@ -67,7 +67,7 @@ describe('a program that is called', () => {
       .match(/ENOENT/);
   });
 
-  it('has no answer where that is no text, or too long for the log', async () => {
+  it('omits output that is invalid UTF-8 or too long for the log', async () => {
     expect(await call(String.raw`printf '\377'`)).to.include({ outcome: 'done', answer: undefined });
     expect(await call('head -c 3000000 /dev/zero')).to.include({ outcome: 'done', answer: undefined });
   });
@@ -77,7 +77,7 @@ describe('a program that is called', () => {
     expect(lines).to.include('call-output: pay | out of paper');
   });
 
-  it('is ended with all that it has started, when its time is up or nobody wants it any more', async () => {
+  it('kills the command and its children on timeout or cancellation', async () => {
     const late = await call('sleep 1000 & wait', { timeout_ms: 50, grace_ms: 50 });
     expect(late).to.include({ outcome: 'again', reason: 'timed out after 0.05 s' });
     let run: CallRun | undefined;
@@ -95,7 +95,7 @@ describe('a program that is called', () => {
     expect(isAlive(pid)).to.equal(false);
   });
 
-  it('doesn’t make the platform warn where many are called', async () => {
+  it('registers only one exit listener for many concurrent calls', async () => {
     const before = process.listenerCount('exit');
     let most = 0;
     const log = (): void => void (most = Math.max(most, process.listenerCount('exit')));
@@ -103,7 +103,7 @@ describe('a program that is called', () => {
     expect([before, most, process.listenerCount('exit')]).to.eql([before, before + 1, before]);
   });
 
-  it('never begins if it isn’t wanted any more by then', async () => {
+  it('does not start the command if it is cancelled immediately', async () => {
     const over = new Promise<CallEnd>((resolve) => {
       new CallRun({ ...options('echo begun'), onOver: resolve }).end();
     });

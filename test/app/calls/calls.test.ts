@@ -9,14 +9,14 @@ interface Run extends AttemptOptions {
   isWanted: boolean;
 }
 
-/** A leader's node whose programs, clock and log are the test's. */
+/** A leader's `Calls`, with mocked targets, clock and log. */
 class Leader {
   readonly open = new Map<string, PendingCall>();
   readonly runs: Run[] = [];
-  readonly said: CallEntry[] = [];
+  readonly proposed: CallEntry[] = [];
   readonly lines: string[] = [];
   hasCaughtUp = true;
-  /** Whether start records are logged at once instead of being collected in `said`. */
+  /** Whether start records are logged immediately instead of being collected in `proposed`. */
   logsStarts = true;
   readonly divergent = new Set<string>();
   round: number | undefined = 7;
@@ -31,7 +31,7 @@ class Leader {
       open: () => (this.hasCaughtUp ? this.open : undefined),
       propose: (entry) => {
         const call = this.open.get(entry.of ?? '');
-        if (!this.logsStarts || entry.begins === undefined || call === undefined) this.said.push(entry);
+        if (!this.logsStarts || entry.begins === undefined || call === undefined) this.proposed.push(entry);
         else {
           this.open.set(call.key, { ...call, begun: entry.begins });
           this.calls.poll();
@@ -56,13 +56,13 @@ class Leader {
     });
   }
 
-  /** The application has wished it. */
-  wish(key: string, name = 'pay', more: Partial<PendingCall> = {}): void {
+  /** Adds a pending call, as if the application had requested it. */
+  request(key: string, name = 'pay', more: Partial<PendingCall> = {}): void {
     this.open.set(key, { key, name, value: `value of ${key}`, ...more });
     this.calls.poll();
   }
 
-  /** The application has heard what came of it. */
+  /** Removes a pending call, as if the application had received its outcome. */
   close(key: string): void {
     this.open.delete(key);
     this.calls.poll();
@@ -87,21 +87,21 @@ class Leader {
 
 const FAILED = { outcome: 'again', reason: '503 Service Unavailable' } as const;
 
-describe('calls of the leader', () => {
-  it('are made once they are open, and what came of them is said until the log has it', () => {
+describe('outbound calls on the leader', () => {
+  it('runs a pending call, and proposes its outcome until the log has it', () => {
     const leader = new Leader();
-    leader.wish('2.aa');
+    leader.request('2.aa');
     leader.pass(20);
     expect(leader.runs).to.have.length(1);
     expect(leader.runs[0]).to.include({ key: 'c1.2.aa', value: 'value of 2.aa' });
     leader.finish(leader.runs[0], { answer: 'ch_1' });
-    const said = { of: '2.aa', outcome: 'done', answer: 'ch_1' };
-    expect(leader.said).to.eql([said]);
+    const proposed = { of: '2.aa', outcome: 'done', answer: 'ch_1' };
+    expect(leader.proposed).to.eql([proposed]);
     leader.pass(1000);
-    expect(leader.said).to.eql([said, said]);
+    expect(leader.proposed).to.eql([proposed, proposed]);
     leader.close('2.aa');
     leader.pass(10_000);
-    expect([leader.said.length, leader.runs.length, leader.calls.summary.length]).to.eql([2, 1, 0]);
+    expect([leader.proposed.length, leader.runs.length, leader.calls.summary.length]).to.eql([2, 1, 0]);
     expect(leader.calls.status).to.eql({
       count: 0,
       open: [],
@@ -109,9 +109,9 @@ describe('calls of the leader', () => {
     });
   });
 
-  it('are tried again after 1 s, 2 s, and so on up to 5 minutes, under the same key', () => {
+  it('retries with the same key and a delay that doubles from 1 s to 5 minutes', () => {
     const leader = new Leader();
-    leader.wish('2.aa');
+    leader.request('2.aa');
     leader.pass(20);
     const pauses = [1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300];
     for (const [i, pause_s] of pauses.entries()) {
@@ -129,18 +129,18 @@ describe('calls of the leader', () => {
       expect(leader.runs).to.have.length(i + 2);
     }
     expect(new Set(leader.runs.map(({ key }) => key))).to.eql(new Set(['c1.2.aa']));
-    expect(leader.said).to.eql([]);
+    expect(leader.proposed).to.eql([]);
     expect(leader.lines[0]).to.equal(
       'warn call-again: pay: 503 Service Unavailable; retrying the call in 1 s',
     );
   });
 
-  it('are 16 at a time, and a service that hangs leaves room for others', () => {
+  it('runs at most 16 commands at a time, and at most 12 for one target', () => {
     const leader = new Leader();
-    for (let i = 0; i < 100; i++) leader.wish(`2.${i}`);
+    for (let i = 0; i < 100; i++) leader.request(`2.${i}`);
     leader.pass(20);
     expect(leader.runs).to.have.length(12);
-    for (let i = 0; i < 100; i++) leader.wish(`3.${i}`, 'mail');
+    for (let i = 0; i < 100; i++) leader.request(`3.${i}`, 'mail');
     leader.pass(20);
     expect(leader.runs.map(({ target }) => target.name).slice(12)).to.eql(['mail', 'mail', 'mail', 'mail']);
     leader.finish(leader.runs[12]);
@@ -149,20 +149,20 @@ describe('calls of the leader', () => {
     expect(leader.runs[16]?.target.name).to.equal('mail');
   });
 
-  it('are 32 at a time for a URL, whatever the commands do', () => {
+  it('runs at most 32 calls per URL and 64 in total, independently of commands', () => {
     const service = { url: new URL('http://127.0.0.1/'), inside: false };
     const leader = new Leader({ pay: {}, mail: {}, a: { service }, b: { service }, c: { service } });
     const counts = ['pay', 'mail', 'a', 'b', 'c'].map((name) => {
-      for (let i = 0; i < 100; i++) leader.wish(`2.${name}${i}`, name);
+      for (let i = 0; i < 100; i++) leader.request(`2.${name}${i}`, name);
       leader.pass(20);
       return leader.runs.splice(0).length;
     });
     expect(counts).to.eql([12, 4, 32, 32, 0]);
   });
 
-  it('are retried ten times a second while a service fails, and at full speed once it responds', () => {
+  it('retries ten calls per second while a target fails, and at full speed once it responds', () => {
     const leader = new Leader();
-    for (let i = 0; i < 12; i++) leader.wish(`2.${i}`);
+    for (let i = 0; i < 12; i++) leader.request(`2.${i}`);
     leader.pass(20);
     for (const run of leader.runs.splice(0)) leader.finish(run, FAILED);
     leader.pass(1250);
@@ -173,21 +173,21 @@ describe('calls of the leader', () => {
     expect(leader.runs).to.have.length(1 + 6);
   });
 
-  it('start at once, however many others have failed and now hang', () => {
+  it('starts new calls immediately even if retries of failed ones hang', () => {
     const leader = new Leader();
-    for (let i = 0; i < 12; i++) leader.wish(`2.${i}`);
+    for (let i = 0; i < 12; i++) leader.request(`2.${i}`);
     leader.pass(20);
     for (const run of leader.runs.splice(0)) leader.finish(run, FAILED);
     leader.pass(30_000);
     expect(leader.runs.splice(0), 'half of the slots').to.have.length(6);
-    for (const key of ['3.a', '3.b', '3.c']) leader.wish(key);
+    for (const key of ['3.a', '3.b', '3.c']) leader.request(key);
     leader.pass(20);
     expect(leader.runs.map(({ key }) => key)).to.have.members(['c1.3.a', 'c1.3.b', 'c1.3.c']);
   });
 
-  it('wait as long as Retry-After requests, up to an hour', () => {
+  it('waits as long as Retry-After requests, up to an hour', () => {
     const leader = new Leader();
-    leader.wish('2.aa');
+    leader.request('2.aa');
     leader.pass(20);
     for (const [retry_after_ms, pause_ms] of [
       [30_000, 30_000],
@@ -202,47 +202,47 @@ describe('calls of the leader', () => {
     }
   });
 
-  it('start no attempt after their deadline', () => {
+  it("starts no attempt after a call's deadline", () => {
     const leader = new Leader();
     leader.pass(1000);
-    for (let i = 0; i < 20; i++) leader.wish(`1.${i}`, 'pay', { until_ms: 1000 });
-    leader.wish('2.while-logging', 'pay', { until_ms: 1015 });
-    leader.wish('3.before-retry', 'pay', { until_ms: 1500 });
+    for (let i = 0; i < 20; i++) leader.request(`1.${i}`, 'pay', { until_ms: 1000 });
+    leader.request('2.while-logging', 'pay', { until_ms: 1015 });
+    leader.request('3.before-retry', 'pay', { until_ms: 1500 });
     leader.pass(20);
     leader.finish(leader.runs[0], FAILED);
     leader.pass(10_000);
     expect(leader.runs.map(({ key }) => key)).to.eql(['c1.3.before-retry']);
   });
 
-  it('start only after their key is in the log, and are repeated by the next leader', () => {
+  it('starts a call only after its key is logged, and repeats one that an earlier leader started', () => {
     const leader = new Leader();
     leader.logsStarts = false;
-    leader.wish('2.aa');
-    leader.wish('1.bb', 'pay', { begun: 6 });
+    leader.request('2.aa');
+    leader.request('1.bb', 'pay', { begun: 6 });
     leader.pass(500);
-    expect(leader.said).to.eql([{ of: '2.aa', begins: 7 }]);
+    expect(leader.proposed).to.eql([{ of: '2.aa', begins: 7 }]);
     expect(leader.runs.map(({ key }) => key)).to.eql(['c1.1.bb']);
   });
 
-  it('are not made if the replay of their entry differs, unless the log has their key', () => {
+  it('does not make a call whose entry diverged on replay, unless its key is logged', () => {
     const leader = new Leader();
     leader.divergent.add('1.aa').add('2.bb');
-    leader.wish('1.aa');
-    leader.wish('2.bb', 'pay', { begun: 6 });
+    leader.request('1.aa');
+    leader.request('2.bb', 'pay', { begun: 6 });
     leader.pass(20);
-    expect(leader.said).to.eql([{ of: '1.aa', outcome: 'unknown' }]);
+    expect(leader.proposed).to.eql([{ of: '1.aa', outcome: 'unknown' }]);
     expect(leader.runs.map(({ key }) => key)).to.eql(['c1.2.bb']);
   });
 
-  it('are drained before a planned stop: running ones are logged, and no new one starts', () => {
+  it('drains before a planned stop: running calls are logged, and no new one starts', () => {
     const leader = new Leader();
     let drained = 0;
     leader.calls.drain(() => drained++)();
     expect(drained, 'nothing is running').to.equal(1);
-    leader.wish('2.aa');
+    leader.request('2.aa');
     leader.pass(20);
     const resume = leader.calls.drain(() => drained++);
-    leader.wish('3.bb');
+    leader.request('3.bb');
     leader.finish(leader.runs[0]);
     leader.pass(500);
     expect([drained, leader.runs.length]).to.eql([1, 1]);
@@ -260,10 +260,10 @@ describe('calls of the leader', () => {
     expect(drained, 'a call that hangs').to.equal(3);
   });
 
-  it('do not delay a change of leader while the application is unusable', () => {
+  it('does not delay a change of leader while the application is unusable', () => {
     const leader = new Leader();
     let drained = 0;
-    leader.wish('2.aa');
+    leader.request('2.aa');
     leader.pass(20);
     leader.calls.drain(() => drained++);
     leader.hasCaughtUp = false;
@@ -274,10 +274,10 @@ describe('calls of the leader', () => {
     expect(drained).to.equal(2);
   });
 
-  it('are ended when the application has given them up, or when another node leads', () => {
+  it('cancels a running call when it is no longer pending or the node loses leadership', () => {
     const leader = new Leader();
-    leader.wish('2.aa');
-    leader.wish('3.bb', 'mail');
+    leader.request('2.aa');
+    leader.request('3.bb', 'mail');
     leader.pass(20);
     leader.close('2.aa');
     leader.pass(20);
@@ -287,29 +287,29 @@ describe('calls of the leader', () => {
     expect(leader.runs.map(({ isWanted }) => isWanted)).to.eql([false, false]);
     for (const run of leader.runs) leader.finish(run);
     leader.pass(1_000_000);
-    expect([leader.said, leader.runs.length]).to.eql([[], 2]);
+    expect([leader.proposed, leader.runs.length]).to.eql([[], 2]);
   });
 
-  it('go on while the application is given the log again, and none begins meanwhile', () => {
+  it('keeps running calls, and starts no new one, while the application replays the log', () => {
     const leader = new Leader();
-    leader.wish('2.aa');
+    leader.request('2.aa');
     leader.pass(20);
     leader.hasCaughtUp = false;
     leader.open.clear();
-    leader.wish('1.old');
+    leader.request('1.old');
     leader.pass(5000);
     expect(leader.runs.map(({ key, isWanted }) => [key, isWanted])).to.eql([['c1.2.aa', true]]);
     leader.hasCaughtUp = true;
     leader.open.clear();
-    leader.wish('2.aa');
+    leader.request('2.aa');
     leader.pass(20);
     expect(leader.runs).to.have.length(1);
   });
 
-  it('of a name that the node doesn’t have stay open, and the log says so once', () => {
+  it('leaves a call with an unknown target pending, and warns once', () => {
     const leader = new Leader();
-    leader.wish('2.aa', 'ship');
-    leader.wish('2.bb', 'ship');
+    leader.request('2.aa', 'ship');
+    leader.request('2.bb', 'ship');
     leader.pass(100_000);
     expect(leader.lines).to.eql([
       'warn call-unnamed: no target is configured for call ship, so it remains pending; start this node with --call ship=…',
@@ -319,56 +319,56 @@ describe('calls of the leader', () => {
     });
   });
 
-  it('have an empty answer where the log can’t hold what was printed', () => {
+  it('omits a response that is invalid or too large for the log', () => {
     const leader = new Leader();
     for (const [i, answer] of [undefined, 'x'.repeat(65_000), '"'.repeat(20_000)].entries()) {
-      leader.wish(`2.${i}`);
+      leader.request(`2.${i}`);
       leader.pass(20);
       leader.finish(leader.runs[i], { outcome: 'refused', answer });
-      expect(leader.said[i]).to.eql({ of: `2.${i}`, outcome: 'refused' });
+      expect(leader.proposed[i]).to.eql({ of: `2.${i}`, outcome: 'refused' });
       leader.close(`2.${i}`);
     }
     expect(leader.lines.filter((line) => line.includes('call-answer'))).to.have.length(3);
   });
 });
 
-describe('calls that must not happen twice', () => {
+describe('at-most-once calls', () => {
   const once = (): Leader => Object.assign(new Leader({ pay: { is_once: true } }), { logsStarts: false });
 
-  it('are made by the leader of round 0', () => {
+  it('makes a call as the leader of round 0', () => {
     const leader = Object.assign(once(), { round: 0, logsStarts: true });
-    leader.wish('2.aa');
+    leader.request('2.aa');
     leader.pass(20);
     leader.finish(leader.runs[0]);
-    expect(leader.said).to.eql([{ of: '2.aa', outcome: 'done' }]);
+    expect(leader.proposed).to.eql([{ of: '2.aa', outcome: 'done' }]);
   });
 
-  it('begin when the log says in which round', () => {
+  it('starts a call only after its start is logged with the round', () => {
     const leader = once();
-    leader.wish('2.aa');
+    leader.request('2.aa');
     leader.pass(20);
-    expect([leader.said, leader.runs]).to.eql([[{ of: '2.aa', begins: 7 }], []]);
-    // A leader whose voters have changed goes on in another round.
+    expect([leader.proposed, leader.runs]).to.eql([[{ of: '2.aa', begins: 7 }], []]);
+    // After a change of voters the leader continues in a new round.
     leader.round = 8;
-    leader.wish('2.aa', 'pay', { begun: 7 });
+    leader.request('2.aa', 'pay', { begun: 7 });
     leader.pass(20);
     expect(leader.runs).to.have.length(1);
     leader.finish(leader.runs[0]);
     leader.pass(5000);
     expect(leader.runs).to.have.length(1);
-    expect(leader.said.at(-1)).to.eql({ of: '2.aa', outcome: 'done' });
+    expect(leader.proposed.at(-1)).to.eql({ of: '2.aa', outcome: 'done' });
   });
 
-  it('are unknown where another leader has begun them, or where they ended without a word', () => {
+  it('reports unknown if another leader started the call or the attempt failed', () => {
     const leader = once();
-    leader.wish('2.aa', 'pay', { begun: 6 });
-    leader.wish('3.bb', 'pay');
+    leader.request('2.aa', 'pay', { begun: 6 });
+    leader.request('3.bb', 'pay');
     leader.pass(20);
-    leader.wish('3.bb', 'pay', { begun: 7 });
+    leader.request('3.bb', 'pay', { begun: 7 });
     leader.pass(20);
     expect(leader.runs.map(({ key }) => key)).to.eql(['c1.3.bb']);
     leader.finish(leader.runs[0], FAILED);
-    expect(leader.said).to.eql([
+    expect(leader.proposed).to.eql([
       { of: '2.aa', outcome: 'unknown' },
       { of: '3.bb', begins: 7 },
       { of: '3.bb', outcome: 'unknown' },
@@ -377,28 +377,28 @@ describe('calls that must not happen twice', () => {
     expect(leader.runs).to.have.length(1);
   });
 
-  it('are unknown, and not made, where another version of the application may have called before', () => {
+  it('reports unknown without calling if another application version may have made the call', () => {
     const leader = new Leader();
-    leader.wish('2.aa', 'pay', { begun: BEGUN_BEFORE });
+    leader.request('2.aa', 'pay', { begun: BEGUN_BEFORE });
     leader.pass(20);
-    expect([leader.said, leader.runs]).to.eql([[{ of: '2.aa', outcome: 'unknown' }], []]);
+    expect([leader.proposed, leader.runs]).to.eql([[{ of: '2.aa', outcome: 'unknown' }], []]);
   });
 
-  it('are tried again where no process could be made', () => {
+  it('retries a call whose process could not be started', () => {
     const leader = once();
-    leader.wish('2.aa');
+    leader.request('2.aa');
     leader.pass(20);
-    leader.wish('2.aa', 'pay', { begun: 7 });
+    leader.request('2.aa', 'pay', { begun: 7 });
     leader.pass(20);
     leader.finish(leader.runs[0], { ...FAILED, has_begun: false });
     leader.pass(1000);
-    expect([leader.runs.length, leader.said]).to.eql([2, [{ of: '2.aa', begins: 7 }]]);
+    expect([leader.runs.length, leader.proposed]).to.eql([2, [{ of: '2.aa', begins: 7 }]]);
   });
 
-  it('leave no names behind that nobody is called by', () => {
+  it('retains a bounded number of unused target names', () => {
     const leader = new Leader();
     for (let i = 0; i < 1000; i++) {
-      leader.wish(`${i}.aa`, `name ${i}`);
+      leader.request(`${i}.aa`, `name ${i}`);
       leader.pass(20);
       leader.close(`${i}.aa`);
       leader.pass(20);
@@ -407,14 +407,14 @@ describe('calls that must not happen twice', () => {
     expect(leader.calls.summary).to.be.empty;
   });
 
-  it('cost little while very many wait for a service, which gets them as fast as before when it is back', () => {
+  it('scans a large backlog only a few times per second, without losing throughput', () => {
     const leader = new Leader();
     const count = 20_000;
-    for (let i = 0; i < count; i++) leader.wish(`${i}.aa`, 'pay', { begun: 6 });
-    let rounds = 0;
+    for (let i = 0; i < count; i++) leader.request(`${i}.aa`, 'pay', { begun: 6 });
+    let scans = 0;
     const { open } = leader;
     open[Symbol.iterator] = () => {
-      rounds++;
+      scans++;
       return open.entries();
     };
     for (let ms = 0; ms < 1000; ms += 20) {
@@ -425,7 +425,7 @@ describe('calls that must not happen twice', () => {
         leader.open.delete(run.key.slice('c1.'.length));
       }
     }
-    expect(rounds, 'all that is open is gone through').to.equal(5);
+    expect(scans, 'full scans of the pending calls').to.equal(5);
     expect(leader.open.size, '12 at a time').to.equal(count - 50 * 12);
   });
 });

@@ -8,8 +8,8 @@ const CALL: CallsSummary = {
 };
 const FAILING = { ...CALL, tries: 2, next_in_ms: 2400, reason: '503 Service Unavailable' };
 
-describe('open calls in words', () => {
-  it('say how it is with each name', () => {
+describe('descriptions of pending calls', () => {
+  it('describes the count and retry state of each target', () => {
     expect(callsText([])).to.equal('');
     expect(callsText([CALL])).to.equal('1 call: pay');
     expect(callsText([{ ...CALL, tries: 1, next_in_ms: null }])).to.equal('1 call: pay, in progress');
@@ -24,7 +24,7 @@ describe('open calls in words', () => {
     );
   });
 
-  it('are a trouble where nobody knows the name, or where they fail for a minute', () => {
+  it('reports a problem for an unknown target, or one that has been failing for a minute', () => {
     expect(callProblems([CALL, FAILING, { ...FAILING, failing_ms: 59_999 }])).to.eql([]);
     const [failing] = callProblems([{ ...FAILING, failing_ms: 150_000 }]);
     expect(failing?.text).to.equal('Calls to pay have been failing for 2 minutes: 503 Service Unavailable.');
@@ -32,7 +32,7 @@ describe('open calls in words', () => {
     expect(unnamed?.command).to.equal('paxosd start --call ship=COMMAND …');
   });
 
-  it('suggest no command for a name that --call would reject', () => {
+  it('suggests no command for a name that --call would reject', () => {
     const [problem] = callProblems([{ ...CALL, name: 'card; echo x #', is_named: false }]);
     expect(problem?.text).to.equal(
       'The application calls "card; echo x #", which is not a valid target name.',

@@ -6,17 +6,17 @@ import { readHeaders } from '../../../src/app/calls/headers.js';
 import { textVariants, utf16Variants } from '../../support/text-variants.js';
 
 describe('a file of headers', () => {
-  let folder: string;
+  let directory: string;
   let file: string;
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-headers-'));
-    file = join(folder, 'pay.headers');
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-headers-'));
+    file = join(directory, 'pay.headers');
   });
 
-  afterEach(() => rm(folder, { recursive: true }));
+  afterEach(() => rm(directory, { recursive: true }));
 
-  it('has one on each line, beside remarks', async () => {
+  it('has one header per line, and ignores comments and blank lines', async () => {
     await writeFile(
       file,
       '# of the shop\r\nAuthorization: Bearer a:b \r\n\r\nX-Tag: 1\nx-tag:2\n__proto__: 3\n',
@@ -29,7 +29,7 @@ describe('a file of headers', () => {
     ]);
   });
 
-  it('is refused by the line, without a word of what may be secret', async () => {
+  it('is rejected with the number of the invalid line, without quoting its value', async () => {
     const refusals = {
       'Bearer s3cret': 'invalid header; expected "Name: value"',
       'Auth orization: s3cret': 'invalid header',
@@ -43,7 +43,7 @@ describe('a file of headers', () => {
       const refusal = await readHeaders(file).then(() => expect.fail(line), String);
       expect(refusal).to.include(`--headers: ${file}, line 2: ${expected}`).and.not.include('s3cret');
     }
-    expect(await readHeaders(join(folder, 'none')).catch(String)).to.include(
+    expect(await readHeaders(join(directory, 'none')).catch(String)).to.include(
       '--headers: cannot read the file: ENOENT',
     );
   });
@@ -57,7 +57,7 @@ describe('a file of headers', () => {
     }
   });
 
-  it('is refused in UTF-16, with the cause and the remedy', async () => {
+  it('is rejected in UTF-16, with the cause and the remedy', async () => {
     for (const [name, variant] of Object.entries(utf16Variants(TEXT))) {
       await writeFile(file, variant);
       const refusal = await readHeaders(file).then(() => expect.fail(name), String);

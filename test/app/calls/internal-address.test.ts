@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { internalKindOf } from '../../../src/app/calls/internal-address.js';
 
-/** Only read as texts: nothing here looks an address up, or connects. */
+/** These addresses are only parsed. The tests neither resolve them nor connect to them. */
 const KINDS: Readonly<Record<string, string>> = {
   loopback:
     '127.0.0.1 127.255.255.255 0.0.0.0 0.1.2.3 ::1 :: ::ffff:127.0.0.1 ::ffff:7f00:1 64:ff9b::7f00:1 2002:7f00:1::',
@@ -20,15 +20,15 @@ const PUBLIC =
   '169.255.0.0 172.15.255.255 172.32.0.0 192.167.255.255 192.169.0.0 223.255.255.255 2606:4700::1111 2a00::1 ' +
   '::ffff:1.1.1.1 64:ff9b::101:101 2002:101:101::1';
 
-describe('the address that a name leads to', () => {
+describe('classification of resolved addresses', () => {
   for (const [kind, addresses] of Object.entries(KINDS)) {
-    it(`is taken for ${kind}, however it is written`, () => {
+    it(`recognizes ${kind} in every notation`, () => {
       const expected = kind === 'no address' ? 'reserved' : kind;
       for (const address of addresses.split(' ')) expect(internalKindOf(address), address).to.equal(expected);
     });
   }
 
-  it('is public beside all of these', () => {
+  it('treats the addresses adjacent to the internal ranges as public', () => {
     for (const address of PUBLIC.split(' ')) expect(internalKindOf(address), address).to.equal(undefined);
   });
 });

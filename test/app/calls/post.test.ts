@@ -9,21 +9,22 @@ import type { CallEnd } from '../../../src/app/calls/target.js';
 import { runUrl } from '../../../src/app/calls/url-run.js';
 import { VERSION } from '../../../src/cluster/common/version.js';
 
-type Answer = (response: ServerResponse, request: IncomingMessage) => void;
+type Handler = (response: ServerResponse, request: IncomingMessage) => void;
 
 const LOOPBACK = '127.0.0.1';
 
-/** Longer than an answer over the loopback takes on a busy machine. */
-const PATIENCE_MS = 20_000;
+/** Longer than a loopback response takes on a busy machine. */
+const LONG_TIMEOUT_MS = 20_000;
 
-/** Names are looked up nowhere but here. */
-const nowhere = (name: string): Promise<never> => Promise.reject(new Error(`asked for ${name}`));
+/** A resolver that always fails, so that no test performs a DNS lookup. */
+const failingResolver = (name: string): Promise<never> =>
+  Promise.reject(new Error(`unexpected lookup of ${name}`));
 
 const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
-describe('a value that is posted', () => {
+describe('a call that posts to a URL', () => {
   let server: Server;
-  let answer: Answer;
+  let handler: Handler;
   let seen: { readonly request: IncomingMessage; readonly body: string }[];
 
   before(async () => {
@@ -31,7 +32,7 @@ describe('a value that is posted', () => {
       response.on('error', () => undefined);
       void text(request).then((body) => {
         seen.push({ request, body });
-        answer(response, request);
+        handler(response, request);
       });
     }).listen(0, LOOPBACK);
     await once(server, 'listening');
@@ -39,7 +40,7 @@ describe('a value that is posted', () => {
 
   beforeEach(() => {
     seen = [];
-    answer = (response) => response.end('ch_1');
+    handler = (response) => response.end('ch_1');
   });
 
   after(() => {
@@ -55,17 +56,17 @@ describe('a value that is posted', () => {
       headers: {},
       key: '5.2.3af4868b88fae430',
       inside: false,
-      timeout_ms: PATIENCE_MS,
-      resolve: nowhere,
+      timeout_ms: LONG_TIMEOUT_MS,
+      resolve: failingResolver,
       ...more,
     };
   }
 
-  it('comes with its key and the headers, and the answer comes back', async () => {
+  it('sends the value with its key and the configured headers, and returns the response', async () => {
     const headers = { 'content-type': ['application/json'], authorization: ['Bearer secret'] };
     const posted = await post(posting(LOOPBACK, { headers }));
     expect(posted).to.eql({ outcome: 'done', status: '200 OK', answer: 'ch_1' });
-    const [{ request, body } = expect.fail('nothing came')] = seen;
+    const [{ request, body } = expect.fail('no request was received')] = seen;
     expect([request.method, request.url, body]).to.eql(['POST', '/charges?shop=1', '17 €']);
     expect(request.headers).to.include({
       'idempotency-key': '5.2.3af4868b88fae430',
@@ -76,7 +77,7 @@ describe('a value that is posted', () => {
     });
   });
 
-  it('is done, refused or to be tried again by the status', () => {
+  it('derives the outcome from the HTTP status', () => {
     const by = {
       done: [200, 201, 204, 299, 303],
       unknown: [302],
@@ -88,7 +89,7 @@ describe('a value that is posted', () => {
   });
 
   it('reads Retry-After as seconds or as a date', async () => {
-    answer = (response) => response.writeHead(429, { 'retry-after': '7' }).end();
+    handler = (response) => response.writeHead(429, { 'retry-after': '7' }).end();
     expect(await post(posting())).to.include({ outcome: 'again', retry_after_ms: 7000 });
     const date = 'Sun, 06 Nov 1994 08:49:37 GMT';
     const formats = [
@@ -110,7 +111,7 @@ describe('a value that is posted', () => {
     expect(spy.mock.calls[0]?.arguments[0]).to.include({ autoSelectFamilyAttemptTimeout: 3000 });
   });
 
-  it('counts as begun only after a connection was established, and can be cancelled', async () => {
+  it('counts as started only after a connection was established, and can be cancelled', async () => {
     const attempt = (
       host: string,
       onStarted?: (end: () => void) => void,
@@ -124,14 +125,14 @@ describe('a value that is posted', () => {
         onStarted?.(() => run.end());
       });
     const { host } = posting().url;
-    answer = (response) => response.writeHead(303, { location: '/notes' }).end('stored\n');
+    handler = (response) => response.writeHead(303, { location: '/notes' }).end('stored\n');
     expect(await attempt(host)).to.eql({
       outcome: 'done',
       answer: 'stored',
       reason: '303 See Other',
       has_begun: true,
     });
-    const cancelled = await attempt(host, (end) => (answer = end));
+    const cancelled = await attempt(host, (end) => (handler = end));
     expect(cancelled).to.include({ outcome: 'again', reason: 'the request was cancelled', has_begun: true });
     expect(await attempt(host, undefined, '/no/such/headers')).to.include({
       outcome: 'again',
@@ -146,27 +147,27 @@ describe('a value that is posted', () => {
     expect(refused.reason).to.include('ECONNREFUSED');
   });
 
-  it('follows no redirect', async () => {
-    answer = (response) => response.writeHead(307, { location: '/elsewhere' }).end();
+  it('does not follow redirects', async () => {
+    handler = (response) => response.writeHead(307, { location: '/elsewhere' }).end();
     expect(await post(posting())).to.include({ outcome: 'refused', status: '307 Temporary Redirect' });
     expect(seen).to.have.length(1);
   });
 
-  it('has no outcome without a whole answer', async () => {
+  it('fails on a timeout or an incomplete response', async () => {
     const failure = (more?: Partial<Posting>): Promise<string> =>
       post(posting(LOOPBACK, more)).then(({ outcome }) => expect.fail(outcome), messageOf);
-    answer = () => undefined;
+    handler = () => undefined;
     expect(await failure({ timeout_ms: 100 })).to.equal('no response within 0.1 s');
-    answer = (response) => response.writeHead(200).write('half', () => response.destroy());
+    handler = (response) => response.writeHead(200).write('half', () => response.destroy());
     expect(await failure()).to.match(/aborted|hang up|ECONNRESET/);
-    answer = (response) => response.destroy();
+    handler = (response) => response.destroy();
     expect(await failure()).to.match(/hang up|ECONNRESET/);
   });
 
-  it('leaves out an answer that is no text, or has no end', async () => {
-    answer = (response) => response.end(Buffer.from([0xff, 0xfe]));
+  it('omits a response body that is invalid UTF-8 or unbounded', async () => {
+    handler = (response) => response.end(Buffer.from([0xff, 0xfe]));
     expect(await post(posting())).to.eql({ outcome: 'done', status: '200 OK', answer: undefined });
-    answer = (response) => {
+    handler = (response) => {
       const more = (): void => {
         if (!response.destroyed) response.write(Buffer.alloc(65_536, 'x'), more);
       };
@@ -175,10 +176,10 @@ describe('a value that is posted', () => {
     expect(await post(posting())).to.eql({ outcome: 'done', status: '200 OK', answer: undefined });
   });
 
-  it('goes where the name was found to lead, which is looked up once', async () => {
-    const asked: string[] = [];
+  it('resolves the name once per call, and connects to an internal address only with --inside', async () => {
+    const lookups: string[] = [];
     const resolve = (name: string): Promise<{ address: string; family: number }[]> => {
-      asked.push(name);
+      lookups.push(name);
       return Promise.resolve([{ address: LOOPBACK, family: 4 }]);
     };
     const refusal = await post(posting('pay.example', { resolve })).catch(messageOf);
@@ -187,23 +188,23 @@ describe('a value that is posted', () => {
     );
     expect(seen).to.eql([]);
     expect(await post(posting('pay.example', { resolve, inside: true }))).to.include({ outcome: 'done' });
-    expect(asked).to.eql(['pay.example', 'pay.example']);
+    expect(lookups).to.eql(['pay.example', 'pay.example']);
     expect(seen[0]?.request.headers.host).to.match(/^pay\.example:/);
   });
 
-  it('may go to an address in the URL, and to localhost, without a question', async () => {
+  it('allows localhost or a literal address in the URL without a lookup', async () => {
     for (const host of [LOOPBACK, 'localhost', '2130706433'])
       expect(await post(posting(host)), host).to.include({ outcome: 'done' });
   });
 });
 
-describe('the addresses of a name', () => {
+describe("resolving a target's name", () => {
   const found =
     (...addresses: string[]) =>
     () =>
       Promise.resolve(addresses.map((address) => ({ address, family: address.includes(':') ? 6 : 4 })));
 
-  it('are all called if all are public, and none if one isn’t', async () => {
+  it('returns all addresses if they are public, and fails if any is internal', async () => {
     const all = await addressesOf('pay.example', false, found('1.2.3.4', '2a00::1'));
     expect(all.map(({ address }) => address)).to.eql(['1.2.3.4', '2a00::1']);
     for (const bad of ['10.0.0.1', '169.254.169.254', '::ffff:127.0.0.1', 'fe80::1']) {

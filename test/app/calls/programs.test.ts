@@ -6,18 +6,18 @@ import type { CallTarget } from '../../../src/app/calls/target.js';
 import { OptionError } from '../../../src/cluster/common/options.js';
 import { callPrograms } from '../../../src/app/calls/programs.js';
 
-describe('what --call names', () => {
-  let folder: string;
+describe('parsing of --call', () => {
+  let directory: string;
 
-  before(async () => (folder = await mkdtemp(join(tmpdir(), 'paxosd-calls-'))));
-  after(() => rm(folder, { recursive: true }));
+  before(async () => (directory = await mkdtemp(join(tmpdir(), 'paxosd-calls-'))));
+  after(() => rm(directory, { recursive: true }));
 
   const read = async (...calls: string[]): Promise<CallTarget[]> => [
     ...(await callPrograms({ calls }, () => undefined)).values(),
   ];
 
   it('logs a warning at startup for a --headers file without headers', async () => {
-    const headers = join(folder, 'empty.headers');
+    const headers = join(directory, 'empty.headers');
     await writeFile(headers, '');
     const lines: string[] = [];
     const calls = [`pay=https://pay.example/ --headers ${headers}`];
@@ -26,8 +26,8 @@ describe('what --call names', () => {
     expect(lines[0]).to.include(`warn: --call pay: --headers: ${headers} contains no headers`);
   });
 
-  it('is a command, split as a shell would, or a URL', async () => {
-    const headers = join(folder, 'pay.headers');
+  it('accepts a command, which is split as in a shell, or a URL with options', async () => {
+    const headers = join(directory, 'pay.headers');
     await writeFile(headers, 'Authorization: Bearer secret\n');
     const [mail, pay] = await read(
       `mail=/bin/echo -t 'a b'`,
@@ -38,7 +38,7 @@ describe('what --call names', () => {
     expect(pay).to.eql({ name: 'pay', is_once: false, service: { url, headers, inside: true } });
   });
 
-  it('is refused with a word about what to write', async () => {
+  it('rejects an invalid definition with the cause and the remedy', async () => {
     const refusals: Readonly<Record<string, string>> = {
       'https://pay.example/': `--call: "https://pay.example/" has no name; expected NAME=COMMAND, such as --call pay=https://`,
       '=/bin/true': '--call: "" is not a valid name; use up to 64 letters',

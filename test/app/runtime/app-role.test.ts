@@ -7,7 +7,7 @@ import { AppRole } from '../../../src/app/runtime/app-role.js';
 import { Standby } from '../../../src/app/runtime/divergence/standby.js';
 import { MemoryRecord } from './memory-record.js';
 
-/** A node that runs version `old` of its application until a test says otherwise, and what it does about it. */
+/** An `AppRole` for an application of version `old` by default, which records its actions. */
 class Harness {
   readonly done: string[] = [];
   deciding: ActiveVersion | undefined;
@@ -15,9 +15,9 @@ class Harness {
   readonly role: AppRole;
 
   constructor() {
-    const told = new MemoryRecord();
+    const record = new MemoryRecord();
     const driver = { dispatch: ({ type }: { readonly type: string }) => void this.done.push(type) };
-    const reload = (): void => void this.done.push('begins anew');
+    const reload = (): void => void this.done.push('restarts');
     const common = { driver, reload, version: () => this.version, done: () => entry(20) };
     this.role = new AppRole({
       ...common,
@@ -25,15 +25,15 @@ class Harness {
       skips: () => [],
       next: () => entry(20),
       divergence: new DivergenceHandler({
-        ...{ ...common, check: new ResponseCheck(told), leads: () => false, onChanged: () => undefined },
+        ...{ ...common, check: new ResponseCheck(record), leads: () => false, onChanged: () => undefined },
         log: () => undefined,
       }),
-      standby: new Standby(told),
+      standby: new Standby(record),
       forget: () => undefined,
     });
   }
 
-  /** The log names versions, one after the other, before the node looks again. Returns what it does. */
+  /** Applies these activations in order, then polls once. Returns the resulting actions. */
   read(...named: readonly ActiveVersion[]): string[] {
     this.done.length = 0;
     for (const one of named) this.deciding = one;
@@ -42,12 +42,12 @@ class Harness {
   }
 }
 
-describe('server, which version of the application answers', () => {
+describe('the role of an application version', () => {
   const first = { version: 'old', at: entry(1) };
   const next = { version: 'new', from: entry(30), at: entry(30) };
   const back = { version: 'old', from: entry(50), at: entry(50) };
 
-  it('is the one that the log names, and an application of it goes on', () => {
+  it('switches to standby without a restart when another version becomes active at a later entry', () => {
     const harness = new Harness();
     harness.role.attached(entry(0), true);
     expect(harness.read(first)).to.deep.equal([]);
@@ -55,37 +55,37 @@ describe('server, which version of the application answers', () => {
     expect(harness.role.waits).to.equal(true);
   });
 
-  it('begins anew if an application has executed what another version decides', () => {
+  it('restarts an application that has executed entries for which another version is active', () => {
     const harness = new Harness();
     harness.deciding = first;
     harness.role.attached(entry(0), true);
-    expect(harness.read({ version: 'new', from: entry(10), at: entry(25) })).to.deep.equal(['begins anew']);
-    // As long as the log names no version, any one answers: the node may have yet to read that it does.
+    expect(harness.read({ version: 'new', from: entry(10), at: entry(25) })).to.deep.equal(['restarts']);
+    // Any version may respond until the node has read the first activation in the log.
     const unread = new Harness();
     unread.role.attached(entry(0), true);
-    expect(unread.read({ version: 'new', at: entry(25) })).to.deep.equal(['begins anew']);
+    expect(unread.read({ version: 'new', at: entry(25) })).to.deep.equal(['restarts']);
   });
 
-  it('is looked at again when the version of the process is known only after that has connected', () => {
+  it('re-evaluates the role when the version is detected after the application has connected', () => {
     const harness = new Harness();
     harness.deciding = first;
     harness.role.attached(entry(0), true);
     harness.version = 'new';
-    expect(harness.read(), 'it has answered clients').to.deep.equal(['begins anew']);
+    expect(harness.read(), 'it has responded to clients').to.deep.equal(['restarts']);
     harness.role.detached();
     harness.role.attached(entry(0), true);
     expect(harness.role.waits).to.equal(true);
     harness.version = undefined;
-    expect(harness.read(), 'it can’t be told, and counts as the one that decides').to.include('app-attached');
+    expect(harness.read(), 'an unknown version counts as the active one').to.include('app-attached');
     expect(harness.role.waits).to.equal(false);
   });
 
-  it('begins anew with what another one has decided in between, whether its node has read of that one by itself or not', () => {
+  it('restarts a reactivated version, even if both activations are read in one poll', () => {
     for (const groups of [[[next], [back]], [[next, back]]]) {
       const harness = new Harness();
       harness.deciding = first;
       harness.role.attached(entry(0), true);
-      expect(groups.map((named) => [...harness.read(...named)]).at(-1)).to.deep.equal(['begins anew']);
+      expect(groups.map((named) => [...harness.read(...named)]).at(-1)).to.deep.equal(['restarts']);
     }
   });
 });

@@ -16,8 +16,8 @@ import type { Event } from '../../../src/core/types/event.js';
 import type { AppProcessCallbacks } from '../../../src/app/runtime/runner/app-process.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
-describe('server, application', () => {
-  it('has a version once it was checked, also where it connects by itself', async () => {
+describe('Application', () => {
+  it('reports a detected or configured version after the check, also without a command', async () => {
     const options = { place: 'all', hang_ms: 1, log: () => undefined } as const;
     for (const [command, version, expected] of [
       ['kvapp', undefined, 'kvapp-1'],
@@ -59,7 +59,7 @@ describe('server, application', () => {
     }
   });
 
-  it('says where the node is process 1 that nobody clears away what ended there', async () => {
+  it('warns about zombie processes if the node is pid 1 and starts the application', async () => {
     for (const [pid, expected] of [
       [1, ['app-zombies']],
       [2, []],
@@ -72,7 +72,7 @@ describe('server, application', () => {
     }
   });
 
-  it('says where the application has a state that the log has not led to', () => {
+  it("warns on becoming leader if the application's state is ahead of the log", () => {
     const driver = { dispatch: () => undefined } as unknown as Dispatcher;
     const log = new MemoryLog().add('a', 'b', 'c');
     const warnings = (first: number, leads_first: boolean): string[] => {
@@ -87,7 +87,7 @@ describe('server, application', () => {
         request: NO_REQUEST,
         entry: entry(first),
       });
-      expect(codes.length, 'before it leads').to.equal(leads_first && first > 3 ? 1 : 0);
+      expect(codes.length, 'warnings before the node leads').to.equal(leads_first && first > 3 ? 1 : 0);
       if (!leads_first) application.lead();
       return codes;
     };
@@ -126,8 +126,8 @@ describe('server, application', () => {
     }
   });
 
-  /** Whether an application of the version `old` could save its state, where the log names that version. */
-  function canSave(deciding: string): boolean {
+  /** Whether an application of version `old` can save its state while the given version is active. */
+  function canSave(active_version: string): boolean {
     const driver = { dispatch: () => undefined } as unknown as Dispatcher;
     const log = new MemoryLog().add('a');
     const application = new Application({
@@ -138,8 +138,8 @@ describe('server, application', () => {
       },
       after: () => () => undefined,
     });
-    const said = { deciding: { version: deciding, at: entry(0) }, skips: [] };
-    application.attach(log, driver, () => log.committed(), said);
+    const logged = { deciding: { version: active_version, at: entry(0) }, skips: [] };
+    application.attach(log, driver, () => log.committed(), logged);
     application.start();
     return application.can_save;
   }
@@ -204,7 +204,7 @@ describe('server, application', () => {
     expect(limits).to.deep.equal([600_000, undefined]);
   });
 
-  itWithMutants('saves no state while another version decides', () => {
+  itWithMutants('does not save the state of a standby version', () => {
     expect(canSave('old')).to.equal(true);
     expect(canSave('new')).to.equal(false);
     expect(withMutant('waiting_saves', () => canSave('new'))).to.equal(true);

@@ -1,6 +1,6 @@
 import { entry as entryOf, type Entry } from '../../../src/core/types/ids.js';
 
-/** What clients were answered, as an AnswerRecord has it, without a disk. */
+/** An in-memory replacement for `ResponseDigests`. */
 export class MemoryRecord {
   readonly #digests = new Map<Entry, number>();
   end = entryOf(0);

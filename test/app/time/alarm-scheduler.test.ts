@@ -6,11 +6,11 @@ import { PendingActions } from '../../../src/net/log/pending-actions.js';
 import { AlarmScheduler } from '../../../src/app/time/alarm-scheduler.js';
 import { Schedule } from '../../simulator/world/schedule.js';
 
-/** A leader whose application hears what is logged when the test says so. */
+/** A leader whose application receives the logged alarms when the test calls `deliver`. */
 class Leader {
   readonly #schedule = new Schedule();
   readonly wishes = new PendingActions();
-  /** The names of what was logged, in order. */
+  /** The values of the logged alarms, in order. */
   readonly logged: string[] = [];
   reign: { round: ReturnType<typeof round>; gap: Entry; inherited: [] } | undefined = {
     ...{ round: round(3), gap: entry(0), inherited: [] },
@@ -35,25 +35,25 @@ class Leader {
           expect(time_ms).to.equal(now_ms());
           this.logged.push(this.wishes.open.get(of)?.value ?? of);
         }
-        // Whoever hands in an event looks again, as a driver does.
+        // The driver also polls after each event.
         this.due.poll();
       },
       ...{ time_ms: now_ms, now_ms },
       after: (ms, done) => {
-        const appointment = this.#schedule.after(ms, done);
-        return () => (appointment.cancelled = true);
+        const timer = this.#schedule.after(ms, done);
+        return () => (timer.cancelled = true);
       },
     });
   }
 
-  wish(value: string, at_ms: number): this {
+  setAlarm(value: string, at_ms: number): this {
     this.wishes.answered(entry(this.wishes.alarms), { later: [{ value, at_ms }] });
     this.due.poll();
     return this;
   }
 
-  /** The application hears so many. */
-  hear(count = 1): void {
+  /** Delivers `count` alarms to the application. */
+  deliver(count = 1): void {
     const time_ms = this.#schedule.now_ms;
     for (const { key: of } of this.wishes.due(time_ms, count).due)
       this.wishes.applySystemEntry({ time_ms, of }, time_ms);
@@ -67,53 +67,53 @@ class Leader {
   }
 }
 
-describe('server, what is due for an application (spec.md, "Alarms")', () => {
-  it('is logged at its time, once, in the order of time', () => {
-    const leader = new Leader().wish('late', 90).wish('early', 50).wish('soon', 70);
+describe('the alarm scheduler (spec.md, "Alarms")', () => {
+  it('logs each alarm once, at its time and in order of time', () => {
+    const leader = new Leader().setAlarm('late', 90).setAlarm('early', 50).setAlarm('soon', 70);
     expect(leader.at(49)).to.deep.equal([]);
     expect(leader.at(50)).to.deep.equal(['early']);
-    leader.hear();
+    leader.deliver();
     expect(leader.at(89)).to.deep.equal(['early', 'soon']);
-    leader.hear();
+    leader.deliver();
     expect(leader.at(95)).to.deep.equal(['early', 'soon', 'late']);
-    leader.hear();
+    leader.deliver();
     expect(leader.at(20_000)).to.have.length(3);
     expect(leader.due.delay.count).to.equal(3);
     expect(leader.due.delay.sum_ms).to.equal(0 + 19 + 5);
   });
 
-  it('is logged when the time of an alarm is moved forward', () => {
-    const leader = new Leader().wish('a', 900);
+  it('logs an alarm at its new time when it is rescheduled earlier', () => {
+    const leader = new Leader().setAlarm('a', 900);
     leader.at(10);
-    leader.wish('a', 20);
+    leader.setAlarm('a', 20);
     expect(leader.at(20)).to.deep.equal(['a']);
   });
 
-  it('is logged together, and not more than may be on the way', () => {
+  it('logs due alarms in batches, with at most 256 undelivered', () => {
     const leader = new Leader();
-    for (let i = 0; i < 1_000; i++) leader.wish(`${i}`, 10 + (i % 2));
+    for (let i = 0; i < 1_000; i++) leader.setAlarm(`${i}`, 10 + (i % 2));
     const names = [0, 1].flatMap((odd) => Array.from({ length: 500 }, (_, i) => `${2 * i + odd}`));
     expect(leader.at(10)).to.deep.equal(names.slice(0, 256));
-    leader.hear(10);
-    expect(leader.at(12), 'what follows soon comes together').to.have.length(256);
-    expect(leader.at(100), 'many are still to be heard').to.have.length(256);
-    leader.hear(118);
+    leader.deliver(10);
+    expect(leader.at(12), 'alarms that are due soon after wait for a batch').to.have.length(256);
+    expect(leader.at(100), 'too many alarms are undelivered').to.have.length(256);
+    leader.deliver(118);
     expect(leader.at(105)).to.deep.equal(names.slice(0, 384));
     for (let at = 110; leader.logged.length < 1_000; at += 5) {
-      leader.hear(100);
+      leader.deliver(100);
       leader.at(at);
     }
     expect(leader.logged).to.deep.equal(names);
   });
 
-  it('is logged at its time though the application has yet to hear another one', () => {
-    const leader = new Leader().wish('a', 10).wish('b', 50);
+  it('logs an alarm on time even if an earlier one is undelivered', () => {
+    const leader = new Leader().setAlarm('a', 10).setAlarm('b', 50);
     expect(leader.at(49)).to.deep.equal(['a']);
     expect(leader.at(50)).to.deep.equal(['a', 'b']);
   });
 
-  it('is logged again if it got lost, and at once in another reign', () => {
-    const leader = new Leader().wish('a', 10);
+  it('logs an undelivered alarm again after a timeout, and immediately in a new term', () => {
+    const leader = new Leader().setAlarm('a', 10);
     expect(leader.at(1_900)).to.deep.equal(['a']);
     expect(leader.at(2_100)).to.deep.equal(['a', 'a']);
     leader.reign = { round: round(6), gap: entry(0), inherited: [] };
@@ -121,11 +121,11 @@ describe('server, what is due for an application (spec.md, "Alarms")', () => {
     expect(leader.logged).to.have.length(3);
   });
 
-  it('waits for a leader whose application has answered what the reign began with', () => {
+  it('logs nothing until the node leads and its application has processed the inherited entries', () => {
     const leader = new Leader();
     const { reign } = leader;
     leader.reign = undefined;
-    leader.wish('a', 10);
+    leader.setAlarm('a', 10);
     expect(leader.at(50)).to.deep.equal([]);
     leader.reign = { ...reign!, gap: entry(7) };
     leader.done = undefined;

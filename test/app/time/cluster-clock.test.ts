@@ -6,7 +6,7 @@ import { ClusterClock } from '../../../src/app/time/cluster-clock.js';
 const DAY_MS = 24 * 3600 * 1000;
 const NOON_MS = 1797854400000;
 
-/** The clock of node 0, whose own clock and steady timer the test turns. */
+/** The `ClusterClock` of node 0, with a manual wall clock and monotonic clock. */
 class Fixture {
   steady_ms = 500;
   wall_ms = NOON_MS;
@@ -23,7 +23,7 @@ class Fixture {
     });
   }
 
-  /** Time goes on, and other members say how far their clocks are ahead of the right time. */
+  /** Advances time and delivers the peers' clocks, as offsets from the true time. Returns the cluster time's offset. */
   pass(ms: number, ...ahead_ms: readonly (number | undefined)[]): number {
     this.steady_ms += ms;
     this.wall_ms += ms;
@@ -38,8 +38,8 @@ class Fixture {
   }
 }
 
-describe('the clock of a cluster (spec.md, "Time")', () => {
-  it('is the median of the clocks that agree, wherever the own one is', () => {
+describe('the cluster clock (spec.md, "Time")', () => {
+  it('uses the median of the clocks that agree, even if its own is wrong', () => {
     const one = new Fixture();
     expect(one.pass(100, 300, 700)).to.equal(300);
     one.wall_ms += DAY_MS;
@@ -49,16 +49,16 @@ describe('the clock of a cluster (spec.md, "Time")', () => {
     expect(one.clock.ahead_ms(agentIndex(7))).to.equal(undefined);
   });
 
-  it('runs on as it was where no majority agrees, and where the others have fallen silent', () => {
+  it('keeps its offset if no majority agrees or the peers stop reporting', () => {
     const one = new Fixture();
     one.pass(0, 10, 20);
     one.wall_ms += 5_000;
     expect(one.pass(2_000, -5_000, undefined)).to.equal(10);
     expect(one.pass(20_000)).to.equal(10);
-    expect(one.clock.ahead_ms(agentIndex(1)), 'too old to count').to.equal(undefined);
+    expect(one.clock.ahead_ms(agentIndex(1)), 'an expired report').to.equal(undefined);
   });
 
-  it('goes by the log alone before it knows the clocks of a majority, then by the one furthest behind, until most agree', () => {
+  it('uses the logged time without a quorum of clocks, and the slowest clock until a majority agrees', () => {
     const one = new Fixture();
     one.wall_ms += DAY_MS;
     one.logged = { began_ms: 0, now_ms: NOON_MS - DAY_MS };
@@ -71,19 +71,19 @@ describe('the clock of a cluster (spec.md, "Time")', () => {
     const other = new Fixture();
     other.logged = { began_ms: 0, now_ms: NOON_MS - 60_000 };
     expect(other.pass(0, -DAY_MS)).to.equal(-60_000);
-    expect(other.pass(1_000, -DAY_MS, 0), 'the third one is there').to.equal(0);
+    expect(other.pass(1_000, -DAY_MS, 0), 'the third clock is known').to.equal(0);
   });
 
-  it('follows the only clock that there is', () => {
+  it('follows the local clock in a single-node cluster', () => {
     const one = new Fixture(1);
     one.wall_ms += DAY_MS;
     expect(one.pass(1_000)).to.equal(DAY_MS);
   });
 
-  it('never goes back: it goes on at half the speed until the others are there', () => {
+  it('runs at half speed instead of going backwards when it is ahead', () => {
     const one = new Fixture();
     expect(one.pass(0, 900, 900)).to.equal(900);
-    expect(one.pass(1_000, 0, 0), 'half a second was gained').to.equal(400);
+    expect(one.pass(1_000, 0, 0), 'half a second is recovered').to.equal(400);
     expect(one.pass(400, 0, 0)).to.equal(200);
     expect(one.pass(1_000, 0, 0)).to.equal(0);
     let before = 0;
@@ -106,7 +106,7 @@ describe('the clock of a cluster (spec.md, "Time")', () => {
     expect(one.clock.excess_ms).to.equal(DAY_MS - 1_000);
   });
 
-  it('is never behind what is logged, as by a leader whose clock was ahead', () => {
+  it("is never behind the logged time, even if an earlier leader's clock was ahead", () => {
     const one = new Fixture();
     one.logged = { began_ms: 0, now_ms: NOON_MS + 3_600_000 };
     expect(one.pass(0, 0, 0)).to.equal(3_600_000);

@@ -3,8 +3,8 @@ import { alarmProblems, alarmsText, NO_ALARMS } from '../../../src/app/time/form
 
 const NOW_MS = Date.UTC(2026, 11, 21, 12);
 
-describe('server, alarms in words', () => {
-  it('say when the next one rings, whatever time the application has named', () => {
+describe('descriptions of alarms', () => {
+  it('shows the time of the next alarm for any timestamp', () => {
     const text = (next_ms: number, open = 1): string => alarmsText({ open, next_ms }, NOW_MS);
     expect(text(NOW_MS + 60_000)).to.equal('1 alarm, next at 12:01:00 UTC');
     expect(text(NOW_MS + 86_400_000, 1234)).to.equal('1,234 alarms, next at 2026-12-22 12:00:00 UTC');

@@ -9,29 +9,29 @@ import { accepted, agent } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
-/** The leader of three nodes, which runs `old`; the others accept all that it proposes. */
+/** The leader of three nodes, which runs `old`. Its peers accept every proposal. */
 class Harness {
   readonly #one = new OneAgent(0, 3, { has_app: true, app_follows: true });
   #voters: readonly VoterVersion[] = [];
   saves = true;
-  /** How an application saves its state: at once, unless a test says otherwise. */
+  /** Saves the application's state. By default it completes immediately. */
   save = (committed: Entry): Promise<Entry> => Promise.resolve(committed);
   #now_ms = 0;
   #timers: { readonly at_ms: number; readonly run: () => void }[] = [];
-  /** From which entry on each state that was saved has answers. */
+  /** The first entry whose responses each saved snapshot includes. */
   readonly answers_from: (number | undefined)[] = [];
-  /** Whether it takes up requests. */
+  /** Whether proposals are not paused. */
   get takesRequests(): boolean {
     return this.#one.state.election.handover === undefined;
   }
 
   is_sure = true;
-  readonly #takeover: Cutover;
+  readonly #cutover: Cutover;
 
   constructor() {
     this.#one.step({ type: 'app-version', version: 'old' }).lead();
     const { state } = this.#one;
-    this.#takeover = new Cutover({
+    this.#cutover = new Cutover({
       state,
       voters: () => this.#voters,
       driver: { dispatch: (event) => this.#dispatch(event) },
@@ -55,11 +55,11 @@ class Harness {
       log: () => undefined,
     });
     this.#dispatch({ type: 'app-attached', first: entry(0), version: 'old' });
-    this.answer(1);
+    this.respond(1);
   }
 
   get failure(): string | undefined {
-    return this.#takeover.failure;
+    return this.#cutover.failure;
   }
 
   async pass(ms: number): Promise<void> {
@@ -68,8 +68,8 @@ class Harness {
     await new Promise((resolve) => setImmediate(resolve));
   }
 
-  /** Clients are answered so often more. */
-  answer(times: number): void {
+  /** Commits and responds to `times` more requests. */
+  respond(times: number): void {
     for (; times > 0; times--) {
       const { committed } = this.#one.state.learner;
       this.#one.log('x', committed + 1);
@@ -79,7 +79,7 @@ class Harness {
 
   #dispatch(event: Event): void {
     const one = this.#one.step(event);
-    if (one.of('finished').length > 0) this.#takeover.finished();
+    if (one.of('finished').length > 0) this.#cutover.finished();
     const [proposed] = one.sent(MessageType.AcceptRequest);
     if (proposed === undefined) return;
     const { entry: at, round, request, value } = proposed;
@@ -89,63 +89,71 @@ class Harness {
   /** Begins a shutdown while both others run `new`, but have not reported their standbys. */
   stopBeforeReports(): Promise<void> {
     this.#voters = this.#voters.map((voter, i) => (i === 0 ? voter : { ...voter, version: 'new' }));
-    return this.#takeover.beforeStop().then(() => this.#takeover.stop());
+    return this.#cutover.beforeStop().then(() => this.#cutover.stop());
   }
 
-  /** The others say how they are. Resolves to the version that decides then. */
-  async hear(...others: readonly (Partial<StandbyReport> | undefined)[]): Promise<string | undefined> {
+  /** Delivers the peers' standby reports. Resolves to the active version afterwards. */
+  async receiveReports(
+    ...others: readonly (Partial<StandbyReport> | undefined)[]
+  ): Promise<string | undefined> {
     const report = { state: entry(0), agreed: entry(0), is_alike: true, loads: true, is_fresh: false };
     const all = [undefined, ...others].map((standby, i): VoterVersion => {
       const version = standby === undefined ? 'old' : 'new';
-      const waits = standby && { ...report, ...standby };
-      return { index: agent(i), is_here: true, is_ineligible: false, version, standby: waits };
+      const standby_report = standby && { ...report, ...standby };
+      return { index: agent(i), is_here: true, is_ineligible: false, version, standby: standby_report };
     });
     this.#voters = all;
-    this.#takeover.poll();
+    this.#cutover.poll();
     await new Promise((resolve) => setImmediate(resolve));
     return this.#one.state.learner.deciding?.version;
   }
 }
 
-/** Which version decides when one member has begun with the state that was saved, and when both have. */
+/** Returns the active version after one peer has loaded the final snapshot, and after both have. */
 async function takeOver(): Promise<(string | undefined)[]> {
   const harness = new Harness();
-  expect(await harness.hear(undefined, undefined)).to.equal('old');
-  expect(await harness.hear({}, {}), 'none has begun with a state of the old one').to.equal('old');
-  const begun = { state: entry(2), agreed: entry(2) };
-  expect(await harness.hear(begun, begun), 'no process waits for the next state').to.equal('old');
-  expect(await harness.hear({ is_fresh: true }, { is_fresh: true })).to.equal('old');
-  return [await harness.hear(begun, { is_fresh: true }), await harness.hear(begun, begun)];
+  expect(await harness.receiveReports(undefined, undefined)).to.equal('old');
+  expect(
+    await harness.receiveReports({}, {}),
+    'no standby has loaded a snapshot of the old version',
+  ).to.equal('old');
+  const loaded = { state: entry(2), agreed: entry(2) };
+  expect(await harness.receiveReports(loaded, loaded), 'no process has been prestarted').to.equal('old');
+  expect(await harness.receiveReports({ is_fresh: true }, { is_fresh: true })).to.equal('old');
+  return [
+    await harness.receiveReports(loaded, { is_fresh: true }),
+    await harness.receiveReports(loaded, loaded),
+  ];
 }
 
-describe('server, another version takes over', () => {
-  it('when a majority has begun with the state of the one before', async () => {
+describe('the cutover to another version', () => {
+  it("completes when a majority has loaded the old version's final snapshot", async () => {
     expect(await takeOver()).to.deep.equal(['old', 'new']);
   });
 
-  it('waits as long as the application of the one before has no state to hand on, and clients are answered', async () => {
+  it('does not pause requests if the old version cannot save, until the standbys match from entry 0', async () => {
     const harness = new Harness();
     harness.saves = false;
-    await harness.hear(undefined, undefined);
+    await harness.receiveReports(undefined, undefined);
     const later = { state: entry(1), agreed: entry(1) };
-    await harness.hear(later, later);
+    await harness.receiveReports(later, later);
     expect(harness.takesRequests).to.equal(true);
-    await harness.hear({}, {});
-    expect(harness.takesRequests, 'both have answered alike from the beginning').to.equal(false);
+    await harness.receiveReports({}, {});
+    expect(harness.takesRequests, 'both standbys match from entry 0').to.equal(false);
   });
 
   it('starts before a shutdown even if the reports of the new version arrive only then', async () => {
     const harness = new Harness();
-    await harness.hear(undefined, undefined);
+    await harness.receiveReports(undefined, undefined);
     void harness.stopBeforeReports();
     await harness.pass(100);
-    await harness.hear({}, {});
+    await harness.receiveReports({}, {});
     expect(harness.answers_from, 'snapshots for the new version').to.have.length(1);
   });
 
   it('does not delay a shutdown for long if those reports never arrive', async () => {
     const harness = new Harness();
-    await harness.hear(undefined, undefined);
+    await harness.receiveReports(undefined, undefined);
     const stopped = harness.stopBeforeReports();
     await harness.pass(0);
     await harness.pass(1_000);
@@ -153,43 +161,43 @@ describe('server, another version takes over', () => {
     expect(harness.answers_from).to.deep.equal([]);
   });
 
-  it('has begun with a state and most answers before clients have to wait', async () => {
+  it('pauses requests only after the standbys have loaded a first snapshot with most responses', async () => {
     const harness = new Harness();
-    await harness.hear(undefined, undefined);
-    await harness.hear({}, {});
+    await harness.receiveReports(undefined, undefined);
+    await harness.receiveReports({}, {});
     expect([harness.answers_from, harness.takesRequests]).to.deep.equal([[undefined], true]);
-    const begun = { state: entry(2), agreed: entry(2) };
-    await harness.hear(begun, {});
-    expect(harness.takesRequests, 'one has begun with that').to.equal(true);
-    await harness.hear(begun, begun);
-    harness.answer(1);
-    await harness.hear({ is_fresh: true }, { is_fresh: true });
+    const loaded = { state: entry(2), agreed: entry(2) };
+    await harness.receiveReports(loaded, {});
+    expect(harness.takesRequests, 'only one standby has loaded the snapshot').to.equal(true);
+    await harness.receiveReports(loaded, loaded);
+    harness.respond(1);
+    await harness.receiveReports({ is_fresh: true }, { is_fresh: true });
     expect([harness.answers_from, harness.takesRequests]).to.deep.equal([[undefined, 2], false]);
   });
 
-  it('has clients wait for as long as members have taken before to begin with a large state', async () => {
+  it('extends the pause by the time that the standbys needed to load the first snapshot', async () => {
     const harness = new Harness();
-    await harness.hear(undefined, undefined);
-    await harness.hear({}, {});
+    await harness.receiveReports(undefined, undefined);
+    await harness.receiveReports({}, {});
     await harness.pass(20_000);
-    expect(harness.takesRequests, 'they are beginning with it').to.equal(true);
-    const begun = { state: entry(2), agreed: entry(2) };
-    await harness.hear(begun, begun);
-    await harness.hear({ is_fresh: true }, { is_fresh: true });
+    expect(harness.takesRequests, 'the standbys are loading the first snapshot').to.equal(true);
+    const loaded = { state: entry(2), agreed: entry(2) };
+    await harness.receiveReports(loaded, loaded);
+    await harness.receiveReports({ is_fresh: true }, { is_fresh: true });
     expect(harness.takesRequests).to.equal(false);
     await harness.pass(30_000);
     expect(harness.takesRequests).to.equal(false);
-    expect(await harness.hear(begun, begun)).to.equal('new');
+    expect(await harness.receiveReports(loaded, loaded)).to.equal('new');
   });
 
-  it('lets the one before go on if that never says that it has saved its state', async () => {
+  it('resumes requests if the old version never completes its save', async () => {
     const harness = new Harness();
-    const begun = { state: entry(2), agreed: entry(2) };
-    await harness.hear(undefined, undefined);
-    await harness.hear({}, {});
-    await harness.hear(begun, begun);
+    const loaded = { state: entry(2), agreed: entry(2) };
+    await harness.receiveReports(undefined, undefined);
+    await harness.receiveReports({}, {});
+    await harness.receiveReports(loaded, loaded);
     harness.save = () => new Promise(() => undefined);
-    await harness.hear({ is_fresh: true }, { is_fresh: true });
+    await harness.receiveReports({ is_fresh: true }, { is_fresh: true });
     expect(harness.takesRequests).to.equal(false);
     await harness.pass(3_000);
     expect(harness.takesRequests).to.equal(true);
@@ -197,25 +205,25 @@ describe('server, another version takes over', () => {
 
   it('reports a failed attempt for as long as a majority runs that version', async () => {
     const harness = new Harness();
-    await harness.hear(undefined, undefined);
+    await harness.receiveReports(undefined, undefined);
     harness.save = () => Promise.reject(new Error('not JSON'));
-    await harness.hear({}, {});
-    await harness.hear({}, {});
+    await harness.receiveReports({}, {});
+    await harness.receiveReports({}, {});
     expect(harness.failure).to.equal('the active version cannot save a snapshot: not JSON');
-    await harness.hear({}, undefined);
+    await harness.receiveReports({}, undefined);
     expect(harness.failure).to.equal(undefined);
   });
 
-  itWithMutants('would be seen to do so with a state that one member has', async () => {
+  itWithMutants('detects the mutant that completes when only one member has the snapshot', async () => {
     expect(await withMutantAsync('state_on_one_disk', takeOver)).to.deep.equal(['new', 'new']);
   });
 
-  it('names no version that the process here may have changed by itself', async () => {
+  it('activates no version while the local program may have modified itself', async () => {
     const harness = new Harness();
     harness.is_sure = false;
-    expect(await harness.hear(undefined, undefined)).to.equal(undefined);
+    expect(await harness.receiveReports(undefined, undefined)).to.equal(undefined);
     harness.is_sure = true;
-    expect(await harness.hear(undefined, undefined)).to.equal('old');
+    expect(await harness.receiveReports(undefined, undefined)).to.equal('old');
   });
 });
 

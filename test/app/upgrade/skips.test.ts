@@ -12,21 +12,21 @@ import { OneAgent } from '../../support/one-agent.js';
 
 interface ReadinessInputs {
   readonly failing_entry?: number | null;
-  /** What clients were told of entry 0. */
-  readonly told?: number;
-  /** What member 3 says, and how it is. */
+  /** The digest of the response that clients received for entry 0. */
+  readonly sent_digest?: number;
+  /** Whether member 3 has processed the entry, and the peers' state. */
   readonly hasGotPast?: boolean | undefined;
   readonly peerState?: Partial<PeerState>;
   readonly old?: string;
-  /** Whether the others take what is proposed. */
+  /** Whether the peers accept the proposal. */
   readonly accepts?: boolean;
 }
 
-/** Asks the leader of three to pass over entry 0. Resolves to its answer, and to what became of its application meanwhile. */
+/** Asks the leader of three to skip entry 0. Resolves to the result and the steps taken. */
 async function skip(
   about: ReadinessInputs = {},
 ): Promise<{ answer: unknown; steps: string[]; done: boolean }> {
-  const { failing_entry = 0, told = 0, peerState = {}, old, accepts = true } = about;
+  const { failing_entry = 0, sent_digest = 0, peerState = {}, old, accepts = true } = about;
   const one = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead().log('deadly', 1);
   const steps: string[] = [];
   let now_ms = 0;
@@ -47,7 +47,7 @@ async function skip(
       },
     },
     peers: { peerState: () => ({ is_present: true, ...peerState }) as PeerState, whyNotAll: () => old },
-    told: { ...NO_SENT_RESPONSES, get: () => told },
+    told: { ...NO_SENT_RESPONSES, get: () => sent_digest },
     hasGotPast: (member) => Promise.resolve(member === 2 && 'hasGotPast' in about ? about.hasGotPast : false),
     driver: { dispatch },
     drawHex: () => '00',
@@ -62,47 +62,55 @@ async function skip(
   return { answer, steps, done: isMarkedSkipped(one.state.learner, entry(0)) };
 }
 
-describe('an entry that an operator wants passed over', () => {
-  it('is, while the application of the leader rests', async () => {
+describe('skipping an entry', () => {
+  it("logs the skip while the leader's application is held", async () => {
     expect(await skip()).to.eql({ answer: { entry: 0 }, steps: ['held', 'logged', 'released'], done: true });
   });
 
   const REFUSED: readonly (readonly [string, ReadinessInputs, RegExp])[] = [
     [
-      'has not ended the application',
+      'has not crashed the application',
       { failing_entry: null },
       /three times in a row, which has not happened at entry 0$/,
     ],
-    ['is another one than ends it', { failing_entry: 7 }, /crashes at entry 7, not at entry 0$/],
-    ['was answered to clients', { told: 5 }, /^clients have received a response to entry 0/],
+    [
+      'differs from the one at which the application crashes',
+      { failing_entry: 7 },
+      /crashes at entry 7, not at entry 0$/,
+    ],
+    [
+      'clients have received a response to',
+      { sent_digest: 5 },
+      /^clients have received a response to entry 0/,
+    ],
     ['a member of an older release would execute', { old: 'update member 2' }, /^update member 2$/],
     [
-      'a silent member may have executed',
+      'an unreachable member may have executed',
       { peerState: { is_present: false } },
       /^member 2 may .*start it, or remove it$/,
     ],
-    ['a member says nothing of', { hasGotPast: undefined }, /^member 3 may have executed entry 0/],
+    ['a member does not report on', { hasGotPast: undefined }, /^member 3 may have executed entry 0/],
     [
-      'a member has got past',
+      'a member has processed',
       { hasGotPast: true },
       /^the application on member 3 has already processed entry 0/,
     ],
     [
-      'a saved state rests on',
+      'a snapshot includes',
       { peerState: { saved: entry(1) } },
       /^the application on member 2 has already processed/,
     ],
   ];
-  for (const [what, circumstances, why] of REFUSED) {
-    it(`is not if it is one that ${what}`, async () => {
+  for (const [description, circumstances, pattern] of REFUSED) {
+    it(`is refused for an entry that ${description}`, async () => {
       const { answer, steps, done } = await skip(circumstances);
-      expect(answer).to.match(why);
+      expect(answer).to.match(pattern);
       expect(done).to.equal(false);
       expect(steps.filter((step) => step === 'held')).to.have.length(steps.length / 2);
     });
   }
 
-  it('says so if nobody can tell yet', async () => {
+  it('reports an unknown outcome if the skip is not committed in time', async () => {
     const { answer, steps } = await skip({ accepts: false });
     expect(answer)
       .to.include({ is_timeout: true })

@@ -3,11 +3,11 @@ import { entry } from '../../../src/core/types/ids.js';
 import { StandbyReloader, wantedStates } from '../../../src/app/upgrade/standby-reloader.js';
 import { agent } from '../../support/make.js';
 
-describe('server, an application that waits begins with the newest state', () => {
-  it('as soon as its node knows all that has led to that', () => {
+describe('reloading a standby application', () => {
+  it("copies a peer's newer snapshot once the node knows all entries before it", () => {
     const copied: number[] = [];
     let known = 6;
-    const renewal = new StandbyReloader({
+    const reloader = new StandbyReloader({
       kept: () => [],
       saved: () => [{ member: agent(1), entry: entry(7) }],
       known: () => entry(known),
@@ -20,32 +20,32 @@ describe('server, an application that waits begins with the newest state', () =>
       now_ms: () => 0,
       log: () => undefined,
     });
-    renewal.poll();
+    reloader.poll();
     expect(copied).to.deep.equal([]);
     known = 7;
-    renewal.poll();
+    reloader.poll();
     expect(copied).to.deep.equal([7]);
   });
 });
 
-describe('server, states with which an application had better begin', () => {
+describe('the snapshots that an application should restart from', () => {
   const deciding = { version: 'new', from: entry(2608), at: entry(2609) };
-  const nothing = { is_fresh: false, next: undefined, life: undefined, lacks_state: false, skips: [] };
+  const defaults = { is_fresh: false, next: undefined, life: undefined, lacks_state: false, skips: [] };
   const wanted = (changes: Partial<Parameters<typeof wantedStates>[0]>): number[] | undefined => {
     const kept = [entry(1576), entry(2028)];
-    const isWanted = wantedStates({ ...nothing, kept, deciding, decides: true, ...changes });
+    const isWanted = wantedStates({ ...defaults, kept, deciding, decides: true, ...changes });
     return isWanted && [1576, 2028, 2608, 2700].filter((state) => isWanted(entry(state)));
   };
 
-  it('are none if it answers clients', () => {
+  it('are none for the active version', () => {
     expect(wanted({})).to.equal(undefined);
   });
 
-  it('are those of others if its version has taken over without it, and it may begin with none that is here', () => {
+  it('are those from the activation onwards if the active version has no usable local snapshot', () => {
     expect(wanted({ lacks_state: true })).to.deep.equal([2608, 2700]);
   });
 
-  it('are later ones if another version decides', () => {
+  it('are any that are later than the loaded one for a standby version', () => {
     expect(wanted({ decides: false, life: entry(2028) })).to.deep.equal([2608, 2700]);
   });
 });

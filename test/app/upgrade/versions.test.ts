@@ -12,17 +12,17 @@ import { conditionsOf, whyNotReady } from '../../../src/server/monitoring/condit
 
 const CONNECTED = { state: 'connected', next: 1, done: 1, unanswered: 0, hanging_entry: null } as const;
 
-/** A leader that came back with `new`, as all others did; clients were answered by `old`. */
+/** A leader that, like all members, restarted with version `new` while `old` is active. */
 class Harness {
   now_ms = 0;
-  readonly told = new Map<number, number>();
+  readonly sent_digests = new Map<number, number>();
   readonly log: string[] = [];
-  readonly away = new Set<number>();
-  /** Members that haven't said yet which version they run. */
-  readonly unsaid = new Set<number>();
+  readonly unreachable = new Set<number>();
+  /** The members that have not yet reported their version. */
+  readonly unreported = new Set<number>();
   /** The entries of the local snapshots. */
   readonly kept: Entry[] = [];
-  readonly standby = new Standby({ get: (at) => this.told.get(at) ?? 0 });
+  readonly standby = new Standby({ get: (at) => this.sent_digests.get(at) ?? 0 });
   reloads = 0;
   saves = 0;
   readonly state: AgentState;
@@ -83,12 +83,12 @@ class Harness {
   }
 
   #peerState(peer: AgentIndex): PeerState {
-    const is_present = !this.away.has(peer);
-    const version = this.unsaid.has(peer) ? undefined : 'new';
+    const is_present = !this.unreachable.has(peer);
+    const version = this.unreported.has(peer) ? undefined : 'new';
     return { ...NOTHING_REPORTED, refusal: undefined, is_present, heard_ms_ago: 0, version };
   }
 
-  /** What is in the way after so long. */
+  /** Advances the clock, and returns the reason that the node cannot serve. */
   after(ms: number): string | undefined {
     this.#poll();
     this.now_ms += ms;
@@ -122,23 +122,23 @@ describe('a leader whose version is not active', () => {
       /is blocked: .*no reachable member knows .* entry 0\. Start one member with version old, or type: paxosd rewrite 0$/,
     );
     expect(harness.log).to.eql(['info rollout', 'warn obstacle']);
-    harness.told.set(0, digestOf('mine'));
+    harness.sent_digests.set(0, digestOf('mine'));
     expect(harness.after(0), 'a member has reported it').to.equal(COMPARING);
   });
 
   it('waits for a member that has yet to report its version', () => {
     const harness = new Harness();
-    harness.told.set(0, digestOf('mine'));
-    harness.unsaid.add(2);
+    harness.sent_digests.set(0, digestOf('mine'));
+    harness.unreported.add(2);
     expect(harness.after(9_000)).to.equal(COMPARING);
     expect(harness.after(1_000)).to.match(/no majority runs this version/);
   });
 
   it('reports a divergence at once if all members are reachable', () => {
     const harness = new Harness();
-    harness.told.set(0, digestOf('another'));
+    harness.sent_digests.set(0, digestOf('another'));
     expect(harness.after(0)).to.match(/diverges at entry 0\. .*, or type: paxosd rewrite 0$/);
-    harness.away.add(2);
+    harness.unreachable.add(2);
     expect(harness.after(9_000), 'it may have the old program').to.equal(COMPARING);
     expect(harness.after(1_000)).to.match(
       /Start member 3 again, or one member with version old \(as a last resort: paxosd rewrite 0\)$/,

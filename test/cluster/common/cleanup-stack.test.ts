@@ -1,45 +1,45 @@
 import { expect } from 'chai';
 import { CleanupStack } from '../../../src/cluster/common/cleanup-stack.js';
 
-describe('server, what a node gives back', () => {
+describe('CleanupStack', () => {
   let lines: string[];
-  let given: string[];
+  let released: string[];
   let cleanup: CleanupStack;
   beforeEach(() => {
     lines = [];
-    given = [];
+    released = [];
     cleanup = new CleanupStack((_level, code, text) => lines.push(`${code}: ${text}`));
   });
 
-  it('goes in the opposite order, one after the other', async () => {
-    cleanup.add(() => void given.push('lock'));
+  it('runs the cleanups sequentially in reverse order', async () => {
+    cleanup.add(() => void released.push('lock'));
     cleanup.add(async () => {
       await Promise.resolve();
-      given.push('journal');
+      released.push('journal');
     });
-    cleanup.add(() => void given.push('port'));
+    cleanup.add(() => void released.push('port'));
     await cleanup.all();
-    expect(given).to.deep.equal(['port', 'journal', 'lock']);
+    expect(released).to.deep.equal(['port', 'journal', 'lock']);
   });
 
-  it('goes on past what fails, at once or later, and says so', async () => {
-    cleanup.add(() => void given.push('lock'));
+  it('logs a cleanup that throws or rejects, and continues', async () => {
+    cleanup.add(() => void released.push('lock'));
     cleanup.add(() => Promise.reject(new Error('the disk is full')));
     cleanup.add(() => {
       throw new Error('the port is gone');
     });
     await cleanup.all();
-    expect(given).to.deep.equal(['lock']);
+    expect(released).to.deep.equal(['lock']);
     expect(lines).to.deep.equal([
       'release: cleanup failed during shutdown: the port is gone',
       'release: cleanup failed during shutdown: the disk is full',
     ]);
   });
 
-  it('is given back once, however many ask for it', async () => {
-    cleanup.add(() => void given.push('lock'));
+  it('runs each cleanup once for concurrent and repeated calls', async () => {
+    cleanup.add(() => void released.push('lock'));
     await Promise.all([cleanup.all(), cleanup.all()]);
     await cleanup.all();
-    expect(given).to.deep.equal(['lock']);
+    expect(released).to.deep.equal(['lock']);
   });
 });

@@ -5,15 +5,15 @@ import { resolveListenAddress } from '../../../src/cluster/common/listening.js';
 
 const at = (text: string): Address => readAddress(text)!;
 
-/** Where a node listens that goes by a name for which the system has these addresses. */
+/** Returns the listen address of a node whose name resolves to `addresses`. */
 async function found(addresses: readonly string[], ...peers: readonly string[]): Promise<string> {
   const self = at('db-1:7');
   const identity: Identity = { self, agents: [self, ...peers.map(at)], journal: '' };
   return (await resolveListenAddress(identity, { lookup: () => Promise.resolve(addresses) })).address;
 }
 
-describe('server, where a node listens that goes by a name', () => {
-  it('is where others reach it, whatever the system answers first', async () => {
+describe('the listen address of a node with a host name', () => {
+  it("is an address that its peers can reach, regardless of the resolver's order", async () => {
     expect(await found(['fe80::5054:ff:fe12:3456', '10.0.0.1'])).to.equal('10.0.0.1');
     expect(await found(['127.0.1.1', '10.0.0.1', '10.1.0.1'])).to.equal('10.0.0.1');
     expect(await found(['::1', '127.0.0.1'])).to.equal('::1');
@@ -21,7 +21,7 @@ describe('server, where a node listens that goes by a name', () => {
     expect(await found(['2001:db8::1', '10.0.0.1'], '10.0.0.2:7', 'db-3:7')).to.equal('10.0.0.1');
   });
 
-  it('is nowhere if all of them count on one network only', async () => {
+  it('is an error if the name has only link-local addresses', async () => {
     const refusal: unknown = await found(['fe80::1']).catch((reason: unknown) => reason);
     expect(refusal)
       .to.be.instanceOf(Error)

@@ -10,20 +10,20 @@ import {
 
 const at = (port: string) => ({ address: '127.0.0.1', port });
 
-describe('server, options', () => {
-  it('have the application on every node only where none of them shares its machine', () => {
+describe('node options', () => {
+  it('runs the application on every node by default only if the node does not share its machine', () => {
     const on = (address: string, port = '7001') => ({ address, port });
     const apart = [on('10.0.0.1'), on('10.0.0.2'), on('10.0.0.3')];
     for (const self of apart) expect(appPlaceOf(self, apart)).to.equal('all');
-    const together = [on('10.0.0.1'), on('10.0.0.1', '7002'), on('10.0.0.2')];
-    expect(appPlaceOf(on('10.0.0.1'), together)).to.equal('leader');
+    const shared = [on('10.0.0.1'), on('10.0.0.1', '7002'), on('10.0.0.2')];
+    expect(appPlaceOf(on('10.0.0.1'), shared)).to.equal('leader');
     expect(appPlaceOf(on('127.0.0.2'), [on('127.0.0.1'), on('127.0.0.2')])).to.equal('leader');
   });
 
-  it('take any short word as the name of a version', () => {
+  it('accepts a version name of up to 64 characters without white space', () => {
     for (const text of ['2.4.1', '3f2a91c0', 'größer', '-', 'x'.repeat(64)])
       expect(parseAppVersion(text)).to.equal(text);
-    for (const [text, fault] of [
+    for (const [text, message] of [
       ['', 'the value is empty'],
       ['x'.repeat(65), 'the value has 65 characters, and the maximum is 64'],
       ['2 4', '"2 4" contains whitespace or a control character'],
@@ -31,12 +31,12 @@ describe('server, options', () => {
       ['2\n', '"2\\n" contains whitespace'],
       ['\u001b[2J', 'control character'],
     ] as const)
-      expect(() => parseAppVersion(text), text).to.throw(OptionError, fault);
+      expect(() => parseAppVersion(text), text).to.throw(OptionError, message);
   });
 
-  it('read HOST:PORT, and say what is wrong with anything else', () => {
+  it('parses HOST:PORT and rejects anything else with an error', () => {
     expect(parseAddress('127.0.0.1:7001', '--listen')).to.deep.equal(at('7001'));
-    // One host is one text, however it was typed.
+    // Hosts are normalized.
     expect(parseAddress('localhost:7001', '--listen')).to.deep.equal(at('7001'));
     expect(parseAddress(' DB-1.Example:1 ', '--listen')).to.deep.equal({
       address: 'db-1.example',
@@ -65,7 +65,7 @@ describe('server, options', () => {
     }
   });
 
-  it('sort the members, and refuse the node itself, a repetition, or too many', () => {
+  it('sorts the members, and rejects the node itself, duplicates and more than 31', () => {
     expect(membersFrom(at('7002'), [at('10001'), at('7001')])).to.deep.equal([
       at('7001'),
       at('7002'),
@@ -73,11 +73,11 @@ describe('server, options', () => {
     ]);
     expect(() => membersFrom(at('1'), [at('1')])).to.throw(OptionError, /this node itself/);
     expect(() => membersFrom(at('1'), [at('2'), at('2')])).to.throw(OptionError, /twice/);
-    const crowd = Array.from({ length: 31 }, (_, i) => at(String(i + 2)));
-    expect(() => membersFrom(at('1'), crowd)).to.throw(OptionError, /at most 31/);
+    const many = Array.from({ length: 31 }, (_, i) => at(String(i + 2)));
+    expect(() => membersFrom(at('1'), many)).to.throw(OptionError, /at most 31/);
   });
 
-  it('refuse times that no leader could keep', () => {
+  it('rejects invalid or inconsistent timeouts', () => {
     expect(timesFrom({ data_dir: 'd' })).to.deep.equal({
       heartbeat_ms: 200,
       leader_timeout_ms: 400,

@@ -5,27 +5,27 @@ import { PROJECT } from '../../support/process.js';
 
 const LINES = 60_000;
 
-/** Writes more lines than may wait, and says on standard output when it is through; then ends, or goes on. */
+/** A script that writes more lines to standard error than can be buffered, and then signals on standard output. */
 const WRITER = `
   import { standardError, standardOutput } from './dist/src/cluster/common/output.js';
   for (let i = 0; i < ${LINES}; i++) standardError.write(\`line \${i} \${'x'.repeat(100)}\\n\`);
   standardOutput.write('written');
 `;
 
-/** The numbers of the lines, in their order, and how many a gap stands for. */
+/** Returns the line numbers in order, and the count in each notice of dropped lines. */
 function linesIn(text: string): { readonly numbers: number[]; readonly missing: number[] } {
   const numbers: number[] = [];
   const missing: number[] = [];
   for (const line of text.split('\n').slice(0, -1)) {
     const gap = /^\((\d+) lines dropped: the reader stalled\)$/.exec(line);
-    const whole = /^line (\d+) x{100}$/.exec(line);
+    const complete = /^line (\d+) x{100}$/.exec(line);
     if (gap !== null) missing.push(Number(gap[1]));
-    else numbers.push(whole === null ? NaN : Number(whole[1]));
+    else numbers.push(complete === null ? NaN : Number(complete[1]));
   }
   return { numbers, missing };
 }
 
-/** Lets the writer write to a pipe that is read when it is through; returns what was read. */
+/** Runs the writer with a pipe that is read only after it has finished, and returns the output. */
 async function writeUnread(rest: string): Promise<string> {
   const child = spawn(process.execPath, ['--input-type=module', '--eval', WRITER + rest], {
     cwd: PROJECT,
@@ -38,19 +38,19 @@ async function writeUnread(rest: string): Promise<string> {
   return text;
 }
 
-describe('output that nobody reads', function () {
+describe('output to a stalled reader', function () {
   this.timeout(30_000);
 
-  it('waits up to a limit; beyond it the oldest lines are dropped, counted, and told when somebody reads', async () => {
+  it('drops the oldest lines above the buffer limit, and reports their count when the reader resumes', async () => {
     const text = await writeUnread('setTimeout(() => undefined, 1_000);');
     const { numbers, missing } = linesIn(text);
     expect(missing).to.have.length(1);
     expect(numbers.length + missing[0]!).to.equal(LINES);
-    expect(numbers, 'whole lines in their order').to.eql([...numbers].sort((a, b) => a - b));
+    expect(numbers, 'complete lines in order').to.eql([...numbers].sort((a, b) => a - b));
     expect(numbers.at(-1)).to.equal(LINES - 1);
   });
 
-  it('is written at the end of the process, as long as somebody takes it', async () => {
+  it('is flushed at process exit while the reader makes progress', async () => {
     const { numbers } = linesIn(await writeUnread('process.exit();'));
     expect(numbers.at(-1)).to.equal(LINES - 1);
   });

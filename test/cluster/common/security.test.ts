@@ -10,31 +10,31 @@ import { makeKeyFile } from '../../../src/keys/key-file.js';
 import { newKey } from '../../keys/support.js';
 import { freePorts } from '../../support/cluster-ports.js';
 
-describe('server, the security of a node', () => {
-  let folder: string;
+describe("a node's TLS options", () => {
+  let directory: string;
   let agent: Agent | undefined;
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-security-'));
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-security-'));
     const [port] = await freePorts(1);
     const self = { address: '127.0.0.1', port: String(port) };
-    await initialise(join(folder, 'node'), { self, agents: [self] });
-    await makeKeyFile(join(folder, 'cluster.key'));
+    await initialise(join(directory, 'node'), { self, agents: [self] });
+    await makeKeyFile(join(directory, 'cluster.key'));
   });
   afterEach(async () => {
     await agent?.stop();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   const start = async (options: Partial<AgentOptions>): Promise<Agent> => {
-    agent = createAgent({ data_dir: join(folder, 'node'), ...options });
+    agent = createAgent({ data_dir: join(directory, 'node'), ...options });
     await agent.start();
     return agent;
   };
 
-  it('shows the certificate that it is given to who asks for its name, and its own to others', async () => {
+  it("presents the custom certificate for its name, and the node's own certificate for other names", async () => {
     const company = newKey();
-    const [key, tls_cert, tls_key] = ['cluster.key', 'db.pem', 'db.key'].map((name) => join(folder, name));
+    const [key, tls_cert, tls_key] = ['cluster.key', 'db.pem', 'db.key'].map((name) => join(directory, name));
     const given = nodeCertificate(company, ['db.example'], Date.now());
     await writeFile(tls_cert!, given.cert);
     await writeFile(tls_key!, given.key, { mode: 0o600 });
@@ -60,14 +60,14 @@ describe('server, the security of a node', () => {
         .and.not.include('db.example');
   });
 
-  it('refuses options that would come to nothing, and says what is missing', async () => {
-    const key = join(folder, 'cluster.key');
+  it('rejects incomplete or invalid options with the cause', async () => {
+    const key = join(directory, 'cluster.key');
     const refused: readonly (readonly [Partial<AgentOptions>, string])[] = [
       [{ tls_cert: 'x', tls_key: 'y' }, '--tls-cert: TLS requires a cluster key'],
       [{ tls_names: ['x'] }, '--tls-name: TLS requires a cluster key'],
       [{ key, tls_cert: 'x' }, 'a certificate needs its private key'],
       [{ key, tls_names: ['a b'] }, '--tls-name: "a b" is not a valid host name'],
-      [{ key, tls_cert: join(folder, 'x.pem'), tls_key: key }, `cannot read ${join(folder, 'x.pem')}`],
+      [{ key, tls_cert: join(directory, 'x.pem'), tls_key: key }, `cannot read ${join(directory, 'x.pem')}`],
       [{ app_user: 'nobody' }, '--app-user: requires --key'],
       [{ key, app_user: 'no-such-user-here' }, 'user "no-such-user-here" does not exist'],
     ];

@@ -7,10 +7,13 @@ import { MembershipChanges } from '../../../src/cluster/members/changes.js';
 import { accepted, accepted_at, config, decree, promise } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
 
-const PLACE = { address: '10.0.0.1', port: '7009' };
+const NEW_ADDRESS = { address: '10.0.0.1', port: '7009' };
 const OLD = 'it runs an older release';
 
-/** What a node of three answers where agent 1 can't read other members, and the agents `present` are there. */
+/**
+ * Returns `MembershipChanges` for a node of three. Agent 1 runs an older release, and the agents in `present` are
+ * reachable.
+ */
 function changesOf(
   state: AgentState,
   present: readonly number[],
@@ -36,7 +39,7 @@ function changesOf(
     handOver: () => Promise.resolve(false),
     command: (words) => `paxosd ${words}`,
     drawHex: () => '00',
-    // Nobody leads, and time is up at once.
+    // Every timeout expires immediately.
     after: (_ms, done) => {
       const timer = setImmediate(done);
       return () => clearImmediate(timer);
@@ -45,30 +48,30 @@ function changesOf(
   });
 }
 
-/** What it says to a fourth member. */
-async function asked(present: readonly number[], isAgreed: boolean): Promise<string> {
+/** Tries to add a fourth member, and returns the error text or `done`. */
+async function tryAdd(present: readonly number[], isAgreed: boolean): Promise<string> {
   const state = newAgent(config(0, 3));
   if (isAgreed) state.learner.configuration = { cluster: 'c', format: 2 };
-  const outcome = await changesOf(state, present).add(PLACE, 'joining');
+  const outcome = await changesOf(state, present).add(NEW_ADDRESS, 'joining');
   return 'text' in outcome ? outcome.text : 'done';
 }
 
-describe('changes among the members', () => {
-  it('are refused while somebody can’t read them, also one that was put back to an older release', async () => {
-    expect(await asked([1, 2], false)).to.equal(OLD);
-    expect(await asked([2], false)).to.equal(OLD);
-    expect(await asked([1, 2], true)).to.equal(OLD);
+describe('membership changes', () => {
+  it('are refused while a member does not support them, including a downgraded one', async () => {
+    expect(await tryAdd([1, 2], false)).to.equal(OLD);
+    expect(await tryAdd([2], false)).to.equal(OLD);
+    expect(await tryAdd([1, 2], true)).to.equal(OLD);
   });
 
-  it('need no word of who is away, once all have said that they can read them', async () => {
-    expect(await asked([2], true)).to.match(/^timed out, and the change may still be applied/);
+  it('do not require an unreachable member once the log records that all support them', async () => {
+    expect(await tryAdd([2], true)).to.match(/^timed out, and the change may still be applied/);
   });
 
   it('are redirected if another node becomes the leader before they are proposed', async () => {
     const state = newAgent(config(0, 3));
     state.learner.configuration = { cluster: 'c', format: 2 };
     Object.assign(state.election, { leader: 2, confirmed: true });
-    expect(await changesOf(state, [2]).add(PLACE, 'joining')).to.deep.equal({
+    expect(await changesOf(state, [2]).add(NEW_ADDRESS, 'joining')).to.deep.equal({
       ok: false,
       is_elsewhere: true,
     });
@@ -79,7 +82,7 @@ describe('changes among the members', () => {
     const { state } = one;
     state.learner.configuration = { cluster: 'c', format: 2 };
     one.step({ type: 'hand-over', successor: 2 as AgentIndex });
-    const result = changesOf(state, [2], () => expect.fail('proposed')).add(PLACE, 'joining');
+    const result = changesOf(state, [2], () => expect.fail('proposed')).add(NEW_ADDRESS, 'joining');
     await Promise.resolve();
     state.proposer.reign = undefined;
     Object.assign(state.election, { leader: 2, confirmed: true });
@@ -93,7 +96,7 @@ describe('changes among the members', () => {
     one.state.learner.configuration = { cluster: 'c', format: 2 };
     const committed_at_proposal: number[] = [];
     const changes = changesOf(one.state, [2], () => void committed_at_proposal.push(one.committed));
-    const result = changes.add(PLACE, 'joining');
+    const result = changes.add(NEW_ADDRESS, 'joining');
     await Promise.resolve();
     one.message(1, accepted(0, 0, inherited));
     changes.poll();
@@ -101,17 +104,17 @@ describe('changes among the members', () => {
     expect(committed_at_proposal).to.deep.equal([1]);
   });
 
-  it('take nobody’s place who doesn’t vote, and say so', async () => {
+  it('refuse to replace a non-voter or an unknown member', async () => {
     const state = newAgent(config(0, 3));
     const { next, members } = state.learner.membership;
-    const joining: Member = { id: next, address: PLACE, journal: '', role: 'joining' };
+    const joining: Member = { id: next, address: NEW_ADDRESS, journal: '', role: 'joining' };
     const joined = changeMembers(state.learner.membership, {
       next: next + 1,
       members: [...members, joining],
     });
     state.learner.membership = joined!;
     const changes = changesOf(state, [1, 2]);
-    const elsewhere = { ...PLACE, port: '7010' };
+    const elsewhere = { ...NEW_ADDRESS, port: '7010' };
     expect(await changes.replace(4, elsewhere))
       .to.have.property('text')
       .that.matches(/^member 4 is not a voter.*paxosd remove 4/);
@@ -126,7 +129,7 @@ describe('changes among the members', () => {
     const changes = changesOf(state, [1, 2]);
     expect(changes.pendingElection).to.equal(undefined);
     const { next, members } = state.learner.membership;
-    const voter: Member = { id: next, address: PLACE, journal: '', role: 'voter' };
+    const voter: Member = { id: next, address: NEW_ADDRESS, journal: '', role: 'voter' };
     state.learner.membership = changeMembers(state.learner.membership, {
       next: next + 1,
       members: [...members, voter],

@@ -18,7 +18,7 @@ describe('the name of a cluster', () => {
     };
   };
 
-  it('is logged by the leader, once until that may have got lost', () => {
+  it('is proposed by the leader, and again after a timeout until it is logged', () => {
     const agent = new OneAgent().lead();
     const { name, events, pass } = follow(agent);
     expect([name.isLogged(), name.isLogged()]).to.deep.equal([false, false]);
@@ -34,7 +34,7 @@ describe('the name of a cluster', () => {
     expect(events).to.have.length(2);
   });
 
-  it('is left to the leader', () => {
+  it('is not proposed by a follower', () => {
     const { name, events } = follow(new OneAgent());
     expect(name.isLogged()).to.equal(false);
     expect(events).to.deep.equal([]);

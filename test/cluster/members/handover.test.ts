@@ -4,14 +4,14 @@ import { Handover } from '../../../src/cluster/members/handover.js';
 import { OneAgent } from '../../support/one-agent.js';
 import { readCondition } from '../../../src/cluster/common/peer-condition.js';
 
-describe('server, a leader whose application can’t answer', () => {
-  /** Whom it has called after so many ms, where the others say this of themselves. */
-  function calledAfter(
+describe('a leader whose application cannot respond', () => {
+  /** Returns the successors named after `ms`, given the reason that each peer reports for being ineligible. */
+  function successorsAfter(
     ms: number,
     fault: string | undefined,
     unfit: readonly (string | undefined)[],
   ): number[] {
-    const called: number[] = [];
+    const successors: number[] = [];
     let now_ms = 0;
     const { state } = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead();
     const handover = new Handover({
@@ -26,7 +26,7 @@ describe('server, a leader whose application can’t answer', () => {
       },
       driver: {
         dispatch: (event) => {
-          if (event.type === 'hand-over') called.push(event.successor ?? -1);
+          if (event.type === 'hand-over') successors.push(event.successor ?? -1);
         },
       },
       after: () => () => undefined,
@@ -37,18 +37,18 @@ describe('server, a leader whose application can’t answer', () => {
     handover.relieve();
     now_ms = ms;
     handover.relieve();
-    return called;
+    return successors;
   }
 
-  it('has a member lead whose application can, after as long as clients wait', () => {
+  it('transfers leadership to an eligible member after the request timeout', () => {
     const fault = 'the application exited with code 1; restarting it';
-    expect(calledAfter(4_999, fault, [undefined, undefined])).to.deep.equal([]);
-    expect(calledAfter(5_000, fault, [undefined, undefined])).to.deep.equal([agentIndex(1)]);
-    expect(calledAfter(5_000, fault, ['its application isn’t ready', undefined])).to.deep.equal([
+    expect(successorsAfter(4_999, fault, [undefined, undefined])).to.deep.equal([]);
+    expect(successorsAfter(5_000, fault, [undefined, undefined])).to.deep.equal([agentIndex(1)]);
+    expect(successorsAfter(5_000, fault, ['its application isn’t ready', undefined])).to.deep.equal([
       agentIndex(2),
     ]);
-    expect(calledAfter(5_000, fault, ['it is stopping', 'it is stopping'])).to.deep.equal([]);
-    expect(calledAfter(5_000, undefined, [undefined, undefined])).to.deep.equal([]);
+    expect(successorsAfter(5_000, fault, ['it is stopping', 'it is stopping'])).to.deep.equal([]);
+    expect(successorsAfter(5_000, undefined, [undefined, undefined])).to.deep.equal([]);
   });
 });
 

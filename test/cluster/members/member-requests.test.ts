@@ -17,8 +17,8 @@ import { commandTimeout, type CommandTimeout } from '../../../src/cluster/common
 
 const SELF = 1;
 
-interface Around {
-  /** The member at which the program runs. */
+interface Setup {
+  /** The member that is the primary. */
   readonly primary?: number;
   readonly status?: Partial<KeptStatus>;
   readonly outcome?: SwitchoverOutcome;
@@ -26,27 +26,30 @@ interface Around {
   readonly around?: Partial<MemberRequestsOptions>;
 }
 
-/** What a node of a cluster that keeps a program says to `move-program`. */
-async function saidBy(
-  { primary, status, outcome, is_local = true, around }: Around,
-  wish: string,
+/** Returns the response to a members command, from a node of a cluster that replicates a program. */
+async function responseTo(
+  { primary, status, outcome, is_local = true, around }: Setup,
+  command: string,
 ): Promise<Message> {
-  const place = primary && { node: primary, address: { address: `10.0.0.${primary}`, port: '7001' } };
-  const replication = { self: SELF, primary: place, status, move: () => Promise.resolve(outcome) };
+  const location = primary && { node: primary, address: { address: `10.0.0.${primary}`, port: '7001' } };
+  const replication = { self: SELF, primary: location, status, move: () => Promise.resolve(outcome) };
   const options = {
     ...{ state: newAgent(config(0)), options: {}, replication, report: () => ({}) },
-    ...{ peers: { hosts: [] }, members: { changes: { unknown: (name: string) => `who is ${name}?` } } },
+    ...{
+      peers: { hosts: [] },
+      members: { changes: { unknown: (name: string) => `unknown member ${name}?` } },
+    },
     ...around,
   };
   const requests = new MemberRequests(options as unknown as MemberRequestsOptions);
   const message = {
     type: MessageType.ClientRequest,
-    ...{ request: { ...NO_REQUEST, noset: true }, entry: entry(0), value: '', members: wish },
+    ...{ request: { ...NO_REQUEST, noset: true }, entry: entry(0), value: '', members: command },
   } as const;
   if (!isMembersRequest(message)) return expect.fail('this is about the members');
   return new Promise((resolve) => {
-    const send = (said: Message): boolean => {
-      resolve(said);
+    const send = (reply: Message): boolean => {
+      resolve(reply);
       return true;
     };
     requests.handle({ send, close: () => undefined, is_local, remote: '10.9.9.9:1' }, message);
@@ -54,18 +57,18 @@ async function saidBy(
 }
 
 describe('a member of a rebuilt cluster', () => {
-  it('tells new members and backups which clusters had the log before: calls keep their keys', async () => {
+  it('sends the cluster history to new members and backups, so that calls keep their keys', async () => {
     const before = [{ cluster: 'c'.repeat(32), entry: 7 }];
-    const place = { address: '127.0.0.1', port: '7009' };
+    const location = { address: '127.0.0.1', port: '7009' };
     const one = new OneAgent().lead();
     const { membership } = one.state.learner;
-    const added = { id: 4, address: place, journal: '', role: 'joining' } as const;
+    const added = { id: 4, address: location, journal: '', role: 'joining' } as const;
     one.state.learner.membership = { ...membership, next: 5, members: [...membership.members, added] };
     const around = { before, state: one.state };
-    for (const wish of ['log', 'join 127.0.0.1:7009']) {
-      const said = await saidBy({ around }, wish);
-      if (said.type !== MessageType.ClientResponse) return expect.fail(JSON.stringify(said));
-      expect(JSON.parse(textOf(said.value)), wish).to.deep.include({ before });
+    for (const command of ['log', 'join 127.0.0.1:7009']) {
+      const reply = await responseTo({ around }, command);
+      if (reply.type !== MessageType.ClientResponse) return expect.fail(JSON.stringify(reply));
+      expect(JSON.parse(textOf(reply.value)), command).to.deep.include({ before });
     }
   });
 });
@@ -75,7 +78,7 @@ describe('an administrative command that fails', () => {
     const { state } = new OneAgent().lead();
     const errorFor = async (failure: CommandTimeout | string): Promise<unknown> => {
       const decisions = { skip: () => Promise.resolve(failure), rewrite: () => Promise.resolve(undefined) };
-      const response = await saidBy({ around: { state, decisions } }, 'skip 7');
+      const response = await responseTo({ around: { state, decisions } }, 'skip 7');
       return response.type === MessageType.Error && response.error.split(':')[0];
     };
     expect(await errorFor('another entry is being skipped')).to.equal('change-refused');
@@ -99,7 +102,7 @@ describe('a membership change that concerns the primary', () => {
         move: record('switchover', { ok, member: 3, text: 'member 3 is unreachable' }),
       },
     } as unknown as MemberRequestsOptions;
-    return { response: await saidBy({ around }, command), calls };
+    return { response: await responseTo({ around }, command), calls };
   }
 
   for (const command of COMMANDS)
@@ -117,17 +120,17 @@ describe('a membership change that concerns the primary', () => {
     });
 });
 
-describe('a wish to move the kept program', () => {
-  it('is granted by the node that runs it, and the others name that', async () => {
-    const moved = await saidBy({ primary: SELF, outcome: { ok: true, member: 3 } }, 'move-program');
+describe('a move-program request', () => {
+  it('is executed by the primary, and redirected to it by other members', async () => {
+    const moved = await responseTo({ primary: SELF, outcome: { ok: true, member: 3 } }, 'move-program');
     expect(moved).to.include({ type: MessageType.ClientResponse, value: '{"member":3}' });
-    expect(await saidBy({ primary: 2 }, 'move-program 3')).to.include({
+    expect(await responseTo({ primary: 2 }, 'move-program 3')).to.include({
       ...{ type: MessageType.ClientRedirect, leaderaddress: '10.0.0.2', leaderport: '7001' },
     });
   });
 
-  it('is refused with what is in the way', async () => {
-    const refusals: readonly (readonly [Around, string, RegExp])[] = [
+  it('is refused with the cause', async () => {
+    const refusals: readonly (readonly [Setup, string, RegExp])[] = [
       [{ primary: SELF, is_local: false }, 'move-program', /^not-allowed: .*--allow-remote-members/],
       [{}, 'move-program', /has no managed program.*transfer-leader/],
       [
@@ -135,16 +138,16 @@ describe('a wish to move the kept program', () => {
         'move-program',
         /is not running: no port; it can be/,
       ],
-      [{ primary: SELF }, 'move-program 77', /who is 77/],
+      [{ primary: SELF }, 'move-program 77', /unknown member 77/],
       [
         { primary: SELF, outcome: { ok: false, text: 'it fails there' } },
         'move-program 2',
         /it fails there$/,
       ],
     ];
-    for (const [around, wish, text] of refusals) {
-      const said = await saidBy(around, wish);
-      expect(said.type === MessageType.Error ? said.error : said, wish).to.match(text);
+    for (const [around, command, text] of refusals) {
+      const reply = await responseTo(around, command);
+      expect(reply.type === MessageType.Error ? reply.error : reply, command).to.match(text);
     }
   });
 });

@@ -15,8 +15,8 @@ import { addresses } from '../../support/make.js';
 const agents = addresses(3);
 const here = { address: '127.0.0.1', port: '1' };
 
-/** What a member answers to `log` that has read of five changes, after which members 4 to 6 are left. */
-function answerOf(changes: object = {}): string {
+/** Returns the response to `log` of a member that has applied five changes, which left members 4 to 6. */
+function responseOf(changes: object = {}): string {
   const members = firstMembers(addresses(6)).members.slice(3);
   const membership = writeMembership({ no: 5, generation: 6, next: 7, members, voters: [] });
   const names = agents.map(({ address, port }) => `${address}:${port}`);
@@ -37,20 +37,20 @@ const identify: Greeting = {
   },
 };
 
-describe('questions to members that are silent', () => {
+describe('polling unreachable members', () => {
   const servers: Server[] = [];
   afterEach(() => {
     for (const server of servers.splice(0)) server.close();
   });
 
-  /** Somebody at a member's address, who greets or not, and says who the members are. */
-  async function stranger(greeting: Greeting | undefined): Promise<number> {
+  /** Starts a mock node at a member's address, which returns the given greeting and its member list. */
+  async function mockNode(greeting: Greeting | undefined): Promise<number> {
     const server = createServer((socket) => {
       socket.on('error', () => undefined).setEncoding('utf8');
       socket.on('data', (text: string) => {
-        const isQuestion = text.includes('"members":"log"');
-        const answer = { type: 8, request: { noset: true }, value: answerOf(), members: 'log' };
-        if (isQuestion) socket.end(`${JSON.stringify(answer)}\n`);
+        const isLogRequest = text.includes('"members":"log"');
+        const response = { type: 8, request: { noset: true }, value: responseOf(), members: 'log' };
+        if (isLogRequest) socket.end(`${JSON.stringify(response)}\n`);
         else socket.end(greeting === undefined ? '' : `${JSON.stringify({ greeting })}\n`);
       });
     });
@@ -59,10 +59,10 @@ describe('questions to members that are silent', () => {
     return (server.address() as AddressInfo).port;
   }
 
-  function asking(port: number): Promise<MembershipUpdate | Greeting> {
+  function pollOnce(port: number): Promise<MembershipUpdate | Greeting> {
     let now_ms = 0;
     return new Promise((resolve) => {
-      const inquiries = new MembershipPoller({
+      const poller = new MembershipPoller({
         here,
         origin: { agents },
         keyring: () => undefined,
@@ -73,26 +73,28 @@ describe('questions to members that are silent', () => {
         onNews: resolve,
         now_ms: () => now_ms,
       });
-      inquiries.poll();
+      poller.poll();
       now_ms = 10_000;
-      inquiries.poll();
+      poller.poll();
     });
   }
 
-  it('are answered with the members of today, where others have taken the place of those that it knows', async () => {
+  it('obtains the current members from a node that has replaced a known member', async () => {
     for (const greeting of [{ ...identify, changes: 5 }, undefined]) {
-      const news = await asking(await stranger(greeting));
-      expect(news).to.deep.include({ from: 3, committed: 9_000 });
+      const update = await pollOnce(await mockNode(greeting));
+      expect(update).to.deep.include({ from: 3, committed: 9_000 });
     }
-    expect(await asking(await stranger({ ...identify, life: 'other' }))).to.have.property('life', 'other');
+    expect(await pollOnce(await mockNode({ ...identify, life: 'other' }))).to.have.property('life', 'other');
   });
 
-  it('are answered by nobody of another cluster, and by nothing that is no answer', () => {
+  it('ignores a response from another cluster or with invalid content', () => {
     const list = listOf({ agents });
-    expect(parseMembershipUpdate(answerOf(), list)?.membership.members.map(({ id }) => id)).to.eql([4, 5, 6]);
-    expect(parseMembershipUpdate(answerOf({ cluster: '1'.repeat(32) }), list)).to.equal(undefined);
-    expect(parseMembershipUpdate(answerOf({ agents: [] }), list)).to.equal(undefined);
-    for (const odd of ['', 'null', '7', '{}', answerOf({ member: 'x' }), answerOf({ membership: [] })])
+    expect(parseMembershipUpdate(responseOf(), list)?.membership.members.map(({ id }) => id)).to.eql([
+      4, 5, 6,
+    ]);
+    expect(parseMembershipUpdate(responseOf({ cluster: '1'.repeat(32) }), list)).to.equal(undefined);
+    expect(parseMembershipUpdate(responseOf({ agents: [] }), list)).to.equal(undefined);
+    for (const odd of ['', 'null', '7', '{}', responseOf({ member: 'x' }), responseOf({ membership: [] })])
       expect(parseMembershipUpdate(odd, list), odd).to.equal(undefined);
   });
 });

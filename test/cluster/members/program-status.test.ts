@@ -34,57 +34,57 @@ function member(node: number, changes: Partial<ReplicationMember> = {}): Replica
   };
 }
 
-/** Node 2, which looks at the members again and again. */
+/** Returns the `ProgramWatch` of node 2, and a function that advances the clock and polls it. */
 function watching(): {
-  look: (after_ms: number, ...members: readonly ReplicationMember[]) => void;
+  poll: (after_ms: number, ...members: readonly ReplicationMember[]) => void;
   moves: ProgramMoved[];
   watch: ProgramWatch;
 } {
   let now_ms = 1_000;
   const moves: ProgramMoved[] = [];
   const watch = new ProgramWatch({ self: SELF, now_ms: () => now_ms, onRuns: (moved) => moves.push(moved) });
-  const look = (after_ms: number, ...members: readonly ReplicationMember[]): void => {
+  const poll = (after_ms: number, ...members: readonly ReplicationMember[]): void => {
     now_ms += after_ms;
     watch.look(members);
   };
-  return { look, moves, watch };
+  return { poll, moves, watch };
 }
 
-describe('a kept program, as its nodes see it', () => {
-  it('says how long after the death of a machine another one goes on', () => {
-    const { look, moves, watch } = watching();
-    look(0, member(1), member(2));
-    look(50, member(1, { runs: 1 }), member(2));
-    look(600, member(1, { runs: 1, heard_ms_ago: 600 }), member(2));
-    // The machine is back before anybody else runs the program: that is another life, with another session.
-    look(20, member(1, { session: 9 as ClientId }), member(2));
-    look(20, member(1, { session: 9 as ClientId }), member(2, { runs: 2 }));
+describe('the status of a replicated program', () => {
+  it("reports the failover time after the primary's machine fails", () => {
+    const { poll, moves, watch } = watching();
+    poll(0, member(1), member(2));
+    poll(50, member(1, { runs: 1 }), member(2));
+    poll(600, member(1, { runs: 1, heard_ms_ago: 600 }), member(2));
+    // The machine returns before another member is promoted. It is a new incarnation with a new session.
+    poll(20, member(1, { session: 9 as ClientId }), member(2));
+    poll(20, member(1, { session: 9 as ClientId }), member(2, { runs: 2 }));
     expect(moves).to.eql([{ from: 1, after_ms: 640 }]);
-    look(500, member(1), member(2, { runs: 2 }));
+    poll(500, member(1), member(2, { runs: 2 }));
     expect(watch.since_ms(2)).to.equal(500);
   });
 
-  it('names no such time if the program was ended there, and tells of a new start', () => {
-    const { look, moves } = watching();
-    look(0, member(1, { runs: 1 }), member(2));
-    look(50, member(1), member(2));
-    look(50, member(1), member(2, { runs: 2 }));
-    look(50, member(1), member(2));
-    look(50, member(1), member(2, { runs: 2 }));
+  it('reports no failover time after an orderly stop, and reports each new start', () => {
+    const { poll, moves } = watching();
+    poll(0, member(1, { runs: 1 }), member(2));
+    poll(50, member(1), member(2));
+    poll(50, member(1), member(2, { runs: 2 }));
+    poll(50, member(1), member(2));
+    poll(50, member(1), member(2, { runs: 2 }));
     expect(moves).to.eql([
       { from: 1, after_ms: null },
       { from: 2, after_ms: null },
     ]);
   });
 
-  it("doesn't know since when a program runs that was there before", () => {
-    const { look, watch } = watching();
-    look(0, member(2));
-    look(50, member(1, { runs: 1 }), member(2));
+  it('has no start time for a program that was running when its node was first seen', () => {
+    const { poll, watch } = watching();
+    poll(0, member(2));
+    poll(50, member(1, { runs: 1 }), member(2));
     expect(watch.since_ms(1)).to.equal(null);
   });
 
-  it('is where the latest epoch is, of those that answer', () => {
+  it('shows the reachable member with the latest epoch as the primary', () => {
     const since_ms = (): number => 7;
     const status = (...members: ReplicationMember[]): ReturnType<typeof keptStatus> =>
       keptStatus(REPORT, members, SELF, since_ms);

@@ -12,7 +12,7 @@ function member(id: number, role: Member['role'] = 'voter'): Member {
   return { id, role, address: { address: `10.0.0.${id}`, port: '7001' }, journal: '' };
 }
 
-function keeping(node: number, changes: Partial<ReplicationMember> = {}): ReplicationMember {
+function replica(node: number, changes: Partial<ReplicationMember> = {}): ReplicationMember {
   return {
     ...{ node, address: member(node).address, role: 'voter', is_present: true, heard_ms_ago: 0, behind: 0 },
     ...{ session: node as ClientId, runs: 0, fronts: '', file: '', is_failing: false },
@@ -20,63 +20,67 @@ function keeping(node: number, changes: Partial<ReplicationMember> = {}): Replic
   };
 }
 
-const HOLDER = 1;
+const PRIMARY = 1;
 
-describe('a kept program that is moved', () => {
+describe('a switchover', () => {
   const members = [1, 2, 3].map((id) => member(id));
 
-  it('goes to the member that is meant, or to the one that lacks least', () => {
-    const all = [keeping(1), keeping(2, { behind: 5 }), keeping(3)];
-    expect(chooseSwitchoverTarget(members, all, HOLDER, 2)).to.eql({ ok: true, node: 2, session: 2 });
-    expect(chooseSwitchoverTarget(members, all, HOLDER, undefined)).to.eql({ ok: true, node: 3, session: 3 });
+  it('selects the requested member, or else the one with the least lag', () => {
+    const all = [replica(1), replica(2, { behind: 5 }), replica(3)];
+    expect(chooseSwitchoverTarget(members, all, PRIMARY, 2)).to.eql({ ok: true, node: 2, session: 2 });
+    expect(chooseSwitchoverTarget(members, all, PRIMARY, undefined)).to.eql({
+      ok: true,
+      node: 3,
+      session: 3,
+    });
   });
 
-  it('stays where it is if nobody else could run it, and says for each why, and what to do', () => {
+  it('is refused with the cause and remedy for each member if none is eligible', () => {
     const refusal = (change: Partial<ReplicationMember>): string => {
-      const chosen = chooseSwitchoverTarget(members, [keeping(1), keeping(2, change)], HOLDER, 2);
+      const chosen = chooseSwitchoverTarget(members, [replica(1), replica(2, change)], PRIMARY, 2);
       return chosen.ok ? '' : chosen.text;
     };
     expect(refusal({ is_present: false })).to.equal('member 2 is unreachable: restart it at 10.0.0.2:7001');
     expect(refusal({ is_failing: true })).to.include('see the log there');
     expect(refusal({ is_failing: true, problem: 'the volume is full' })).to.include('the volume is full');
     expect(refusal({ session: 0 as ClientId })).to.include('try again');
-    const none = chooseSwitchoverTarget(members, [keeping(1)], HOLDER, undefined);
+    const none = chooseSwitchoverTarget(members, [replica(1)], PRIMARY, undefined);
     expect(none.ok ? '' : none.text).to.match(
       /^member 2 does not replicate the program: .*--keep.*; member 3 does not/,
     );
     const learner = chooseSwitchoverTarget(
       [member(1), member(2, 'learner')],
-      [keeping(1), keeping(2)],
-      HOLDER,
+      [replica(1), replica(2)],
+      PRIMARY,
       2,
     );
     expect(learner).to.eql({ ok: false, text: 'member 2 is not a voter, and only has a copy' });
-    expect(chooseSwitchoverTarget([member(1)], [keeping(1)], HOLDER, undefined)).to.eql({
+    expect(chooseSwitchoverTarget([member(1)], [replica(1)], PRIMARY, undefined)).to.eql({
       ok: false,
       text: 'there is no other member',
     });
   });
 
-  it('has arrived when it stays there, and not if it fails again and again', () => {
-    const look = (...steps: readonly [now_ms: number, ...all: ReplicationMember[]][]): unknown[] => {
-      const arrival = new SwitchoverMonitor({ wanted: 2, now_ms: 0 });
-      return steps.map(([now_ms, ...all]) => arrival.poll(all, now_ms));
+  it('completes when the program stays up on the target, and fails on crashes or a timeout', () => {
+    const poll = (...steps: readonly [now_ms: number, ...all: ReplicationMember[]][]): unknown[] => {
+      const monitor = new SwitchoverMonitor({ wanted: 2, now_ms: 0 });
+      return steps.map(([now_ms, ...all]) => monitor.poll(all, now_ms));
     };
-    const there = keeping(2, { runs: 5 });
-    expect(look([100, there], [3_000, there], [3_100, there])).to.eql([
+    const there = replica(2, { runs: 5 });
+    expect(poll([100, there], [3_000, there], [3_100, there])).to.eql([
       ...[undefined, undefined],
       { ok: true, member: 2 },
     ]);
-    const [, failed] = look([100, there], [2_000, keeping(2, { is_failing: true }), keeping(3, { runs: 6 })]);
+    const [, failed] = poll([100, there], [2_000, replica(2, { is_failing: true }), replica(3, { runs: 6 })]);
     expect(failed)
       .to.have.property('text')
       .that.matches(/cannot run on member 2, so another member takes over/);
-    const [slow, late] = look([MAX_SWITCHOVER_MS, keeping(2)], [MAX_SWITCHOVER_MS + 1, keeping(2)]);
+    const [slow, late] = poll([MAX_SWITCHOVER_MS, replica(2)], [MAX_SWITCHOVER_MS + 1, replica(2)]);
     expect(slow, 'a slow start').to.equal(undefined);
     expect(late)
       .to.have.property('text')
       .that.matches(/has not accepted a connection on member 2 within 600 s/);
-    const [stays] = look([10_001, keeping(HOLDER, { runs: 4 }), keeping(2)]);
+    const [stays] = poll([10_001, replica(PRIMARY, { runs: 4 }), replica(2)]);
     expect(stays)
       .to.have.property('text')
       .that.matches(/the primary is member 1/);

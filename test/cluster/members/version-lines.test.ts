@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import type { MemberList, MemberStatus } from '../../../src/cluster/members/member-list.js';
 import { versionLines } from '../../../src/cluster/members/version-lines.js';
 
-/** What people are told of voters that run these versions. */
-function told(
+/** Returns the lines that are shown for voters with these versions. */
+function linesFor(
   about: string | null | Partial<Pick<MemberList, 'deciding' | 'unanswered' | 'may_fail'>>,
   ...members: readonly Pick<MemberStatus, 'version' | 'standby' | 'rollout'>[]
 ): string[] {
@@ -20,32 +20,32 @@ function told(
   return versionLines(list);
 }
 
-describe('server, what is said of versions', () => {
+describe('status lines about application versions', () => {
   const [old, next] = [{ version: 'old' }, { version: 'new' }];
 
-  it('is nothing where all members run the version that decides', () => {
-    expect(told('old', old, old, old)).to.eql([]);
-    expect(told(null, old, old, old)).to.eql([]);
+  it('shows nothing if all members run the same version', () => {
+    expect(linesFor('old', old, old, old)).to.eql([]);
+    expect(linesFor(null, old, old, old)).to.eql([]);
   });
 
-  it('names who runs what where none decides', () => {
-    expect(told(null, old, next, next)).to.eql([
+  it('lists the members of each version if none is active', () => {
+    expect(linesFor(null, old, next, next)).to.eql([
       'Member 1 runs version old of the application and members 2 and 3 run new. If these are the same program, start their nodes with the ' +
         'same --app-version.',
     ]);
   });
 
-  it('names who can’t say what it runs, as no version decides before that', () => {
-    expect(told(null, {}, old, old)).to.eql([
+  it('names a member with an unknown version, which prevents an activation', () => {
+    expect(linesFor(null, {}, old, old)).to.eql([
       'No new application version can become active while the version of member 1 is unknown: upgrade paxosd there, or ' +
         'set --app-version.',
     ]);
-    expect(told(null, {}, {}, {}), 'a cluster without an application').to.eql([]);
+    expect(linesFor(null, {}, {}, {}), 'a cluster without an application').to.eql([]);
   });
 
   it('shows the comparison and the rollout state of a standby version', () => {
     const rollout = { state: 'able', reason: 'it becomes active when 1 more member runs it' } as const;
-    expect(told('old', old, old, { ...next, standby: 'matches 3 of 3 responses', rollout })).to.eql([
+    expect(linesFor('old', old, old, { ...next, standby: 'matches 3 of 3 responses', rollout })).to.eql([
       'Version old of the application is active.',
       'Version new matches 3 of 3 responses',
       'Version new on member 3 is able to take over: it becomes active when 1 more member runs it',
@@ -54,17 +54,20 @@ describe('server, what is said of versions', () => {
 
   it('groups members with the same state, and warns if one member alone can serve', () => {
     const blocked = { ...next, standby: '', rollout: { state: 'blocked', reason: 'it crashed' } } as const;
-    expect(told({ deciding: 'old', may_fail: 0 }, old, blocked, blocked)).to.eql([
+    expect(linesFor({ deciding: 'old', may_fail: 0 }, old, blocked, blocked)).to.eql([
       'Version old of the application is active.',
       'Version new on members 2 and 3 is blocked: it crashed',
       'Only member 1 runs the active version: the service stops if it fails.',
     ]);
   });
 
-  it('says why nobody is answered where no member has the version that has answered', () => {
-    const waits = { ...next, standby: 'matches 1 of 2 responses; the first difference is at entry 2' };
+  it('explains why no requests are served if no member has the active version', () => {
+    const standby_member = {
+      ...next,
+      standby: 'matches 1 of 2 responses; the first difference is at entry 2',
+    };
     const unanswered = 'no member has version old of the application any more. Type: paxosd rewrite 2';
-    expect(told({ deciding: 'old', unanswered }, waits, waits, waits)).to.eql([
+    expect(linesFor({ deciding: 'old', unanswered }, standby_member, standby_member, standby_member)).to.eql([
       'Version old of the application was active until now.',
       'Version new matches 1 of 2 responses; the first difference is at entry 2',
       'Version new on members 1, 2 and 3 is on standby',

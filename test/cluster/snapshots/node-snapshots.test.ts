@@ -24,10 +24,10 @@ import { config, decree } from '../../support/make.js';
 import { eventually } from '../../support/process.js';
 import { formatObjectList } from '../../support/object-list.js';
 
-/** Every so many entries a snapshot is due. */
+/** The number of entries between snapshots. */
 const DUE = 10;
 
-const nothing = (): void => undefined;
+const noop = (): void => undefined;
 
 function open(storage: MemoryStorage, clock = { ms: 0 }): Promise<NodeSnapshots> {
   let names = 0;
@@ -38,14 +38,14 @@ function open(storage: MemoryStorage, clock = { ms: 0 }): Promise<NodeSnapshots>
     random: () => 0,
     now_ms: () => clock.ms,
     copy: () => Promise.reject(new Error('nobody has one')),
-    log: nothing,
+    log: noop,
   });
 }
 
-/** A follower whose application saves at once, with a journal of which only the length counts. */
+/** A follower whose application saves immediately, with a mock journal that tracks only its length. */
 class Follower {
   readonly state: AgentState = newAgent(config(0, 3));
-  /** Where its log begins. */
+  /** The first entry of its log. */
   first = 0;
   readonly installed: Entry[] = [];
   /** The contents of the application's snapshot file. */
@@ -79,7 +79,7 @@ class Follower {
     await this.snapshots.attach({
       state: this.state,
       journal: journal as unknown as Journal,
-      driver: { dispatch: nothing, install },
+      driver: { dispatch: noop, install },
       app: { can_save: true, save },
       here: SELF,
       log_bytes: DUE,
@@ -88,7 +88,7 @@ class Follower {
     return this;
   }
 
-  /** So many entries more are known chosen. */
+  /** Commits `entries` more entries. */
   learn(entries: number): void {
     for (let i = 0; i < entries; i++) {
       const { committed } = this.state.learner;
@@ -97,7 +97,7 @@ class Follower {
     }
   }
 
-  /** The same, one by one, with time for a snapshot after each. */
+  /** Commits entries one at a time, and lets a snapshot complete after each. */
   readonly grow = async (entries: number): Promise<void> => {
     for (let i = 0; i < entries; i++) {
       this.learn(1);
@@ -112,27 +112,27 @@ async function follower(clock?: { ms: number }, storage?: MemoryStorage): Promis
   return new Follower(disk, await open(disk, clock));
 }
 
-describe('server, the snapshots of a node (spec.md, "Snapshots")', () => {
-  it('keeps the log behind a snapshot for as long as that is being sent, however fast it grows, and a while longer', async () => {
+describe('a node\'s snapshots (spec.md, "Snapshots")', () => {
+  it('keeps the log after a snapshot while it is being sent, and for a grace period', async () => {
     const clock = { ms: 0 };
     const node = await (await follower(clock)).attach();
     await node.grow(2 * DUE);
     expect(node.first).to.equal(DUE);
-    const lent = (await node.snapshots.openForPeer(ANY_SNAPSHOT, entry(0)))!;
-    expect(lent.entry).to.equal(2 * DUE);
+    const outgoing = (await node.snapshots.openForPeer(ANY_SNAPSHOT, entry(0)))!;
+    expect(outgoing.entry).to.equal(2 * DUE);
     for (let part = 0; part < 6; part++) {
       clock.ms += 9 * 60_000;
-      await lent.read('app', 0);
+      await outgoing.read('app', 0);
       await node.grow(DUE);
-      expect(node.first, 'where the log begins').to.be.at.most(lent.entry);
+      expect(node.first, 'the first entry of the log').to.be.at.most(outgoing.entry);
     }
-    await lent.close();
+    await outgoing.close();
     clock.ms += 11 * 60_000;
     await node.grow(DUE);
-    expect(node.first).to.be.above(lent.entry);
+    expect(node.first).to.be.above(outgoing.entry);
   });
 
-  it('removes unused objects after the start, without delaying it', async () => {
+  it('removes unused objects after startup, without delaying it', async () => {
     const before = await (await follower()).attach();
     before.saved = formatObjectList([]);
     await before.grow(DUE);
@@ -148,14 +148,14 @@ describe('server, the snapshots of a node (spec.md, "Snapshots")', () => {
     await eventually('the removal', () => unused() === 0 || undefined);
   });
 
-  it('begins with what came whole before the last life could, and gives up what that had no time to', async () => {
+  it('completes an interrupted installation or compaction at the next start', async () => {
     const before = await (await follower()).attach();
     await before.grow(2 * DUE);
-    const behind = await follower(undefined, before.storage.clone());
-    behind.learn(DUE);
-    expect((await behind.attach()).installed).to.deep.equal([2 * DUE]);
+    const lagging = await follower(undefined, before.storage.clone());
+    lagging.learn(DUE);
+    expect((await lagging.attach()).installed).to.deep.equal([2 * DUE]);
 
-    // Died when its third snapshot had its name.
+    // Crashes just after its third snapshot is complete.
     const dying = before.storage.clone();
     const third = await follower(undefined, dying);
     third.learn(2 * DUE);
@@ -174,7 +174,7 @@ describe('server, the snapshots of a node (spec.md, "Snapshots")', () => {
     expect(await entriesOfSnapshots(left, DIRECTORY)).to.deep.equal([2 * DUE, 3 * DUE]);
   });
 
-  it('refuses to begin with a hole: where what stands for the beginning of the log is damaged, or older', async () => {
+  it('refuses to start if no readable snapshot covers the compacted entries', async () => {
     const { storage, grow } = await (await follower()).attach();
     await grow(2 * DUE);
     const opened = await Opened.on(storage);
@@ -187,7 +187,7 @@ describe('server, the snapshots of a node (spec.md, "Snapshots")', () => {
       return state.learner.committed;
     };
     expect((await readBase(storage, DIRECTORY, MEMBERS)).first).to.equal(DUE + 5);
-    expect(await restore(storage.clone()), 'the newer one serves').to.equal(2 * DUE);
+    expect(await restore(storage.clone()), 'the newer snapshot is used').to.equal(2 * DUE);
 
     const newer = storage.paths().find((path) => path.includes(`${2 * DUE}-`) && path.endsWith('.node'))!;
     const short = storage.clone();
@@ -196,8 +196,10 @@ describe('server, the snapshots of a node (spec.md, "Snapshots")', () => {
       return undefined;
     };
     const refused = await refusal(restore(short));
-    expect(refused.message, 'tried again, and nothing to copy').to.contain(`${newer} can't be read: EMFILE`);
-    short.relent();
+    expect(refused.message, 'a transient error is reported as such').to.contain(
+      `${newer} can't be read: EMFILE`,
+    );
+    short.clearFailures();
     expect(await restore(short)).to.equal(2 * DUE);
 
     const damaged = storage.clone();

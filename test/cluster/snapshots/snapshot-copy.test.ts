@@ -13,9 +13,9 @@ const configuration = { cluster: 'a', format: 2 };
 const copied = { entry: entry(1), configuration, sessions: [], floor: 0, answers: [] };
 
 describe('copying a snapshot', () => {
-  it('leaves nothing behind that listens for the end of the node, whatever comes of it', async () => {
+  it('removes its abort listener on success and on failure', async () => {
     const { signal } = new AbortController();
-    for (const comes of [true, false]) {
+    for (const succeeds of [true, false]) {
       const copying = copySnapshot({
         self,
         peer,
@@ -32,15 +32,17 @@ describe('copying a snapshot', () => {
             offset: 0,
             bytes: Buffer.alloc(0),
           } as const;
-          setImmediate(() => (comes ? stream.snapshots?.onPart(part) : stream.onEnded('nothing is there')));
+          setImmediate(() =>
+            succeeds ? stream.snapshots?.onPart(part) : stream.onEnded('nothing is there'),
+          );
           return { cancel: () => undefined, pause: () => undefined, resume: () => undefined };
         },
       });
-      const hasCome = await copying.then(
+      const succeeded = await copying.then(
         () => true,
         () => false,
       );
-      expect(hasCome).to.equal(comes);
+      expect(succeeded).to.equal(succeeds);
       expect(getEventListeners(signal, 'abort')).to.have.lengthOf(0);
     }
   });

@@ -15,8 +15,8 @@ import { config, decree } from '../../support/make.js';
 const ENTRY_BYTES = 100;
 const LOG_BYTES = 1000;
 
-/** A keeper on a node whose application, peers and clock are played. */
-class World {
+/** A `SnapshotScheduler` with a mocked application, peers and clock. */
+class Fixture {
   readonly state: AgentState;
   readonly events: string[] = [];
   readonly notes: string[] = [];
@@ -24,11 +24,11 @@ class World {
   readonly copies: number[] = [];
   readonly saves: number[] = [];
   can_save = true;
-  /** Why the application can't save, or no peer has a snapshot. */
+  /** The error with which a save or a copy fails. */
   failure: string | undefined;
   members_know = true;
   now_ms = 0;
-  keeper!: SnapshotScheduler;
+  scheduler!: SnapshotScheduler;
 
   private constructor(
     agents: number,
@@ -38,7 +38,7 @@ class World {
     this.state = newAgent(config(0, agents));
   }
 
-  static async of(agents = 3): Promise<World> {
+  static async of(agents = 3): Promise<Fixture> {
     const storage = await newDisk();
     let names = 0;
     const snapshots = await Snapshots.open({
@@ -47,9 +47,9 @@ class World {
       draw: () => String(names++).padStart(8, '0'),
       log: () => undefined,
     });
-    const world = new World(agents, storage, snapshots);
-    world.#build();
-    return world;
+    const fixture = new Fixture(agents, storage, snapshots);
+    fixture.#build();
+    return fixture;
   }
 
   #build(): void {
@@ -64,7 +64,7 @@ class World {
     };
     const { state, snapshots } = this;
     const isAble = (): boolean => this.can_save;
-    this.keeper = new SnapshotScheduler({
+    this.scheduler = new SnapshotScheduler({
       state,
       journal,
       snapshots,
@@ -104,14 +104,14 @@ class World {
     return this.failure === undefined ? Promise.resolve() : Promise.reject(new Error(this.failure));
   }
 
-  /** So many entries more are chosen. */
+  /** Commits `entries` more entries and waits for the scheduler. */
   async grow(entries: number): Promise<void> {
     const { learner } = this.state;
     const first = learner.committed;
     for (let e = first; e < first + entries; e++) learnChosen(learner, entry(e), decree('x', 65537, e + 1));
     step(this.state, { type: 'durable', position: this.state.journal.appended });
-    this.keeper.poll();
-    while (this.keeper.busy) await new Promise((resolve) => setImmediate(resolve));
+    this.scheduler.poll();
+    while (this.scheduler.busy) await new Promise((resolve) => setImmediate(resolve));
   }
 
   configure(): this {
@@ -126,116 +126,116 @@ class World {
   }
 }
 
-describe('server, the keeper of snapshots (spec.md, "Snapshots")', () => {
-  it('makes none before the cluster has agreed that its logs may end', async () => {
-    const world = await World.of();
-    await world.grow(100);
-    expect([world.saves, world.copies, world.events]).to.deep.equal([[], [], []]);
+describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
+  it('takes no snapshot before the log enables compaction', async () => {
+    const fixture = await Fixture.of();
+    await fixture.grow(100);
+    expect([fixture.saves, fixture.copies, fixture.events]).to.deep.equal([[], [], []]);
   });
 
-  it('makes none of a state before the members that a new one was told of', async () => {
-    const world = (await World.of()).configure();
-    world.state.learner.is_membership_ahead = true;
-    await world.grow(100);
-    expect([world.saves, world.copies, world.keeper.can_save]).to.deep.equal([[], [], false]);
+  it('takes no snapshot on a new member until it has applied its own membership entry', async () => {
+    const fixture = (await Fixture.of()).configure();
+    fixture.state.learner.is_membership_ahead = true;
+    await fixture.grow(100);
+    expect([fixture.saves, fixture.copies, fixture.scheduler.can_save]).to.deep.equal([[], [], false]);
     const members = { ...decree('{"cluster":"c","format":2}', 0, 1) };
-    learnChosen(world.state.learner, world.state.learner.committed, members);
-    await world.grow(0);
-    expect([world.saves, world.keeper.can_save]).to.deep.equal([[101], true]);
+    learnChosen(fixture.state.learner, fixture.state.learner.committed, members);
+    await fixture.grow(0);
+    expect([fixture.saves, fixture.scheduler.can_save]).to.deep.equal([[101], true]);
   });
 
-  it('has the cluster agree on it once all members can, and the application can save', async () => {
-    const world = await World.of(1);
-    world.lead();
-    world.members_know = false;
-    await world.grow(1);
-    expect(world.events).to.be.empty;
-    world.members_know = true;
-    world.can_save = false;
-    await world.grow(1);
-    expect(world.events).to.be.empty;
-    world.can_save = true;
-    await world.grow(1);
-    expect(world.events).to.deep.equal(['configure']);
-    step(world.state, { type: 'durable', position: world.state.journal.appended });
-    expect(world.state.learner.configuration).to.include({ format: 2 });
-    expect(world.state.learner.configuration?.cluster).to.match(/^[0-9a-f]{32}$/);
+  it('proposes to enable compaction once all members support it and the application can save', async () => {
+    const fixture = await Fixture.of(1);
+    fixture.lead();
+    fixture.members_know = false;
+    await fixture.grow(1);
+    expect(fixture.events).to.be.empty;
+    fixture.members_know = true;
+    fixture.can_save = false;
+    await fixture.grow(1);
+    expect(fixture.events).to.be.empty;
+    fixture.can_save = true;
+    await fixture.grow(1);
+    expect(fixture.events).to.deep.equal(['configure']);
+    step(fixture.state, { type: 'durable', position: fixture.state.journal.appended });
+    expect(fixture.state.learner.configuration).to.include({ format: 2 });
+    expect(fixture.state.learner.configuration?.cluster).to.match(/^[0-9a-f]{32}$/);
   });
 
-  it('makes one when the log has grown enough, and gives up what lies before the older of two', async () => {
-    const world = (await World.of()).configure();
-    await world.grow(9);
-    expect(world.saves).to.be.empty;
-    await world.grow(1);
-    expect(world.saves).to.deep.equal([10]);
-    await world.grow(10);
-    expect(world.saves).to.deep.equal([10, 20]);
-    expect(world.cuts).to.deep.equal([10]);
-    expect(world.state.learner.first).to.equal(10);
-    await world.grow(10);
-    expect(world.cuts).to.deep.equal([10, 20]);
-    expect(world.snapshots.whole.map(({ entry: at }) => at)).to.deep.equal([20, 30]);
+  it('takes a snapshot when the log has grown enough, and compacts up to the older of the last two', async () => {
+    const fixture = (await Fixture.of()).configure();
+    await fixture.grow(9);
+    expect(fixture.saves).to.be.empty;
+    await fixture.grow(1);
+    expect(fixture.saves).to.deep.equal([10]);
+    await fixture.grow(10);
+    expect(fixture.saves).to.deep.equal([10, 20]);
+    expect(fixture.cuts).to.deep.equal([10]);
+    expect(fixture.state.learner.first).to.equal(10);
+    await fixture.grow(10);
+    expect(fixture.cuts).to.deep.equal([10, 20]);
+    expect(fixture.snapshots.whole.map(({ entry: at }) => at)).to.deep.equal([20, 30]);
   });
 
-  it('keeps a snapshot that somebody begins with, and the log behind it, for a while', async () => {
-    const world = (await World.of()).configure();
-    await world.grow(10);
-    await world.grow(10);
-    world.keeper.hold(entry(10));
-    await world.grow(10);
-    await world.grow(10);
-    expect(world.cuts).to.deep.equal([10]);
-    expect(world.snapshots.whole.map(({ entry: at }) => at)).to.deep.equal([10, 30, 40]);
-    world.now_ms += 11 * 60_000;
-    await world.grow(10);
-    expect(world.cuts).to.deep.equal([10, 40]);
+  it('keeps a held snapshot and the log after it for a limited time', async () => {
+    const fixture = (await Fixture.of()).configure();
+    await fixture.grow(10);
+    await fixture.grow(10);
+    fixture.scheduler.hold(entry(10));
+    await fixture.grow(10);
+    await fixture.grow(10);
+    expect(fixture.cuts).to.deep.equal([10]);
+    expect(fixture.snapshots.whole.map(({ entry: at }) => at)).to.deep.equal([10, 30, 40]);
+    fixture.now_ms += 11 * 60_000;
+    await fixture.grow(10);
+    expect(fixture.cuts).to.deep.equal([10, 40]);
   });
 
-  it('copies one of another node where the application can’t save, and asks again later if there is none', async () => {
-    const world = (await World.of()).configure();
-    world.can_save = false;
-    world.failure = 'nobody has one';
-    await world.grow(10);
-    expect(world.copies).to.deep.equal([1]);
-    await world.grow(1);
-    expect(world.copies, 'not at every entry').to.deep.equal([1]);
-    await world.grow(2);
-    expect(world.copies).to.deep.equal([1, 1]);
-    expect(world.saves).to.be.empty;
+  it("copies a peer's snapshot if the application cannot save, and retries later if there is none", async () => {
+    const fixture = (await Fixture.of()).configure();
+    fixture.can_save = false;
+    fixture.failure = 'nobody has one';
+    await fixture.grow(10);
+    expect(fixture.copies).to.deep.equal([1]);
+    await fixture.grow(1);
+    expect(fixture.copies, 'not at every entry').to.deep.equal([1]);
+    await fixture.grow(2);
+    expect(fixture.copies).to.deep.equal([1, 1]);
+    expect(fixture.saves).to.be.empty;
   });
 
-  it('leaves nothing behind when the application fails to save, and tries again much later', async () => {
-    const world = (await World.of()).configure();
-    world.failure = 'disk full';
-    await world.grow(10);
-    expect(world.notes).to.deep.equal(['snapshot-failed']);
-    expect(world.storage.paths().some((path) => path.includes('snapshots'))).to.equal(false);
-    world.failure = undefined;
-    await world.grow(19);
-    expect(world.saves).to.be.empty;
-    await world.grow(1);
-    expect(world.saves).to.deep.equal([30]);
+  it('removes the draft and backs off when the application fails to save', async () => {
+    const fixture = (await Fixture.of()).configure();
+    fixture.failure = 'disk full';
+    await fixture.grow(10);
+    expect(fixture.notes).to.deep.equal(['snapshot-failed']);
+    expect(fixture.storage.paths().some((path) => path.includes('snapshots'))).to.equal(false);
+    fixture.failure = undefined;
+    await fixture.grow(19);
+    expect(fixture.saves).to.be.empty;
+    await fixture.grow(1);
+    expect(fixture.saves).to.deep.equal([30]);
   });
 
-  it('leaves nothing behind when the disk is full, and has a snapshot as soon as there is room', async () => {
-    const world = (await World.of()).configure();
-    world.storage.before = ({ operation, path }) => {
+  it('removes the draft when the disk is full, and succeeds once space is available', async () => {
+    const fixture = (await Fixture.of()).configure();
+    fixture.storage.before = ({ operation, path }) => {
       if (operation === 'write' && path.includes('.node')) throw new Error('ENOSPC');
       return undefined;
     };
-    await world.grow(10);
-    expect(world.notes).to.deep.equal(['snapshot-failed']);
-    expect(world.storage.paths().filter((path) => path.includes('snapshots'))).to.be.empty;
-    expect(world.events, 'the log goes on').not.to.include('failed');
-    world.storage.before = () => undefined;
-    await world.grow(20);
-    expect(world.snapshots.whole.map(({ entry: at }) => at)).to.deep.equal([30]);
+    await fixture.grow(10);
+    expect(fixture.notes).to.deep.equal(['snapshot-failed']);
+    expect(fixture.storage.paths().filter((path) => path.includes('snapshots'))).to.be.empty;
+    expect(fixture.events, 'the node keeps running').not.to.include('failed');
+    fixture.storage.before = () => undefined;
+    await fixture.grow(20);
+    expect(fixture.snapshots.whole.map(({ entry: at }) => at)).to.deep.equal([30]);
   });
 
-  it('has the leader’s application save only if nobody else has in time', async () => {
-    const world = (await World.of(1)).configure();
-    world.lead();
-    await world.grow(10);
-    expect(world.saves, 'alone, there is nobody else').to.deep.equal([10]);
+  it('takes the snapshot on the leader immediately in a single-node cluster', async () => {
+    const fixture = (await Fixture.of(1)).configure();
+    fixture.lead();
+    await fixture.grow(10);
+    expect(fixture.saves, 'no follower could take it').to.deep.equal([10]);
   });
 });

@@ -3,13 +3,13 @@ import { entry, type Entry } from '../../../src/core/types/ids.js';
 import type { StoredSnapshot } from '../../../src/snapshots/snapshots.js';
 import { SnapshotSelector } from '../../../src/cluster/snapshots/snapshot-selector.js';
 
-/** Two saved states, and what was chosen of them. */
+/** Returns a selector with two snapshots, and the list of its selections. */
 function saved(): { readonly states: SnapshotSelector; readonly chosen: Entry[] } {
   const all = [10, 20].map((at) => {
     return { name: `s${at}`, entry: entry(at), app_file: `s${at}.app`, app_bytes: 1, answers: [] };
   });
   const chosen: Entry[] = [];
-  const newestLoadable = (isWanted: (whole: StoredSnapshot) => boolean = () => true) =>
+  const newestLoadable = (isWanted: (snapshot: StoredSnapshot) => boolean = () => true) =>
     Promise.resolve(all.findLast(isWanted));
   const states = new SnapshotSelector(
     { newestLoadable } as never,
@@ -19,11 +19,11 @@ function saved(): { readonly states: SnapshotSelector; readonly chosen: Entry[] 
   return { states, chosen };
 }
 
-describe('the state that an application begins with (spec.md, "Snapshots")', () => {
-  it('is the newest one; after three failures the one before; after six the log, and then all again', async () => {
+describe('the snapshot from which an application starts (spec.md, "Snapshots")', () => {
+  it('is the newest, the previous after three failures, none after six, and then the newest again', async () => {
     const { states, chosen } = saved();
     const files: (string | undefined)[] = [];
-    for (let life = 0; life < 8; life++) {
+    for (let run = 0; run < 8; run++) {
       const state = await states.choose();
       files.push(state?.file);
       if (state !== undefined) states.failed(state);
@@ -42,8 +42,8 @@ describe('the state that an application begins with (spec.md, "Snapshots")', () 
     }
   });
 
-  it('stays the newest one where the application ended for another reason', async () => {
+  it('stays the newest one if the application exited for another reason', async () => {
     const { states } = saved();
-    for (let life = 0; life < 5; life++) expect((await states.choose())?.file).to.equal('s20.app');
+    for (let run = 0; run < 5; run++) expect((await states.choose())?.file).to.equal('s20.app');
   });
 });

@@ -15,7 +15,7 @@ function open(storage: MemoryStorage): Promise<Snapshots> {
   return Snapshots.open({ storage, directory: DIRECTORY, draw: () => '0badcafe', log: () => undefined });
 }
 
-/** A snapshot that another node has made, as it sends it. */
+/** Returns the parts of a snapshot as another node sends them. */
 async function partsOfOther(state = 'state'): Promise<SnapshotPart[]> {
   const storage = await newDisk();
   const snapshots = await open(storage);
@@ -38,12 +38,12 @@ async function partsOfOther(state = 'state'): Promise<SnapshotPart[]> {
   return parts;
 }
 
-describe('taking a snapshot over (spec.md, "Installing a snapshot")', () => {
-  const notLater = (): Promise<void> => Promise.reject(new Error('it lies ahead'));
+describe('receiving a snapshot (spec.md, "Installing a snapshot")', () => {
+  const notLater = (): Promise<void> => Promise.reject(new Error('the snapshot is ahead of the log'));
   const filesOn = (storage: MemoryStorage): string[] =>
     storage.paths().filter((path) => path.startsWith(snapshotsPath(DIRECTORY)));
 
-  it('is not disturbed by a copy of the same one that comes at the same time, and fails', async () => {
+  it('completes even if a concurrent copy of the same snapshot fails', async () => {
     const storage = await newDisk();
     const snapshots = await open(storage);
     const parts = await partsOfOther();
@@ -53,18 +53,18 @@ describe('taking a snapshot over (spec.md, "Installing a snapshot")', () => {
     for (const part of parts) {
       for (const [name, one] of Object.entries({ transfer, copy })) {
         await one.take(part).then(
-          (snapshot) => snapshot && outcomes.push(`${name} has come`),
+          (snapshot) => snapshot && outcomes.push(`${name} has completed`),
           () => outcomes.push(`${name} is refused`),
         );
       }
     }
-    expect(outcomes).to.include('transfer has come');
-    const [whole] = (await open(storage.crash(() => false, false))).whole;
-    expect(whole?.entry).to.equal(AT);
+    expect(outcomes).to.include('transfer has completed');
+    const [stored] = (await open(storage.crash(() => false, false))).whole;
+    expect(stored?.entry).to.equal(AT);
     expect(await snapshots.newestLoadable()).to.include({ entry: AT });
   });
 
-  it('leaves nothing on the disk when it is given up', async () => {
+  it('leaves no files when it is cancelled', async () => {
     const storage = await newDisk();
     const transfer = new SnapshotTransfer(await open(storage), () => undefined);
     const [first] = await partsOfOther();
@@ -74,7 +74,7 @@ describe('taking a snapshot over (spec.md, "Installing a snapshot")', () => {
     expect(filesOn(storage)).to.be.empty;
   });
 
-  it('goes on after a restart with what had come, and needs the rest only', async () => {
+  it('resumes after a restart and requests only the remaining parts', async () => {
     const storage = await newDisk();
     const parts = await partsOfOther('state '.repeat(PART_BYTES / 2));
     const before = new SnapshotTransfer(await open(storage), () => undefined);
@@ -92,7 +92,7 @@ describe('taking a snapshot over (spec.md, "Installing a snapshot")', () => {
     expect(await snapshots.newestLoadable()).to.include({ entry: AT });
   });
 
-  it('keeps what has come when the node stops while a part is being written', async () => {
+  it('keeps the received parts if the node stops during a write', async () => {
     const storage = await newDisk();
     const parts = await partsOfOther('state '.repeat(PART_BYTES / 2));
     const transfer = new SnapshotTransfer(await open(storage), () => undefined);
@@ -102,19 +102,19 @@ describe('taking a snapshot over (spec.md, "Installing a snapshot")', () => {
         operation === 'write' ? new Promise((go) => resolve(() => go(undefined))) : undefined;
     });
     const taken = transfer.take(parts[4]!);
-    const goOn = await writing;
+    const resume = await writing;
     const stopped = transfer.stop();
-    goOn();
+    resume();
     await Promise.all([taken, stopped]);
     expect((await (await open(storage.clone())).resume(entry(0)))?.app_bytes).to.equal(3 * PART_BYTES);
   });
 
-  it('loses nothing that has come when the system refuses to open or to read it for a moment', async () => {
+  it('keeps the received parts after a transient error on open or read', async () => {
     const parts = await partsOfOther('state '.repeat(PART_BYTES / 2));
     const fresh = await newDisk();
     const isReading = ({ operation, path }: Call): boolean =>
       path.startsWith(snapshotsPath(DIRECTORY)) && (operation === 'open' || operation === 'read');
-    /** Sends all of it, over a new stream when one has ended. Returns from where on the application's file was sent. */
+    /** Sends the snapshot, with a new stream after each failure. Returns the offset at which each stream started. */
     const receive = async (storage: MemoryStorage): Promise<number[]> => {
       const transfer = new SnapshotTransfer(await open(storage), () => undefined);
       const streams: number[] = [];
@@ -135,7 +135,7 @@ describe('taking a snapshot over (spec.md, "Installing a snapshot")', () => {
     const counted = fresh.clone();
     await receive(counted);
     const reads = counted.calls.filter(isReading).length;
-    const went_on: number[] = [];
+    const resume_offsets: number[] = [];
     for (let k = 1; k <= reads; k++) {
       const storage = fresh.clone();
       let calls = 0;
@@ -145,15 +145,15 @@ describe('taking a snapshot over (spec.md, "Installing a snapshot")', () => {
       };
       const streams = await receive(storage);
       expect(streams, `open or read ${k}`).to.have.length(2);
-      went_on.push(streams[1]!);
+      resume_offsets.push(streams[1]!);
       expect(await (await open(storage)).newestLoadable()).to.include({ entry: AT });
     }
-    // Whole, and not taken for damaged: only its end is sent once more.
-    expect(went_on).to.include(3 * PART_BYTES);
-    expect(went_on.at(-1)).to.equal(3 * PART_BYTES);
+    // A complete file is not treated as corrupt, so only its end marker is sent again.
+    expect(resume_offsets).to.include(3 * PART_BYTES);
+    expect(resume_offsets.at(-1)).to.equal(3 * PART_BYTES);
   });
 
-  it('removes what had come where the log has got as far without it, before a restart or after', async () => {
+  it('removes a partial snapshot once the log has passed its entry, before or after a restart', async () => {
     const storage = await newDisk();
     const transfer = new SnapshotTransfer(await open(storage), () => undefined);
     for (const part of (await partsOfOther('state '.repeat(PART_BYTES))).slice(0, 4))
@@ -169,19 +169,19 @@ describe('taking a snapshot over (spec.md, "Installing a snapshot")', () => {
     expect(filesOn(storage)).to.be.empty;
   });
 
-  it('asks every peer for the log, and for the rest of what has begun, before it begins anew', async () => {
+  it('asks every peer for the log, and then for the rest of a partial snapshot, before it starts another', async () => {
     const storage = await newDisk();
     const transfer = new SnapshotTransfer(await open(storage), () => undefined);
     const [A, B] = [agentIndex(1), agentIndex(2)];
     expect([transfer.ask(A, entry(3)), transfer.ask(B, entry(3))]).to.deep.equal([undefined, undefined]);
-    expect(transfer.ask(A, entry(3)), 'nobody has the log').to.deep.equal({ begun: undefined });
+    expect(transfer.ask(A, entry(3)), 'no peer has the log').to.deep.equal({ begun: undefined });
     const parts = await partsOfOther();
     for (const part of parts.slice(0, 3)) await transfer.take(part);
     const begun = { snapshot: parts[0]!.snapshot, offset: 5 };
     const others = parts.map((part) => ({ ...part, snapshot: '000000000000009-0badcafe' }));
 
-    // A is gone. B has another one, and A may come back: only when B is asked again it is taken.
-    expect(transfer.ask(B, entry(4)), 'what else is missing').to.deep.equal({ begun });
+    // B has a different snapshot. A may return, so B's snapshot is accepted only on the second request.
+    expect(transfer.ask(B, entry(4)), 'the request is for the partial snapshot').to.deep.equal({ begun });
     expect(await transfer.take(others[0]!).catch(String)).to.contain("the peer's snapshot differs");
     expect(transfer.begun).to.deep.equal(begun);
     expect(transfer.ask(B, entry(4))).to.deep.equal({ begun });

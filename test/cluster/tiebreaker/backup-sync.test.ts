@@ -11,7 +11,7 @@ import { OneAgent } from '../../support/one-agent.js';
 function setUp(voters: number) {
   const { state } = new OneAgent(0, voters);
   const backup = { uploaded: entry(0), flushes: 0, flush: (): number => ++backup.flushes };
-  const world = { now_ms: 0, peer_committed: 0, timers: [] as (() => void)[] };
+  const environment = { now_ms: 0, peer_committed: 0, timers: [] as (() => void)[] };
   const seen: string[] = [];
   const describeReply = (reply: ClientReply): string =>
     reply.type === MessageType.Error
@@ -27,9 +27,9 @@ function setUp(voters: number) {
   const sync = new BackupSync({
     state,
     backup,
-    peers: { peerState: () => ({ ...peer, committed: entry(world.peer_committed) }) },
-    after: (_ms, done) => (world.timers.push(done), () => undefined),
-    now_ms: () => world.now_ms,
+    peers: { peerState: () => ({ ...peer, committed: entry(environment.peer_committed) }) },
+    after: (_ms, done) => (environment.timers.push(done), () => undefined),
+    now_ms: () => environment.now_ms,
   });
   const respond = (at: number): void => {
     state.learner.committed = entry(Math.max(state.learner.committed, at + 1));
@@ -39,7 +39,7 @@ function setUp(voters: number) {
     backup.uploaded = entry(end);
     sync.poll();
   };
-  return { state, backup, world, seen, port, sync, respond, upload };
+  return { state, backup, world: environment, seen, port, sync, respond, upload };
 }
 
 describe('--backup-sync', () => {
@@ -57,14 +57,14 @@ describe('--backup-sync', () => {
   });
 
   it('delays watch updates in order, and fails those that time out', () => {
-    const { state, world, seen, sync, upload } = setUp(1);
+    const { state, world: environment, seen, sync, upload } = setUp(1);
     for (const committed of [1, 2]) {
       state.learner.committed = entry(committed);
       sync.defer(0, (is_copied) => seen.push(`${committed} ${is_copied}`));
     }
     expect(seen).to.deep.equal([]);
     upload(1);
-    world.now_ms = state.config.request_timeout_ms;
+    environment.now_ms = state.config.request_timeout_ms;
     sync.poll();
     expect(seen).to.deep.equal(['1 true', '2 false']);
   });
@@ -76,16 +76,16 @@ describe('--backup-sync', () => {
   });
 
   it('times out while the store is down, and holds the retry until the readmitted peer has the entry', () => {
-    const { state, world, seen, sync, respond } = setUp(1);
+    const { state, world: environment, seen, sync, respond } = setUp(1);
     respond(0);
-    world.now_ms = state.config.request_timeout_ms;
-    world.timers.pop()?.();
+    environment.now_ms = state.config.request_timeout_ms;
+    environment.timers.pop()?.();
     expect(seen).to.deep.equal(['timeout']);
     expect(sync.condition?.text).to.include('the backup has not received');
     state.learner.membership = { ...state.learner.membership, voters: [agentIndex(0), agentIndex(1)] };
     respond(0);
     expect(seen).to.deep.equal(['timeout']);
-    world.peer_committed = 1;
+    environment.peer_committed = 1;
     sync.poll();
     respond(1);
     expect([seen, sync.condition?.text]).to.deep.equal([['timeout', 'response 0', 'response 1'], undefined]);

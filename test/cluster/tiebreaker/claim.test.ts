@@ -14,7 +14,7 @@ interface Store {
   readonly has_stale_reads: boolean;
 }
 
-const SOUND: Store = { condition: 'atomic', has_stale_reads: false };
+const CORRECT: Store = { condition: 'atomic', has_stale_reads: false };
 const IGNORING: Store = { condition: 'ignored', has_stale_reads: false };
 const REJECTING: Store = { condition: 'unsupported', has_stale_reads: false };
 const STALE: Store = { condition: 'atomic', has_stale_reads: true };
@@ -25,7 +25,7 @@ interface State {
   readonly objects: Readonly<Record<string, string>>;
   /** The responses in each node's current attempt, which determine its next request. */
   readonly responses: readonly (readonly ClaimResponse[])[];
-  /** PUTs whose senders have given up. Each may take effect at any time, and any number of times. */
+  /** PUTs that timed out. Each may still take effect at any time, and any number of times. */
   readonly delayed: readonly string[];
   readonly has_won: readonly boolean[];
 }
@@ -50,7 +50,7 @@ function put(store: Store, state: State, { key, body, if_absent }: Put): [State,
   return [{ ...state, objects }, { kind: 'stored' }];
 }
 
-/** Every result of a request. */
+/** Returns every possible result of a request. */
 function execute(store: Store, state: State, request: ClaimRequest): [State, ClaimResponse][] {
   if (request.method === 'put') {
     const delayed = [...new Set([...state.delayed, JSON.stringify(request)])].sort();
@@ -96,7 +96,7 @@ function winners(store: Store, objects: State['objects'] = { [markerKey('m')]: '
 describe('the claim of a generation, in every interleaving', function () {
   this.timeout(60_000);
 
-  for (const [name, store] of Object.entries({ SOUND, IGNORING, REJECTING, STALE }))
+  for (const [name, store] of Object.entries({ SOUND: CORRECT, IGNORING, REJECTING, STALE }))
     it(`is won by either node, but never by both, on a ${name.toLowerCase()} store`, () => {
       expect(winners(store)).to.deep.equal(['', 'A', 'B']);
     });
@@ -106,7 +106,7 @@ describe('the claim of a generation, in every interleaving', function () {
   });
 
   it('has no winner in a bucket without the marker', () => {
-    expect(winners(SOUND, {})).to.deep.equal(['']);
+    expect(winners(CORRECT, {})).to.deep.equal(['']);
   });
 
   for (const [mutant, store] of [

@@ -7,13 +7,13 @@ import { serveHttp, type HttpOptions, type HttpServer } from '../../../src/serve
 import { testGuard, tokenFor } from '../../net/guarded-port.js';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 
-describe('server, connections over HTTP', () => {
+describe('HTTP connections', () => {
   let server: HttpServer | undefined;
   let sockets: Socket[] = [];
   let port = 0;
-  /** Has whoever asks `/slow` answered. */
+  /** Completes the pending request for `/slow`. */
   let finish = (): void => undefined;
-  let onAsked = (): void => undefined;
+  let onRequest = (): void => undefined;
 
   const routes: Routes = {
     '/healthz': { methods: ['GET'], open_to: 'everybody', answer: () => json(200, { alive: true }) },
@@ -23,7 +23,7 @@ describe('server, connections over HTTP', () => {
       answer: () =>
         new Promise((resolve) => {
           finish = () => resolve(json(200, { slow: true }));
-          onAsked();
+          onRequest();
         }),
     },
   };
@@ -38,7 +38,7 @@ describe('server, connections over HTTP', () => {
     await server?.close();
   });
 
-  /** Somebody who says this, and nothing more. */
+  /** Opens a connection that sends only this text. */
   async function caller(text: string): Promise<Socket> {
     const socket = connect(port, LOOPBACK).on('error', () => undefined);
     sockets.push(socket);
@@ -47,45 +47,45 @@ describe('server, connections over HTTP', () => {
     return socket;
   }
 
-  const ask = (path: string): Promise<number | undefined> =>
+  const statusOf = (path: string): Promise<number | undefined> =>
     new Promise((resolve, reject) => {
-      get({ host: LOOPBACK, port, path, agent: false }, (answer) => {
-        answer.resume().on('end', () => resolve(answer.statusCode));
+      get({ host: LOOPBACK, port, path, agent: false }, (response) => {
+        response.resume().on('end', () => resolve(response.statusCode));
       }).on('error', reject);
     });
 
   for (const how of ['without a key', 'with a key']) {
-    it(`have a bound: the one silent longest makes room, and none that is being answered (${how})`, async () => {
+    it(`closes the longest idle connection at the limit, but none with a request in progress (${how})`, async () => {
       const guard = how === 'with a key' ? testGuard() : undefined;
-      const said: string[] = [];
-      await serving({ guard, max_connections: 4, log: (_, code) => said.push(code) });
-      const asked = new Promise<void>((resolve) => (onAsked = resolve));
+      const codes: string[] = [];
+      await serving({ guard, max_connections: 4, log: (_, code) => codes.push(code) });
+      const received = new Promise<void>((resolve) => (onRequest = resolve));
       const token = guard === undefined ? '' : `authorization: Bearer ${tokenFor(guard, 'read')}\r\n`;
       const served = await caller(`GET /slow HTTP/1.1\r\nhost: a\r\n${token}\r\n`);
-      await asked;
+      await received;
       const half: Socket[] = [];
       for (let i = 0; i < 3; i++) half.push(await caller('POST /slow HTTP/1.1\r\nhost: a\r\ncontent-le'));
-      expect(said).to.eql([]);
+      expect(codes).to.eql([]);
       const ended = Promise.all(half.slice(0, 2).map((socket) => once(socket, 'close')));
-      expect(await ask('/healthz')).to.equal(200);
+      expect(await statusOf('/healthz')).to.equal(200);
       await caller('GET');
       await caller('GET');
       await ended;
-      expect(new Set(said)).to.eql(new Set(['http-crowded']));
+      expect(new Set(codes)).to.eql(new Set(['http-crowded']));
       finish();
       expect(String((await once(served, 'data'))[0])).to.match(/^HTTP\/1.1 200 .*"slow":true/s);
     });
   }
 
-  it('outlast those of balancers, or what is said', async () => {
+  it('keeps idle connections longer than load balancers do, unless a timeout is configured', async () => {
     await serving({});
     const agent = new Agent({ keepAlive: true });
     const headerOf = async (): Promise<unknown> => {
-      const [answer] = (await once(get({ host: LOOPBACK, port, path: '/healthz', agent }), 'response')) as [
+      const [response] = (await once(get({ host: LOOPBACK, port, path: '/healthz', agent }), 'response')) as [
         { headers: Record<string, string>; resume: () => void },
       ];
-      answer.resume();
-      return answer.headers['keep-alive'];
+      response.resume();
+      return response.headers['keep-alive'];
     };
     expect(await headerOf()).to.equal('timeout=620');
     agent.destroy();

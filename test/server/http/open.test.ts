@@ -3,21 +3,21 @@ import { checkOptions } from '../../../src/server/check-options.js';
 import { openHttp, type HttpParts } from '../../../src/server/http/open.js';
 import type { AgentOptions } from '../../../src/cluster/common/options.js';
 
-/** What a node says that is given these options; what else it is made of isn't looked at before. */
+/** Returns the error for these options. They are checked before the other parts are used. */
 async function refusal(options: Partial<AgentOptions>): Promise<string> {
   const parts = { options, security: {}, routes: {}, monitor: {} } as unknown as HttpParts;
   const open = async (): Promise<unknown> => {
     checkOptions({ data_dir: '', ...options });
     return await openHttp(parts);
   };
-  return open().then(() => 'taken', String);
+  return open().then(() => 'accepted', String);
 }
 
-describe('server, options of HTTP', () => {
-  it('are refused where they lead nowhere', async () => {
+describe('HTTP options', () => {
+  it('rejects options that require --http, invalid names and unresolvable hosts', async () => {
     const http = { address: 'db-1.example', port: '8001' };
     const lookup = (): Promise<readonly string[]> => Promise.resolve(['fe80::1']);
-    expect(await refusal({})).to.equal('taken');
+    expect(await refusal({})).to.equal('accepted');
     expect(await refusal({ http_requests: true })).to.include('--http-requests: requires --http');
     expect(await refusal({ http_names: ['kv.example'] })).to.include('--http-name: requires --http');
     expect(await refusal({ http, http_names: ['kv.example:443'] })).to.include(

@@ -38,12 +38,12 @@ const openapi = JSON.parse(text) as {
 const ajv = new Ajv2020({ strict: false });
 ajv.addSchema(openapi, 'openapi');
 
-/** What the key-value application says of a key that nobody has set. */
+/** The key-value application's response for a missing key. */
 const NO_KEY = '{"ok":false,"error":"not found"}';
 
 const METHODS = ['get', 'put', 'post'];
 
-/** Each method of each path with each status that it may answer with. */
+/** Every documented combination of method, path and status. */
 const described = Object.entries(openapi.paths).flatMap(([path, methods]) =>
   METHODS.filter((method) => methods[method] !== undefined).flatMap((method) =>
     Object.keys(methods[method]?.responses ?? {}).map((status) => `${method} ${path} ${status}`),
@@ -57,14 +57,14 @@ function describedAs(method: string, path: string, status: number): Described | 
   return openapi.components.responses[found.$ref.split('/').at(-1) ?? ''];
 }
 
-/** The same schema, with its references into the whole. */
+/** Validates a value against a schema whose references point into openapi.json. Returns the errors. */
 function fits(schema: object, value: unknown): string {
-  const whole = JSON.parse(JSON.stringify(schema).replaceAll('"#/', '"openapi#/')) as object;
-  const check = ajv.compile(whole);
+  const rebased = JSON.parse(JSON.stringify(schema).replaceAll('"#/', '"openapi#/')) as object;
+  const check = ajv.compile(rebased);
   return check(value) ? '' : ajv.errorsText(check.errors);
 }
 
-interface Got {
+interface HttpResult {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
@@ -81,8 +81,8 @@ describe('server: requests over HTTP', () => {
   let port = 0;
   let guard: TestGuard | undefined;
   let recorder: Recorder | undefined;
-  let asked: unknown[] = [];
-  /** What the cluster says next. */
+  let submitted: unknown[] = [];
+  /** Produces the cluster's next response. */
   let reply: (value: string) => Answer = (value) => ({ value: `<${value}>`, entry: 5, id: 9, no: 1 });
   const status = {
     ready: true,
@@ -92,8 +92,8 @@ describe('server: requests over HTTP', () => {
     entries: {},
   } as unknown as AgentStatus;
 
-  const answer = (what: unknown, value: string): Promise<Answer> => {
-    if (what !== undefined) asked.push(what);
+  const answer = (label: unknown, value: string): Promise<Answer> => {
+    if (label !== undefined) submitted.push(label);
     return new Promise((resolve) => resolve(reply(value)));
   };
   const forwarder: RequestForwarder = {
@@ -101,11 +101,11 @@ describe('server: requests over HTTP', () => {
     requestOnce: ({ id, no }: Key, value) => answer([id, no, value], value),
     read: (value, right) => answer({ [right]: value }, value),
     async *watch(value, right, signal, since) {
-      asked.push([{ [right]: value }, since]);
+      submitted.push([{ [right]: value }, since]);
       if (since > 100) throw new DefiniteError('not-known-chosen', 'why', { id: 0, no: 0, value });
       for (const entry of [since + 1, since + 2]) yield { value: reply(`${value}${entry}`).value, entry };
       await new Promise((resolve) => signal.addEventListener('abort', resolve));
-      asked.push('gone');
+      submitted.push('gone');
     },
     newSession: () => answer(undefined, '').then(({ id }) => id),
     close: () => undefined,
@@ -126,12 +126,12 @@ describe('server: requests over HTTP', () => {
     const fail = (): never => {
       throw new Error('a fault');
     };
-    const tell = (): AgentStatus => (setting.fault === true ? fail() : status);
+    const getStatus = (): AgentStatus => (setting.fault === true ? fail() : status);
     const views = {
-      cluster: () => Promise.resolve().then(() => JSON.stringify(tell())),
+      cluster: () => Promise.resolve().then(() => JSON.stringify(getStatus())),
       metrics: () =>
         Promise.resolve().then(
-          () => (tell(), { type: 'text/plain; version=0.0.4', body: 'paxosd_ready 1\n' }),
+          () => (getStatus(), { type: 'text/plain; version=0.0.4', body: 'paxosd_ready 1\n' }),
         ),
     };
     const { record_bytes = RECORD_BYTES } = setting;
@@ -142,7 +142,7 @@ describe('server: requests over HTTP', () => {
     recorder?.step({ type: 'start' });
     const routes = {
       ...PAGE_ROUTES,
-      ...stateRoutes(tell, guard && (() => undefined)),
+      ...stateRoutes(getStatus, guard && (() => undefined)),
       ...viewRoutes(views),
       ...box.routes,
     };
@@ -155,9 +155,9 @@ describe('server: requests over HTTP', () => {
     server = await serveHttp({ address: LOOPBACK, port: String(port) }, routes, { guard, requests });
   }
 
-  /** Asks, and holds the answer against the description. `whole`: all of the body is sent. */
-  async function ask(method: string, path: string, { body, headers = {} }: Sent = {}): Promise<Got> {
-    const got = await new Promise<Got>((resolve, reject) => {
+  /** Sends a request and validates the response against openapi.json. */
+  async function send(method: string, path: string, { body, headers = {} }: Sent = {}): Promise<HttpResult> {
+    const got = await new Promise<HttpResult>((resolve, reject) => {
       const request = requestPlain({ host: LOOPBACK, port, path, method, agent: false, headers });
       request.on('error', reject);
       request.on('response', (response) => {
@@ -165,7 +165,7 @@ describe('server: requests over HTTP', () => {
         response.on('data', (chunk: Buffer) => (all += chunk.toString()));
         response.on('end', () => {
           const isJson = response.headers['content-type'] === 'application/json';
-          const json = isJson ? (JSON.parse(all) as Got['json']) : {};
+          const json = isJson ? (JSON.parse(all) as HttpResult['json']) : {};
           resolve({ status: response.statusCode ?? 0, headers: response.headers, body: all, json });
           request.destroy();
         });
@@ -175,23 +175,23 @@ describe('server: requests over HTTP', () => {
     });
     const template = path.replace(/^\/kv\/.+/, '/kv/{key}').replace(/^\/reads\/.+/, '/reads/{value}');
     const known = describedAs(method.toLowerCase(), template, got.status);
-    const what = `${method} ${path} ${got.status} ${got.body.slice(0, 200)}`;
+    const label = `${method} ${path} ${got.status} ${got.body.slice(0, 200)}`;
     if (got.status !== 405 && got.status !== 404)
-      expect(known, `${what} is described`).to.not.equal(undefined);
+      expect(known, `${label} is documented`).to.not.equal(undefined);
     if (known === undefined) return got;
     seen.add(`${method.toLowerCase()} ${template} ${got.status}`);
     const [type = ''] = (got.headers['content-type'] ?? '').split(';');
-    expect(known.content, what).to.have.property(type);
+    expect(known.content, label).to.have.property(type);
     if (type === 'application/json')
-      expect(fits(known.content[type]?.schema ?? {}, got.json), what).to.equal('');
+      expect(fits(known.content[type]?.schema ?? {}, got.json), label).to.equal('');
     const own = Object.keys(got.headers).filter((name) => /^(paxosd-|idempotency|retry|www)/.test(name));
-    expect(Object.keys(known.headers ?? {}), what).to.include.members(own);
+    expect(Object.keys(known.headers ?? {}), label).to.include.members(own);
     return got;
   }
 
   const initial = reply;
   beforeEach(async () => {
-    asked = [];
+    submitted = [];
     reply = initial;
     await serving();
   });
@@ -210,68 +210,75 @@ describe('server: requests over HTTP', () => {
   const ALL = [...WRITES, ...READS, ['POST', '/sessions']] as const;
   const bodyFor = (method: string): Sent => (method === 'GET' ? {} : { body: 'v' });
 
-  it('logs a value as it stands, and answers as JSON or as text', async () => {
+  it('submits the body unchanged, and responds as JSON or as text', async () => {
     const value = ' a=b&c%20\n"ü" 😀\u0000';
-    const json = await ask('POST', '/requests', { body: value });
+    const json = await send('POST', '/requests', { body: value });
     expect([json.status, json.json]).to.eql([200, { value: `<${value}>`, entry: 5 }]);
-    const text = await ask('POST', '/requests', { body: value, headers: { accept: 'text/plain', ...key } });
+    const text = await send('POST', '/requests', { body: value, headers: { accept: 'text/plain', ...key } });
     expect(text.body).to.equal(`<${value}>`);
     expect(text.headers).to.include({ 'paxosd-entry': '5', 'idempotency-key': '9:1' });
-    expect(asked).to.eql([value, [9, 1, value]]);
+    expect(submitted).to.eql([value, [9, 1, value]]);
   });
 
-  it('reads, opens sessions, and knows the key-value application', async () => {
-    expect((await ask('POST', '/reads', { body: 'v' })).json).to.eql({ value: '<v>', entry: 5 });
-    expect((await ask('GET', '/reads/a%20b/c')).json).to.eql({ value: '<a b/c>', entry: 5 });
-    expect((await ask('POST', '/sessions')).json).to.eql({ value: '9', idempotency_key: '9:1' });
-    expect((await ask('GET', '/kv/a')).json).to.include({ code: 'other-application', certainty: 'definite' });
-    expect((await ask('PUT', '/kv/a', { body: 'v' })).json).to.include({ certainty: 'executed' });
+  it('serves reads, sessions and the key-value routes', async () => {
+    expect((await send('POST', '/reads', { body: 'v' })).json).to.eql({ value: '<v>', entry: 5 });
+    expect((await send('GET', '/reads/a%20b/c')).json).to.eql({ value: '<a b/c>', entry: 5 });
+    expect((await send('POST', '/sessions')).json).to.eql({ value: '9', idempotency_key: '9:1' });
+    expect((await send('GET', '/kv/a')).json).to.include({
+      code: 'other-application',
+      certainty: 'definite',
+    });
+    expect((await send('PUT', '/kv/a', { body: 'v' })).json).to.include({ certainty: 'executed' });
     reply = () => ({ ...initial(''), value: '{"ok":true,"value":"v"}' });
-    asked = [];
-    expect((await ask('PUT', '/kv/a%2Fb/%C3%BC', { body: 'v"' })).json).to.include({ value: 'v' });
-    expect((await ask('GET', '/kv/a/b?x')).json).to.eql({ value: 'v', entry: 5 });
-    expect(asked).to.eql([
+    submitted = [];
+    expect((await send('PUT', '/kv/a%2Fb/%C3%BC', { body: 'v"' })).json).to.include({ value: 'v' });
+    expect((await send('GET', '/kv/a/b?x')).json).to.eql({ value: 'v', entry: 5 });
+    expect(submitted).to.eql([
       '{"op":"put","key":"a/b/ü","value":"v\\""}',
       { write: '{"op":"get","key":"a/b"}' },
     ]);
     reply = () => ({ ...initial(''), value: NO_KEY });
-    const missing = await ask('GET', '/kv/a');
+    const missing = await send('GET', '/kv/a');
     expect([missing.status, missing.json['code']]).to.eql([404, 'no-such-key']);
   });
 
-  /** What comes of a stream, until it has said that. */
-  async function hear(path: string, until: string, headers: Record<string, string> = {}): Promise<string> {
+  /** Reads an event stream until it contains `until`. */
+  async function readEvents(
+    path: string,
+    until: string,
+    headers: Record<string, string> = {},
+  ): Promise<string> {
     const leaving = new AbortController();
     const accept = 'text/event-stream';
     const url = `http://${LOOPBACK}:${port}${path}`;
     const answer = await fetch(url, { headers: { accept, ...headers }, signal: leaving.signal });
     expect([answer.status, answer.headers.get('content-type')]).to.eql([200, accept]);
-    let said = '';
+    let received = '';
     for await (const part of answer.body!) {
-      said += Buffer.from(part).toString();
-      if (said.includes(until)) break;
+      received += Buffer.from(part).toString();
+      if (received.includes(until)) break;
     }
     leaving.abort();
-    return said;
+    return received;
   }
 
-  it('tells each new answer as an event, and who comes back what he has missed', async () => {
-    expect(await hear('/reads/a%20b', '"entry":2')).to.equal(
+  it('streams each new result as an event, and resumes from Last-Event-ID', async () => {
+    expect(await readEvents('/reads/a%20b', '"entry":2')).to.equal(
       'id: 1\ndata: {"value":"<a b1>","entry":1}\n\nid: 2\ndata: {"value":"<a b2>","entry":2}\n\n',
     );
-    const again = await hear('/reads/a', '"entry":9', { 'last-event-id': '7' });
-    expect(again, 'the headers come at once').to.match(/^:\n\nid: 8\n/);
-    expect(await hear('/reads/r', '"entry":1}', { 'last-event-id': '101' }), 'restored').to.include(
+    const again = await readEvents('/reads/a', '"entry":9', { 'last-event-id': '7' });
+    expect(again, 'the headers are sent immediately').to.match(/^:\n\nid: 8\n/);
+    expect(await readEvents('/reads/r', '"entry":1}', { 'last-event-id': '101' }), 'restored').to.include(
       'id: 1\n',
     );
     reply = (value) => ({
       ...initial(''),
       value: value.endsWith('1') ? NO_KEY : '{"ok":true,"value":"v\\n"}',
     });
-    expect(await hear('/kv/a', '"entry":2'))
+    expect(await readEvents('/kv/a', '"entry":2'))
       .to.include('{"value":null,"entry":1}')
       .and.include('{"value":"v\\n"');
-    expect(asked.filter((one) => one !== 'gone')).to.eql([
+    expect(submitted.filter((one) => one !== 'gone')).to.eql([
       [{ write: 'a b' }, 0],
       [{ write: 'a' }, 7],
       [{ write: 'r' }, 101],
@@ -280,21 +287,21 @@ describe('server: requests over HTTP', () => {
     ]);
   });
 
-  it('answers a watched read with a status where there is nothing to tell', async () => {
+  it('responds with an error status if a watch cannot be started', async () => {
     const headers = { accept: 'text/event-stream' };
-    expect((await ask('GET', '/kv/a', { headers })).status).to.equal(501);
-    expect((await ask('GET', '/reads/a', { headers: { ...headers, 'last-event-id': 'x' } })).status).to.equal(
-      400,
-    );
+    expect((await send('GET', '/kv/a', { headers })).status).to.equal(501);
+    expect(
+      (await send('GET', '/reads/a', { headers: { ...headers, 'last-event-id': 'x' } })).status,
+    ).to.equal(400);
     reply = (value) => {
       throw new DefiniteError('no-leader', 'why', { id: 0, no: 0, value });
     };
-    expect((await ask('GET', '/reads/a', { headers })).status).to.equal(503);
+    expect((await send('GET', '/reads/a', { headers })).status).to.equal(503);
     const foreign = { ...headers, origin: 'http://evil.example' };
-    expect((await ask('GET', '/reads/a', { headers: foreign })).status).to.equal(403);
+    expect((await send('GET', '/reads/a', { headers: foreign })).status).to.equal(403);
   });
 
-  it('lets programs ask again by themselves only where that is safe', async () => {
+  it('uses a retryable status only if a retry is safe', async () => {
     const failing = (
       make: typeof DefiniteError | typeof UnknownOutcomeError | typeof ExecutedError,
       code: string,
@@ -305,13 +312,14 @@ describe('server: requests over HTTP', () => {
     };
     const statuses = async (headers: Sent['headers'] = {}): Promise<number[]> => {
       const all: number[] = [];
-      for (const [method, path] of WRITES) all.push((await ask(method, path, { body: 'v', headers })).status);
+      for (const [method, path] of WRITES)
+        all.push((await send(method, path, { body: 'v', headers })).status);
       return all;
     };
     failing(UnknownOutcomeError, 'timeout');
     expect(await statuses()).to.eql([409, 409]);
     expect(await statuses(key)).to.eql([504, 504]);
-    const { json } = await ask('POST', '/requests', { body: 'v' });
+    const { json } = await send('POST', '/requests', { body: 'v' });
     expect(json).to.eql({
       error: 'timeout: why',
       code: 'timeout',
@@ -320,17 +328,17 @@ describe('server: requests over HTTP', () => {
     });
     failing(DefiniteError, 'no-leader');
     for (const [method, path] of ALL) {
-      const refusal = await ask(method, path, bodyFor(method));
+      const refusal = await send(method, path, bodyFor(method));
       expect([refusal.status, refusal.headers['retry-after']], path).to.eql([503, '1']);
     }
     failing(ExecutedError, 'answer-too-large');
     for (const [method, path] of [...WRITES, ...READS])
-      expect((await ask(method, path, bodyFor(method))).status).to.equal(410);
+      expect((await send(method, path, bodyFor(method))).status).to.equal(410);
     failing(UnknownOutcomeError, 'session-expired');
     expect(await statuses(key)).to.eql([409, 409]);
   });
 
-  it('refuses what can be no value, and says what to do', async () => {
+  it('rejects an invalid body, idempotency key or path without submitting it', async () => {
     const cases: [number, Sent][] = [
       [400, { body: Buffer.from([0xff]) }],
       [415, { body: 'v', headers: { 'content-type': 'multipart/form-data; boundary=x' } }],
@@ -341,34 +349,34 @@ describe('server: requests over HTTP', () => {
     ];
     for (const [method, path] of [...WRITES, ['POST', '/reads'] as const])
       for (const [expected, sent] of cases)
-        expect((await ask(method, path, sent)).status, JSON.stringify(sent).slice(0, 99)).to.equal(expected);
+        expect((await send(method, path, sent)).status, JSON.stringify(sent).slice(0, 99)).to.equal(expected);
     for (const given of ['mine', '9', '0:1', '9:0', '9:99999999999999999', '9:1:2'])
       for (const [method, path] of WRITES) {
         const sent = { body: 'v', headers: { 'idempotency-key': given } };
-        expect((await ask(method, path, sent)).json['error'], given).to.match(/SESSION:NUMBER/);
+        expect((await send(method, path, sent)).json['error'], given).to.match(/SESSION:NUMBER/);
       }
     for (const method of ['GET', 'PUT'])
-      expect((await ask(method, '/kv/%', bodyFor(method))).status).to.equal(400);
-    expect((await ask('GET', '/reads/%')).status).to.equal(400);
-    expect(asked).to.eql([]);
+      expect((await send(method, '/kv/%', bodyFor(method))).status).to.equal(400);
+    expect((await send('GET', '/reads/%')).status).to.equal(400);
+    expect(submitted).to.eql([]);
     await serving({ bodies: new Bodies(20) });
     for (const [method, path] of [...WRITES, ['POST', '/reads'] as const])
-      expect((await ask(method, path, { headers: { 'content-length': '5' } })).status).to.equal(408);
+      expect((await send(method, path, { headers: { 'content-length': '5' } })).status).to.equal(408);
   });
 
-  it('takes a value of the largest size, and asks for it where that is waited for', async () => {
+  it('accepts a value of the maximum size with Expect: 100-continue', async () => {
     const body = 'x'.repeat(MAX_BODY_BYTES);
     const headers = { expect: '100-continue', 'content-length': String(body.length) };
-    expect((await ask('POST', '/requests', { body, headers })).json['value']).to.equal(`<${body}>`);
+    expect((await send('POST', '/requests', { body, headers })).json['value']).to.equal(`<${body}>`);
   });
 
-  it('names the methods of a path to who comes with another', async () => {
+  it('responds with 405 and the allowed methods, or with 404 for an unknown path', async () => {
     for (const [method, path, allow] of [
       ['GET', '/requests', 'POST'],
       ['DELETE', '/kv/a', 'GET, HEAD, PUT'],
       ['OPTIONS', '/sessions', 'POST'],
     ] as const) {
-      const refusal = await ask(method, path);
+      const refusal = await send(method, path);
       expect([refusal.status, refusal.headers.allow, refusal.json['code']]).to.eql([
         405,
         allow,
@@ -376,12 +384,12 @@ describe('server: requests over HTTP', () => {
       ]);
     }
     for (const path of ['/kv', '/kv/', '/requests/1', '/constructor'])
-      expect((await ask('GET', path)).status, path).to.equal(404);
+      expect((await send('GET', path)).status, path).to.equal(404);
   });
 
-  it('serves no page of others, under whatever name it comes', async () => {
+  it('rejects cross-origin requests and unknown host names', async () => {
     const own = `${LOOPBACK}:${port}`;
-    const strangers: Sent['headers'][] = [
+    const cross_origin: Sent['headers'][] = [
       { origin: 'http://evil.example' },
       { origin: 'null' },
       { origin: `http://${LOOPBACK}:1` },
@@ -390,27 +398,27 @@ describe('server: requests over HTTP', () => {
       { host: `evil.example:${port}`, origin: `http://evil.example:${port}` },
       { host: `evil.example:${port}` },
     ];
-    for (const headers of strangers)
+    for (const headers of cross_origin)
       for (const [method, path] of ALL)
-        expect((await ask(method, path, { ...bodyFor(method), headers: headers ?? {} })).status).to.equal(
+        expect((await send(method, path, { ...bodyFor(method), headers: headers ?? {} })).status).to.equal(
           403,
         );
-    expect(asked).to.eql([]);
-    const friends: Sent['headers'][] = [
+    expect(submitted).to.eql([]);
+    const same_origin: Sent['headers'][] = [
       { origin: `http://${own}`, 'sec-fetch-site': 'same-origin' },
       { 'sec-fetch-site': 'none' },
       ...['localhost', `a.localhost:${port}`, '[::1]:80', 'DB-1.example:8001', 'node-2'].map((host) => ({
         host,
       })),
     ];
-    for (const headers of friends)
-      expect((await ask('POST', '/requests', { body: 'v', headers: headers ?? {} })).status).to.equal(200);
+    for (const headers of same_origin)
+      expect((await send('POST', '/requests', { body: 'v', headers: headers ?? {} })).status).to.equal(200);
   });
 
-  it('only shows the node where that wasn’t started to take requests', async () => {
+  it('rejects requests unless the node was started with --http-requests', async () => {
     await serving({ closed: true });
     for (const [method, path] of ALL) {
-      const refusal = await ask(method, path, bodyFor(method));
+      const refusal = await send(method, path, bodyFor(method));
       expect([refusal.status, refusal.json['error']]).to.eql([
         403,
         'not-allowed: requests over HTTP are disabled; start the node with --http-requests',
@@ -418,7 +426,7 @@ describe('server: requests over HTTP', () => {
     }
   });
 
-  it('wants a token with the role for it, where the node has a key', async () => {
+  it('requires a token with the right role if the node has a key', async () => {
     const keyed = testGuard();
     await serving({ guard: keyed });
     const as = (role: 'read' | 'write'): Sent['headers'] => ({
@@ -431,13 +439,13 @@ describe('server: requests over HTTP', () => {
     ) => {
       const all = new Set<number>();
       for (const [method, path] of ways)
-        all.add((await ask(method, path, { ...bodyFor(method), headers })).status);
+        all.add((await send(method, path, { ...bodyFor(method), headers })).status);
       return [...all];
     };
     expect(await codes()).to.eql([401]);
     expect(await codes(as('read'), [...WRITES, ['POST', '/sessions']])).to.eql([401]);
     expect(await codes(as('read'), [['POST', '/reads']])).to.eql([200]);
-    expect(asked).to.eql([{ read: 'v' }]);
+    expect(submitted).to.eql([{ read: 'v' }]);
     expect(
       await codes(as('write'), [
         ['POST', '/requests'],
@@ -447,15 +455,15 @@ describe('server: requests over HTTP', () => {
     expect(await codes({ ...as('write'), origin: 'http://evil.example' })).to.eql([403]);
     const states = ['/status', '/cluster', '/metrics', '/recording'].map((path) => ['GET', path] as const);
     expect(await codes({}, states)).to.eql([401]);
-    const callBack = fakeRemoteAddress();
+    const restore = fakeRemoteAddress();
     try {
       expect(await codes(as('write'), [...ALL, ...states])).to.eql([403]);
     } finally {
-      callBack();
+      restore();
     }
   });
 
-  it('is described in docs/openapi.json, with each status and nothing else', async () => {
+  it('returns exactly the statuses that docs/openapi.json documents', async () => {
     const states = [
       '/',
       '/openapi.json',
@@ -466,25 +474,26 @@ describe('server: requests over HTTP', () => {
       '/cluster',
       '/metrics',
     ];
-    for (const path of states) expect((await ask('GET', path)).status, path).to.equal(200);
-    expect((await ask('GET', '/openapi.json')).body).to.equal(text);
-    expect((await ask('GET', '/recording')).status).to.equal(200);
+    for (const path of states) expect((await send('GET', path)).status, path).to.equal(200);
+    expect((await send('GET', '/openapi.json')).body).to.equal(text);
+    expect((await send('GET', '/recording')).status).to.equal(200);
     for (const part of recorder!.text('held')) {
-      expect((await ask('GET', '/recording')).status, part).to.equal(503);
+      expect((await send('GET', '/recording')).status, part).to.equal(503);
       break;
     }
     Object.assign(status, { ready: false });
-    for (const path of ['/readyz', '/primary']) expect((await ask('GET', path)).status).to.equal(503);
+    for (const path of ['/readyz', '/primary']) expect((await send('GET', path)).status).to.equal(503);
     await serving({ record_bytes: 0 });
-    expect((await ask('GET', '/recording')).status).to.equal(404);
+    expect((await send('GET', '/recording')).status).to.equal(404);
     await serving({ fault: true });
     for (const path of ['/readyz', '/primary', '/status', '/cluster', '/metrics'])
-      expect((await ask('GET', path)).status, path).to.equal(500);
-    for (const [method, path] of ALL) expect((await ask(method, path, bodyFor(method))).status).to.equal(500);
+      expect((await send('GET', path)).status, path).to.equal(500);
+    for (const [method, path] of ALL)
+      expect((await send(method, path, bodyFor(method))).status).to.equal(500);
     expect([...seen].sort()).to.eql([...described].sort());
   });
 
-  it('has examples in docs/openapi.json that are valid', () => {
+  it('has valid examples in docs/openapi.json', () => {
     const paths = Object.values(openapi.paths).flatMap((methods) =>
       METHODS.flatMap((method) => Object.values(methods[method]?.responses ?? {})),
     );

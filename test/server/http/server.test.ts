@@ -17,17 +17,17 @@ describe('server: status over HTTP', () => {
     return `http://${LOOPBACK}:${port}`;
   }
 
-  it('answers a path with anything behind a question mark, and HEAD as GET', async () => {
-    const place = await serving(() => expect.fail('not asked'));
-    const answer = await fetch(`${place}/healthz?from=here`);
+  it('ignores the query string, and supports HEAD', async () => {
+    const origin = await serving(() => expect.fail('the status must not be requested'));
+    const answer = await fetch(`${origin}/healthz?from=here`);
     expect([answer.status, await answer.json()]).to.eql([200, { alive: true }]);
-    const head = await fetch(`${place}/healthz`, { method: 'HEAD' });
+    const head = await fetch(`${origin}/healthz`, { method: 'HEAD' });
     expect([head.status, await head.text()]).to.eql([200, '']);
   });
 
   it('returns 200 for /primary only on a ready node that runs the program or, without one, leads', async () => {
     let status = {};
-    const place = await serving(
+    const origin = await serving(
       () => ({ ready: true, address: 'a:1', role: 'leader', ...status }) as AgentStatus,
     );
     const cases = [
@@ -41,34 +41,34 @@ describe('server: status over HTTP', () => {
     ] as const;
     for (const [given, code] of cases) {
       status = given;
-      const response = await fetch(`${place}/primary`);
+      const response = await fetch(`${origin}/primary`);
       expect([response.status, await response.json()]).to.eql([code, { primary: code === 200 }]);
     }
   });
 
-  it('leaves the program around it alone', async () => {
+  it('does not replace the global Request, Response, Headers or fetch', async () => {
     const names = ['Request', 'Response', 'Headers', 'fetch'] as const;
     const before = names.map((name) => globalThis[name]);
-    const place = await serving(() => expect.fail('not asked'));
-    expect(await fetch(`${place}/healthz`)).to.be.instanceOf(Response);
+    const origin = await serving(() => expect.fail('the status must not be requested'));
+    expect(await fetch(`${origin}/healthz`)).to.be.instanceOf(Response);
     expect(names.map((name) => globalThis[name])).to.have.ordered.members(before);
   });
 
-  it('says what there is to whoever asks for anything else', async () => {
-    const place = await serving(() => expect.fail('not asked'));
+  it('lists the available paths in a 404, and the allowed methods in a 405', async () => {
+    const origin = await serving(() => expect.fail('the status must not be requested'));
     for (const path of ['/', '/healthz/']) {
-      const answer = await fetch(`${place}${path}`);
+      const answer = await fetch(`${origin}${path}`);
       expect(answer.status, path).to.equal(404);
       expect(await answer.json()).to.eql({
         error: `${path} not found; the available paths are /healthz, /readyz, /primary and /status`,
       });
     }
-    const answer = await fetch(`${place}/status`, { method: 'POST' });
+    const answer = await fetch(`${origin}/status`, { method: 'POST' });
     expect([answer.status, answer.headers.get('allow')]).to.eql([405, 'GET, HEAD']);
     expect(await answer.json()).to.eql({ error: 'method POST is not allowed for /status; use GET, HEAD' });
   });
 
-  it('answers whoever still waits when it closes', async () => {
+  it('responds to pending requests when it closes', async () => {
     const [port = 0] = await freePorts(1);
     const [came, closed] = [new EventEmitter(), new EventEmitter()];
     const answer = async (): Promise<Answer> => {
@@ -84,24 +84,24 @@ describe('server: status over HTTP', () => {
     expect((await waiting).status).to.equal(503);
   });
 
-  it('has nobody keep what changes', async () => {
-    const place = await serving(() => expect.fail('not asked'));
+  it('sends Cache-Control: no-store', async () => {
+    const origin = await serving(() => expect.fail('the status must not be requested'));
     for (const path of ['/healthz', '/status', '/none'])
-      expect((await fetch(`${place}${path}`)).headers.get('cache-control'), path).to.equal('no-store');
+      expect((await fetch(`${origin}${path}`)).headers.get('cache-control'), path).to.equal('no-store');
   });
 
-  it('keeps what is for operators from pages and from names of others, where nobody can show who he is', async () => {
+  it('without a key, rejects cross-origin requests and unknown host names on operator routes', async () => {
     const [port = 0] = await freePorts(1);
     const secret = { methods: ['GET'], open_to: 'operate' as const, answer: () => json(200, { secret: 1 }) };
     const names = ['KV.example.com'];
     server = await serveHttp({ address: LOOPBACK, port: String(port) }, { '/secret': secret }, { names });
     const codeFor = (headers: Record<string, string>): Promise<number | undefined> =>
       new Promise((resolve, reject) => {
-        const asked = get({ host: LOOPBACK, port, path: '/secret', headers }, (answer) => {
+        const request = get({ host: LOOPBACK, port, path: '/secret', headers }, (answer) => {
           answer.resume();
           resolve(answer.statusCode);
         });
-        asked.on('error', reject);
+        request.on('error', reject);
       });
     expect(await codeFor({})).to.equal(200);
     expect(await codeFor({ host: `localhost:${port}` })).to.equal(200);
@@ -110,7 +110,7 @@ describe('server: status over HTTP', () => {
     expect(await codeFor({ origin: 'https://example.com' })).to.equal(403);
   });
 
-  it('gives up who asks for much and takes nothing of it', async () => {
+  it('aborts a streamed response that the client does not read', async () => {
     const [port = 0] = await freePorts(1);
     let end = (): void => undefined;
     const ended = new Promise<void>((resolve) => (end = resolve));
@@ -124,19 +124,19 @@ describe('server: status over HTTP', () => {
     const answer = { code: 200, type: 'text/plain', send_timeout_ms: 50 };
     const route: Route = { methods: ['GET'], open_to: 'read', answer: () => ({ ...answer, body: much() }) };
     server = await serveHttp({ address: LOOPBACK, port: String(port) }, { '/much': route });
-    // Who listens for an answer and never reads it holds it up.
-    const asked = get({ host: LOOPBACK, port, path: '/much' }, () => undefined);
-    asked.on('error', () => undefined);
+    // The client registers a response handler but never reads the body.
+    const request = get({ host: LOOPBACK, port, path: '/much' }, () => undefined);
+    request.on('error', () => undefined);
     await ended;
-    asked.destroy();
+    request.destroy();
   });
 
-  it('outlives a state that can’t be told', async () => {
-    const place = await serving(() => {
+  it('responds with 500 and keeps serving if the status cannot be generated', async () => {
+    const origin = await serving(() => {
       throw new Error('no');
     });
-    const answer = await fetch(`${place}/status`);
+    const answer = await fetch(`${origin}/status`);
     expect([answer.status, await answer.json()]).to.eql([500, { error: 'cannot generate the response: no' }]);
-    expect((await fetch(`${place}/healthz`)).status).to.equal(200);
+    expect((await fetch(`${origin}/healthz`)).status).to.equal(200);
   });
 });

@@ -11,7 +11,7 @@ import { fakeRemoteAddress, testGuard, tokenFor, type TestGuard } from '../../ne
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 import type { Condition } from '../../../src/cluster/common/condition.js';
 
-interface Answer {
+interface HttpResult {
   readonly code: number | undefined;
   readonly body: unknown;
 }
@@ -39,7 +39,7 @@ describe('server: status over HTTP, with a key', () => {
   });
   afterEach(() => server?.close());
 
-  function get(path: string, how: 'plain' | 'tls', token?: string): Promise<Answer> {
+  function get(path: string, how: 'plain' | 'tls', token?: string): Promise<HttpResult> {
     const options = {
       host: LOOPBACK,
       port,
@@ -63,7 +63,7 @@ describe('server: status over HTTP, with a key', () => {
   }
 
   for (const how of ['plain', 'tls'] as const) {
-    it(`tells everybody yes or no, and the rest who shows a token (${how})`, async () => {
+    it(`serves health checks without a token, and other routes only with one (${how})`, async () => {
       expect(await get('/healthz', how)).to.eql({ code: 200, body: { alive: true } });
       expect(await get('/readyz', how)).to.eql({ code: 503, body: { ready: false, reason } });
       for (const path of ['/status', '/']) {
@@ -78,7 +78,7 @@ describe('server: status over HTTP, with a key', () => {
     });
   }
 
-  it('names nobody to those who show no token', async () => {
+  it('omits addresses from /readyz without a token', async () => {
     condition = { code: 'leader-not-ready', text: 'the leader is not ready: 10.0.0.1 is secret' };
     const { body } = await get('/readyz', 'tls');
     expect(body).to.have.all.keys('ready', 'reason');
@@ -86,7 +86,7 @@ describe('server: status over HTTP, with a key', () => {
     condition = NO_LEADER;
   });
 
-  it('takes no token that was changed, revoked or has ended', async () => {
+  it('rejects a modified or expired token', async () => {
     const token = tokenFor(guard, 'read', 'watcher', guard.time_ms / 1000 + 1);
     expect(await get('/status', 'tls', token)).to.have.property('code', 200);
     expect(await get('/status', 'tls', `${token}A`)).to.have.property('code', 401);
@@ -95,25 +95,25 @@ describe('server: status over HTTP, with a key', () => {
     expect([code, body]).to.eql([401, { error: 'the token of "watcher" expired on 2027-01-01' }]);
   });
 
-  it('tells other machines yes or no in plain text, and the rest over TLS only', async () => {
-    const callBack = fakeRemoteAddress();
+  it('serves only health checks to other machines in plain text', async () => {
+    const restore = fakeRemoteAddress();
     try {
       expect(await get('/healthz', 'plain')).to.have.property('code', 200);
       const error = 'this node requires TLS for connections from other machines';
       expect(await get('/status', 'plain', tokenFor(guard, 'read'))).to.eql({ code: 403, body: { error } });
       expect(await get('/status', 'tls', tokenFor(guard, 'read'))).to.have.property('code', 200);
     } finally {
-      callBack();
+      restore();
     }
   });
 
-  it('has nothing to say to agents, and ends with those who say nothing', async () => {
+  it('closes agent connections, and closes idle connections on shutdown', async () => {
     const agent = connect(port, LOOPBACK, () => agent.write(Buffer.from([1])));
     await once(agent, 'close');
-    const silent = connect(port, LOOPBACK);
-    await once(silent, 'connect');
+    const idle = connect(port, LOOPBACK);
+    await once(idle, 'connect');
     expect(await get('/healthz', 'tls')).to.have.property('code', 200);
-    const closed = once(silent, 'close');
+    const closed = once(idle, 'close');
     await server?.close();
     await closed;
   });

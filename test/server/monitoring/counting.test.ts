@@ -7,60 +7,60 @@ import { StageTimer } from '../../../src/server/monitoring/stage-timer.js';
 import { Stopwatch } from '../../../src/server/monitoring/stopwatch.js';
 import { request } from '../../support/make.js';
 
-const noted = (...durations_ms: number[]): Durations => {
+const durationsOf = (...durations_ms: number[]): Durations => {
   const durations = new Durations();
   for (const duration_ms of durations_ms) durations.note(duration_ms);
   return durations;
 };
 
 describe('monitoring: durations', () => {
-  it('have quantiles that are true to a quarter, and none if there are none', () => {
-    expect(noted().quantile_ms(0.5)).to.equal(null);
-    const hundred = noted(...Array.from({ length: 100 }, (_, i) => i + 1));
+  it('estimates quantiles within 25%, and returns null without samples', () => {
+    expect(durationsOf().quantile_ms(0.5)).to.equal(null);
+    const hundred = durationsOf(...Array.from({ length: 100 }, (_, i) => i + 1));
     expect(hundred.quantile_ms(0.5)).to.be.within(40, 63);
     expect(hundred.quantile_ms(0.99)).to.be.within(80, 125);
-    expect(noted(1e9).quantile_ms(0.5)).to.be.above(10_000);
+    expect(durationsOf(1e9).quantile_ms(0.5)).to.be.above(10_000);
   });
 });
 
 describe('monitoring: StageTimer', () => {
-  it('times each entry by when its group came and when it went', () => {
-    const passage = new StageTimer();
+  it('times each entry from the entry of its group to its exit', () => {
+    const timer = new StageTimer();
     const durations = new Durations();
-    passage.restart(10);
-    passage.enter(13, 100);
-    passage.enter(15, 110);
-    passage.leave(11, 120, durations);
+    timer.restart(10);
+    timer.enter(13, 100);
+    timer.enter(15, 110);
+    timer.leave(11, 120, durations);
     expect([durations.count, durations.sum_ms]).to.eql([1, 20]);
-    passage.leave(15, 130, durations);
+    timer.leave(15, 130, durations);
     expect([durations.count, durations.sum_ms]).to.eql([5, 20 + 2 * 30 + 2 * 20]);
-    passage.leave(15, 500, durations);
+    timer.leave(15, 500, durations);
     expect(durations.count).to.equal(5);
   });
 
-  it('loses no entry when more groups are on the way than it has places for', () => {
-    const passage = new StageTimer();
+  it('counts every entry even if more groups are in flight than it can track', () => {
+    const timer = new StageTimer();
     const durations = new Durations();
-    for (let end = 1; end <= 5_000; end++) passage.enter(end, end);
-    passage.leave(5_000, 5_000, durations);
+    for (let end = 1; end <= 5_000; end++) timer.enter(end, end);
+    timer.leave(5_000, 5_000, durations);
     expect(durations.count).to.equal(5_000);
     expect(durations.sum_ms).to.be.at.least((5_000 * 4_999) / 2);
   });
 });
 
 describe('monitoring: the stopwatch', () => {
-  it('counts each request, and times one of 64 for all when there are many', () => {
+  it('counts every request, and samples the duration of one in 64 under load', () => {
     let now_ms = 0;
     const watch = new Stopwatch(() => now_ms);
     const connection = connectionId(1);
-    const ask = (no: number): void =>
+    const send = (no: number): void =>
       watch.asked(connection, {
         type: MessageType.ClientRequest,
         request: request(1, no),
         entry: entry(0),
         value: '',
       });
-    const answer = (no: number): void =>
+    const respond = (no: number): void =>
       watch.replied(connection, {
         type: MessageType.ClientResponse,
         request: request(1, no),
@@ -70,23 +70,23 @@ describe('monitoring: the stopwatch', () => {
     const REQUESTS = 500 + 64 * 100;
     for (let no = 1; no <= REQUESTS; no++) {
       now_ms = 0;
-      ask(no);
+      send(no);
       now_ms = 7;
-      answer(no);
+      respond(no);
     }
     expect([watch.requests.write, watch.answers]).to.eql([REQUESTS, REQUESTS]);
     expect(watch.whole.count).to.equal(REQUESTS);
     expect(watch.whole.sum_ms).to.equal(7 * REQUESTS);
   });
 
-  it('times no request that ended with an error, and counts that by its code', () => {
+  it('counts a failed request by its error code without timing it', () => {
     const watch = new Stopwatch(() => 0);
     const connection = connectionId(1);
-    const asked = request(1, 1);
-    watch.asked(connection, { type: MessageType.ClientRequest, request: asked, entry: entry(0), value: '' });
+    const sent = request(1, 1);
+    watch.asked(connection, { type: MessageType.ClientRequest, request: sent, entry: entry(0), value: '' });
     watch.replied(connection, {
       type: MessageType.Error,
-      request: asked,
+      request: sent,
       entry: entry(0),
       error: 'timeout: late',
     });
@@ -95,7 +95,7 @@ describe('monitoring: the stopwatch', () => {
 });
 
 describe('monitoring: metrics', () => {
-  it('keep the text of others within its label', async () => {
+  it('escapes label values', async () => {
     const address = 'a"} 1\nforged 2\\';
     const { body } = await expose([
       { type: 'gauge', name: 'paxosd_member_up', help: 'x', values: [{ value: 1, labels: { address } }] },
@@ -104,8 +104,8 @@ describe('monitoring: metrics', () => {
     expect(body).to.not.match(/^forged/m);
   });
 
-  it('have histograms whose buckets add up', async () => {
-    const durations = noted(0.05, 0.3, 3, 300, 1e6);
+  it('exposes cumulative histogram buckets', async () => {
+    const durations = durationsOf(0.05, 0.3, 3, 300, 1e6);
     const { body } = await expose([{ type: 'histogram', name: 'paxosd_x_seconds', help: 'x', durations }]);
     const buckets = [...body.matchAll(/^paxosd_x_seconds_bucket\{le="(.+)"\} (\d+)$/gm)];
     const of = Object.fromEntries(buckets.map(([, le = '', count]) => [le, Number(count)]));

@@ -10,7 +10,7 @@ import { readReport } from '../../../src/server/monitoring/read-report.js';
 import { StatusCollector } from '../../../src/server/monitoring/status-collector.js';
 import { addresses, config } from '../../support/make.js';
 
-const places = addresses(3);
+const ADDRESSES = addresses(3);
 
 function reportOf(member: number, changes: Partial<SelfReport> = {}): SelfReport {
   return {
@@ -44,20 +44,20 @@ const PRESENT: PeerState = {
   version: undefined,
 };
 
-/** Member 1 looks at a cluster whose other members answer with these texts; `undefined`: they don't say. */
-function surveying(
-  answers: Record<number, string | undefined>,
+/** Returns the collector of member 1, whose peers respond with these texts. `undefined` means no response. */
+function collectorWith(
+  responses: Record<number, string | undefined>,
   list: Partial<MemberList> = {},
   has_key = false,
   own: Partial<SelfReport> = {},
 ): {
   collect: () => Promise<ClusterView>;
-  asked: string[];
+  queried: string[];
   pass: (ms: number) => void;
 } {
   let now_ms = 1_000_000;
-  const asked: string[] = [];
-  const members = places.map((address, i) => ({
+  const queried: string[] = [];
+  const members = ADDRESSES.map((address, i) => ({
     id: i + 1,
     address: formatAddress(address),
     role: 'voter' as const,
@@ -67,47 +67,47 @@ function surveying(
     last_heard_ms_ago: 1,
     release: '0.1.0',
   }));
-  const survey = new StatusCollector({
+  const collector = new StatusCollector({
     state: newAgent(config(0)),
     list: () => ({
       ...{ self: 1, leader: 2, members, answering: 3, may_fail: 1, change: null, waits_for: null },
       ...list,
     }),
     peerState: () => PRESENT,
-    routes: () => [1, 2].map((index) => ({ index: agentIndex(index), address: places[index]! })),
+    routes: () => [1, 2].map((index) => ({ index: agentIndex(index), address: ADDRESSES[index]! })),
     self: () => reportOf(1, own),
     has_key,
     ask: (peer, onAnswer) => {
-      asked.push(formatAddress(peer));
-      const member = places.indexOf(peer) + 1;
-      queueMicrotask(() => onAnswer(answers[member]));
+      queried.push(formatAddress(peer));
+      const member = ADDRESSES.indexOf(peer) + 1;
+      queueMicrotask(() => onAnswer(responses[member]));
       return () => undefined;
     },
     now_ms: () => now_ms,
   });
   return {
-    collect: async () => JSON.parse(await survey.collect()) as ClusterView,
-    asked,
+    collect: async () => JSON.parse(await collector.collect()) as ClusterView,
+    queried,
     pass: (ms) => (now_ms += ms),
   };
 }
 
 describe('monitoring: StatusCollector', () => {
-  it('asks the others once for all who look at about the same time, and nobody when nobody looks', async () => {
-    const { collect, asked, pass } = surveying({});
-    expect(asked).to.eql([]);
+  it('queries the peers only on demand, and once for concurrent requests', async () => {
+    const { collect, queried, pass } = collectorWith({});
+    expect(queried).to.eql([]);
     await Promise.all(Array.from({ length: 100 }, collect));
     await collect();
-    expect(asked).to.have.length(2);
+    expect(queried).to.have.length(2);
     pass(1_000);
     await collect();
-    expect(asked).to.have.length(4);
+    expect(queried).to.have.length(4);
   });
 
-  it('puts together what members say, in words', async () => {
+  it("combines the members' reports into plots and event texts", async () => {
     const event = { kind: 'took-over', from: 3, after_ms: 410, ago_ms: 2_000 } as const;
     const seconds = { answers: [5, 7], median_ms: [1, 2], p99_ms: [3, 4], chosen: [5, 7] };
-    const { collect } = surveying({ 2: JSON.stringify(reportOf(2, { seconds, events: [event] })) });
+    const { collect } = collectorWith({ 2: JSON.stringify(reportOf(2, { seconds, events: [event] })) });
     const { members, plots, events, troubles } = await collect();
     expect(members.map(({ report }) => report !== null)).to.eql([true, true, false]);
     expect(plots.answers.slice(-2)).to.eql([5, 7]);
@@ -116,31 +116,31 @@ describe('monitoring: StatusCollector', () => {
     expect(troubles).to.eql([]);
   });
 
-  it('says when the next alarm rings, and what is wrong with alarms', async () => {
+  it('shows the next alarm, and reports overdue or undeliverable alarms', async () => {
     const next_ms = Date.now() + 60_000;
     const [, time = ''] = new Date(next_ms).toISOString().slice(0, -5).split('T');
     const alarms = { open: 2, next_ms, late_ms: 0, is_heard: true };
-    const say = async (changes: Partial<SelfReport['alarms']>): Promise<ClusterView> =>
-      surveying({ 2: JSON.stringify(reportOf(2, { alarms: { ...alarms, ...changes } })) }).collect();
-    expect(await say({})).to.deep.include({ alarms: `2 alarms, next at ${time} UTC`, troubles: [] });
-    const far = await say({ open: 1, next_ms: Date.UTC(2100, 0, 2, 3) });
+    const viewWith = async (changes: Partial<SelfReport['alarms']>): Promise<ClusterView> =>
+      collectorWith({ 2: JSON.stringify(reportOf(2, { alarms: { ...alarms, ...changes } })) }).collect();
+    expect(await viewWith({})).to.deep.include({ alarms: `2 alarms, next at ${time} UTC`, troubles: [] });
+    const far = await viewWith({ open: 1, next_ms: Date.UTC(2100, 0, 2, 3) });
     expect(far.alarms).to.equal('1 alarm, next at 2100-01-02 03:00:00 UTC');
-    const [late] = (await say({ late_ms: 7_500 })).troubles;
+    const [late] = (await viewWith({ late_ms: 7_500 })).troubles;
     expect(late?.text).to.equal('An alarm is overdue by 7 seconds.');
-    const [unheard] = (await say({ is_heard: false })).troubles;
-    expect(unheard?.text).to.equal('2 alarms are waiting for another version of the application.');
-    const { collect } = surveying({ 2: JSON.stringify({ ...reportOf(2), alarms: undefined }) });
-    expect((await collect()).alarms, 'of an older release').to.equal('');
+    const [undeliverable] = (await viewWith({ is_heard: false })).troubles;
+    expect(undeliverable?.text).to.equal('2 alarms are waiting for another version of the application.');
+    const { collect } = collectorWith({ 2: JSON.stringify({ ...reportOf(2), alarms: undefined }) });
+    expect((await collect()).alarms, 'a report from an older release').to.equal('');
   });
 
-  it('remembers what a member said that is gone now', async () => {
+  it('keeps the history of a member that no longer responds', async () => {
     const seconds = { answers: [50], median_ms: [1], p99_ms: [3], chosen: [50] };
-    const answers: Record<number, string | undefined> = {
+    const responses: Record<number, string | undefined> = {
       2: JSON.stringify(reportOf(2, { seconds, events: [{ kind: 'started', ago_ms: 0 }] })),
     };
-    const { collect, pass } = surveying(answers);
+    const { collect, pass } = collectorWith(responses);
     await collect();
-    answers[2] = undefined;
+    responses[2] = undefined;
     pass(10_000);
     const { plots, events, members } = await collect();
     expect(plots.answers.at(-11)).to.equal(50);
@@ -148,7 +148,7 @@ describe('monitoring: StatusCollector', () => {
     expect(members[1]?.report).to.equal(null);
   });
 
-  it('takes from others what it can read, and nothing of somebody else', async () => {
+  it('ignores invalid fields in a report, and a report with the wrong member id', async () => {
     expect(readReport('{')).to.equal(undefined);
     expect(readReport('[]')).to.equal(undefined);
     const odd = {
@@ -158,14 +158,14 @@ describe('monitoring: StatusCollector', () => {
       seconds: 5,
     };
     expect(readReport(JSON.stringify(odd))).to.deep.include({ ready: false, events: [], disk: null });
-    const { collect } = surveying({ 2: JSON.stringify(reportOf(3)) });
+    const { collect } = collectorWith({ 2: JSON.stringify(reportOf(3)) });
     expect((await collect()).members[1]?.report).to.equal(null);
   });
 
-  it('shows where a kept program runs as the node says that runs it, and what is in the way if it runs nowhere', async () => {
+  it("shows the program's status from the primary, or the reasons that it runs nowhere", async () => {
     const kept = {
       ...{ program: 'notes.py', file: 'data.db', bytes: 1, epoch: 2, starts: 0, unkept: [], ports: ['8090'] },
-      ...{ runs_on: formatAddress(places[1]!), since_ms: null, held_back: null, problem: null },
+      ...{ runs_on: formatAddress(ADDRESSES[1]!), since_ms: null, held_back: null, problem: null },
     };
     const there = {
       ...kept,
@@ -176,7 +176,9 @@ describe('monitoring: StatusCollector', () => {
       ports: ['8091'],
     };
     const events = [{ kind: 'program-runs', from: 3, after_ms: 640, ago_ms: 0 } as const];
-    const well = surveying({ 2: JSON.stringify(reportOf(2, { kept: there, events })) }, {}, false, { kept });
+    const well = collectorWith({ 2: JSON.stringify(reportOf(2, { kept: there, events })) }, {}, false, {
+      kept,
+    });
     const view = await well.collect();
     expect(view.kept).to.deep.include({
       member: 2,
@@ -195,11 +197,11 @@ describe('monitoring: StatusCollector', () => {
       const reason = `the program is not running: ${problem}`;
       return { ready: false, reason, kept: { ...kept, runs_on: null, problem } };
     };
-    const answers = {
+    const responses = {
       2: JSON.stringify(reportOf(2, nowhere('a'))),
       3: JSON.stringify(reportOf(3, nowhere('b'))),
     };
-    const stuck = await surveying(answers, {}, false, nowhere('a')).collect();
+    const stuck = await collectorWith(responses, {}, false, nowhere('a')).collect();
     expect(stuck.kept?.member).to.equal(null);
     expect(stuck.troubles).to.eql([
       {
@@ -207,12 +209,12 @@ describe('monitoring: StatusCollector', () => {
         advice: 'Reported reasons: nodes 1 and 2: a; node 3: b.',
       },
     ]);
-    expect((await surveying({}).collect()).kept).to.equal(null);
+    expect((await collectorWith({}).collect()).kept).to.equal(null);
   });
 
-  it('says what is wrong, and what to type', async () => {
+  it('reports each problem with a command to resolve it', async () => {
     const slow = { flush_ms: 300, differs_at: 7, disk: { free_bytes: 2 ** 20, size_bytes: 2 ** 30 } };
-    const wrong = surveying({ 2: JSON.stringify(reportOf(2, slow)) });
+    const wrong = collectorWith({ 2: JSON.stringify(reportOf(2, slow)) });
     expect((await wrong.collect()).troubles.map(({ text }) => text)).to.eql([
       'The application on node 2 diverged at entry 7: its response differs from the one that clients received.',
       'The disk of node 2 is nearly full: 1 MiB are left.',
@@ -222,7 +224,7 @@ describe('monitoring: StatusCollector', () => {
       2: JSON.stringify(reportOf(2, slow)),
       3: JSON.stringify(reportOf(3, { ...slow, flush_ms: 500 })),
     };
-    const alike = (await surveying(others).collect()).troubles.slice(-2);
+    const alike = (await collectorWith(others).collect()).troubles.slice(-2);
     expect(alike.map(({ text, command }) => [text, command])).to.eql([
       ['The disks of nodes 2 and 3 are nearly full: 1 MiB are left on the fullest.', undefined],
       ['The disks of nodes 2 and 3 took up to 500 ms for a write within the last minute.', undefined],
@@ -240,24 +242,27 @@ describe('monitoring: StatusCollector', () => {
       },
       role: i < 2 ? ('voter' as const) : ('joining' as const),
     }));
-    const lacking = surveying({ 2: JSON.stringify(reportOf(2, { flush_ms: 300 })) }, { members, leader: 1 });
+    const lacking = collectorWith(
+      { 2: JSON.stringify(reportOf(2, { flush_ms: 300 })) },
+      { members, leader: 1 },
+    );
     expect((await lacking.collect()).troubles.map(({ text }) => text)).to.eql([
       'Node 3 at 10.0.0.3:7001 is unreachable.',
       'The disk of node 2 took 300 ms for a write within the last minute.',
     ]);
-    const halted = surveying({}, { leader: null, answering: 1, may_fail: -1 });
+    const halted = collectorWith({}, { leader: null, answering: 1, may_fail: -1 });
     const [first] = (await halted.collect()).troubles;
     expect(first?.text).to.equal('No quorum, so no requests are served: 1 more node is needed.');
     expect(first?.command).to.match(/^paxosd recover/);
   });
 
-  it('shows a version that waits, and takes it for no trouble; but one that keeps all from being answered', async () => {
-    const members = places.map((address, i) => ({
+  it('shows a standby version without a problem, and reports a version that blocks all requests', async () => {
+    const members = ADDRESSES.map((address, i) => ({
       ...{ id: i + 1, address: formatAddress(address), role: 'voter' as const, presence: 'here' as const },
       ...{ state: 'follows', behind: 0, last_heard_ms_ago: 1, release: '0.3.0' },
       ...(i === 2 ? { version: 'new', standby: 'matches 8 of 8 responses' } : { version: 'old' }),
     }));
-    const { versions, troubles } = await surveying({}, { members, deciding: 'old' }).collect();
+    const { versions, troubles } = await collectorWith({}, { members, deciding: 'old' }).collect();
     expect(versions).to.eql([
       'Version old of the application is active.',
       'Version new matches 8 of 8 responses',
@@ -266,32 +271,32 @@ describe('monitoring: StatusCollector', () => {
     expect(troubles).to.eql([]);
     const reason =
       'new answers entry 7 otherwise. Start one member with the old program, or type: paxosd rewrite 7';
-    const hindered = surveying({ 2: JSON.stringify(reportOf(2, { ready: false, reason })) }, { members });
+    const hindered = collectorWith({ 2: JSON.stringify(reportOf(2, { ready: false, reason })) }, { members });
     const [first] = (await hindered.collect()).troubles;
     expect(first?.text).to.match(
       /^Node 2 cannot serve requests: .* Start one member with the old program\.$/,
     );
-    expect(first?.command).to.equal(`paxosd rewrite 7 --ask ${formatAddress(places[1]!)}`);
+    expect(first?.command).to.equal(`paxosd rewrite 7 --ask ${formatAddress(ADDRESSES[1]!)}`);
   });
 
-  it('tells of clocks that are off by more than those that agree', async () => {
+  it('reports clocks that differ from the majority', async () => {
     const clocks = [300, 86_400_000, -5_400_000];
-    const members = places.map((address, i) => ({
+    const members = ADDRESSES.map((address, i) => ({
       ...{ id: i + 1, address: formatAddress(address), role: 'voter' as const, presence: 'here' as const },
       ...{ state: 'follows', behind: 0, last_heard_ms_ago: 1, release: '0.3.0' },
       clock_ahead_ms: clocks[i]!,
     }));
-    const { troubles } = await surveying({}, { members }).collect();
+    const { troubles } = await collectorWith({}, { members }).collect();
     expect(troubles.map(({ text }) => text)).to.eql([
       'The clock of node 2 is 1 day ahead.',
       'The clock of node 3 is 2 hours behind.',
     ]);
   });
 
-  it('shows the calls that the leader makes, and what is wrong with them', async () => {
+  it("shows the leader's calls and their problems", async () => {
     const call = { name: 'pay', open: 2, is_named: true, tries: 9, next_in_ms: 3000, reason: '503 x' };
     const calls = [{ ...call, failing_ms: 90_000 }];
-    const view = await surveying({ 2: JSON.stringify(reportOf(2, { calls })) }).collect();
+    const view = await collectorWith({ 2: JSON.stringify(reportOf(2, { calls })) }).collect();
     expect(view.calls).to.equal('2 calls: 2 × pay, tried 9 times, retry in 3 s (503 x)');
     expect(view.troubles.map(({ text }) => text)).to.eql([
       'Calls to pay have been failing for a minute: 503 x.',
@@ -300,19 +305,19 @@ describe('monitoring: StatusCollector', () => {
     expect(readReport(JSON.stringify(odd))?.calls.map(({ name }) => name)).to.eql(['mail']);
   });
 
-  it('tells of nodes of another cluster, and says to one with a key who asks', async () => {
+  it('reports nodes of another cluster, and adds --as to commands if the cluster has a key', async () => {
     const neighbours = ['10.0.0.9:7001', '10.0.0.8:7001'].map((address) => ({
       address,
       belongs_to: 'another cluster',
     }));
     const [change, waits_for] = ['member 4 is joining', 'it copies the log'];
-    const { troubles } = await surveying({}, { neighbours, change, waits_for }, true).collect();
+    const { troubles } = await collectorWith({}, { neighbours, change, waits_for }, true).collect();
     expect(troubles[0]?.text).to.equal(
       '10.0.0.8:7001 and 10.0.0.9:7001 treat node 1 as a member of another cluster.',
     );
     expect(troubles.map(({ command }) => command)).to.eql([
-      `paxosd remove ${formatAddress(places[0]!)} --ask 10.0.0.8:7001 --as FILE`,
-      `paxosd members --wait ${formatAddress(places[1]!)} --as FILE`,
+      `paxosd remove ${formatAddress(ADDRESSES[0]!)} --ask 10.0.0.8:7001 --as FILE`,
+      `paxosd members --wait ${formatAddress(ADDRESSES[1]!)} --as FILE`,
     ]);
   });
 });

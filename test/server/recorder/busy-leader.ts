@@ -21,24 +21,24 @@ const AGENTS = ['7001', '7002', '7003'].map((port) => ({ address: '127.0.0.1', p
 const CLIENT = connectionId(1);
 const [LEADER, FOLLOWER] = [agentIndex(0), agentIndex(1)];
 
-/** Requests that come together. */
+/** The number of requests per batch. */
 export const GROUP = 50;
 
 type Step = (event: Event) => Effect[];
 
-/** A leader and a follower that hear each other, their clients and the application as a busy node does: in bytes. */
+/** A leader and a follower that receive peer, client and application messages as raw bytes, as a busy node does. */
 export class BusyLeader {
   readonly leader = agentOf(LEADER);
   readonly follower = agentOf(FOLLOWER);
   readonly #requests = new MessageReader({ max_line_bytes: 64 * 1024 });
-  readonly #answers = new MessageReader({ max_line_bytes: 64 * 1024 });
+  readonly #responses = new MessageReader({ max_line_bytes: 64 * 1024 });
   readonly #proposals = new RawReader(templateOf(MessageType.AcceptRequest, AGENTS[0]!));
   readonly #votes = new RawReader(templateOf(MessageType.Accepted, AGENTS[1]!));
   readonly #lead: Step;
   readonly #follow: Step;
   #no = 0;
 
-  /** `stepOf`: how each is to take its steps. */
+  /** `stepOf` returns the step function for each agent. */
   constructor(stepOf: (state: AgentState) => Step) {
     this.#lead = stepOf(this.leader);
     this.#follow = stepOf(this.follower);
@@ -54,11 +54,11 @@ export class BusyLeader {
     this.#flush(lead, this.leader);
     lead({ type: 'app-attached', first: entry(0) });
     lead({ type: 'client', connection: CLIENT, message: decoded('{"type":11}') as ClientRequest });
-    // Of entry 0 nothing is written as usual.
+    // Messages for entry 0 omit the entry field, so the fast path cannot read them.
     this.group(1, (datagram) => datagram.toString().split('\n').map(decoded) as PeerMessage[]);
   }
 
-  /** Takes so many requests to their answers. */
+  /** Runs `count` requests through to their responses. */
   group(count = GROUP, read = (datagram: Buffer) => this.#read(datagram)): void {
     const lines = Array.from({ length: count }, () => this.#line()).join('');
     const requests = take(this.#requests, lines) as ClientRequest[];
@@ -74,14 +74,14 @@ export class BusyLeader {
     this.#lead(
       several(read(sentBy(voted, 1)).map((message) => ({ type: 'message', from: FOLLOWER, message }))),
     );
-    const answers = take(
-      this.#answers,
-      requests.map((_, i) => answerTo(first + i)).join(''),
+    const responses = take(
+      this.#responses,
+      requests.map((_, i) => responseTo(first + i)).join(''),
     ) as AppResponse[];
     this.#lead(
       several(
-        answers.map((answer, i) => {
-          return { type: 'app-response', entry: entry(first + i), value: answer.value };
+        responses.map((response, i) => {
+          return { type: 'app-response', entry: entry(first + i), value: response.value };
         }),
       ),
     );
@@ -108,7 +108,7 @@ function agentOf(self: typeof LEADER): AgentState {
   return newAgent({ ...DEFAULT_TIMES, self, agents: AGENTS, has_app: true });
 }
 
-function answerTo(e: number): string {
+function responseTo(e: number): string {
   return `{"type":14,"request":{"id":65537,"no":1},"entry":${e},"value":"{\\"ok\\":true,\\"at\\":${e}}"}\n`;
 }
 

@@ -7,12 +7,12 @@ import { confirmationOf, prepareOf } from '../../../src/core/types/leadership-ch
 import { EventReader } from '../../../src/server/recorder/event-reader.js';
 import { EventWriter } from '../../../src/server/recorder/event-writer.js';
 
-const ROOM_BYTES = 4096;
+const BUFFER_BYTES = 4096;
 
-/** What is read of an event that was noted, and how many bytes it took. */
-function noted(event: Event): { event: Event; bytes: number } {
+/** Writes an event and reads it back. Returns the result and its size. */
+function roundTrip(event: Event): { event: Event; bytes: number } {
   const writer = new EventWriter();
-  writer.turnTo(Buffer.alloc(ROOM_BYTES));
+  writer.turnTo(Buffer.alloc(BUFFER_BYTES));
   expect(writer.event(event)).to.equal(true);
   const reader = new EventReader(writer.bytes);
   const read = reader.event();
@@ -20,23 +20,23 @@ function noted(event: Event): { event: Event; bytes: number } {
   return { event: read, bytes: writer.at };
 }
 
-const said = (message: PeerMessage): Event => ({ type: 'message', from: agentIndex(2), message });
+const eventOf = (message: PeerMessage): Event => ({ type: 'message', from: agentIndex(2), message });
 
-describe('server: notes of events', () => {
-  const probed = { entry: entry(FIRST_CHECK_ENTRY + 300), round: round(7) };
+describe('server: binary encoding of events', () => {
+  const check = { entry: entry(FIRST_CHECK_ENTRY + 300), round: round(7) };
 
-  it('hold probes and their answers in a few bytes', () => {
-    for (const message of [prepareOf(probed), confirmationOf(probed)])
-      expect(noted(said(message))).to.deep.equal({ event: said(message), bytes: 6 });
+  it('encodes leadership checks and their confirmations in six bytes', () => {
+    for (const message of [prepareOf(check), confirmationOf(check)])
+      expect(roundTrip(eventOf(message))).to.deep.equal({ event: eventOf(message), bytes: 6 });
   });
 
-  it('leave nothing out that one says beside it', () => {
+  it('preserves additional fields of such messages', () => {
     for (const message of [
-      { ...prepareOf(probed), generation: 2 },
-      { ...confirmationOf(probed), length: 5 },
-      { ...confirmationOf(probed), committed: entry(5) },
-      prepareOf({ ...probed, entry: entry(5) }),
+      { ...prepareOf(check), generation: 2 },
+      { ...confirmationOf(check), length: 5 },
+      { ...confirmationOf(check), committed: entry(5) },
+      prepareOf({ ...check, entry: entry(5) }),
     ])
-      expect(noted(said(message)).event).to.deep.equal(said(message));
+      expect(roundTrip(eventOf(message)).event).to.deep.equal(eventOf(message));
   });
 });

@@ -15,7 +15,7 @@ import { replayAll, textOf } from '../../recording/support.js';
 import { BusyLeader, GROUP } from './busy-leader.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
-/** As small as it gets: a few thousand events go round it. */
+/** The minimum buffer size, which wraps after a few thousand events. */
 const SMALL_BYTES = 1024 * 1024;
 
 interface Recorded {
@@ -38,7 +38,7 @@ function recordBusy(groups: number, step_ms = 100): Recorded {
 const textIn = (recorder: Recorder): string => [...recorder.text('a test')].join('');
 
 describe('server: the flight recorder', () => {
-  it('holds all that a busy leader and its follower did, from the first event on', () => {
+  it('records a busy leader and its follower from the first event, for an exact replay', () => {
     const { recorders } = recordBusy(6);
     for (const [state, recorder] of recorders) {
       const recording = readRecording(textIn(recorder));
@@ -48,14 +48,14 @@ describe('server: the flight recorder', () => {
     }
   });
 
-  it('gives up the oldest when it is full, and goes on from a copy of the state', () => {
+  it('discards the oldest events when it is full, and replays from a copy of the state', () => {
     const GROUPS = 130;
     const { busy, recorders } = recordBusy(GROUPS);
     for (const [state, recorder] of recorders) {
       const text = textIn(recorder);
       const recording = readRecording(text);
       const first = recording.nodes[0]!.begin();
-      expect(first.learner.committed, 'it begins later').to.be.above(GROUP);
+      expect(first.learner.committed, 'the recording starts later').to.be.above(GROUP);
       expect(text.length).to.be.above(SMALL_BYTES / 4);
       const { differences, states } = replayAll(recording);
       expect(differences).to.deep.equal([]);
@@ -65,10 +65,10 @@ describe('server: the flight recorder', () => {
     }
     busy.group();
     const [leader] = recorders.values();
-    expect(replayAll(readRecording(textIn(leader!))).differences, 'and on').to.deep.equal([]);
+    expect(replayAll(readRecording(textIn(leader!))).differences, 'after further events').to.deep.equal([]);
   });
 
-  it('leaves out what comes faster than its state may be copied, and goes on later', () => {
+  it('records a gap if events arrive faster than the state may be copied, and then continues', () => {
     const { recorders } = recordBusy(200, 10);
     for (const recorder of recorders.values()) {
       const recording = readRecording(textIn(recorder));
@@ -78,19 +78,19 @@ describe('server: the flight recorder', () => {
     }
   });
 
-  it('replays the same without a value of a user in it', () => {
+  it('replays identically after the user values are redacted', () => {
     const { recorders } = recordBusy(3);
     const [leader] = recorders.values();
     const text = textIn(leader!);
     expect(text).to.include('and more of it');
-    const veiled = writeRecording(readRecording(text), newRedaction());
-    expect(veiled).to.not.match(/and more of it|put|é/);
-    const recording = readRecording(veiled);
+    const redacted = writeRecording(readRecording(text), newRedaction());
+    expect(redacted).to.not.match(/and more of it|put|é/);
+    const recording = readRecording(redacted);
     expect(recording.is_veiled).to.equal(true);
     expect(replayAll(recording).differences).to.deep.equal([]);
   });
 
-  itWithMutants('finds the first effect that differs', () => {
+  itWithMutants('reports the first effect that differs on replay', () => {
     const { recorders } = recordBusy(3);
     const [, follower] = recorders.values();
     const recording = readRecording(textIn(follower!));
@@ -99,7 +99,7 @@ describe('server: the flight recorder', () => {
     expect(replayAll(recording).differences).to.deep.equal([]);
   });
 
-  it('may be written to while it is read', () => {
+  it('gives a consistent recording while new events are being written', () => {
     const { busy, recorders } = recordBusy(100);
     const [leader] = recorders.values();
     const parts = leader!.text('a test');
@@ -111,29 +111,29 @@ describe('server: the flight recorder', () => {
     expect(replayAll(readRecording(read.join(''))).differences).to.deep.equal([]);
   });
 
-  describe('of a node that fails', () => {
+  describe('after an invariant failure', () => {
     let data_dir: string;
     beforeEach(() => (data_dir = mkdtempSync(join(tmpdir(), 'paxosd-recorder-'))));
     afterEach(() => rmSync(data_dir, { recursive: true }));
 
     function failing(lines: string[]): FlightRecorder {
-      const box = new FlightRecorder({
+      const flight_recorder = new FlightRecorder({
         data_dir,
         log: (_level, code, text) => lines.push(`${code}: ${text}`),
       });
       const agents = [{ address: '127.0.0.1', port: '7001' }];
       const state = newAgent({ ...DEFAULT_TIMES, self: agentIndex(0), agents, has_app: false });
-      const recorder = box.attach(state, () => 0)!;
+      const recorder = flight_recorder.attach(state, () => 0)!;
       recorder.step({ type: 'start' });
       try {
         recorder.step({ type: 'durable', position: position(99) });
       } catch (error) {
-        box.failed(error as Error);
+        flight_recorder.failed(error as Error);
       }
-      return box;
+      return flight_recorder;
     }
 
-    it('is written to the data directory, where the invariant fails again', () => {
+    it('saves a recording whose replay fails with the same invariant', () => {
       const lines: string[] = [];
       failing(lines).saveIfFailed();
       const [name = ''] = readdirSync(join(data_dir, 'recordings'));
@@ -151,23 +151,23 @@ describe('server: the flight recorder', () => {
       expect(replay.next()).to.equal(undefined);
     });
 
-    it('is one of few: the oldest goes', () => {
-      const box = failing([]);
-      box.save('a first time');
-      const folder = join(data_dir, 'recordings');
+    it('keeps only the four newest recordings', () => {
+      const flight_recorder = failing([]);
+      flight_recorder.save('a first time');
+      const directory = join(data_dir, 'recordings');
       for (let year = 2000; year < 2010; year++)
-        writeFileSync(join(folder, `${year}-01-01T000000.000Z.jsonl`), '');
-      box.save('a second time');
-      const names = readdirSync(folder).sort();
+        writeFileSync(join(directory, `${year}-01-01T000000.000Z.jsonl`), '');
+      flight_recorder.save('a second time');
+      const names = readdirSync(directory).sort();
       expect(names).to.have.length(4);
       expect(names[0]).to.match(/^2008/);
     });
 
-    it('says so where nothing can be written', () => {
+    it('logs an error if the recording cannot be written', () => {
       const lines: string[] = [];
-      const box = failing(lines);
+      const flight_recorder = failing(lines);
       writeFileSync(join(data_dir, 'recordings'), 'in the way');
-      box.saveIfFailed();
+      flight_recorder.saveIfFailed();
       expect(lines).to.have.length(1);
       expect(lines[0]).to.match(/^not-recorded: cannot write the flight recording to .*EEXIST/);
     });

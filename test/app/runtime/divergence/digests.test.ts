@@ -13,33 +13,33 @@ import { NO_SENT_RESPONSES } from '../../../../src/app/runtime/divergence/sent-r
 import { heartbeat } from '../../../support/make.js';
 import { OneAgent } from '../../../support/one-agent.js';
 
-describe('server, digests of answers (spec.md, "Response digests")', () => {
-  it('are the same however an answer came, and however it was escaped', () => {
+describe('response digests (spec.md, "Response digests")', () => {
+  it('computes the same digest for raw and decoded responses, regardless of escaping', () => {
     const long = 'läng'.repeat(30);
     const object = '"{\\"ok\\":true,\\"value\\":\\"a\\\\\\\\b\\/\\"}"';
     const texts = [object, '"ann has 900"', '"\\u00e4"', '"ä"', `"${long}"`, `"${long}\\n"`, `"\\"${long}"`];
     const values = texts.map((text) => JSON.parse(text) as string);
-    const came = new ResponseCache(texts.map((text, i) => [entry(i), new RawValue(Buffer.from(text))]));
+    const raw = new ResponseCache(texts.map((text, i) => [entry(i), new RawValue(Buffer.from(text))]));
     const read = new ResponseCache(values.map((value, i) => [entry(i), value]));
-    for (const given of [came, read])
+    for (const given of [raw, read])
       expect(values.map((_, i) => digestAt(given, entry(i)))).to.deep.equal(
         values.map((value) => crc32(value)),
       );
     expect(digestAt(read, entry(99))).to.equal(0);
   });
 
-  it('leave out what an application has answered as long as the log may name another version', () => {
+  it('withholds digests while unapplied entries may activate another version', () => {
     const one = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead();
     one.step({ type: 'app-attached', first: entry(0) }).log('x', 1);
     one.step({ type: 'app-response', entry: entry(0), value: 'x' });
-    const told = sentDigests(one.state, entry(0), 1, NO_SENT_RESPONSES);
-    expect(readDigests(told)).to.deep.equal([crc32('x')]);
-    // A follower that hears of further entries has yet to read them.
+    const digests = sentDigests(one.state, entry(0), 1, NO_SENT_RESPONSES);
+    expect(readDigests(digests)).to.deep.equal([crc32('x')]);
+    // The follower now knows of committed entries that it has not applied.
     one.message(1, heartbeat(1, one.state.proposer.reign!.round + 1, 9));
     expect(sentDigests(one.state, entry(0), 1, NO_SENT_RESPONSES)).to.equal('');
   });
 
-  it('tell an empty answer from none, and from one that is too large', () => {
+  it('distinguishes an empty response, an oversized one and a missing one', () => {
     const given = new ResponseCache([
       [entry(0), ''],
       [entry(1), new RawValue(Buffer.from('""'))],
@@ -49,7 +49,7 @@ describe('server, digests of answers (spec.md, "Response digests")', () => {
     expect(digestOf('')).to.equal(1);
   });
 
-  it('are others if an answer wishes something else', () => {
+  it('includes the requested actions in the digest', () => {
     const given = new ResponseCache([
       [entry(0), 'ok'],
       [entry(1), 'ok', 7],
@@ -63,6 +63,6 @@ describe('server, digests of answers (spec.md, "Response digests")', () => {
     expect([0, 1, 2, 3].map((at) => digestAt(copy, entry(at)))).to.deep.equal(digests);
     given.cut(entry(1));
     given.keep(entry(1), 'ok');
-    expect(digestAt(given, entry(1)), 'of another life').to.equal(digests[0]);
+    expect(digestAt(given, entry(1)), 'after the response was replaced').to.equal(digests[0]);
   });
 });

@@ -5,15 +5,15 @@ import { DivergenceHandler } from '../../../../src/app/runtime/divergence/diverg
 import { digestOf } from '../../../../src/app/runtime/divergence/digests.js';
 import { MemoryRecord } from '../memory-record.js';
 
-/** A node whose clients were told `told`, and what it does about its application. */
+/** A `DivergenceHandler` whose clients received the responses `sent`. It records the handler's actions. */
 class Harness {
   readonly record = new MemoryRecord();
   readonly done: string[] = [];
   leads = false;
   readonly divergence: DivergenceHandler;
 
-  constructor(...told: readonly string[]) {
-    told.forEach((answer, i) => this.record.set(entry(i), digestOf(answer)));
+  constructor(...sent: readonly string[]) {
+    sent.forEach((response, i) => this.record.set(entry(i), digestOf(response)));
     this.divergence = new DivergenceHandler({
       check: new ResponseCheck(this.record),
       driver: {
@@ -21,81 +21,81 @@ class Harness {
           if (event.type === 'app-attached')
             this.done.push(event.reads_suspended === true ? 'no reads' : 'reads');
           else if (event.type === 'app-busy')
-            this.done.push(event.busy ? 'others first' : 'as good as others');
+            this.done.push(event.busy ? 'lower priority' : 'normal priority');
           else this.done.push(event.type);
         },
       },
       leads: () => this.leads,
-      done: () => entry(told.length),
+      done: () => entry(sent.length),
       version: () => undefined,
-      reload: () => this.done.push('begins anew'),
+      reload: () => this.done.push('restarts'),
       onChanged: () => this.done.push('another version'),
       log: (level, code) => this.done.push(`${level} ${code}`),
     });
   }
 
-  /** A life of the application; returns which of its answers are passed on. */
-  async life(...answers: readonly string[]): Promise<string[]> {
+  /** Runs the application with these responses, and returns those that are passed on. */
+  async run(...responses: readonly string[]): Promise<string[]> {
     this.divergence.attached(entry(0), true, entry(0));
-    const passed = answers.filter((answer, i) => this.divergence.passes(entry(i), answer));
+    const passed = responses.filter((response, i) => this.divergence.passes(entry(i), response));
     await Promise.resolve();
     return passed;
   }
 
-  /** What was done since this was asked last. */
-  get news(): string[] {
+  /** Returns and clears the recorded actions. */
+  get actions(): string[] {
     return this.done.splice(0);
   }
 }
 
-describe('server, what follows where an application answers otherwise than clients were told', () => {
-  it('is a second life, and then silence, if it is another program', async () => {
+describe('an application whose responses differ from those that clients received', () => {
+  it('is restarted, and then withholds its responses if it repeats the same difference', async () => {
     const harness = new Harness('a', 'b');
     harness.leads = true;
-    expect(await harness.life('a', 'x', 'new')).to.deep.equal(['a']);
-    expect(harness.news).to.deep.equal([
+    expect(await harness.run('a', 'x', 'new')).to.deep.equal(['a']);
+    expect(harness.actions).to.deep.equal([
       'reads',
       'no reads',
-      'others first',
+      'lower priority',
       'warn app-diverged',
-      'begins anew',
+      'restarts',
     ]);
     expect(harness.divergence.changed_at).to.equal(undefined);
     harness.divergence.detached();
-    expect(await harness.life('a', 'x', 'new')).to.deep.equal(['a']);
-    expect(harness.news).to.deep.equal([
-      ...['reads', 'no reads', 'others first', 'error app-changed', 'app-failed', 'another version'],
+    expect(await harness.run('a', 'x', 'new')).to.deep.equal(['a']);
+    expect(harness.actions).to.deep.equal([
+      ...['reads', 'no reads', 'lower priority', 'error app-changed', 'app-failed', 'another version'],
     ]);
     expect(harness.divergence.changed_at).to.equal(1);
   });
 
-  it('is no more than a warning and the lead for others, if it depends on more than the log', async () => {
+  it('keeps serving with a lower election priority if its responses are nondeterministic', async () => {
     const harness = new Harness('a', 'b');
-    await harness.life('a', 'x');
+    await harness.run('a', 'x');
     harness.divergence.detached();
-    expect(harness.news).to.include('begins anew');
-    expect(await harness.life('a', 'y', 'new')).to.deep.equal(['a', 'y', 'new']);
-    expect(harness.news).to.deep.equal(['no reads', 'others first', 'error app-diverged']);
+    expect(harness.actions).to.include('restarts');
+    expect(await harness.run('a', 'y', 'new')).to.deep.equal(['a', 'y', 'new']);
+    expect(harness.actions).to.deep.equal(['no reads', 'lower priority', 'error app-diverged']);
     harness.leads = true;
     harness.divergence.turn();
-    expect(harness.news, 'nobody else leads').to.deep.equal(['reads', 'as good as others']);
+    expect(harness.actions, 'the node became leader anyway').to.deep.equal(['reads', 'normal priority']);
     expect(harness.divergence.changed_at).to.equal(undefined);
   });
 
-  it('is over when the next life answers as clients were told', async () => {
+  it('returns to normal if its responses match after the restart', async () => {
     const harness = new Harness('a', 'b');
-    await harness.life('a', 'x');
+    await harness.run('a', 'x');
     harness.divergence.detached();
-    expect(harness.news).to.include('begins anew');
-    expect(await harness.life('a', 'b')).to.deep.equal(['a', 'b']);
-    expect(harness.news).to.deep.equal(['no reads', 'others first', 'reads', 'as good as others']);
+    expect(harness.actions).to.include('restarts');
+    expect(await harness.run('a', 'b')).to.deep.equal(['a', 'b']);
+    expect(harness.actions).to.deep.equal(['no reads', 'lower priority', 'reads', 'normal priority']);
   });
 
-  it('is the same for what the leader of the moment has answered otherwise', async () => {
+  it("is also restarted if it differs from the current leader's response", async () => {
     const harness = new Harness();
-    await harness.life('a', 'b');
+    await harness.run('a', 'b');
     harness.divergence.differ(differenceAt(entry(1), 'b'));
     await Promise.resolve();
-    expect(harness.news).to.include('begins anew').and.include('no reads');
+    expect(harness.actions).to.include('restarts').and.include('no reads');
   });
 });

@@ -4,40 +4,43 @@ import { ResponseCheck, differenceAt } from '../../../../src/app/runtime/diverge
 import { digestOf } from '../../../../src/app/runtime/divergence/digests.js';
 import { MemoryRecord } from '../memory-record.js';
 
-/** An application that clients were answered by, `told` of it where that is known, and another life of it for each row. */
-function lives(told: readonly (string | undefined)[], ...all: readonly (readonly string[])[]): ResponseCheck {
+/** Checks one application run per list in `all` against the responses `sent`, where undefined means unknown. */
+function checkRuns(
+  sent: readonly (string | undefined)[],
+  ...all: readonly (readonly string[])[]
+): ResponseCheck {
   const record = new MemoryRecord();
-  told.forEach((answer, i) => record.set(entry(i), answer === undefined ? 0 : digestOf(answer)));
+  sent.forEach((response, i) => record.set(entry(i), response === undefined ? 0 : digestOf(response)));
   const check = new ResponseCheck(record);
-  for (const life of all) {
+  for (const run of all) {
     check.begin(entry(0));
-    life.forEach((answer, i) => check.verify(entry(i), answer));
+    run.forEach((response, i) => check.verify(entry(i), response));
   }
   return check;
 }
 
-describe('server, an application held against what clients were answered', () => {
-  const told = ['a', 'b', 'c'];
+describe('checking responses against recorded digests', () => {
+  const sent = ['a', 'b', 'c'];
 
-  it('has nothing against one that answers alike, whatever it says to what nobody was told', () => {
-    const check = lives(told, [...told, 'new'], [...told, 'newer']);
+  it('accepts matching responses, and any response for an entry without a digest', () => {
+    const check = checkRuns(sent, [...sent, 'new'], [...sent, 'newer']);
     expect(check).to.deep.include({ verdict: undefined, mayAnswer: true, difference: undefined });
-    expect(lives(['a', undefined, 'c'], ['a', 'anything', 'c']).verdict).to.equal(undefined);
+    expect(checkRuns(['a', undefined, 'c'], ['a', 'anything', 'c']).verdict).to.equal(undefined);
   });
 
-  it('has one answer again that differs, and bars another program', () => {
-    const once = lives(told, ['a', 'x', 'y']);
+  it('suspects the first difference, and blocks the application if a second run repeats it', () => {
+    const once = checkRuns(sent, ['a', 'x', 'y']);
     expect(once.difference).to.deep.equal(differenceAt(entry(1), 'x'));
     expect(once).to.deep.include({ verdict: 'suspected', mayAnswer: false });
-    const twice = lives(told, ['a', 'x', 'y'], ['a', 'x', 'y']);
+    const twice = checkRuns(sent, ['a', 'x', 'y'], ['a', 'x', 'y']);
     expect(twice).to.deep.include({ verdict: 'changed', mayAnswer: false });
     twice.begin(entry(0));
-    expect(twice.mayAnswer, 'a third life of it').to.equal(false);
+    expect(twice.mayAnswer, 'a third run').to.equal(false);
   });
 
-  it('notices one that answers nothing, or wishes something, where the other didn’t', () => {
-    expect(lives(['a', ''], ['a', 'x']).verdict).to.equal('suspected');
-    expect(lives(['a', 'x'], ['a', '']).verdict).to.equal('suspected');
+  it('detects a difference in an empty response or in the requested actions', () => {
+    expect(checkRuns(['a', ''], ['a', 'x']).verdict).to.equal('suspected');
+    expect(checkRuns(['a', 'x'], ['a', '']).verdict).to.equal('suspected');
     const record = new MemoryRecord();
     record.set(entry(0), digestOf('', 7));
     const check = new ResponseCheck(record);
@@ -45,21 +48,21 @@ describe('server, an application held against what clients were answered', () =>
     expect(check.verify(entry(0), '')).to.equal('suspected');
   });
 
-  it('lets one go on that answers otherwise each time', () => {
+  it('keeps using an application whose responses differ between runs', () => {
     for (const second of [
       ['a', 'z', 'y'],
       ['w', 'x', 'y'],
     ]) {
-      const check = lives(told, ['a', 'x', 'y'], second);
+      const check = checkRuns(sent, ['a', 'x', 'y'], second);
       expect(check).to.deep.include({ verdict: 'unsteady', mayAnswer: true });
     }
-    const odd = lives(told, ['a', 'x', 'c'], ['a', 'b', 'x'], ['x', 'b', 'c']);
-    expect(odd, 'alike now and then').to.deep.include({ verdict: 'unsteady', mayAnswer: true });
+    const odd = checkRuns(sent, ['a', 'x', 'c'], ['a', 'b', 'x'], ['x', 'b', 'c']);
+    expect(odd, 'some responses match').to.deep.include({ verdict: 'unsteady', mayAnswer: true });
   });
 
-  it('forgets it where the application was mended, or begins behind the difference', () => {
-    expect(lives(told, ['a', 'x', 'c'], told).difference).to.equal(undefined);
-    const check = lives(told, ['a', 'x', 'c'], ['a', 'x', 'c']);
+  it('clears the verdict when a later run matches or starts after the differing entry', () => {
+    expect(checkRuns(sent, ['a', 'x', 'c'], sent).difference).to.equal(undefined);
+    const check = checkRuns(sent, ['a', 'x', 'c'], ['a', 'x', 'c']);
     check.begin(entry(2));
     expect(check).to.deep.include({ verdict: undefined, mayAnswer: true, difference: undefined });
   });

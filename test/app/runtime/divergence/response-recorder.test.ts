@@ -5,7 +5,7 @@ import { heartbeat } from '../../../support/make.js';
 import { OneAgent } from '../../../support/one-agent.js';
 import { MemoryRecord } from '../memory-record.js';
 
-/** A leader whose application answers, and what is noted of that. */
+/** Returns a leader with an application and a `ResponseRecorder`. */
 function leader() {
   const one = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead();
   one.step({ type: 'app-attached', first: entry(0) });
@@ -26,59 +26,59 @@ function leader() {
     timers.push(act);
     return () => undefined;
   };
-  const keeper = new ResponseRecorder(one.state, record, () => clock.now_ms, after);
-  keeper.start();
-  const answer = (i: number): void => {
+  const recorder = new ResponseRecorder(one.state, record, () => clock.now_ms, after);
+  recorder.start();
+  const respond = (i: number): void => {
     one.log(`${i}`, i + 1).step({ type: 'app-response', entry: entry(i), value: `${i}` });
   };
-  return { one, clock, timers, record, keeper, answer };
+  return { one, clock, timers, record, recorder, respond };
 }
 
-/** Notes what a leader answers, one request after the other, each so many milliseconds after the one before. */
-function answering(requests: number, every_ms: number): { readonly noted: number } {
-  const { clock, record, keeper, answer } = leader();
+/** Responds to `requests` requests at the given interval, and returns the number of synchronous writes. */
+function respondRepeatedly(requests: number, every_ms: number): { readonly writes: number } {
+  const { clock, record, recorder, respond } = leader();
   for (let i = 0; i < requests; i++, clock.now_ms += every_ms) {
-    answer(i);
-    keeper.soon();
+    respond(i);
+    recorder.soon();
   }
-  return { noted: record.written_now };
+  return { writes: record.written_now };
 }
 
-describe('answers that clients were told', () => {
-  it('are noted soon after they were given, and wake nobody when there are none', () => {
-    const { timers, record, keeper, answer } = leader();
-    keeper.soon();
+describe('recording the digests of sent responses', () => {
+  it('writes new digests in one batch after a delay, and sets no timer when there are none', () => {
+    const { timers, record, recorder, respond } = leader();
+    recorder.soon();
     expect(timers).to.be.empty;
-    for (let i = 0; i < 100; i++) answer(i);
-    keeper.soon();
+    for (let i = 0; i < 100; i++) respond(i);
+    recorder.soon();
     expect([timers.length, record.get(entry(99))]).to.deep.equal([1, 0]);
     timers.shift()!();
     expect(record.get(entry(99))).not.to.equal(0);
     expect([timers.length, record.written]).to.deep.equal([0, 1]);
   });
 
-  it('are noted to the last when another node leads', () => {
-    const { one, timers, record, keeper, answer } = leader();
-    answer(0);
-    keeper.soon();
+  it('records the remaining digests after the node loses leadership', () => {
+    const { one, timers, record, recorder, respond } = leader();
+    respond(0);
+    recorder.soon();
     timers.shift()!();
-    for (let i = 1; i < 100; i++) answer(i);
+    for (let i = 1; i < 100; i++) respond(i);
     one.message(1, heartbeat(1, one.state.proposer.reign!.round + 1, 0));
-    keeper.soon();
+    recorder.soon();
     timers.shift()!();
     expect(record.get(entry(99))).not.to.equal(0);
-    keeper.soon();
+    recorder.soon();
     expect(timers).to.be.empty;
   });
 });
 
-describe('answers that are noted before clients get them', () => {
-  it('are all of a few, however quickly they follow each other', () => {
-    expect(answering(5, 1).noted).to.equal(5);
-    expect(answering(30, 10).noted).to.equal(30);
+describe('recording digests before responses are sent', () => {
+  it('writes every digest synchronously in a short burst or at a low rate', () => {
+    expect(respondRepeatedly(5, 1).writes).to.equal(5);
+    expect(respondRepeatedly(30, 10).writes).to.equal(30);
   });
 
-  it('are some of many, as that takes time', () => {
-    expect(answering(1_000, 1).noted).to.be.within(100, 115);
+  it('rate-limits the synchronous writes under sustained load', () => {
+    expect(respondRepeatedly(1_000, 1).writes).to.be.within(100, 115);
   });
 });

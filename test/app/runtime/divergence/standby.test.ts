@@ -7,37 +7,38 @@ import { Standby } from '../../../../src/app/runtime/divergence/standby.js';
 import { MemoryRecord } from '../memory-record.js';
 import { itWithMutants, loadMutantTests } from '../../../support/mutants.js';
 
-/** Up to where an application has answered alike that waits from entry 0 on. Nobody knows what clients were told about entry 1. */
-function agreed(silent_from: number | undefined, ...answers: readonly string[]): number {
-  const told = new MemoryRecord();
-  for (const [i, answer] of ['a', 'b', 'c'].entries()) if (i !== 1) told.set(entry(i), digestOf(answer));
-  const standby = new Standby(told);
+/** Returns the entry up to which a standby's responses match. The digest of entry 1 is unknown. */
+function agreed(unanswered_from: number | undefined, ...responses: readonly string[]): number {
+  const record = new MemoryRecord();
+  for (const [i, response] of ['a', 'b', 'c'].entries())
+    if (i !== 1) record.set(entry(i), digestOf(response));
+  const standby = new Standby(record);
   standby.begin(entry(0), false);
-  answers.forEach((answer, i) => standby.take(entry(i), answer));
-  standby.compare(silent_from === undefined ? undefined : entry(silent_from));
-  return standby.agreed(entry(answers.length));
+  responses.forEach((response, i) => standby.take(entry(i), response));
+  standby.compare(unanswered_from === undefined ? undefined : entry(unanswered_from));
+  return standby.agreed(entry(responses.length));
 }
 
-describe('server, an application that waits to take over', () => {
-  it('has answered alike up to the first answer that differs, or that nobody knows', () => {
+describe('a standby application', () => {
+  it('matches up to the first response that differs or has no known digest', () => {
     expect(agreed(undefined, 'a', 'b', 'c')).to.equal(1);
     expect(agreed(undefined, 'x', 'b', 'c')).to.equal(0);
-    expect(agreed(1, 'a', 'b', 'c'), 'clients were told nothing there').to.equal(3);
-    expect(agreed(1, 'a', 'b', 'x'), 'but in fact they were').to.equal(2);
+    expect(agreed(1, 'a', 'b', 'c'), 'no response was sent from entry 1 on').to.equal(3);
+    expect(agreed(1, 'a', 'b', 'x'), 'a known digest is compared regardless').to.equal(2);
   });
 
-  it('is known by all that it has answered since another version decides, though it begins anew with each state', () => {
-    const told = new MemoryRecord();
-    for (const i of [0, 1, 2, 3]) told.set(entry(i), digestOf('a'));
-    const standby = new Standby(told);
-    const live = (state: number, ...answers: readonly string[]): void => {
+  it('accumulates its comparison counts across restarts from snapshots', () => {
+    const record = new MemoryRecord();
+    for (const i of [0, 1, 2, 3]) record.set(entry(i), digestOf('a'));
+    const standby = new Standby(record);
+    const run = (state: number, ...responses: readonly string[]): void => {
       standby.begin(entry(state), false);
-      answers.forEach((answer, i) => standby.take(entry(state + i), answer));
+      responses.forEach((response, i) => standby.take(entry(state + i), response));
       standby.compare(undefined);
       standby.end();
     };
-    live(0, 'a', 'x', 'a');
-    live(2, 'a', 'a');
+    run(0, 'a', 'x', 'a');
+    run(2, 'a', 'a');
     expect(standby.seen).to.deep.include({ compared: 4, different: 1 });
     expect(standby.seen.first?.entry).to.equal(1);
     standby.forget();
@@ -45,34 +46,34 @@ describe('server, an application that waits to take over', () => {
   });
 
   it('compares a response that was too large to send', () => {
-    const told = new MemoryRecord();
+    const record = new MemoryRecord();
     const sent = new ResponseCache([[entry(0), undefined]]);
-    told.set(entry(0), digestAt(sent, entry(0)));
-    for (const [answer, expected] of [
+    record.set(entry(0), digestAt(sent, entry(0)));
+    for (const [response, expected] of [
       [undefined, 1],
       ['small', 0],
     ] as const) {
-      const standby = new Standby(told);
+      const standby = new Standby(record);
       standby.begin(entry(0), false);
-      standby.take(entry(0), answer);
+      standby.take(entry(0), response);
       standby.compare(undefined);
       expect(standby.agreed(entry(1))).to.equal(expected);
     }
   });
 
   it('remembers a crash across runs, if the active version executed that entry', () => {
-    const told = new MemoryRecord();
-    const standby = new Standby(told);
+    const record = new MemoryRecord();
+    const standby = new Standby(record);
     standby.crashed(entry(3));
     expect(standby.crashed_at, 'it may crash every version').to.equal(undefined);
-    told.set(entry(3), digestOf('a'));
+    record.set(entry(3), digestOf('a'));
     standby.begin(entry(10), false);
     expect(standby.crashed_at).to.equal(3);
     standby.forget();
     expect(standby.crashed_at).to.equal(undefined);
   });
 
-  itWithMutants('would be seen to take over with an answer that nobody knows', () => {
+  itWithMutants('detects the mutant that counts an unknown digest as a match', () => {
     expect(withMutant('unknown_is_alike', () => agreed(undefined, 'a', 'b', 'c'))).to.equal(3);
   });
 });

@@ -16,7 +16,7 @@ import { entry } from '../../../../src/core/types/ids.js';
 import { AppExchange } from '../../../../src/app/runtime/runner/app-exchange.js';
 import { isOnPath } from '../../../support/process.js';
 
-/** Runs a line of a shell as a user who may do nothing, with the strictest umask. */
+/** Runs a shell command as an unprivileged user with the strictest umask. */
 function asNobody(line: string, file: string): string {
   const words = [
     '--reuid=65534',
@@ -31,29 +31,29 @@ function asNobody(line: string, file: string): string {
   return execFileSync('setpriv', words, { encoding: 'utf8' });
 }
 
-describe('server, files of an application that runs as another user', () => {
+describe('state files of an application that runs as another user', () => {
   const asRoot = process.getuid?.() === 0 && isOnPath('setpriv') ? it : it.skip;
-  let folder = '';
+  let directory = '';
   let umask = 0;
 
   beforeEach(() => {
     umask = process.umask(0o077);
-    folder = mkdtempSync(join(tmpdir(), 'paxosd-'));
+    directory = mkdtempSync(join(tmpdir(), 'paxosd-'));
   });
   afterEach(() => {
     process.umask(umask);
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   for (const [where, mode] of [
-    ['a data directory that this user doesn’t get to', 0o700],
-    ['a data directory that everybody gets to', 0o711],
+    ['a data directory that its user cannot enter', 0o700],
+    ['a data directory that every user can enter', 0o711],
   ] as const) {
-    asRoot(`are written and read by it beside ${where} (as root)`, async () => {
-      chmodSync(folder, mode);
-      mkdirSync(join(folder, 'snapshots'));
-      const [state, other] = ['state', 'other'].map((name) => join(folder, 'snapshots', name));
-      const exchange = await AppExchange.for(folder, 'nobody');
+    asRoot(`can be written and read by the application with ${where} (as root)`, async () => {
+      chmodSync(directory, mode);
+      mkdirSync(join(directory, 'snapshots'));
+      const [state, other] = ['state', 'other'].map((name) => join(directory, 'snapshots', name));
+      const exchange = await AppExchange.for(directory, 'nobody');
       const failed: string[] = [];
       const states = exchange!.withCopies({
         choose: () => Promise.resolve({ entry: entry(1), file: state!, bytes: 5, answers: [] }),
@@ -61,9 +61,9 @@ describe('server, files of an application that runs as another user', () => {
         damaged: () => undefined,
       });
       writeFileSync(state!, 'saved');
-      const lent = await states.choose();
-      expect(asNobody('cat "$1"', lent!.file)).to.equal('saved');
-      states.failed(lent!);
+      const copy = await states.choose();
+      expect(asNobody('cat "$1"', copy!.file)).to.equal('saved');
+      states.failed(copy!);
       expect(failed).to.deep.equal([state]);
 
       const save = (line: string) => (file: string) => Promise.resolve(void asNobody(line, file));
@@ -74,12 +74,12 @@ describe('server, files of an application that runs as another user', () => {
       const refused = exchange!.receive(other!, () => Promise.reject(new Error('disk full')));
       expect(await refused.catch(String)).to.equal('Error: disk full');
       await exchange!.close();
-      expect(readdirSync(folder)).to.deep.equal(['snapshots']);
+      expect(readdirSync(directory)).to.deep.equal(['snapshots']);
     });
   }
 
-  it('need no other place where it is the node’s own user', async () => {
-    expect(await AppExchange.for(folder, undefined)).to.equal(undefined);
-    expect(await AppExchange.for(folder, String(process.getuid?.()))).to.equal(undefined);
+  it("need no exchange directory if the application runs as the node's user", async () => {
+    expect(await AppExchange.for(directory, undefined)).to.equal(undefined);
+    expect(await AppExchange.for(directory, String(process.getuid?.()))).to.equal(undefined);
   });
 });

@@ -16,7 +16,7 @@ import { MemoryLog, signal } from '../../../net/app-source.js';
 import { writePrograms } from './app-programs.js';
 import { urlOf } from '../../../support/project.js';
 
-/** As in production, but nobody waits for seconds. */
+/** Like the production timing, but with short restart delays. */
 const QUICK: Partial<AppProcessTiming> = {
   connect_ms: 10_000,
   grace_ms: 3000,
@@ -25,14 +25,14 @@ const QUICK: Partial<AppProcessTiming> = {
   restart_max_ms: 20,
 };
 
-/** An application under supervision, with everything that is heard of it in one list. */
+/** A supervised application, with all its events in one list. */
 class Harness {
   readonly log = new MemoryLog();
-  readonly heard: string[] = [];
-  readonly troubles: AppProblem[] = [];
+  readonly events: string[] = [];
+  readonly problems: AppProblem[] = [];
   readonly lines: string[] = [];
   readonly app: AppProcess;
-  /** What an application begins with that can load its state. */
+  /** The state that is offered to an application that can load one. */
   state: LoadFile | undefined;
   #waiting: { predicate: () => boolean; resolve: () => void }[] = [];
 
@@ -45,19 +45,20 @@ class Harness {
       timing: { ...QUICK, ...timing },
       log: (_level, code, text) => this.#note(() => this.lines.push(`${code}: ${text}`)),
       callbacks: {
-        onAttached: () => this.#hear('attached'),
-        onDetached: (expected) => this.#hear(expected ? 'detached, expected' : 'detached'),
-        onAnswer: (entry, answer) => this.#hear(`${entry} = ${textOf(answer)}`),
-        onAnswerTooLarge: (entry) => this.#hear(`${entry} too large`),
-        onReadAnswered: (ticket, answer) => this.#hear(`read ${ticket} = ${textOf(answer ?? 'too large')}`),
-        onTrouble: (trouble) => this.#note(() => this.troubles.push(trouble)),
+        onAttached: () => this.#record('attached'),
+        onDetached: (expected) => this.#record(expected ? 'detached, expected' : 'detached'),
+        onAnswer: (entry, response) => this.#record(`${entry} = ${textOf(response)}`),
+        onAnswerTooLarge: (entry) => this.#record(`${entry} too large`),
+        onReadAnswered: (ticket, response) =>
+          this.#record(`read ${ticket} = ${textOf(response ?? 'too large')}`),
+        onTrouble: (problem) => this.#note(() => this.problems.push(problem)),
         onClientMessage: (connection, message) => {
-          this.#hear(`message of type ${message.type}`);
+          this.#record(`message of type ${message.type}`);
           const request = { id: clientId(65537), no: requestNumber(1), noset: false };
           connection.send({ type: MessageType.ClientConn, request });
         },
-        onClientEnded: () => this.#hear('client ended'),
-        onClientClosed: () => this.#hear('client closed'),
+        onClientEnded: () => this.#record('client ended'),
+        onClientClosed: () => this.#record('client closed'),
       },
       ...(failures === 0
         ? {}
@@ -70,8 +71,8 @@ class Harness {
     });
   }
 
-  #hear(what: string): void {
-    this.#note(() => this.heard.push(what));
+  #record(event: string): void {
+    this.#note(() => this.events.push(event));
   }
 
   #note(keep: () => void): void {
@@ -81,22 +82,24 @@ class Harness {
     for (const { resolve } of due) resolve();
   }
 
-  /** Resolves when something happened that makes `predicate` true; fails after a while with what was heard. */
+  /** Resolves when an event makes `predicate` true. Fails with the recorded events after a timeout. */
   async until(predicate: () => boolean): Promise<void> {
     if (predicate()) return;
     const { promise, resolve } = signal(15_000);
     this.#waiting.push({ predicate, resolve });
     await promise.catch((error: unknown) => {
-      throw new Error(`${String(error)}; heard ${JSON.stringify([this.heard, this.troubles, this.lines])}`);
+      throw new Error(
+        `${String(error)}; recorded ${JSON.stringify([this.events, this.problems, this.lines])}`,
+      );
     });
   }
 
-  hears(what: string): Promise<void> {
-    return this.until(() => this.heard.includes(what));
+  waitFor(event: string): Promise<void> {
+    return this.until(() => this.events.includes(event));
   }
 
   kinds(): string[] {
-    return this.troubles.map(({ kind, entry }) => (entry === undefined ? kind : `${kind} ${entry}`));
+    return this.problems.map(({ kind, entry }) => (entry === undefined ? kind : `${kind} ${entry}`));
   }
 
   add(...values: string[]): void {
@@ -115,7 +118,7 @@ function isAlive(pid: number | undefined): boolean {
   }
 }
 
-describe('the life of an application (spec.md, "Applications")', () => {
+describe('the application process (spec.md, "Applications")', () => {
   let programs: Awaited<ReturnType<typeof writePrograms>>;
   let harnesses: Harness[] = [];
 
@@ -130,7 +133,7 @@ describe('the life of an application (spec.md, "Applications")', () => {
     harnesses = [];
   });
 
-  /** A harness whose application runs `name`, started with `values` in the log. */
+  /** Starts the test program `name`, with `values` in the log. */
   function play(
     name: string,
     values: string[],
@@ -148,63 +151,63 @@ describe('the life of an application (spec.md, "Applications")', () => {
     return harness;
   }
 
-  it('starts it with flags and environment, streams the log to it, and ends it', async () => {
+  it('is started with its flags and environment, receives the log, and is stopped', async () => {
     const harness = play('flags', ['a'], {}, 'own word');
     expect(harness.app.status.state).to.equal('starting');
-    await harness.hears('0 = 127.0.0.1 true 127.0.0.1 1310720 own word');
+    await harness.waitFor('0 = 127.0.0.1 true 127.0.0.1 1310720 own word');
     expect(harness.app.status).to.deep.include({ state: 'connected', next: 1, unanswered: 0, restarts: 0 });
     harness.add('b', 'c');
-    await harness.hears('2 = 127.0.0.1 true 127.0.0.1 1310720 own word');
+    await harness.waitFor('2 = 127.0.0.1 true 127.0.0.1 1310720 own word');
     const { pid } = harness.app.status;
     expect(isAlive(pid)).to.equal(true);
     await harness.app.stop();
     expect(isAlive(pid)).to.equal(false);
-    expect(harness.heard.filter((what) => !what.includes('='))).to.deep.equal([
+    expect(harness.events.filter((event) => !event.includes('='))).to.deep.equal([
       'attached',
       'detached',
       'client closed',
     ]);
     expect(harness.app.status).to.deep.include({ state: 'stopped', pid: undefined });
-    expect(harness.troubles).to.deep.equal([]);
+    expect(harness.problems).to.deep.equal([]);
   });
 
-  it('hands on what is neither ClientApp nor AppResponse', async () => {
+  it('has its client messages passed to the node', async () => {
     const harness = play('hello', ['a']);
-    await harness.hears('0 = hello');
-    expect(harness.heard.slice(0, 3)).to.deep.equal(['message of type 11', 'attached', '0 = hello']);
+    await harness.waitFor('0 = hello');
+    expect(harness.events.slice(0, 3)).to.deep.equal(['message of type 11', 'attached', '0 = hello']);
   });
 
-  it('can be wanted again before the previous run has ended', async () => {
+  it('can be started again before the previous run has exited', async () => {
     const harness = play('echo', ['a']);
-    await harness.hears('0 = echo a');
+    await harness.waitFor('0 = echo a');
     const first = harness.app.status.pid;
     const stopped = harness.app.stop();
     harness.app.start();
     harness.app.start();
     await stopped;
     expect(isAlive(first)).to.equal(false);
-    await harness.until(() => harness.heard.filter((what) => what === '0 = echo a').length === 2);
+    await harness.until(() => harness.events.filter((event) => event === '0 = echo a').length === 2);
     expect(harness.app.status.pid).not.to.equal(first);
     await harness.app.stop();
     await harness.app.stop();
     expect(harness.app.status.state).to.equal('stopped');
   });
 
-  it('can be unwanted while it starts', async () => {
+  it('can be stopped while it is starting', async () => {
     const harness = play('echo', ['a']);
     await harness.app.stop();
     expect(harness.app.status.state).to.equal('stopped');
     expect(harness.lines).to.include(
       'app-stopped: the application was stopped: it was cancelled before it started',
     );
-    expect(harness.heard).to.deep.equal([]);
-    expect(harness.troubles).to.deep.equal([]);
+    expect(harness.events).to.deep.equal([]);
+    expect(harness.problems).to.deep.equal([]);
   });
 
-  it('restarts one that dies, counts what it answered before, and catches it up', async () => {
+  it('is restarted after it exits, keeps its earlier responses, and replays the log', async () => {
     const harness = play('quitter', ['a', 'b', 'c']);
-    await harness.until(() => harness.heard.filter((what) => what === 'attached').length === 2);
-    expect(harness.heard.slice(0, 5)).to.deep.equal([
+    await harness.until(() => harness.events.filter((event) => event === 'attached').length === 2);
+    expect(harness.events.slice(0, 5)).to.deep.equal([
       'attached',
       '0 = last words',
       '1 = last words',
@@ -212,13 +215,13 @@ describe('the life of an application (spec.md, "Applications")', () => {
       'detached, expected',
     ]);
     expect(harness.kinds()[0]).to.equal('exited');
-    expect(harness.troubles[0]!.text).to.match(/^the application exited with code 0; restarting it in 1 ms$/);
-    await harness.until(() => harness.heard.filter((what) => what === '2 = last words').length === 2);
+    expect(harness.problems[0]!.text).to.match(/^the application exited with code 0; restarting it in 1 ms$/);
+    await harness.until(() => harness.events.filter((event) => event === '2 = last words').length === 2);
     expect(harness.app.status.restarts).to.be.at.least(1);
   });
 
-  it('names the entry at which it dies again and again, until it gets past it', async () => {
-    const cure = join(programs.folder, 'cure');
+  it('is reported as failing at an entry after repeated crashes, until it processes that entry', async () => {
+    const cure = join(programs.directory, 'cure');
     const harness = play('crash', ['fine', 'poison', 'behind'], {}, cure);
     await harness.until(() => harness.kinds().includes('failing 1'));
     expect(harness.app.status).to.deep.include({ state: 'failing', failing_entry: 1 });
@@ -228,44 +231,44 @@ describe('the life of an application (spec.md, "Applications")', () => {
       harness.lines.some((line) => line.startsWith('app-failing: the application has crashed 3 times')),
     ).to.equal(true);
     await writeFile(cure, '');
-    await harness.hears('2 = ok');
+    await harness.waitFor('2 = ok');
     expect(harness.app.status).to.deep.include({ state: 'connected', failing_entry: undefined });
   });
 
-  it('names the right entry, though answers that it held back died with it', async () => {
+  it('is reported as failing at the right entry even if buffered responses were lost in the crash', async () => {
     const harness = play('abrupt', ['fine', 'fine, too', 'poison', 'behind']);
     await harness.until(() => harness.app.status.failing_entry !== undefined);
     expect(harness.app.status.failing_entry).to.equal(2);
   });
 
-  it('has not failed if it begins anew with another state', async () => {
+  it('does not count a requested restart as a failure', async () => {
     const harness = play('hello', ['a']);
-    await harness.hears('0 = hello');
+    await harness.waitFor('0 = hello');
     harness.app.restart();
-    await harness.until(() => harness.heard.filter((what) => what === '0 = hello').length === 2);
+    await harness.until(() => harness.events.filter((event) => event === '0 = hello').length === 2);
     expect(harness.app.status.last_end).to.equal('');
   });
 
-  it('blames no entry if its state can’t be loaded', async () => {
-    const harness = play('spoilt', ['a', 'b']);
+  it('has no failing entry if it crashes while loading its state', async () => {
+    const harness = play('load_crash', ['a', 'b']);
     harness.state = { entry: entry(1), file: '/nowhere' };
     await harness.until(() => harness.app.status.restarts >= 4);
     expect(harness.kinds()).to.include('exited').and.not.include('failing 1');
     expect(harness.app.status.failing_entry).to.equal(undefined);
   });
 
-  it('reports one that hangs, leaves it running, and counts its late answers', async () => {
+  it('is reported but not killed when it hangs, and its late responses are accepted', async () => {
     const harness = play('hang', ['a', 'b'], { hang_ms: 20 });
     await harness.until(() => harness.kinds().includes('hanging 0'));
     const { pid } = harness.app.status;
     expect(harness.app.status).to.deep.include({ state: 'connected', hanging_entry: 0, unanswered: 2 });
     harness.add('release');
-    await harness.hears('2 = late');
-    expect(harness.heard).to.deep.equal(['attached', '0 = late', '1 = late', '2 = late']);
+    await harness.waitFor('2 = late');
+    expect(harness.events).to.deep.equal(['attached', '0 = late', '1 = late', '2 = late']);
     expect(harness.app.status).to.deep.include({ pid, hanging_entry: undefined, unanswered: 0 });
   });
 
-  it('bounds what one that hangs is sent', async () => {
+  it('receives at most 256 entries while it does not respond', async () => {
     const harness = play(
       'hang',
       Array.from({ length: 1000 }, (_, i) => String(i)),
@@ -275,10 +278,10 @@ describe('the life of an application (spec.md, "Applications")', () => {
     expect(harness.app.status).to.deep.include({ unanswered: 256, next: 256 });
   });
 
-  it('survives garbage, and answers that were not asked for', async () => {
-    const harness = play('garbage', ['a', 'twice', 'stranger', 'd']);
-    await harness.hears('3 = right');
-    expect(harness.heard).to.deep.equal(['attached', '0 = right', '1 = first', '2 = right', '3 = right']);
+  it('stays connected after malformed lines and unsolicited responses', async () => {
+    const harness = play('garbage', ['a', 'twice', 'unsolicited', 'd']);
+    await harness.waitFor('3 = right');
+    expect(harness.events).to.deep.equal(['attached', '0 = right', '1 = first', '2 = right', '3 = right']);
     expect(harness.kinds()).to.include.members(['refused', 'twice 1', 'never-sent 1002']);
     expect(harness.app.status.state).to.equal('connected');
   });
@@ -289,43 +292,43 @@ describe('the life of an application (spec.md, "Applications")', () => {
     ['latin-1', 'invalid UTF-8'],
     ['capital', 'an object without "type" is ignored (field names are lowercase: type, entry, value)'],
   ] as const) {
-    it(`says what is wrong with an answer (${value}), and takes the next one`, async () => {
+    it(`has an invalid response (${value}) reported with the cause, and the next one accepted`, async () => {
       const harness = play('wrong', ['a', value], { hang_ms: 100 });
       await harness.until(() => harness.kinds().includes('hanging 1'));
       if (value !== 'capital')
         expect(harness.lines).to.include(
           `app-refused: the application sent an invalid message (malformed): ${why}`,
         );
-      const hanging = harness.troubles.find(({ kind, entry }) => kind === 'hanging' && entry === 1);
+      const hanging = harness.problems.find(({ kind, entry }) => kind === 'hanging' && entry === 1);
       expect(hanging?.text)
         .to.match(/ ms or more; it sent an invalid message instead: /)
         .and.include(why);
       harness.add('c');
-      await harness.hears('2 = right');
+      await harness.waitFor('2 = right');
     });
   }
 
-  it('ignores answers out of order', async () => {
+  it('has its out-of-order responses ignored', async () => {
     const harness = play('swap', ['a', 'b', 'c', 'd']);
-    await harness.hears('2 = in turn');
-    expect(harness.heard).to.deep.equal(['attached', '0 = in turn', '2 = in turn']);
+    await harness.waitFor('2 = in turn');
+    expect(harness.events).to.deep.equal(['attached', '0 = in turn', '2 = in turn']);
     expect(harness.kinds()).to.deep.equal(['out-of-order 1', 'out-of-order 3']);
   });
 
-  it('ends and restarts one that never connects', async () => {
-    const harness = play('silent', ['a'], { connect_ms: 300, grace_ms: 300 });
+  it('is killed and restarted if it never connects', async () => {
+    const harness = play('unconnected', ['a'], { connect_ms: 300, grace_ms: 300 });
     await harness.until(() => harness.kinds().filter((kind) => kind === 'never-connected').length === 2);
-    expect(harness.heard).to.deep.equal([]);
-    expect(harness.troubles[1]!.text).to.include('did not connect within 300 ms; restarting it');
+    expect(harness.events).to.deep.equal([]);
+    expect(harness.problems[1]!.text).to.include('did not connect within 300 ms; restarting it');
     expect(harness.app.status.restarts).to.equal(1);
   });
 
-  it('ends and restarts one that closes its connection and stays', async () => {
+  it('is killed and restarted if it closes its connection without exiting', async () => {
     const harness = play('leaver', ['a'], { connect_ms: 1000 });
-    await harness.until(() => harness.heard.filter((what) => what === '0 = gone').length === 2);
-    // On a busy machine a process may be ended before it has connected.
-    const first = harness.heard.indexOf('0 = gone') - 1;
-    expect(harness.heard.slice(first, first + 5)).to.deep.equal([
+    await harness.until(() => harness.events.filter((event) => event === '0 = gone').length === 2);
+    // On a busy machine an earlier process may time out before it connects.
+    const first = harness.events.indexOf('0 = gone') - 1;
+    expect(harness.events.slice(first, first + 5)).to.deep.equal([
       'attached',
       '0 = gone',
       'detached, expected',
@@ -335,23 +338,23 @@ describe('the life of an application (spec.md, "Applications")', () => {
     expect(harness.kinds()[0]).to.equal('never-connected');
   });
 
-  it('reads all that one writes, and shows a part', async () => {
+  it('can write any amount of output, of which a part is logged', async () => {
     const harness = play('flood', ['a', 'b']);
-    await harness.hears('1 = done');
+    await harness.waitFor('1 = done');
     const shown = harness.lines.filter((line) => line === 'app-output: app | noise\\u{1b}[2J');
     expect(shown.length).to.be.within(200, 5000);
   });
 
-  it('kills one that ignores SIGTERM after the grace', async () => {
+  it('is killed after the grace period if it ignores SIGTERM', async () => {
     const harness = play('stubborn', ['a'], { grace_ms: 50 });
-    await harness.hears('0 = still here');
+    await harness.waitFor('0 = still here');
     const { pid } = harness.app.status;
     await harness.app.stop();
     expect(isAlive(pid)).to.equal(false);
     expect(harness.app.status.last_end).to.equal('was killed by SIGKILL');
   });
 
-  it('kills what it has started with it', async () => {
+  it('has its child processes killed when it is stopped', async () => {
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
     const address = server.address();
@@ -361,14 +364,14 @@ describe('the life of an application (spec.md, "Applications")', () => {
     const [grandchild] = (await connected) as [Socket];
     grandchild.on('error', () => undefined);
     const died = once(grandchild.resume(), 'close');
-    await harness.hears('0 = parent');
+    await harness.waitFor('0 = parent');
     await harness.app.stop();
     await died;
     server.close();
   });
 
   for (const end of ['exits without stopping it', 'is killed'] as const) {
-    it(`is killed, with what it has started, when the node ${end}`, async () => {
+    it(`is killed together with its children when the node ${end}`, async () => {
       const server = createServer().listen(0, '127.0.0.1');
       await once(server, 'listening');
       const address = server.address();
@@ -399,24 +402,24 @@ describe('the life of an application (spec.md, "Applications")', () => {
     });
   }
 
-  it('runs what a shell runs', async () => {
+  it('can be started through a shell', async () => {
     const script = programs.command('echo').replaceAll("'", '"');
     const harness = perform(`sh -c '${script} "$@" & wait' sh`, ['a']);
-    await harness.hears('0 = echo a');
+    await harness.waitFor('0 = echo a');
     await harness.app.stop();
     expect(harness.app.status.last_end).to.match(/^(exited|was killed)/);
   });
 
-  it('lets it open its output by name, as in a shell', async () => {
+  it('can open /dev/stdout and /dev/stderr', async () => {
     const script = 'set -e; echo "to stdout" > /dev/stdout; echo "to stderr" > /dev/stderr; exec sleep 60';
     const harness = perform(`sh -c '${script}'`, []);
     await harness.until(() => harness.lines.filter((line) => line.startsWith('app-output')).length === 2);
     expect(harness.lines).to.include.members(['app-output: app | to stdout', 'app-output: app | to stderr']);
   });
 
-  it('shows what it prints also where no pipes are to be had', async () => {
+  it('has its output logged even if no named pipes can be created', async () => {
     const usual = process.env['TMPDIR'];
-    process.env['TMPDIR'] = join(programs.folder, 'nowhere');
+    process.env['TMPDIR'] = join(programs.directory, 'nowhere');
     try {
       const harness = perform("sh -c 'echo printed; exec sleep 60'", []);
       await harness.until(() => harness.lines.includes('app-output: app | printed'));
@@ -428,23 +431,23 @@ describe('the life of an application (spec.md, "Applications")', () => {
     }
   });
 
-  it('reports a program that does not exist, and starts it once it does', async () => {
-    const file = join(programs.folder, 'later');
+  it('is reported if its program is missing, and started once it exists', async () => {
+    const file = join(programs.directory, 'later');
     const harness = perform(file, ['a']);
     await harness.until(() => harness.kinds().filter((kind) => kind === 'not-started').length === 3);
-    expect(harness.troubles[0]).to.deep.equal({
+    expect(harness.problems[0]).to.deep.equal({
       kind: 'not-started',
       text: `--app: no such program ${file}`,
     });
     expect(harness.app.status.last_end).to.equal(`cannot be run: --app: no such program ${file}`);
     await writeFile(file, `#!/bin/sh\nexec ${programs.command('echo')} "$@"\n`);
     await chmod(file, 0o755);
-    await harness.hears('0 = echo a');
+    await harness.waitFor('0 = echo a');
     expect(harness.app.status.state).to.equal('connected');
   });
 
-  it('reports a program that the system cannot start', async () => {
-    const harness = perform(join(programs.folder, 'no-interpreter'), ['a']);
+  it('is reported with the error code if it cannot be spawned', async () => {
+    const harness = perform(join(programs.directory, 'no-interpreter'), ['a']);
     await harness.until(() => harness.kinds().includes('exited'));
     expect(harness.app.status.last_end).to.match(/^could not be started \(ENOENT\): .* interpreter/);
     const long = perform(programs.command('echo', 'x'.repeat(500_000)), ['a']);
@@ -452,41 +455,41 @@ describe('the life of an application (spec.md, "Applications")', () => {
     expect(long.app.status.last_end).to.equal('could not be started (E2BIG)');
   });
 
-  it('reports a listener that cannot be opened', async () => {
+  it('is reported as not started if its listener cannot be opened', async () => {
     const harness = new Harness(programs.command('echo'), {}, 1000);
     harnesses.push(harness);
     harness.app.start();
     await harness.until(() => harness.kinds().filter((kind) => kind === 'not-started').length === 2);
-    expect(harness.troubles[0]!.text).to.equal(
+    expect(harness.problems[0]!.text).to.equal(
       'the application could not be given a listening port: no listener, 999 failures left',
     );
   });
 
-  it('waits longer and longer before a restart, and not for ever', async () => {
+  it('is restarted with an exponential back-off up to a maximum', async () => {
     const harness = perform('/does/not/exist', [], { restart_min_ms: 1, restart_max_ms: 5 });
     await harness.until(() => harness.kinds().filter((kind) => kind === 'exited').length === 5);
-    const waits = harness.troubles
+    const delays = harness.problems
       .map(({ text }) => /restarting it in (\d+) ms/.exec(text)?.[1])
       .filter(Boolean);
-    expect(waits).to.deep.equal(['1', '2', '4', '5', '5']);
+    expect(delays).to.deep.equal(['1', '2', '4', '5', '5']);
   });
 
-  it('says of answers that are too large that the entry was executed', async () => {
+  it('has an entry counted as executed if the response is too large', async () => {
     const harness = play('large', ['a', 'large', 'endless', 'd']);
-    await harness.hears('3 = fits');
-    expect(harness.heard).to.deep.equal(['attached', '0 = fits', '1 too large', '2 too large', '3 = fits']);
+    await harness.waitFor('3 = fits');
+    expect(harness.events).to.deep.equal(['attached', '0 = fits', '1 too large', '2 too large', '3 = fits']);
   });
 
-  it('makes a second connection that registers a follower', async () => {
+  it('has a second connection treated as a follower', async () => {
     const harness = play('two', ['a']);
     await harness.until(() => harness.lines.some((line) => line.includes('"type":16')));
     harness.add('b');
-    await harness.hears('1 = first: b');
+    await harness.waitFor('1 = first: b');
     await harness.until(() => harness.lines.some((line) => /"type":12.*"value":"b"/.test(line)));
     const followed = harness.lines.filter((line) => line.includes('"type":12'));
     expect(followed.every((line) => line.includes('"noset":true'))).to.equal(true);
     expect(harness.lines.some((line) => line.includes('not-allowed'))).to.equal(true);
-    expect(harness.heard.filter((what) => what === 'attached')).to.have.length(1);
-    expect(harness.heard.join()).not.to.include('forged');
+    expect(harness.events.filter((event) => event === 'attached')).to.have.length(1);
+    expect(harness.events.join()).not.to.include('forged');
   });
 });

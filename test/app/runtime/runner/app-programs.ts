@@ -2,7 +2,7 @@ import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** What every test program shares: connect, ask for the log, hand each entry to `onEntry`. */
+/** The code that all test programs share: connect, request the log, and pass each entry to `onEntry`. */
 const BASE = `
 import { connect } from 'node:net';
 export const flag = (name) => process.argv.find((word) => word.startsWith('-' + name + '='))?.split('=')[1];
@@ -26,7 +26,7 @@ export function run(onEntry, first = 0) {
 }
 `;
 
-/** Applications as people write them, and as they shouldn't. Each is a module that may import `base.mjs`. */
+/** Correct and faulty test applications. Each is a module that may import `base.mjs`. */
 const PROGRAMS: Readonly<Record<string, string>> = {
   echo: `run((entry, value) => answer(entry, 'echo ' + value));`,
   flags: `
@@ -46,7 +46,7 @@ const PROGRAMS: Readonly<Record<string, string>> = {
       if (value === 'poison') process.exit(3);
       if (held.push(entry) === 1) setImmediate(() => held.splice(0).forEach((one) => answer(one, 'ok')));
     });`,
-  spoilt: `socket.on('data', () => process.exit(4)); send({ type: 13, saves: true });`,
+  load_crash: `socket.on('data', () => process.exit(4)); send({ type: 13, saves: true });`,
   quitter: `run((entry) => { answer(entry, 'last words'); if (entry === 2) socket.end(() => process.exit(0)); });`,
   hang: `
     const owed = [];
@@ -58,7 +58,7 @@ const PROGRAMS: Readonly<Record<string, string>> = {
     socket.write('{{{ not json\\n{"type":7,"request":{"no":1,"value":"x"}}\\n');
     run((entry, value) => {
       if (value === 'twice') answer(entry, 'first');
-      if (value === 'stranger') answer(entry + 1000, 'never sent');
+      if (value === 'unsolicited') answer(entry + 1000, 'never sent');
       socket.write('[1,2\\n');
       answer(entry, 'right');
     });`,
@@ -79,7 +79,7 @@ const PROGRAMS: Readonly<Record<string, string>> = {
       if (first === undefined) first = entry;
       else { answer(entry, 'early'); answer(first, 'in turn'); first = undefined; }
     });`,
-  silent: `setInterval(() => undefined, 1000);`,
+  unconnected: `setInterval(() => undefined, 1000);`,
   flood: `
     run((entry) => {
       process.stderr.write('noise\\u001b[2J\\n'.repeat(100000), () => answer(entry, 'done'));
@@ -109,25 +109,26 @@ const PROGRAMS: Readonly<Record<string, string>> = {
     setInterval(() => undefined, 1000);`,
 };
 
-/** Writes the programs into a new folder. `command(name, …words)` is an `--app` command that runs one. */
+/** Writes the programs to a new directory. `command(name, …words)` returns the `--app` command for one. */
 export async function writePrograms(): Promise<{
-  folder: string;
+  directory: string;
   command: (name: string, ...words: string[]) => string;
   remove: () => Promise<void>;
 }> {
-  const folder = await mkdtemp(join(tmpdir(), 'app-programs-'));
-  await writeFile(join(folder, 'base.mjs'), BASE);
+  const directory = await mkdtemp(join(tmpdir(), 'app-programs-'));
+  await writeFile(join(directory, 'base.mjs'), BASE);
   for (const [name, source] of Object.entries(PROGRAMS)) {
-    const head = name === 'silent' ? '' : `import { answer, flag, run, send, socket } from './base.mjs';\n`;
-    await writeFile(join(folder, `${name}.mjs`), head + source);
+    const head =
+      name === 'unconnected' ? '' : `import { answer, flag, run, send, socket } from './base.mjs';\n`;
+    await writeFile(join(directory, `${name}.mjs`), head + source);
   }
-  await writeFile(join(folder, 'no-interpreter'), '#!/no/such/interpreter\n');
-  await chmod(join(folder, 'no-interpreter'), 0o755);
+  await writeFile(join(directory, 'no-interpreter'), '#!/no/such/interpreter\n');
+  await chmod(join(directory, 'no-interpreter'), 0o755);
   const quoted = (word: string) => `'${word}'`;
   return {
-    folder,
+    directory,
     command: (name, ...words) =>
-      [quoted(process.execPath), join(folder, `${name}.mjs`), ...words.map(quoted)].join(' '),
-    remove: () => rm(folder, { recursive: true, force: true }),
+      [quoted(process.execPath), join(directory, `${name}.mjs`), ...words.map(quoted)].join(' '),
+    remove: () => rm(directory, { recursive: true, force: true }),
   };
 }

@@ -10,14 +10,14 @@ import {
   type AppVersion,
 } from '../../../../src/app/runtime/runner/app-version.js';
 
-/** Texts by name; a number is the size of a file that holds nothing else. */
+/** File contents by name. A number is the size of a file of zeros. */
 type Files = Readonly<Record<string, string | number>>;
 
 const BANK: Files = { 'bank.py': 'import rules', 'rules.py': 'LIMIT = 9999', 'lib/fees.py': 'FEE = 1' };
 
-describe('the version of an application', () => {
+describe('application version detection', () => {
   let top: string;
-  let folders = 0;
+  let directory_count = 0;
 
   before(async () => {
     top = await mkdtemp(join(tmpdir(), 'app-version-'));
@@ -31,36 +31,37 @@ describe('the version of an application', () => {
 
   after(() => rm(top, { recursive: true, force: true }));
 
-  async function write(folder: string, files: Files): Promise<void> {
+  async function write(directory: string, files: Files): Promise<void> {
     for (const [name, text] of Object.entries(files)) {
-      const path = join(folder, name);
+      const path = join(directory, name);
       await mkdir(dirname(path), { recursive: true });
       await writeFile(path, typeof text === 'string' ? text : '', { encoding: 'latin1', mode: 0o755 });
       if (typeof text === 'number') await truncate(path, text);
     }
   }
 
-  /** A new folder with these files, which are written one after the other. */
-  async function folderOf(files: Files): Promise<string> {
-    const folder = join(top, `folder-${folders++}`, 'app');
-    await write(folder, files);
-    return folder;
+  /** Creates a directory and writes these files in order. */
+  async function directoryWith(files: Files): Promise<string> {
+    const directory = join(top, `folder-${directory_count++}`, 'app');
+    await write(directory, files);
+    return directory;
   }
 
-  function versionsOf(folder: string, command: string): AppVersions {
-    const env = { PATH: join(top, 'bin'), APP: folder };
+  function versionsOf(directory: string, command: string): AppVersions {
+    const env = { PATH: join(top, 'bin'), APP: directory };
     const ownCommands = { kvapp: [join(top, 'bin', 'node'), join(top, 'own', 'kvapp.js')] };
-    return new AppVersions({ command, env, ownCommands, ownVersions: { kvapp: 'kvapp-7' } }, folder);
+    return new AppVersions({ command, env, ownCommands, ownVersions: { kvapp: 'kvapp-7' } }, directory);
   }
 
-  const find = (folder: string, command: string): Promise<AppVersion> => versionsOf(folder, command).find();
+  const find = (directory: string, command: string): Promise<AppVersion> =>
+    versionsOf(directory, command).find();
 
-  /** The versions that a command has as its files change, each change beside the first files alone. */
+  /** Returns the version of the command for the original files, and for each change applied to them separately. */
   async function versions(command: string, files: Files, changes: readonly Files[]): Promise<string[]> {
     const found: string[] = [];
     for (const change of [{}, ...changes]) {
-      const folder = await folderOf({ ...files, ...change });
-      found.push((await find(folder, command.replaceAll('HERE', folder))).version);
+      const directory = await directoryWith({ ...files, ...change });
+      found.push((await find(directory, command.replaceAll('HERE', directory))).version);
     }
     return found;
   }
@@ -76,7 +77,7 @@ describe('the version of an application', () => {
     expect(new Set(found), command).to.have.lengthOf(changes.length + 1);
   }
 
-  it('is the same for the same files in any folder, whenever and in whatever order they came', async () => {
+  it('gives the same version for the same files, regardless of directory, timestamps and write order', async () => {
     for (const command of [
       'python3 bank.py',
       'python3 HERE/bank.py --limit 1',
@@ -85,18 +86,18 @@ describe('the version of an application', () => {
       'java -cp lib:. Bank',
     ]) {
       const files = { ...BANK, 'Bank.class': 'x', 'lib/a.jar': 'y' };
-      const folder = await folderOf(files);
-      const other = await folderOf(Object.fromEntries(Object.entries(files).reverse()));
+      const directory = await directoryWith(files);
+      const other = await directoryWith(Object.fromEntries(Object.entries(files).reverse()));
       await utimes(join(other, 'rules.py'), 1, 1);
       const found = await Promise.all(
-        [folder, other].map((each) => find(each, command.replaceAll('HERE', each))),
+        [directory, other].map((each) => find(each, command.replaceAll('HERE', each))),
       );
       expect(found[0], command).to.deep.equal(found[1]);
       expect(found[0], command).not.to.have.property('note');
     }
   });
 
-  it('changes with each text of the program’s kind beside it and below, and with settings that are named', async () => {
+  it('changes with any source file beside or below the program, and with files named in the command', async () => {
     const changes: readonly Files[] = [
       { 'bank.py': 'import rules, fees' },
       { 'rules.py': 'LIMIT = 1000' },
@@ -118,26 +119,26 @@ describe('the version of an application', () => {
     await expectOthers('./bank', { ...BANK, bank: '#!/usr/bin/env python3\n' }, changes);
   });
 
-  it('changes with the words of the command', async () => {
-    const folder = await folderOf({ ...BANK, 'shop.py': '' });
+  it("changes with the command's arguments", async () => {
+    const directory = await directoryWith({ ...BANK, 'shop.py': '' });
     const commands = ['python3 bank.py', 'python3 bank.py 1', 'python3 bank.py 2', 'python3 shop.py'];
-    const found = await Promise.all(commands.map((command) => find(folder, command)));
+    const found = await Promise.all(commands.map((command) => find(directory, command)));
     expect(new Set(found.map(({ version }) => version))).to.have.lengthOf(commands.length);
   });
 
-  it('leaves out what is written while it runs, what is another’s, and what is hidden', async () => {
+  it('ignores data files, dependency directories, node data directories and hidden files', async () => {
     await expectSame('python3 bank.py bank.db --log HERE/bank.log', BANK, [
       { 'bank.db': 'x', 'bank.log': 'y', 'notes.txt': 'z' },
       { 'node_modules/a/a.py': '', '.git/b.py': '', '.c.py': '', '__pycache__/d.py': '' },
       { 'venv/pyvenv.cfg': '', 'venv/lib/e.py': '' },
       { 'data/node-7001/identity.json': '', 'data/node-7001/f.py': '' },
     ]);
-    // A folder without programs holds data; and who runs in a folder may write there.
+    // A directory without source files holds data, and so may the working directory.
     await expectSame('python3 bank.py --state state', { ...BANK, 'state/1': 'x' }, [{ 'state/1': 'y' }]);
     await expectSame('java -cp . Bank', { 'Bank.class': 'x' }, [{ 'balances.txt': 'x' }]);
   });
 
-  it('is that of a binary, where no interpreter runs anything', async () => {
+  it('uses the executable itself if the command has no interpreter', async () => {
     const files = { hall: '\x7fELF hall' };
     for (const command of ['./hall', 'HERE/hall', 'sudo -u kv ./hall 7', "sh -c 'ulimit -n 9; exec ./hall'"])
       await expectOthers(command, files, [{ hall: '\x7fELF other' }]);
@@ -146,16 +147,16 @@ describe('the version of an application', () => {
       { 'hall.json': '3' },
     ]);
     await expectSame('./hall bank.py', { ...files, ...BANK }, [{ hall: '\x7fELF other' }]);
-    const folder = await folderOf({});
-    const before = await find(folder, 'bank');
+    const directory = await directoryWith({});
+    const before = await find(directory, 'bank');
     await write(join(top, 'bin'), { bank: '\x7fELF c' });
-    const after = await find(folder, 'bank');
+    const after = await find(directory, 'bank');
     expect(after).not.to.have.property('note');
     expect(after.version).not.to.equal(before.version);
   });
 
-  it('has to be given by hand where no file is named', async () => {
-    const folder = await folderOf(BANK);
+  it('suggests --app-version if the command names no program file', async () => {
+    const directory = await directoryWith(BANK);
     for (const command of [
       'python3 -m bank',
       'java Bank',
@@ -163,56 +164,56 @@ describe('the version of an application', () => {
       'sudo python3 -c 1',
       'nothing',
     ]) {
-      const { version, note } = await find(folder, command);
+      const { version, note } = await find(directory, command);
       expect(version).to.match(/^[0-9a-f]{8}$/);
       expect(note, command).to.match(/does not refer to a program file.*--app-version/);
     }
   });
 
-  it('counts the file alone where too much lies around it, and says so', async () => {
-    const crowded = await folderOf(BANK);
+  it('uses only the program file, with a note, if its directory is too large', async () => {
+    const crowded = await directoryWith(BANK);
     await Promise.all(Array.from({ length: 2_001 }, (_, i) => symlink('bank.py', join(crowded, `${i}.py`))));
-    for (const folder of [crowded, await folderOf({ ...BANK, 'large.py': 65 * 2 ** 20 })]) {
-      const first = await find(folder, 'python3 bank.py');
+    for (const directory of [crowded, await directoryWith({ ...BANK, 'large.py': 65 * 2 ** 20 })]) {
+      const first = await find(directory, 'python3 bank.py');
       expect(first.note).to.match(/too many files near .*bank\.py .*--app-version/);
-      await write(folder, { 'rules.py': 'LIMIT = 1' });
-      expect(await find(folder, 'python3 bank.py')).to.deep.equal(first);
-      await write(folder, { 'bank.py': '' });
-      expect((await find(folder, 'python3 bank.py')).version).to.not.equal(first.version);
+      await write(directory, { 'rules.py': 'LIMIT = 1' });
+      expect(await find(directory, 'python3 bank.py')).to.deep.equal(first);
+      await write(directory, { 'bank.py': '' });
+      expect((await find(directory, 'python3 bank.py')).version).to.not.equal(first.version);
     }
   });
 
-  it('takes a long file by its beginning, its end and its length', async () => {
+  it('hashes only the beginning, the end and the length of a large file', async () => {
     const size = 70 * 2 ** 20;
-    const folder = await folderOf({ hall: size });
+    const directory = await directoryWith({ hall: size });
     const found = new Set<string>();
     for (const change of [{}, { at: 0 }, { at: size - 4 }, { size: size + 1 }]) {
-      await write(folder, { hall: change.size ?? size });
-      const file = await open(join(folder, 'hall'), 'r+');
+      await write(directory, { hall: change.size ?? size });
+      const file = await open(join(directory, 'hall'), 'r+');
       await file.write('\x7fELF', 0, 'latin1');
       if (change.at !== undefined) await file.write('\x7fELF!', change.at, 'latin1');
       await file.close();
-      found.add((await find(folder, './hall')).version);
+      found.add((await find(directory, './hall')).version);
     }
     expect(found).to.have.lengthOf(4);
   });
 
-  it('notices each change when it is asked again, and follows links', async () => {
-    const folder = await folderOf(BANK);
-    await symlink(folder, join(folder, 'lib', 'loop'));
-    await symlink(join(folder, 'bank.py'), join(top, 'linked.py'));
-    const all = versionsOf(folder, `python3 ${join(top, 'linked.py')}`);
+  it('detects each change on a repeated scan, and follows symbolic links', async () => {
+    const directory = await directoryWith(BANK);
+    await symlink(directory, join(directory, 'lib', 'loop'));
+    await symlink(join(directory, 'bank.py'), join(top, 'linked.py'));
+    const all = versionsOf(directory, `python3 ${join(top, 'linked.py')}`);
     const first = await all.find();
     expect(await all.find()).to.deep.equal(first);
-    await write(folder, { 'rules.py': 'LIMIT = 9998' });
+    await write(directory, { 'rules.py': 'LIMIT = 9998' });
     expect(await all.find()).to.not.deep.equal(first);
-    await write(folder, { 'rules.py': 'LIMIT = 9999' });
+    await write(directory, { 'rules.py': 'LIMIT = 9999' });
     expect(await all.find()).to.deep.equal(first);
   });
 
-  it('is a constant for programs that come with paxosd, as long as their rules are the same', async () => {
+  it('is a constant for bundled programs while their responses are unchanged', async () => {
     await write(join(top, 'own'), { 'kvapp.js': 'first' });
-    const folder = await folderOf({});
+    const directory = await directoryWith({});
     const commands = [
       'kvapp',
       'sudo -u kv kvapp',
@@ -220,7 +221,7 @@ describe('the version of an application', () => {
       "sh -c 'exec kvapp'",
     ];
     for (const command of commands)
-      expect(await find(folder, command), command).to.deep.equal({ version: 'kvapp-7' });
+      expect(await find(directory, command), command).to.deep.equal({ version: 'kvapp-7' });
 
     const store = new KvStore();
     const values = ['put', 'get', 'del'].flatMap((op) => [
@@ -230,11 +231,11 @@ describe('the version of an application', () => {
       `{"op":"${op}","key":"a","value":"b\\u0001é"}`,
       op,
     ]);
-    const answers = [...values, ...values].map((value) => [store.look(value), store.apply(value)]);
-    const rules = createHash('sha256').update(JSON.stringify(answers)).digest('hex').slice(0, 8);
+    const responses = [...values, ...values].map((value) => [store.look(value), store.apply(value)]);
+    const rules = createHash('sha256').update(JSON.stringify(responses)).digest('hex').slice(0, 8);
     expect(
       { rules, version: OWN_VERSIONS.kvapp },
-      'with other rules kvapp is of another version',
+      "a change of kvapp's responses requires a new version",
     ).to.deep.equal({
       rules: 'aa09c44c',
       version: 'kvapp-1',
@@ -279,8 +280,11 @@ describe('the version of an application', () => {
   });
 
   it('is also reported without the dependencies, as release 0.3.0 computed it', async () => {
-    const { version } = await find(await folderOf(BANK), 'python3 bank.py');
-    const locked = await find(await folderOf({ ...BANK, 'requirements.txt': 'a==1' }), 'python3 bank.py');
+    const { version } = await find(await directoryWith(BANK), 'python3 bank.py');
+    const locked = await find(
+      await directoryWith({ ...BANK, 'requirements.txt': 'a==1' }),
+      'python3 bank.py',
+    );
     expect(locked.dependencies?.version_without).to.equal(version);
   });
 });

@@ -9,14 +9,14 @@ import { ownerIn, ownerOf, userNumber } from '../../../../src/process/owner.js';
 import { Inbox } from '../../../net/support.js';
 import { altered, expectInTable, type Change } from '../../../support/altered.js';
 
-const silent = (): void => undefined;
+const noop = (): void => undefined;
 
-/** One line of the tables, as Linux writes it. */
+/** Returns a line of /proc/net/tcp. */
 const line = (local: string, remote: string, user: number, inode: number): string =>
   `   3: ${local} ${remote} 01 00000000:00000000 00:00000000 00000000  ${user}        0 ${inode} 1 0000000000000000 20 4 30 10 -1`;
 
-describe('who has connected over the loopback', () => {
-  it('is found in the tables of the system, also behind an IPv6 socket', () => {
+describe('the owner of a loopback connection', () => {
+  it("is found in the kernel's socket table, also for an IPv4-mapped IPv6 socket", () => {
     const ours = '0100007F:1F90';
     const text = [
       line(ours, '0100007F:C350', 0, 5),
@@ -44,10 +44,10 @@ describe('who has connected over the loopback', () => {
     server.close();
   });
 
-  it('is heard as the application if it is this user, and turned away if it is another', () =>
-    onlyOwnProcesses(right));
+  it("is accepted as the application only if it is the node's user", () => onlyOwnProcesses(right));
 
-  it('is turned away if he was gone at once, as nobody knows who that was', () => goneAtOnce(right));
+  it('is rejected if the connection closed before its owner could be determined', () =>
+    closedImmediately(right));
 });
 
 describe('an application that runs as another user', () => {
@@ -59,25 +59,24 @@ describe('an application that runs as another user', () => {
     [String(NOBODY), ['message', 'ended']],
     [undefined, []],
   ] as const) {
-    const title =
-      app_user === undefined ? 'is turned away if nobody has said so' : 'is heard if it is said which';
+    const title = app_user === undefined ? 'is rejected without --app-user' : 'is accepted with --app-user';
     (isRoot ? it : it.skip)(`${title}${isRoot ? '' : ' (skipped: needs root)'}`, async () => {
-      const heard: string[] = [];
+      const events: string[] = [];
       const closed = new Inbox<unknown>('closed connections');
       const listener = await openOwnerCheckedListener(app_user)(
         {
-          onMessage: () => void heard.push('message'),
+          onMessage: () => void events.push('message'),
           onEnded: (connection) => {
-            heard.push('ended');
+            events.push('ended');
             connection.close();
           },
           onClosed: (connection) => closed.push(connection),
-          onRefused: silent,
+          onRefused: noop,
         },
-        silent,
+        noop,
       );
       const code = CLIENT.replace('PORT', listener.address.port);
-      // It reads on until it is told that this is over, so that its owner can be seen.
+      // The process keeps its socket open until the listener closes it, so that its owner can be found.
       const other = spawn(process.execPath, ['-e', code], {
         uid: NOBODY,
         gid: NOBODY,
@@ -85,12 +84,12 @@ describe('an application that runs as another user', () => {
         stdio: 'ignore',
       });
       await Promise.all([once(other, 'close'), closed.next()]);
-      expect(heard).to.eql(expected);
+      expect(events).to.eql(expected);
       await listener.close(0);
     });
   }
 
-  it('is named as the system knows him', async () => {
+  it('is resolved from a user name or a numeric id', async () => {
     const found = await Promise.all(['0', 'root', 'no-such-user-here', '-u', ''].map(userNumber));
     expect(found).to.eql([0, 0, undefined, undefined, undefined]);
   });
@@ -101,75 +100,77 @@ type Owning = typeof import('../../../../src/app/runtime/runner/owner-checked-li
 
 const right: Owning = { openOwnerCheckedListener, ownerIn, ownerOf, userNumber };
 
-/** What is heard, and answered, of somebody who says that he is the application. `find` is asked whose process he is. */
-async function heardOf(
+/**
+ * Registers as the application, and returns the listener's events and response. `find` determines the socket's owner.
+ */
+async function register(
   { openOwnerCheckedListener: open }: Owning,
   find: (socket: Socket, ...ports: Parameters<typeof ownerOf>) => ReturnType<typeof ownerOf>,
-): Promise<{ readonly heard: readonly string[]; readonly said: string }> {
-  const heard: string[] = [];
+): Promise<{ readonly events: readonly string[]; readonly response: string }> {
+  const events: string[] = [];
   const closed = new Inbox<unknown>('closed connections');
   const listener: AppListener = await open(undefined, (...ports) => find(socket, ...ports))(
     {
-      onMessage: () => void heard.push('message'),
+      onMessage: () => void events.push('message'),
       onEnded: (connection) => {
-        heard.push('ended');
+        events.push('ended');
         connection.close();
       },
       onClosed: (connection) => closed.push(connection),
-      onRefused: silent,
+      onRefused: noop,
     },
-    silent,
+    noop,
   );
   const socket: Socket = connect(Number(listener.address.port), '127.0.0.1');
-  let said = '';
-  socket.on('data', (chunk) => (said += String(chunk))).on('error', silent);
+  let response = '';
+  socket.on('data', (chunk) => (response += String(chunk))).on('error', noop);
   socket.end(`{"type":${MessageType.ClientApp}}\n`);
   await closed.next();
   await listener.close(0);
-  return { heard, said };
+  return { events, response };
 }
 
-type Guard = (owning: Owning) => Promise<void>;
+type Detector = (owning: Owning) => Promise<void>;
 
-const onlyOwnProcesses: Guard = async (owning) => {
-  const own = await heardOf(owning, () => Promise.resolve(process.getuid?.()));
-  expect(own).to.eql({ heard: ['message', 'ended'], said: '' });
-  const other = await heardOf(owning, () => Promise.resolve(54_321));
-  expect(other.heard).to.eql([]);
-  expect(other.said).to.match(/not-allowed/);
+const onlyOwnProcesses: Detector = async (owning) => {
+  const own = await register(owning, () => Promise.resolve(process.getuid?.()));
+  expect(own).to.eql({ events: ['message', 'ended'], response: '' });
+  const other = await register(owning, () => Promise.resolve(54_321));
+  expect(other.events).to.eql([]);
+  expect(other.response).to.match(/not-allowed/);
 };
 
-/** The system shows the rest of such a connection as root's. */
-const goneAtOnce: Guard = async (owning) => {
-  const { heard } = await heardOf(owning, async (socket, ...ports) => {
+/** The kernel lists a closed connection as owned by root. */
+const closedImmediately: Detector = async (owning) => {
+  const { events } = await register(owning, async (socket, ...ports) => {
     const over = once(socket, 'close');
     socket.destroy();
     await over;
     return owning.ownerOf(...ports);
   });
-  expect(heard).to.eql([]);
+  expect(events).to.eql([]);
 };
 
-/** Each guard of the private port is gone once, and is missed (tools/mutants/README.md has the table). */
-const MISTAKES: Readonly<Record<string, { readonly guard: Guard; readonly changes: readonly Change[] }>> = {
+/** Each mutant removes one check of the application port. tools/mutants/README.md lists them. */
+const MUTANTS: Readonly<Record<string, { readonly guard: Detector; readonly changes: readonly Change[] }>> = {
   owner_unchecked: {
     guard: onlyOwnProcesses,
     changes: [['`the process belongs to user ${owner}`', 'undefined']],
   },
-  inode_unchecked: { guard: goneAtOnce, changes: [["isIt && inode !== '0'", 'isIt']] },
+  inode_unchecked: { guard: closedImmediately, changes: [["isIt && inode !== '0'", 'isIt']] },
 };
 
-describe('who has connected over the loopback, deliberate mistakes', () => {
-  for (const [name, { guard, changes }] of Object.entries(MISTAKES)) {
-    it(`${name} is seen`, async () => {
-      const mistaken = await altered<Owning>(
+describe('the owner of a loopback connection, mutants', () => {
+  for (const [name, { guard, changes }] of Object.entries(MUTANTS)) {
+    it(`detects ${name}`, async () => {
+      const mutated = await altered<Owning>(
         ['app/runtime/runner/owner-checked-listener', 'process/owner'],
         changes,
       );
-      const error: unknown = await guard(mistaken).catch((reason: unknown) => reason);
+      const error: unknown = await guard(mutated).catch((reason: unknown) => reason);
       expect(error).to.be.instanceOf(Error).with.property('name', 'AssertionError');
     });
   }
 
-  it('stand in the table of tools/mutants/README.md', () => expectInTable(Object.keys(MISTAKES)));
+  it('lists its mutants in tools/mutants/README.md', () => expectInTable(Object.keys(MUTANTS)));
 });

@@ -8,21 +8,21 @@ import { writePrograms } from './app-programs.js';
 import { textOf } from '../../../../src/core/types/value.js';
 import { MemoryLog, signal } from '../../../net/app-source.js';
 
-describe('the version of an application that runs', () => {
-  let folder: string;
+describe('the version of a running application', () => {
+  let directory: string;
   const lines: string[] = [];
   const seen: (string | undefined)[] = [];
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'version-watch-'));
+    directory = await mkdtemp(join(tmpdir(), 'version-watch-'));
     lines.length = 0;
     seen.length = 0;
     await edit('first');
   });
 
-  afterEach(() => rm(folder, { recursive: true, force: true }));
+  afterEach(() => rm(directory, { recursive: true, force: true }));
 
-  const edit = (text: string): Promise<void> => writeFile(join(folder, 'bank.py'), text);
+  const edit = (text: string): Promise<void> => writeFile(join(directory, 'bank.py'), text);
 
   function watching(command: string | undefined, given?: string, wait_ms = 60_000): VersionWatch {
     return new VersionWatch({
@@ -34,8 +34,8 @@ describe('the version of an application that runs', () => {
     });
   }
 
-  it('is known at once, and changes when another program is started', async () => {
-    const watch = watching(`python3 ${folder}/bank.py`);
+  it('is known after open, and changes only when a modified program is started', async () => {
+    const watch = watching(`python3 ${directory}/bank.py`);
     await watch.open();
     const first = watch.version;
     expect(first).to.match(/^[0-9a-f]{8}$/);
@@ -53,19 +53,19 @@ describe('the version of an application that runs', () => {
     ]);
   });
 
-  it('is waited for before a large program is given anything that has begun meanwhile', async () => {
-    const watch = watching(`python3 ${folder}/bank.py`, undefined, 0);
+  it('is still being computed when a large program starts, and is reported afterwards', async () => {
+    const watch = watching(`python3 ${directory}/bank.py`, undefined, 0);
     await watch.open();
     const before = watch.version;
-    await writeFile(join(folder, 'bank.py'), Buffer.alloc(32 * 1024 * 1024));
+    await writeFile(join(directory, 'bank.py'), Buffer.alloc(32 * 1024 * 1024));
     await watch.scan();
-    expect(watch.version, 'the process may begin').to.equal(before);
+    expect(watch.version, 'the process may start').to.equal(before);
     await watch.scanning;
     expect([watch.scanning, seen]).to.deep.equal([undefined, [watch.version]]);
   });
 
-  it('is what was given, whatever the files are, and also without a command', async () => {
-    for (const command of [`python3 ${folder}/bank.py`, undefined]) {
+  it('is the configured version regardless of the files, even without a command', async () => {
+    for (const command of [`python3 ${directory}/bank.py`, undefined]) {
       const watch = watching(command, '2.4.1');
       await watch.open();
       await watch.scan();
@@ -78,7 +78,7 @@ describe('the version of an application that runs', () => {
     expect([lines, seen]).to.deep.equal([[], []]);
   });
 
-  it('is advised to be given by hand where the command names no file', async () => {
+  it('is logged with advice to set --app-version if the command names no file', async () => {
     await watching('python3 -m bank').open();
     expect(lines).to.have.lengthOf(1);
     expect(lines[0]).to.match(
@@ -86,8 +86,8 @@ describe('the version of an application that runs', () => {
     );
   });
 
-  it('has a program started anew that is being copied, for as long as it is, and not one that writes its own files', async () => {
-    const watch = watching(`python3 ${folder}/bank.py`);
+  it('requests restarts while the program is being copied, but not if it modifies its own files', async () => {
+    const watch = watching(`python3 ${directory}/bank.py`);
     await watch.open();
     for (let part = 0; part < 5; part++) {
       await edit(`begun ${part}`);
@@ -115,15 +115,15 @@ describe('the version of an application that runs', () => {
     expect([await watch.wasCopied(), watch.version]).to.deep.equal([false, undefined]);
   });
 
-  it('is that of the process: one that has read a half copied program is replaced', async () => {
+  it('replaces a process that started from a partly copied program', async () => {
     const programs = await writePrograms();
     const command = { command: programs.command('echo'), ownCommands: {}, env: process.env };
     const watch = new VersionWatch({ given: undefined, command, log: () => undefined, wait_ms: 60_000 });
     const { promise, resolve } = signal(15_000);
-    const heard: string[] = [];
+    const events: string[] = [];
     const source = new MemoryLog();
     source.add('a');
-    let looks = 0;
+    let checks = 0;
     const app = new AppProcess({
       command,
       source,
@@ -132,25 +132,25 @@ describe('the version of an application that runs', () => {
         scanning: undefined,
         scan: async () => {
           await watch.scan();
-          if (looks++ === 0) await writeFile(join(programs.folder, 'rules.mjs'), 'the last file to come');
+          if (checks++ === 0) await writeFile(join(programs.directory, 'rules.mjs'), 'the last file to come');
         },
         wasCopied: async () => {
           const was_copied = await watch.wasCopied();
-          heard.push(`copied: ${was_copied}`);
+          events.push(`copied: ${was_copied}`);
           if (!was_copied) resolve();
           return was_copied;
         },
       },
       log: (_level, code) => {
-        if (code === 'app-copied') heard.push(code);
+        if (code === 'app-copied') events.push(code);
       },
       callbacks: {
         onAttached: () => undefined,
-        onDetached: (expected) => heard.push(`detached, expected: ${expected}`),
+        onDetached: (expected) => events.push(`detached, expected: ${expected}`),
         onAnswer: (_entry, answer) => expect(textOf(answer)).to.equal('echo a'),
         onAnswerTooLarge: () => undefined,
         onReadAnswered: () => undefined,
-        onTrouble: ({ text }) => heard.push(text),
+        onTrouble: ({ text }) => events.push(text),
         onClientMessage: () => undefined,
         onClientEnded: () => undefined,
         onClientClosed: () => undefined,
@@ -158,7 +158,7 @@ describe('the version of an application that runs', () => {
     });
     app.start();
     await promise;
-    expect(heard).to.deep.equal(['copied: true', 'detached, expected: true', 'app-copied', 'copied: false']);
+    expect(events).to.deep.equal(['copied: true', 'detached, expected: true', 'app-copied', 'copied: false']);
     expect(app.status).to.deep.include({ state: 'connected', restarts: 0 });
     await app.stop();
     await programs.remove();

@@ -10,9 +10,9 @@ export const ADDRESSES: readonly Address[] = ['7001', '7002', '7003', '7004', '7
   port,
 }));
 export const DELAY_MS = 1;
-export const PATIENCE_MS = 400;
+export const TIMEOUT_MS = 400;
 
-/** What is left of a member between its lives. */
+/** The state of a member that survives a restart. */
 export interface Disk {
   readonly journal: string;
   readonly groups: number;
@@ -24,17 +24,17 @@ interface Due {
   readonly run: () => void;
 }
 
-/** Time and a network for some members, without a socket or a disk. */
-export class World {
+/** A simulated clock and network for several members. */
+export class SimulatedNetwork {
   now_ms = 0;
   disk_ms = 5;
   readonly members = new Map<string, Member>();
-  /** Greetings on their way, for those who want to send them once more. */
+  /** All greetings sent, so that a test can replay them. */
   readonly sent: { from: Address; to: Address; greeting: Greeting }[] = [];
   cut: (from: Address, to: Address) => boolean = () => false;
   /** Members that were removed by the latest change of voters. */
   readonly gone = new Set<AgentIndex>();
-  #lives = 0;
+  #incarnations = 0;
   #due: Due[] = [];
 
   after(ms: number, run: () => void): () => void {
@@ -60,8 +60,8 @@ export class World {
 
   start(port: number, disk: Disk, agents = ADDRESSES.slice(0, 3), cluster?: string): Member {
     const self = ADDRESSES[port - 7001]!;
-    const life = `life${++this.#lives}`;
-    const member = new Member(this, self, [...agents].sort(compareAddresses), disk, life, cluster);
+    const incarnation = `life${++this.#incarnations}`;
+    const member = new Member(this, self, [...agents].sort(compareAddresses), disk, incarnation, cluster);
     this.members.set(formatAddress(self), member);
     member.greetings.start();
     return member;
@@ -73,7 +73,7 @@ export class World {
   }
 
   deliver(from: Address, to: Address, greeting: Greeting): void {
-    this.after(DELAY_MS, () => this.members.get(formatAddress(to))?.hear(from, greeting));
+    this.after(DELAY_MS, () => this.members.get(formatAddress(to))?.receive(from, greeting));
   }
 }
 
@@ -82,14 +82,14 @@ export class Member {
   readonly log: string[] = [];
   groups: number;
   kept: MemberMetadataMap;
-  heard_ms: number | undefined;
+  last_message_ms: number | undefined;
 
   constructor(
-    readonly world: World,
+    readonly network: SimulatedNetwork,
     readonly self: Address,
     readonly agents: readonly Address[],
     readonly disk: Disk,
-    life: string,
+    incarnation: string,
     cluster: string | undefined,
   ) {
     this.groups = disk.groups + 1;
@@ -99,16 +99,16 @@ export class Member {
       agents,
       cluster,
       journal: disk.journal,
-      life,
+      life: incarnation,
       began: disk.groups,
       notes: disk.notes,
       heartbeat_ms: 200,
-      timeout_ms: PATIENCE_MS,
-      first_count: Number(life.slice(4)) * 1_000_000,
+      timeout_ms: TIMEOUT_MS,
+      first_count: Number(incarnation.slice(4)) * 1_000_000,
       reached: () => this.groups,
       memberOf: (agent) => {
         const member = memberAt(firstMembers(agents), agent);
-        return member && world.gone.has(agent) ? { ...member, role: 'gone' } : member;
+        return member && network.gone.has(agent) ? { ...member, role: 'gone' } : member;
       },
       others: agents.map((_, i) => agentIndex(i)).filter((agent) => agent !== this.#index(self)),
       peerState: () => ({
@@ -117,18 +117,18 @@ export class Member {
       }),
       notReadyReason: () => '',
       command: (words) => `paxosd ${words}`,
-      greet: (to, greeting) => world.send(self, agents[to]!, greeting),
+      greet: (to, greeting) => network.send(self, agents[to]!, greeting),
       keep: (notes) =>
         new Promise((resolve) => {
-          world.after(world.disk_ms, () => {
+          network.after(network.disk_ms, () => {
             this.kept = notes;
             resolve();
           });
         }),
-      heardAt: () => this.heard_ms,
+      heardAt: () => this.last_message_ms,
       onBeat: () => undefined,
-      after: (ms, done) => world.after(ms, done),
-      now_ms: () => world.now_ms,
+      after: (ms, done) => network.after(ms, done),
+      now_ms: () => network.now_ms,
       log: (_level, code) => this.log.push(code),
     });
   }
@@ -138,21 +138,21 @@ export class Member {
     return i < 0 ? undefined : agentIndex(i);
   }
 
-  hear(from: Address, greeting: Greeting): void {
+  receive(from: Address, greeting: Greeting): void {
     const index = this.#index(from);
     if (index === undefined) this.greetings.meet(from, greeting);
     else this.greetings.receive(index, greeting);
   }
 
-  /** Kills it; gives back what is on its disk. */
+  /** Kills the member and returns its disk. */
   kill(): Disk {
-    this.world.members.delete(formatAddress(this.self));
+    this.network.members.delete(formatAddress(this.self));
     void this.greetings.stop();
     return { journal: this.disk.journal, groups: this.groups, notes: this.kept };
   }
 
-  /** Whether votes go both ways between the two. */
-  works(port: number): boolean {
+  /** Whether this member both accepts messages from the peer at `port` and sends to it. */
+  communicatesWith(port: number): boolean {
     const index = this.#index(ADDRESSES[port - 7001]!)!;
     return this.greetings.mayHear(index) && this.greetings.mayAddress(index);
   }
@@ -168,8 +168,8 @@ export const fresh = (journal: string): Disk => ({
   notes: new Map(),
 });
 
-export async function threeOf(world: World): Promise<Member[]> {
-  const members = ['aa', 'bb', 'cc'].map((name, i) => world.start(7001 + i, fresh(name)));
-  await world.pass(50);
+export async function threeOf(network: SimulatedNetwork): Promise<Member[]> {
+  const members = ['aa', 'bb', 'cc'].map((name, i) => network.start(7001 + i, fresh(name)));
+  await network.pass(50);
   return members;
 }
