@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { instrument, INSTRUMENTED_FILES } from '../../tools/mutants/instrument.js';
 import { withMutant } from '../../tools/mutants/switches.js';
 import { PROJECT } from '../support/project.js';
@@ -28,15 +29,21 @@ describe('the table of mutants', () => {
   });
 
   it('produces code that passes the type check', () => {
-    // Inside the project, so that the compiler finds its packages.
-    const copy = mkdtempSync(`${PROJECT}dist/instrumented/types-`);
+    const copy = mkdtempSync(`${tmpdir()}/paxosd-mutants-`);
     try {
-      for (const folder of ['src', 'tools/mutants', 'schema'])
-        cpSync(`${PROJECT}${folder}`, `${copy}/${folder}`, { recursive: true });
+      for (const path of ['src', 'tools/mutants', 'schema', 'package.json'])
+        cpSync(`${PROJECT}${path}`, `${copy}/${path}`, { recursive: true });
+      symlinkSync(`${PROJECT}node_modules`, `${copy}/node_modules`);
       for (const file of INSTRUMENTED_FILES) writeFileSync(`${copy}/${file}`, instrument(file, read(file)));
       const config = {
         extends: `${PROJECT}tsconfig.json`,
-        compilerOptions: { noEmit: true, incremental: false, tsBuildInfoFile: null, declaration: false },
+        compilerOptions: {
+          rootDir: '.',
+          noEmit: true,
+          incremental: false,
+          tsBuildInfoFile: null,
+          declaration: false,
+        },
         include: [...INSTRUMENTED_FILES],
       };
       writeFileSync(`${copy}/tsconfig.json`, JSON.stringify(config));

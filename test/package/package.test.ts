@@ -117,8 +117,10 @@ describe('the package', () => {
 
   it('has a source file for every module in dist', () => {
     const built = readdirSync('dist', { recursive: true, encoding: 'utf8' });
-    // The bundles have no source of their own.
-    const modules = built.filter((path) => path.endsWith('.js') && !['main.js', 'replica.js'].includes(path));
+    // The bundles and the instrumented copy have no source of their own.
+    const modules = built.filter(
+      (path) => path.endsWith('.js') && !/^(main\.js$|replica\.js$|instrumented\/)/.test(path),
+    );
     const orphans = modules.filter((path) => !existsSync(path.replace(/\.js$/, '.ts')));
     expect(orphans, 'their sources are gone: remove dist and build again').to.deep.equal([]);
   });
