@@ -8,6 +8,8 @@ import type { MarkerKeeper } from './state-directory.js';
 
 /** Changes are collected for this long, so that a page that changes often is copied once. */
 const DELAY_MS = 100;
+/** While changes continue, passes are this far apart. A promotion does not wait for it. */
+const INTERVAL_MS = 500;
 const RETRY_MS = 1_000;
 
 export interface FollowerOptions extends CheckoutOptions {
@@ -22,6 +24,7 @@ export class Follower {
   readonly #stopped = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #pass: Promise<void> | undefined;
+  #passed_ms = -Infinity;
   /** Whether the directory has been equal to the store at least once. */
   is_ready = false;
   /** Why the last pass failed. */
@@ -39,15 +42,16 @@ export class Follower {
     this.schedule();
   }
 
-  schedule(delay_ms = DELAY_MS): void {
+  schedule(delay_ms = Math.max(DELAY_MS, this.#passed_ms + INTERVAL_MS - performance.now())): void {
     if (this.#timer !== undefined || this.#stopped.signal.aborted) return;
     this.#timer = setTimeout(() => {
-      const next = (next_ms: number): void => {
+      const next = (next_ms?: number): void => {
         this.#timer = undefined;
+        this.#passed_ms = performance.now();
         if (!this.checkout.is_current) this.schedule(next_ms);
       };
       this.#runPass().then(
-        () => next(this.is_ready ? DELAY_MS : 0),
+        () => next(this.is_ready ? undefined : 0),
         () => next(RETRY_MS),
       );
     }, delay_ms).unref();
