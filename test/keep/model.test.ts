@@ -23,6 +23,7 @@ const BREAKS: Readonly<Record<Mutant, string>> = {
   earlier_question_counts: 'R4',
   commits_not_awaited: 'R4',
   later_words_unchecked: 'R4',
+  early_check_covers_later_output: 'R4',
   late_answer_counts: 'R4',
   blocked_poll_releases: 'R4',
   staged_data_releases: 'R4',
@@ -38,6 +39,7 @@ const HARDLY_SEEN: readonly Mutant[] = [
   'epoch_begins_twice',
   'earlier_life_holds',
   'later_words_unchecked',
+  'early_check_covers_later_output',
   'late_answer_counts',
   'earlier_program_stays',
 ];

@@ -105,6 +105,49 @@ describe('keep, the state machine of the primary', () => {
     }
   });
 
+  describe('after a read', () => {
+    const pollResult = (parts: number, is_latest = false): Input => ({
+      type: 'polled',
+      ask: 6,
+      parts,
+      is_latest,
+    });
+    const checked: Input = { type: 'answered', ask: 5, answer: COUNTS, is_latest: false };
+    const newCheck = { type: 'ask', ask: 7, text: formatEpochCheck(1) };
+    let state: ProgramState;
+
+    beforeEach(() => {
+      state = running();
+      apply(state, output(1), polled(), responded());
+      expect(apply(state, output(2))).to.deep.equal([
+        { type: 'poll', ask: 6 },
+        { type: 'ask', ask: 5, text: formatEpochCheck(1) },
+      ]);
+    });
+
+    for (const [first, second] of [
+      [checked, pollResult(0)],
+      [pollResult(0), checked],
+    ] as const) {
+      it(`releases output once both the poll and the check have ended (${first === checked ? 'check' : 'poll'} first)`, () => {
+        expect(apply(state, first)).to.deep.equal([]);
+        expect(apply(state, second)).to.deep.equal([{ type: 'release', upto: 2 }]);
+      });
+    }
+
+    it('ignores the early check if the poll finds a commit', () => {
+      expect(apply(state, pollResult(1), checked).map(({ type }) => type)).to.deep.equal(['send']);
+    });
+
+    it('checks the epoch again for output that followed the early check', () => {
+      expect(apply(state, checked, output(3), pollResult(0, true))).to.deep.equal([newCheck]);
+    });
+
+    it('checks the epoch again if the early check has failed', () => {
+      expect(apply(state, { type: 'failed', ask: 5 }, checked, pollResult(0))).to.deep.equal([newCheck]);
+    });
+  });
+
   it('after an error, resends the same chunk, or polls again for all buffered output', () => {
     const state = running();
     apply(state, output(1), polled(1));

@@ -554,6 +554,10 @@ export const REPLICATION_MUTANTS = {
     ['keep/primary/state-machine', ') round.output =', '|| $on $&'],
     ['keep/primary/state-machine', '? round.ends', '|| $on $&'],
   ],
+  early_check_covers_later_output: [
+    'R4: an epoch check that started with the poll releases output that was buffered after it.',
+    ['keep/primary/state-machine', 'const early_check = has_later_bytes', '$& && !$on'],
+  ],
   late_answer_counts: [
     'R4: a late response to an abandoned epoch check is used for the current one.',
     ['keep/primary/state-machine', 'round.ask === ask', "$& || ($on && round.type === 'ask')"],

@@ -176,6 +176,8 @@ export interface PrimaryState {
   is_due: boolean;
   /** The number of polls since the log last confirmed the epoch. */
   polls: number;
+  /** Whether the last output needed only one epoch check. The next check then starts with its poll. */
+  is_reading: boolean;
   /** Whether `freeze` is in effect. It also applies to commands that run while the program does not. */
   is_frozen: boolean;
   /** The target of a requested switchover. */
@@ -311,6 +313,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     round: undefined,
     is_due: false,
     polls: 0,
+    is_reading: false,
     is_frozen: false,
     target: undefined,
   };
@@ -540,6 +543,8 @@ export interface SyncRound {
   type: 'poll' | 'ask' | 'send';
   /** The ID of the pending request; undefined between a failure and the retry. */
   ask: number | undefined;
+  /** The epoch check that started with the poll: its ID, or `confirmed` once it has succeeded. */
+  early_check: number | 'confirmed' | undefined;
   /** The index of the chunk being sent, out of `parts`. */
   part: number;
   parts: number;
@@ -574,15 +579,18 @@ export function hasOutputSincePoll(primary: PrimaryState | undefined): boolean {
   return primary?.round !== undefined && primary.output > primary.round.output;
 }
 
-/** R4: the poll follows the buffering of the output, and the log request follows the poll. */
+/** R4: both the poll and the log request follow the buffering of the output. */
 function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
-  const ask = ++state.asks;
   const { output } = primary;
   const is_last = primary.stage === 'left';
+  const expects_read = primary.is_reading && primary.stage === 'running' && hasBufferedOutput(primary);
+  const early_check = expects_read ? ++state.asks : undefined;
+  const ask = ++state.asks;
   primary.is_due = false;
   primary.round = {
     type: 'poll',
     ask,
+    early_check,
     output,
     is_blocked: false,
     is_partial: false,
@@ -592,6 +600,8 @@ function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState):
     ends: output,
   };
   out.push({ type: 'poll', ask });
+  if (early_check !== undefined)
+    out.push({ type: 'ask', ask: early_check, text: formatEpochCheck(primary.epoch) });
 }
 
 /**
@@ -608,17 +618,22 @@ function onPolled(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
   const { round } = primary;
   round.is_blocked = is_blocked;
   round.is_partial = is_partial;
+  const has_later_bytes = is_latest && round.ends < output;
   if (is_latest) round.output = round.ends = output;
   const waits = !is_blocked && round.output > primary.released;
+  if (waits) primary.is_reading = parts === 0 && !has_later_bytes;
   if (parts !== 'blocked' && parts > 0) {
     round.parts = parts;
     return sendPart(state, out, primary, round);
   }
   const isConfirmed = ++primary.polls < POLLS_PER_EPOCH_CHECK && primary.stage !== 'confirming';
   if (!waits && (isConfirmed || (round.is_last && !isStaging(polled)))) return endRound(out, primary);
-  const ask = (round.ask = ++state.asks);
   round.type = 'ask';
-  out.push({ type: 'ask', ask, text: formatEpochCheck(primary.epoch) });
+  const early_check = has_later_bytes ? undefined : round.early_check;
+  if (early_check === 'confirmed') return onAcknowledged(state, out, primary, false);
+  round.ask = early_check ?? ++state.asks;
+  if (early_check === undefined)
+    out.push({ type: 'ask', ask: round.ask, text: formatEpochCheck(primary.epoch) });
 }
 
 function sendPart(state: ProgramState, out: ProgramEffect[], primary: PrimaryState, round: SyncRound): void {
@@ -639,7 +654,7 @@ function sendPart(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
  * Whether `ask` is the pending log request. A late response to a failed request is invalid for a later one.
  */
 function isAwaited({ round }: PrimaryState, ask: number): boolean {
-  if (round === undefined || round.type === 'poll') return false;
+  if (round === undefined || round.type === 'poll') return round?.early_check === ask;
   return round.ask === ask;
 }
 
@@ -657,6 +672,7 @@ function onAcknowledged(
   const { round } = primary;
   if (round === undefined) return;
   primary.polls = 0;
+  if (round.type === 'poll') return void (round.early_check = 'confirmed');
   if (round.type === 'send') {
     primary.no++;
     if (++round.part < round.parts) return sendPart(state, out, primary, round);
@@ -677,6 +693,8 @@ function endRound(out: ProgramEffect[], primary: PrimaryState): void {
 }
 
 function scheduleRetry(out: ProgramEffect[], primary: PrimaryState): void {
+  primary.is_reading = false;
+  if (primary.round?.type === 'poll') return void (primary.round.early_check = undefined);
   if (primary.round !== undefined) primary.round.ask = undefined;
   out.push({ type: 'set-timer', timer: 'retry', after_ms: RETRY_MS });
 }
