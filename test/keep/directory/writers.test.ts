@@ -7,6 +7,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { itIfEvery } from '../../faults/support/mode.js';
 import { needsPython } from '../../support/python.js';
+import { libc } from '../../../src/common/linux.js';
+import { IN } from '../../../src/keep/files/inotify.js';
 import { awaitTick } from '../../../src/keep/files/file-system.js';
 import { describeTree, itDetecting, usePair, type Pair } from './support.js';
 import { loadMutantTests } from '../../support/mutants.js';
@@ -175,6 +177,30 @@ address = libc.mmap(None, ctypes.c_size_t(1), 3, 1, fd, ctypes.c_long(0))`);
       }
     });
   }
+
+  it('completes a cut of a WAL that has no watch while the program uses AIO', async () => {
+    const [pair, program] = await started();
+    const [{ readFileSync }, { inotifyAddWatch }] = [fs, libc];
+    libc.inotifyAddWatch = (fd, path, mask) => {
+      if ((mask & IN.open) !== 0) throw Object.assign(new Error('no watch is left'), { code: 'ENOSPC' });
+      return inotifyAddWatch(fd, path, mask);
+    };
+    const readWithAio = (path: string, encoding: 'latin1'): string =>
+      path === `/proc/${pair.pids[0]}/maps` ? ' /[aio] (deleted)' : readFileSync(path, encoding);
+    replaceFs({ readFileSync: readWithAio });
+    try {
+      await program.run(`db = sqlite3.connect('db', isolation_level=None)
+db.executescript('pragma journal_mode=wal; create table t (n)')`);
+      for (const n of [1, 2]) {
+        await program.run(`db.execute('insert into t values (${n})')`);
+        await pair.cut();
+      }
+    } finally {
+      replaceFs({ readFileSync });
+      libc.inotifyAddWatch = inotifyAddWatch;
+    }
+    expect(query(await pair.exported(), 'select sum(n) from t')).to.equal('ok 3');
+  });
 
   it('replicates a write through a mapping that ended before the cut', async () => {
     const [pair, program] = await started();
