@@ -350,7 +350,7 @@ export class Capture {
   #isUnstable({ stamp }: Node, { is_stopped }: Round): boolean {
     const cut = this.#progress;
     const [now_ms, size] = [performance.now(), Number.parseInt(stamp, 10)];
-    cut.needs_stop ||= ++cut.rounds >= UNSTABLE.rounds;
+    if (++cut.rounds >= UNSTABLE.rounds) cut.needs_stop = true;
     if (!is_stopped) return false;
     if (cut.unstable === undefined || size > cut.unstable.size + UNSTABLE.growth_bytes)
       cut.unstable = { since_ms: now_ms, size };

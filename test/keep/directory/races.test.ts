@@ -128,14 +128,22 @@ describe('keep, directory: writes at chosen steps of a cut', () => {
     expect(fs.readFileSync(join(await pair.exported(), 'map'), 'utf8')).to.equal('2');
   });
 
-  for (const [bytes, outcome] of [
-    [100_000, 'partial'],
-    [1, 'blocked'],
+  for (const [bytes, outcome, program] of [
+    [100_000, 'partial', 'no program'],
+    [1, 'blocked', 'no program'],
+    [1, 'blocked', 'a program with a mapping'],
   ] as const) {
-    it(`is ${outcome} after seconds in which another process adds ${bytes} bytes during each round`, async () => {
+    it(`is ${outcome} after seconds in which another process adds ${bytes} bytes during each round (${program})`, async () => {
       const pair = newPair();
       const { primary } = pair;
       await pair.promote();
+      if (program !== 'no program') {
+        startProgram(
+          pair,
+          cleanUps,
+        )(`fd = os.open('map', os.O_RDWR | os.O_CREAT); os.write(fd, b'0'); view = mmap.mmap(fd, 1)`);
+        await pair.cut();
+      }
       fs.writeFileSync(primary.at('copy'), '');
       const append = (): void => {
         fs.appendFileSync(primary.at('copy'), Buffer.alloc(bytes, 1));
