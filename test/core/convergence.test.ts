@@ -37,7 +37,7 @@ function heal(
   down: number,
   odds: Odds,
   older?: AgentIndex,
-): { bag: Bag; world: HealedWorld } {
+): { network: Bag; world: HealedWorld } {
   const random = new SeededRandom(seed);
   const network = new Bag(random, agents, odds);
   network.onStep = (node) => {
@@ -50,7 +50,7 @@ function heal(
   network.onSent = (sent) => world.sent(sent);
   world.begin();
   world.run(HEALING_MS);
-  return { bag: network, world };
+  return { network, world };
 }
 
 function compactLog(node: CoreNode): void {
@@ -115,7 +115,7 @@ describe('core, convergence after faults (spec.md, "Liveness")', function () {
     it(`converges to one leader and one log with ${name}, in ${runs} random runs`, () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + runs; seed++) {
         try {
-          const { bag: network, world } = heal(seed, agents, down, USUAL);
+          const { network, world } = heal(seed, agents, down, USUAL);
           const up = network.nodes.slice(down);
           const leader = expectHealthy(up);
           expect(world.counts.reigns, 'terms after the faults ended').to.be.at.most(MAX_TERMS_WHILE_HEALING);
@@ -132,7 +132,7 @@ describe('core, convergence after faults (spec.md, "Liveness")', function () {
   it('converges to one leader and one log among the voters after random membership changes', () => {
     let changes = 0;
     for (let seed = FIRST_SEED; seed < FIRST_SEED + 40; seed++) {
-      const { bag: network, world } = heal(seed, 1 + (seed % 3), 0, {
+      const { network, world } = heal(seed, 1 + (seed % 3), 0, {
         ...USUAL,
         members: 0.05,
         compact: 0.02,
@@ -151,7 +151,7 @@ describe('core, convergence after faults (spec.md, "Liveness")', function () {
     let led = 0;
     for (let seed = FIRST_SEED; seed < FIRST_SEED + 30; seed++) {
       const older = agentIndex(seed % 3);
-      const { bag: network, world } = heal(seed, 3, 0, USUAL, older);
+      const { network, world } = heal(seed, 3, 0, USUAL, older);
       // The downgraded member may never get the entries that the others have only in snapshots.
       const others = network.nodes.filter(
         ({ self, state }) => self !== older || state.proposer.reign !== undefined,

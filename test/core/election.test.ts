@@ -53,12 +53,12 @@ describe('core, election (spec.md, "Liveness")', () => {
 
     it('doubles the election delay after each failure up to 3.2 s, and resets it after following a leader', () => {
       const one = new OneAgent(0);
-      const waits = [];
+      const delays = [];
       for (let i = 0; i < 7; i++) {
         one.timer('election').timer('try');
-        waits.push(set(one, 'election')?.[1]);
+        delays.push(set(one, 'election')?.[1]);
       }
-      expect(waits).to.deep.equal([400, 800, 1600, 3200, 3200, 3200, 3200]);
+      expect(delays).to.deep.equal([400, 800, 1600, 3200, 3200, 3200, 3200]);
       one.message(2, heartbeat(2, one.state.seen + 2)).timer('leader');
       expect(set(one, 'election')).to.deep.equal([1, 200]);
     });

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { ask, heartbeat, hello } from '../support/make.js';
 import { OneAgent } from '../support/one-agent.js';
 
-const CUT_OFF = { text: 'hears 1 of 3 members', bars: false };
+const CUT_OFF = { text: '1 of 3 members is reachable', bars: false };
 const REPLACED = { text: 'its disk was replaced', bars: true };
 
 describe('core, a condition that prevents service', () => {
@@ -11,7 +11,7 @@ describe('core, a condition that prevents service', () => {
     one.step({ type: 'obstacle', obstacle: CUT_OFF });
     expect(one.told()).to.deep.equal(['0: no-leader', '7: no-leader']);
     const [error] = one.replies();
-    expect(error).to.have.property('error', 'no-leader: hears 1 of 3 members');
+    expect(error).to.have.property('error', 'no-leader: 1 of 3 members is reachable');
     expect(one.client(1, hello()).told()).to.deep.equal(['0: no-leader']);
     expect(one.state.clients.patient).to.be.empty;
   });

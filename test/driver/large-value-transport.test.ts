@@ -74,7 +74,7 @@ describe('driver, large value transport (spec.md, "Large values")', () => {
   it('opens regardless of unreachable members once the log records support', () => {
     const { one, peers, events, transport } = setUp();
     one.state.learner.configuration = CONFIGURATION;
-    peers.refusal = 'one has not said anything yet';
+    peers.refusal = 'a member has not reported yet';
     peers.reached.add(agent(2));
     transport.open();
     expect(events).to.deep.equal([{ type: 'way', refusal: undefined }]);

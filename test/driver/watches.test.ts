@@ -359,7 +359,7 @@ describe('watched reads (spec.md, "Watches")', () => {
     const error = { type: MessageType.Error, request: request(0, 1), entry: entry(0) };
     node.confirm(0, { ...error, error: 'answer-too-large: that is long' });
     expect([one.newMessages, other.newMessages, node.confirmed]).to.eql([['3: answer-too-large'], [], 2]);
-    node.confirm(0, { ...error, error: 'timeout: nobody has answered' });
+    node.confirm(0, { ...error, error: 'timeout: no response' });
     expect([one.newMessages, other.newMessages, node.watches.size]).to.eql([[], ['4: timeout'], 0]);
   });
 

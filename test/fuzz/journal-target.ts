@@ -118,9 +118,9 @@ function snapshot(storage: MemoryStorage): string {
 /** Checks that the error names the file, and the offset if a segment is corrupt. */
 function checkRefusal({ code, file, offset, message }: JournalError): Outcome {
   const isNamed = file !== undefined && message.includes(file);
-  const isPlaced = code !== 'corrupt' || offset === undefined || message.includes(`offset ${offset}`);
-  const hasPlace = code !== 'corrupt' || offset !== undefined || !/\.log$/.test(file ?? '');
-  if (!isNamed || !isPlaced || !hasPlace) throw new Finding('an error lacks the file or offset', message);
+  const namesOffset = code !== 'corrupt' || offset === undefined || message.includes(`offset ${offset}`);
+  const hasOffset = code !== 'corrupt' || offset !== undefined || !/\.log$/.test(file ?? '');
+  if (!isNamed || !namesOffset || !hasOffset) throw new Finding('an error lacks the file or offset', message);
   return {
     codes: [`refused: ${code}`],
     signature: message.replace(/[0-9a-f]+/g, '#').slice(0, 160),

@@ -215,12 +215,12 @@ describe('group commit (spec.md, "Durability")', () => {
   it('holds a group until it is permitted or released, and includes all records appended meanwhile', async () => {
     const storage = await newDisk(64 * 1024);
     let may = false;
-    let begun = 0;
+    let started = 0;
     const opened = await Opened.on(storage, {
       segment_bytes: 64 * 1024,
       mayBegin: () => may,
       onWriting: () => {
-        begun++;
+        started++;
       },
     });
     const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
@@ -229,9 +229,9 @@ describe('group commit (spec.md, "Durability")', () => {
     expect(opened.journal.held).to.equal(true);
     opened.journal.append(accepted(1));
     await turn();
-    expect([begun, opened.journal.held]).to.deep.equal([0, true]);
+    expect([started, opened.journal.held]).to.deep.equal([0, true]);
     opened.journal.release();
-    expect([begun, opened.journal.held]).to.deep.equal([1, false]);
+    expect([started, opened.journal.held]).to.deep.equal([1, false]);
     opened.journal.append(accepted(2));
     await opened.durableUpTo(2);
     await turn();

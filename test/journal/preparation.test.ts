@@ -68,7 +68,7 @@ describe('journal: preparing a segment', () => {
     );
   });
 
-  it('writes overdue parts at once, without further pauses', async () => {
+  it('writes overdue parts together, without further pauses', async () => {
     const done: string[] = [];
     const due = [0, 0, 4 * PART_BYTES, 5 * PART_BYTES];
     const pace = recordingPace(done, () => due.shift() ?? 7 * PART_BYTES);

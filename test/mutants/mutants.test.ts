@@ -100,14 +100,14 @@ const TOLD: Readonly<Partial<Record<Mutant, Told>>> = {
     breaks: /an agent considers an unchosen value chosen/,
   },
   notice_after_foreign_learn: {
-    scenario: 'trace-12-notices-of-a-deposed-leader.txt',
+    scenario: 'trace-12-commit-notifications-of-a-deposed-leader.txt',
     upto: '> stream 0',
     // The next message of a leader that should be none any more says that entry 0 is chosen.
     then: ['client ann request no=2 value=y', 'deliver all'],
     breaks: /an agent considers an unchosen value chosen/,
   },
   proposes_while_handing_over: {
-    scenario: 'handing-over.txt',
+    scenario: 'leadership-transfer.txt',
     upto: '> client ann request no=1 value=x',
     then: ['handover 0 2'],
     breaks: /a successor is named while entries are in flight/,
@@ -155,7 +155,7 @@ const TOLD: Readonly<Partial<Record<Mutant, Told>>> = {
     breaks: /an agent leads with a voter set that was never chosen/,
   },
   said_in_earlier_reign: {
-    scenario: 'reads-of-two-reigns.txt',
+    scenario: 'reads-across-two-terms.txt',
     upto: '> heal',
     then: ['timer 0 prepare', 'deliver all'],
     breaks: /a read misses an acknowledged write/,

@@ -172,11 +172,11 @@ describe('net, an application with time and alarms (spec.md, "Alarms")', () => {
     program.answer({ call: [{ name: 'pay', value: '18' }], later: [{ value: 'a', at_ms: 9 }] });
     await program.sent();
     program.answer({ call: [{ name: 'pay', value: '19' }] });
-    const begun = program.open.map((action) => [
+    const started = program.open.map((action) => [
       action.value,
       'begun' in action && action.begun === BEGUN_BEFORE,
     ]);
-    expect(begun).to.have.deep.members([
+    expect(started).to.have.deep.members([
       ['17', false],
       ['18', true],
       ['a', false],

@@ -16,7 +16,7 @@ class Fixture {
   lacking = 1_000_000;
   /** The number of entries chosen per millisecond. */
   chosen_per_ms = 0;
-  readonly waits: number[] = [];
+  readonly delays: number[] = [];
   readonly pace = new CatchUpThrottle(FULL_BATCH, { isBusy: () => this.busy, now_ms: () => this.now_ms });
 
   /** Reads `batches` batches of `work_ms` each, and returns the total simulated time. */
@@ -25,7 +25,7 @@ class Fixture {
     for (let i = 0; i < batches; i++) {
       this.lacking -= read.entries;
       const wait_ms = this.pace.wait_ms(read, Math.round(this.lacking));
-      this.waits.push(wait_ms);
+      this.delays.push(wait_ms);
       const passed_ms = work_ms + (wait_ms === 0 ? 0 : wait_ms + this.late_ms);
       this.now_ms += passed_ms;
       this.lacking += this.chosen_per_ms * passed_ms;
@@ -44,16 +44,16 @@ describe('net: catch-up throttle', () => {
     fixture.read(10);
     fixture.busy = true;
     fixture.read(20);
-    expect(Math.max(...fixture.waits.slice(10))).to.be.above(0);
+    expect(Math.max(...fixture.delays.slice(10))).to.be.above(0);
     fixture.busy = false;
     fixture.read(10);
-    expect(fixture.waits.slice(0, 10)).to.eql(Array(10).fill(0));
-    expect(fixture.waits.slice(30)).to.eql(Array(10).fill(0));
+    expect(fixture.delays.slice(0, 10)).to.eql(Array(10).fill(0));
+    expect(fixture.delays.slice(30)).to.eql(Array(10).fill(0));
   });
 
   it('combines short delays into pauses of a minimum length', () => {
     fixture.read(1_000);
-    const pauses = fixture.waits.filter((wait_ms) => wait_ms > 0);
+    const pauses = fixture.delays.filter((wait_ms) => wait_ms > 0);
     expect(Math.min(...pauses)).to.be.at.least(LEAST_PAUSE_MS);
     expect(Math.max(...pauses)).to.be.below(LEAST_PAUSE_MS + BATCH_MS);
   });
@@ -113,12 +113,12 @@ describe('net: catch-up throttle', () => {
   it('limits the rate again when the log grows more slowly', () => {
     fixture.chosen_per_ms = 100;
     fixture.read(5_000);
-    expect(fixture.waits.slice(-1_000)).to.eql(Array(1_000).fill(0));
+    expect(fixture.delays.slice(-1_000)).to.eql(Array(1_000).fill(0));
     fixture.chosen_per_ms = 5;
     fixture.read(6_000);
-    fixture.waits.length = 0;
+    fixture.delays.length = 0;
     fixture.read(300);
-    expect(fixture.waits.filter((wait_ms) => wait_ms > 0)).to.have.length.above(20);
+    expect(fixture.delays.filter((wait_ms) => wait_ms > 0)).to.have.length.above(20);
   });
 
   it('limits the rate of a reader that paused near the end of the log and fell behind', () => {
@@ -133,6 +133,6 @@ describe('net: catch-up throttle', () => {
     fixture.lacking = 200;
     fixture.chosen_per_ms = 20;
     fixture.read(100, { entries: 20, bytes: 2_000 });
-    expect(fixture.waits).to.eql(Array(100).fill(0));
+    expect(fixture.delays).to.eql(Array(100).fill(0));
   });
 });

@@ -143,11 +143,11 @@ describe('net: datagram size', () => {
       const path = new Path();
       path.carries = carries;
       path.until(next);
-      const waits = Array.from({ length: 9 }, () => {
+      const delays = Array.from({ length: 9 }, () => {
         path.until(FRAME_BYTES);
         return Math.round(path.until(next) / 1000);
       });
-      expect(waits).to.deep.equal([4, 8, 16, 32, 64, 128, 256, 256, 256]);
+      expect(delays).to.deep.equal([4, 8, 16, 32, 64, 128, 256, 256, 256]);
     });
   }
 

@@ -236,7 +236,7 @@ describe('net: fetching the log of a peer', () => {
     const total = 3_000;
     const padded = 'x'.repeat(20_000);
     let sent = 0;
-    const waits = new Inbox<number>('full buffers');
+    const stalls = new Inbox<number>('full buffers');
     const address = await peer((connection) => {
       const pump = (): void => {
         while (sent < total && connection.writable) {
@@ -249,7 +249,7 @@ describe('net: fetching the log of a peer', () => {
           });
           sent++;
         }
-        waits.push(sent);
+        stalls.push(sent);
         if (sent < total) connection.onDrain(pump);
       };
       pump();
@@ -264,7 +264,7 @@ describe('net: fetching the log of a peer', () => {
       seen.push(at);
     };
     await seen.take(10);
-    await waits.next();
+    await stalls.next();
     // While paused, the fetch must neither deliver buffered entries nor keep reading.
     for (let before = 0; before < sent;) {
       before = sent;

@@ -67,7 +67,7 @@ async function save(storage: MemoryStorage, snapshots: Snapshots, e: number): Pr
   await snapshots.prune(entry(0));
 }
 
-const entriesOf = ({ whole }: Snapshots): Entry[] => whole.map(({ entry: at }) => at);
+const entriesOf = ({ whole: stored }: Snapshots): Entry[] => stored.map(({ entry: at }) => at);
 
 const plain = (snapshot: Snapshot): unknown => ({
   ...snapshot,
@@ -83,11 +83,11 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     await save(storage, snapshots, 7);
     const again = await open(storage.crash(() => false, false));
     expect(entriesOf(again.snapshots)).to.deep.equal([7]);
-    const [whole] = again.snapshots.whole;
-    expect(plain(await again.snapshots.read(whole!))).to.deep.equal(plain(snapshotAt(7)));
-    expect(whole!.app_bytes).to.equal(PART_BYTES + 7);
+    const [stored] = again.snapshots.whole;
+    expect(plain(await again.snapshots.read(stored!))).to.deep.equal(plain(snapshotAt(7)));
+    expect(stored!.app_bytes).to.equal(PART_BYTES + 7);
     expect(await again.snapshots.newestLoadable()).to.deep.equal({
-      ...whole,
+      ...stored,
       answers: snapshotAt(7).answers,
       time_ms: 9,
       open: snapshotAt(7).open,
@@ -111,8 +111,8 @@ describe('snapshots (spec.md, "Snapshots")', () => {
       const draft = snapshots.begin(entry(9));
       await writeFile(storage, draft.app_file, Buffer.alloc(0));
       const written = { ...snapshotAt(9), answers, sessions };
-      const whole = await snapshots.finish(draft, written);
-      expect(plain(await snapshots.read(whole))).to.deep.equal(plain(written));
+      const stored = await snapshots.finish(draft, written);
+      expect(plain(await snapshots.read(stored))).to.deep.equal(plain(written));
     });
     await fc.assert(property, { numRuns: 100 });
   });
@@ -158,7 +158,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
         const found = entriesOf(snapshots);
         expect(found.length, `step ${k}`).to.be.at.least(Math.min(2, done.length));
         expect(found.at(-1) ?? 0, `step ${k}`).to.be.at.least(done.at(-1) ?? 0);
-        for (const whole of snapshots.whole) await snapshots.read(whole);
+        for (const stored of snapshots.whole) await snapshots.read(stored);
         expect((await snapshots.newestLoadable())?.name, `step ${k}`).to.equal(snapshots.newest?.name);
         expect(notes, `step ${k}`).to.be.empty;
       }
@@ -180,8 +180,8 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     expect(first.notes).to.deep.equal(['snapshot-damaged: line 7 is damaged']);
 
     const cut = storage.clone();
-    const whole = cut.bytes(nodePath(DIRECTORY, newest!.name));
-    whole.fill(0x0a, whole.length - 25);
+    const stored = cut.bytes(nodePath(DIRECTORY, newest!.name));
+    stored.fill(0x0a, stored.length - 25);
     expect(entriesOf((await open(cut)).snapshots)).to.deep.equal([7]);
 
     const app = await open(storage);

@@ -29,11 +29,11 @@ describe('reloading a standby application', () => {
 });
 
 describe('the snapshots that an application should restart from', () => {
-  const deciding = { version: 'new', from: entry(2608), at: entry(2609) };
+  const active = { version: 'new', from: entry(2608), at: entry(2609) };
   const defaults = { is_fresh: false, next: undefined, life: undefined, lacks_state: false, skips: [] };
   const wanted = (changes: Partial<Parameters<typeof wantedStates>[0]>): number[] | undefined => {
     const kept = [entry(1576), entry(2028)];
-    const isWanted = wantedStates({ ...defaults, kept, deciding, decides: true, ...changes });
+    const isWanted = wantedStates({ ...defaults, kept, deciding: active, decides: true, ...changes });
     return isWanted && [1576, 2028, 2608, 2700].filter((state) => isWanted(entry(state)));
   };
 

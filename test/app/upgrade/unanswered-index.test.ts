@@ -30,23 +30,23 @@ describe("a node's index of unanswered entries", () => {
   const leader = (
     stored: number | undefined,
     ...values: readonly string[]
-  ): { one: OneAgent; silence: UnansweredIndex } => {
+  ): { one: OneAgent; unanswered: UnansweredIndex } => {
     const one = new OneAgent(0, 3, { has_app: true });
     const unanswered = new UnansweredIndex(one.state, stored === undefined ? undefined : entry(stored));
     one.lead();
     unanswered.lead();
     for (const [i, value] of values.entries()) one.log(value, i + 1);
-    return { one, silence: unanswered };
+    return { one, unanswered };
   };
 
   it("does not advance while the leader's application has not responded", () => {
-    const { one, silence: unanswered } = leader(0, 'a', 'b');
+    const { one, unanswered } = leader(0, 'a', 'b');
     expect(one.state.learner.committed).to.equal(2);
     expect(unanswered.from).to.equal(0);
   });
 
   it("advances with the application's responses, and persists after the node steps down", () => {
-    const { one, silence: unanswered } = leader(0, 'a', 'b', 'c');
+    const { one, unanswered } = leader(0, 'a', 'b', 'c');
     one.step({ type: 'app-attached', first: entry(0) });
     one.step({ type: 'app-response', entry: entry(0), value: 'x' });
     expect(unanswered.from).to.equal(1);
@@ -57,7 +57,7 @@ describe("a node's index of unanswered entries", () => {
   });
 
   it('does not decrease during the campaign that follows a change of voters', () => {
-    const { one, silence: unanswered } = leader(0, 'a');
+    const { one, unanswered } = leader(0, 'a');
     one.step({ type: 'app-attached', first: entry(0) });
     one.step({ type: 'app-response', entry: entry(0), value: 'x' });
     unanswered.handled();
@@ -66,7 +66,7 @@ describe("a node's index of unanswered entries", () => {
   });
 
   it('advances to the commit index when a voter is removed, because that voter can no longer report', () => {
-    const { one, silence: unanswered } = leader(0, 'a', 'b');
+    const { one, unanswered } = leader(0, 'a', 'b');
     const { learner } = one.state;
     const follower = new UnansweredIndex({ ...one.state, proposer: new OneAgent().state.proposer }, entry(0));
     const change = (voters: readonly number[]): unknown[] => {

@@ -134,7 +134,7 @@ describe('a leader whose version is not active', () => {
     expect(harness.after(1_000)).to.match(/no majority runs this version/);
   });
 
-  it('reports a divergence at once if all members are reachable', () => {
+  it('reports a divergence immediately if all members are reachable', () => {
     const harness = new Harness();
     harness.sent_digests.set(0, digestOf('another'));
     expect(harness.after(0)).to.match(/diverges at entry 0\. .*, or type: paxosd rewrite 0$/);

@@ -45,8 +45,8 @@ describe("a node's TLS options", () => {
       tls_names: ['lb.example'],
     });
     const names = async (servername: string): Promise<string | undefined> => {
-      const place = { host: address.address, port: Number(address.port), servername };
-      const socket = connect({ ...place, ca: authorityCertificate(company), rejectUnauthorized: false });
+      const host = { host: address.address, port: Number(address.port), servername };
+      const socket = connect({ ...host, ca: authorityCertificate(company), rejectUnauthorized: false });
       await once(socket, 'secureConnect');
       const { subjectAltName } = socket.getPeerX509Certificate() ?? {};
       expect(socket.authorized, servername).to.equal(servername === 'db.example');

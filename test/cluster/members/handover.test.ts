@@ -8,7 +8,7 @@ describe('a leader whose application cannot respond', () => {
   /** Returns the successors named after `ms`, given the reason that each peer reports for being ineligible. */
   function successorsAfter(
     ms: number,
-    fault: string | undefined,
+    own_problem: string | undefined,
     unfit: readonly (string | undefined)[],
   ): number[] {
     const successors: number[] = [];
@@ -31,7 +31,9 @@ describe('a leader whose application cannot respond', () => {
       },
       after: () => () => undefined,
       conditions: () =>
-        fault === undefined ? [] : [{ code: 'app-starting', text: fault, blocks: ['stay-leader'] }],
+        own_problem === undefined
+          ? []
+          : [{ code: 'app-starting', text: own_problem, blocks: ['stay-leader'] }],
       now_ms: () => now_ms,
     });
     handover.relieve();
@@ -41,13 +43,13 @@ describe('a leader whose application cannot respond', () => {
   }
 
   it('transfers leadership to an eligible member after the request timeout', () => {
-    const fault = 'the application exited with code 1; restarting it';
-    expect(successorsAfter(4_999, fault, [undefined, undefined])).to.deep.equal([]);
-    expect(successorsAfter(5_000, fault, [undefined, undefined])).to.deep.equal([agentIndex(1)]);
-    expect(successorsAfter(5_000, fault, ['its application isn’t ready', undefined])).to.deep.equal([
+    const own_problem = 'the application exited with code 1; restarting it';
+    expect(successorsAfter(4_999, own_problem, [undefined, undefined])).to.deep.equal([]);
+    expect(successorsAfter(5_000, own_problem, [undefined, undefined])).to.deep.equal([agentIndex(1)]);
+    expect(successorsAfter(5_000, own_problem, ['its application isn’t ready', undefined])).to.deep.equal([
       agentIndex(2),
     ]);
-    expect(successorsAfter(5_000, fault, ['it is stopping', 'it is stopping'])).to.deep.equal([]);
+    expect(successorsAfter(5_000, own_problem, ['it is stopping', 'it is stopping'])).to.deep.equal([]);
     expect(successorsAfter(5_000, undefined, [undefined, undefined])).to.deep.equal([]);
   });
 });

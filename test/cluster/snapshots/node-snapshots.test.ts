@@ -37,7 +37,7 @@ function open(storage: MemoryStorage, clock = { ms: 0 }): Promise<NodeSnapshots>
     drawHex: () => String(names++).padStart(8, '0'),
     random: () => 0,
     now_ms: () => clock.ms,
-    copy: () => Promise.reject(new Error('nobody has one')),
+    copy: () => Promise.reject(new Error('no peer has a snapshot')),
     log: noop,
   });
 }

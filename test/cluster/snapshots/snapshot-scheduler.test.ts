@@ -194,7 +194,7 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
   it("copies a peer's snapshot if the application cannot save, and retries later if there is none", async () => {
     const fixture = (await Fixture.of()).configure();
     fixture.can_save = false;
-    fixture.failure = 'nobody has one';
+    fixture.failure = 'no peer has a snapshot';
     await fixture.grow(10);
     expect(fixture.copies).to.deep.equal([1]);
     await fixture.grow(1);

@@ -115,7 +115,7 @@ describe('server: requests over HTTP', () => {
     readonly guard?: TestGuard;
     readonly closed?: true;
     readonly bodies?: Bodies;
-    readonly fault?: true;
+    readonly fails?: true;
     readonly record_bytes?: number;
   }
 
@@ -126,7 +126,7 @@ describe('server: requests over HTTP', () => {
     const fail = (): never => {
       throw new Error('a fault');
     };
-    const getStatus = (): AgentStatus => (setting.fault === true ? fail() : status);
+    const getStatus = (): AgentStatus => (setting.fails === true ? fail() : status);
     const views = {
       cluster: () => Promise.resolve().then(() => JSON.stringify(getStatus())),
       metrics: () =>
@@ -149,7 +149,7 @@ describe('server: requests over HTTP', () => {
     const requests = new RequestHandler({
       forwarder: setting.closed === true ? undefined : forwarder,
       streams: new OpenStreams({ max_streams: 100, isConnected: () => true, after: afterTimeout }),
-      names: () => (setting.fault === true ? fail() : ['db-1.example']),
+      names: () => (setting.fails === true ? fail() : ['db-1.example']),
       ...(setting.bodies && { bodies: setting.bodies }),
     });
     server = await serveHttp({ address: LOOPBACK, port: String(port) }, routes, { guard, requests });
@@ -485,7 +485,7 @@ describe('server: requests over HTTP', () => {
     for (const path of ['/readyz', '/primary']) expect((await send('GET', path)).status).to.equal(503);
     await serving({ record_bytes: 0 });
     expect((await send('GET', '/recording')).status).to.equal(404);
-    await serving({ fault: true });
+    await serving({ fails: true });
     for (const path of ['/readyz', '/primary', '/status', '/cluster', '/metrics'])
       expect((await send('GET', path)).status, path).to.equal(500);
     for (const [method, path] of ALL)

@@ -224,12 +224,12 @@ describe('monitoring: StatusCollector', () => {
       2: JSON.stringify(reportOf(2, slow)),
       3: JSON.stringify(reportOf(3, { ...slow, flush_ms: 500 })),
     };
-    const alike = (await collectorWith(others).collect()).troubles.slice(-2);
-    expect(alike.map(({ text, command }) => [text, command])).to.eql([
+    const matching = (await collectorWith(others).collect()).troubles.slice(-2);
+    expect(matching.map(({ text, command }) => [text, command])).to.eql([
       ['The disks of nodes 2 and 3 are nearly full: 1 MiB are left on the fullest.', undefined],
       ['The disks of nodes 2 and 3 took up to 500 ms for a write within the last minute.', undefined],
     ]);
-    expect(alike[1]?.advice).to.include('--leader-timeout-ms 2500');
+    expect(matching[1]?.advice).to.include('--leader-timeout-ms 2500');
     const members = (['here', 'silent', 'unheard'] as const).map((presence, i) => ({
       ...{
         id: i + 2,
