@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { allProcesses, processInfo } from '../src/keep/common/processes.js';
+import { allProcesses, processInfo } from '../src/process/processes.js';
 
 /** Ticks per second in /proc. */
 const TICKS_PER_S = Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));

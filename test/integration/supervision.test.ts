@@ -2,8 +2,8 @@ import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'no
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { join as shellJoin } from 'shlex';
-import { taggedFor } from '../../src/keep/common/process-tags.js';
-import { isStopped, processInfo } from '../../src/keep/common/processes.js';
+import { taggedFor } from '../../src/process/process-tags.js';
+import { isStopped, processInfo } from '../../src/process/processes.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import { programCommand } from '../operations/harness/services.js';
 import { useClusters } from '../support/cluster-hooks.js';

@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
-import { ProcessTree } from '../../src/keep/common/process-tree.js';
+import { ProcessTree } from '../../src/process/process-tree.js';
 import { PortOwner, listeningIn } from '../../src/keep/program/port-owner.js';
 import { needsPython } from '../support/python.js';
 

@@ -13,8 +13,8 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { taggedFor, newProcessTag } from '../../src/keep/common/process-tags.js';
-import { isStopped, openFilesOf } from '../../src/keep/common/processes.js';
+import { taggedFor, newProcessTag } from '../../src/process/process-tags.js';
+import { isStopped, openFilesOf } from '../../src/process/processes.js';
 import { PortOwner } from '../../src/keep/program/port-owner.js';
 import type { Supervision } from '../../src/keep/program/supervision.js';
 import { Program } from '../../src/keep/program/supervisor.js';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { MAX_VALUE_COST } from '../../core/types/limits.js';
-import { AppChild, STOP_GRACE_MS } from '../../process/app-child.js';
+import { SupervisedProcess, STOP_GRACE_MS } from '../../process/supervised-process.js';
 import { logOutput } from '../../process/app-output.js';
 import { AppPipes } from '../../process/app-pipes.js';
 import { errorCode } from '../../common/errors.js';
@@ -46,7 +46,7 @@ export class CallRun {
   readonly #options: CallRunOptions;
   readonly #answer: Uint8Array[] = [];
   #answer_bytes = 0;
-  #child: AppChild | undefined;
+  #child: SupervisedProcess | undefined;
   #timer: NodeJS.Timeout | undefined;
   #isLate = false;
   #hasEnded = false;
@@ -63,19 +63,12 @@ export class CallRun {
   /** Cancels the attempt. `onOver` is still called. */
   end(): void {
     this.#hasEnded = true;
-    this.#child?.terminate();
+    this.#child?.terminate(this.#options.grace_ms ?? STOP_GRACE_MS);
   }
 
   /** Never rejects. */
   async #begin(): Promise<void> {
-    const {
-      program,
-      key,
-      value,
-      timeout_ms = CALL_TIMEOUT_MS,
-      grace_ms = STOP_GRACE_MS,
-      log,
-    } = this.#options;
+    const { program, key, value, timeout_ms = CALL_TIMEOUT_MS, log } = this.#options;
     let input: number;
     try {
       input = await openText(value);
@@ -90,21 +83,20 @@ export class CallRun {
       this.#fail('was cancelled before it started');
       return;
     }
-    this.#child = new AppChild({
+    this.#child = new SupervisedProcess({
       file: program.file,
       args: program.args,
       env: { ...program.env, PAXOS_CALL: key },
-      grace_ms,
       pipes,
       log,
-      onGone: (reason, code) => {
-        if (this.#child?.pid === undefined) this.#open = 0;
-        this.#onGone(reason, code);
-      },
+    });
+    void this.#child.exited.then(({ reason, code }) => {
+      if (this.#child?.has_started !== true) this.#open = 0;
+      this.#onGone(reason, code);
     });
     this.#timer = setTimeout(() => {
       this.#isLate = true;
-      this.#child?.terminate();
+      this.#child?.terminate(this.#options.grace_ms ?? STOP_GRACE_MS);
     }, timeout_ms);
   }
 
@@ -144,7 +136,7 @@ export class CallRun {
     onOver({
       outcome: this.#isLate ? 'again' : outcomeOfCode(code),
       answer: this.#text(),
-      has_begun: this.#child?.pid !== undefined,
+      has_begun: this.#child?.has_started === true,
       reason: this.#isLate ? `timed out after ${timeout_ms / 1000} s` : reason,
     });
   }

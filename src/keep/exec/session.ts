@@ -6,7 +6,7 @@ import { describeError } from '../../common/errors.js';
 import { printable, type Log } from '../../common/logging.js';
 import { findProgram } from '../../process/app-command.js';
 import { AppPipes } from '../../process/app-pipes.js';
-import type { SupervisedProcess } from '../program/supervised-process.js';
+import type { SupervisedProcess } from '../../process/supervised-process.js';
 import { ABORT_TIMEOUT_MS, commandOptions, type CommandEnd, type Program } from '../program/supervisor.js';
 import { receive, send, type ExecRequest, type ExecResponse, type NotPrimary } from './protocol.js';
 

@@ -1,6 +1,6 @@
 import { constants, readdirSync, readFileSync, statSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
-import { linkTarget } from '../common/processes.js';
+import { linkTarget } from '../../process/processes.js';
 import { asOwnerIfDenied } from './file-system.js';
 import { isGone } from './paths.js';
 

@@ -1,5 +1,5 @@
-import { tagOf } from '../common/process-tags.js';
-import { ProcessTree } from '../common/process-tree.js';
+import { tagOf } from '../../process/process-tags.js';
+import { ProcessTree } from '../../process/process-tree.js';
 
 /**
  * Finds the processes of the program from the replica process. The node's own list is too old for a cut,

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Log } from '../../common/logging.js';
 import type { ProgramCondition } from '../../cluster/members/program-status.js';
-import { describeProcesses, isStopped, processesWithOpen } from '../common/processes.js';
+import { describeProcesses, isStopped, processesWithOpen } from '../../process/processes.js';
 import { isListening } from '../proxy/dial.js';
 import { HealthCheck } from './health-check.js';
 import { LOOPBACK_HOSTS, PortOwner, socketsAt, type LoopbackHost } from './port-owner.js';

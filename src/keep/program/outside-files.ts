@@ -2,7 +2,7 @@ import { statSync, type Stats } from 'node:fs';
 import { lstat, readdir, readlink } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { linkTarget } from '../common/processes.js';
+import { linkTarget } from '../../process/processes.js';
 import { isDatabase } from '../files/ignore.js';
 import { isWithin, toBytePath } from '../files/paths.js';
 import { tryResolveLinks } from '../sqlite/paths.js';

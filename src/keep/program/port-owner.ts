@@ -1,6 +1,6 @@
 import { linesOf } from '../common/lines.js';
-import { isTagged } from '../common/process-tags.js';
-import { openFilesOf, processesWithOpen } from '../common/processes.js';
+import { isTagged } from '../../process/process-tags.js';
+import { openFilesOf, processesWithOpen } from '../../process/processes.js';
 
 /** The value of the state column for a listening socket. */
 const LISTENING = '0A';

@@ -1,6 +1,6 @@
 import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { linkTarget, openFilesOf } from '../common/processes.js';
+import { linkTarget, openFilesOf } from '../../process/processes.js';
 import { isWithin } from '../files/paths.js';
 import { MAGIC } from '../sqlite/database-file.js';
 import { isUsedByOtherNode } from './marker.js';

@@ -3,9 +3,9 @@ import type { Log } from '../../common/logging.js';
 import { checkCommand, inheritedEnvironment, type CommandOptions } from '../../process/app-command.js';
 import { AppPipes } from '../../process/app-pipes.js';
 import { missingProgram } from '../../process/program-files.js';
-import { taggedFor } from '../common/process-tags.js';
-import { ProcessTree } from '../common/process-tree.js';
-import { SupervisedProcess, type SupervisedProcessOptions } from './supervised-process.js';
+import { taggedFor } from '../../process/process-tags.js';
+import { ProcessTree } from '../../process/process-tree.js';
+import { SupervisedProcess, type SupervisedProcessOptions } from '../../process/supervised-process.js';
 import { DEFAULT_STOP_TIMEOUT_MS, type Supervision } from './supervision.js';
 
 /** The reason for a pause while the epoch may have ended. */

@@ -13,7 +13,7 @@ import { dirname } from 'node:path';
 import type { Log } from '../../common/logging.js';
 import { tryLockRange } from '../../journal/native-lock.js';
 import { KeepError } from '../common/errors.js';
-import { describeProcesses, processesWithOpen } from '../common/processes.js';
+import { describeProcesses, processesWithOpen } from '../../process/processes.js';
 import { sizeOf } from '../replica/snapshot.js';
 import { areEqual, committedBlocks, mainBlocks, readCommittedFrames } from '../sqlite/committed-state.js';
 import { ALL_OF_DATABASE } from '../sqlite/locks.js';

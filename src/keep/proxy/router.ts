@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Log } from '../../common/logging.js';
 import { formatAddress, type Address } from '../../core/types/address.js';
-import { isRunning } from '../common/processes.js';
+import { isRunning } from '../../process/processes.js';
 import type { Channel } from './channel.js';
 import { DIAL_TIMEOUT_MS } from './dial.js';
 import { Drain } from './drain.js';

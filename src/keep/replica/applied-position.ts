@@ -1,6 +1,6 @@
 import { closeSync, openSync, readFileSync, rmSync, statSync, writeSync } from 'node:fs';
 import { loadEpochs, type Epochs } from '../common/log-entries.js';
-import { processInfo } from '../common/processes.js';
+import { processInfo } from '../../process/processes.js';
 
 /** The log position of a replica's files. */
 export interface Position {

@@ -1,7 +1,7 @@
 import type { AppRead } from '../../../core/types/effect.js';
 import type { Entry, ReadTicket } from '../../../core/types/ids.js';
 import type { PendingAction } from '../../../core/types/pending-action.js';
-import { STOP_GRACE_MS } from '../../../process/app-child.js';
+import { STOP_GRACE_MS } from '../../../process/supervised-process.js';
 import type { CommandOptions } from '../../../process/app-command.js';
 import {
   APP_CONNECT_TIMEOUT_MS,

@@ -3,7 +3,7 @@ import type { AppRead } from '../../../core/types/effect.js';
 import type { Entry } from '../../../core/types/ids.js';
 import { MessageType } from '../../../core/types/message.js';
 import type { PendingAction } from '../../../core/types/pending-action.js';
-import { AppChild } from '../../../process/app-child.js';
+import { SupervisedProcess } from '../../../process/supervised-process.js';
 import { AppPipes } from '../../../process/app-pipes.js';
 import {
   checkCommand,
@@ -144,7 +144,7 @@ export class AppRun {
   readonly #options: AppRunOptions;
   readonly #readers: LogReaders;
   #listener: AppListener | undefined;
-  #child: AppChild | undefined;
+  #child: SupervisedProcess | undefined;
   #connectTimer: NodeJS.Timeout | undefined;
   #drainTimer: NodeJS.Timeout | undefined;
   #attached_ms: number | undefined;
@@ -232,7 +232,7 @@ export class AppRun {
     this.#ending = true;
     clearTimeout(this.#connectTimer);
     this.#readers.stop();
-    this.#child?.terminate();
+    this.#child?.terminate(this.#options.timing.grace_ms);
   }
 
   /** Never rejects. */
@@ -261,18 +261,17 @@ export class AppRun {
   }
 
   #run({ file, args }: CheckedCommand & { ok: true }, listener: Address, pipes: AppPipes): void {
-    const { command, timing, log } = this.#options;
-    this.#child = new AppChild({
+    const { command, log } = this.#options;
+    this.#child = new SupervisedProcess({
       file,
       args: [...args, ...listenerFlags(listener)],
       env: childEnvironment(command, listener, MAX_APP_LINE_BYTES),
-      grace_ms: timing.grace_ms,
       pipes,
       log,
-      onGone: (reason, code) => {
-        this.#is_damaged = code === STATE_DAMAGED_EXIT_CODE;
-        this.#onGone(reason);
-      },
+    });
+    void this.#child.exited.then(({ reason, code }) => {
+      this.#is_damaged = code === STATE_DAMAGED_EXIT_CODE;
+      this.#onGone(reason);
     });
     this.#awaitConnection();
     const { pid } = this.#child;
@@ -364,7 +363,7 @@ export class AppRun {
       const text = `the application did not connect and request the log within ${connect_ms} ms; terminating it`;
       this.#cause = `did not connect within ${connect_ms} ms`;
       this.#options.callbacks.onTrouble({ kind: 'never-connected', text } satisfies AppProblem);
-      this.#child?.terminate();
+      this.#child?.terminate(this.#options.timing.grace_ms);
     }, connect_ms);
   }
 

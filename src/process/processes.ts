@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { hasCode } from '../../common/errors.js';
+import { hasCode } from '../common/errors.js';
 
 /** Reads the state of processes from `/proc`. A process may exit at any point, and then has no state. */
 

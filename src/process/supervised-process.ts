@@ -1,12 +1,15 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import type { Writable } from 'node:stream';
-import type { Log } from '../../common/logging.js';
-import { startFailure } from '../../process/app-child.js';
-import { AppGuard } from '../../process/app-guard.js';
-import type { AppPipes } from '../../process/app-pipes.js';
-import { newProcessTag } from '../common/process-tags.js';
-import { ProcessTree, signal } from '../common/process-tree.js';
-import { allProcesses, linkTarget, type ProcessInfo } from '../common/processes.js';
+import type { Log } from '../common/logging.js';
+import { AppGuard } from './app-guard.js';
+import type { AppPipes } from './app-pipes.js';
+import { newProcessTag } from './process-tags.js';
+import { ProcessTree, signal } from './process-tree.js';
+import { allProcesses, linkTarget, type ProcessInfo } from './processes.js';
+import { errorCode } from '../common/errors.js';
+
+/** The time between SIGTERM and SIGKILL for an application: enough to close files, but short compared with a failover. */
+export const STOP_GRACE_MS = 2000;
 
 /** The interval between scans of the processes, and the interval while they are expected to exit. */
 const SCAN_MS = 500;
@@ -21,6 +24,13 @@ const RESUME_AGAIN_MS = 100;
 /** On SIGTERM these kill their child after 2 s. Without the signal they exit when it does. */
 const IMPATIENT_WRAPPERS: ReadonlySet<string> = new Set(['su', 'runuser']);
 
+/** The process groups to kill when this process exits. They share one listener, because Node.js warns about many. */
+const groups = new Set<number>();
+
+function killGroups(): void {
+  for (const group of groups) signal(-group, 'SIGKILL');
+}
+
 export interface ProcessExit {
   /** Completes a sentence whose subject is the command. */
   readonly reason: string;
@@ -33,8 +43,11 @@ export interface SupervisedProcessOptions {
   readonly file: string;
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** The program's first database, with which the processes are tagged. */
-  readonly database: string;
+  /**
+   * The managed program's first database, with which the processes are tagged and then found in /proc. Without
+   * it, only the process group is supervised, and `pids` and `suspend` do not apply.
+   */
+  readonly database?: string;
   /** The output pipes, of which this class takes ownership. */
   readonly pipes: AppPipes;
   /** Whether standard input is `stdin` instead of empty. */
@@ -45,9 +58,9 @@ export interface SupervisedProcessOptions {
 }
 
 /**
- * A command and all its descendants, none of which outlives this node. If the first process exits with code
- * 0, as `setsid` and a daemon's parent do, the command lasts until the others have exited. After any other
- * exit they are killed.
+ * A command and its descendants, none of which outlives this node. They are killed when the first process
+ * exits. The exception is a tagged command whose first process exits with code 0, as `setsid` and a daemon's
+ * parent do: it lasts until the others have exited.
  */
 export class SupervisedProcess {
   /** Resolves when all processes have exited, or the start has failed. */
@@ -58,6 +71,8 @@ export class SupervisedProcess {
   readonly #guard: AppGuard;
   #child: ChildProcess | undefined;
   #tree = new ProcessTree({ roots: [] });
+  /** Set instead of `#tree` if only the process group is supervised. */
+  #group: number | undefined;
   #state: 'running' | 'stopping' | 'killed' | 'gone' = 'running';
   #is_suspended = false;
   /** The exit of the first process. */
@@ -84,21 +99,30 @@ export class SupervisedProcess {
 
   #spawn(): void {
     const { file, args, env, database, pipes, has_input, inherited } = this.#options;
-    const { mark, env: tag } = newProcessTag(database);
+    const tag = database === undefined ? undefined : { ...newProcessTag(database), older: allProcesses() };
     const [input, ...output] = pipes.stdio;
-    const outputs = output.flatMap((fd) => linkTarget(`/proc/self/fd/${fd}`) || []);
+    const outputs = tag ? output.flatMap((fd) => linkTarget(`/proc/self/fd/${fd}`) || []) : [];
     const stdio = [
       has_input === true ? 'pipe' : input,
       ...output,
       ...(inherited === undefined ? [] : [inherited]),
     ];
-    const older = allProcesses();
-    const child = (this.#child = spawn(file, args, { env: { ...env, ...tag }, detached: true, stdio }));
+    const child = (this.#child = spawn(file, args, { env: { ...env, ...tag?.env }, detached: true, stdio }));
     child.on('error', (error) => this.#onStartFailure(error));
-    pipes.show(child, this.#onDrained);
+    pipes.show(child, () => {
+      this.#onDrained();
+      if (this.#group !== undefined) this.#poll();
+    });
     if (child.pid === undefined) return;
-    this.#guard.watch(child.pid, mark);
-    this.#tree = new ProcessTree({ roots: [child.pid], older, mark, outputs });
+    this.#guard.watch(child.pid, tag?.mark ?? '');
+    if (tag === undefined) {
+      this.#group = child.pid;
+      if (groups.size === 0) process.once('exit', killGroups);
+      groups.add(child.pid);
+    } else {
+      this.#tree = new ProcessTree({ roots: [child.pid], older: tag.older, mark: tag.mark, outputs });
+      this.#scanTimer = setTimeout(() => this.#poll(), SCAN_MS);
+    }
     // The command need not read all of its input.
     child.stdin?.on('error', () => undefined);
     child.once('exit', (code, name) => {
@@ -107,7 +131,6 @@ export class SupervisedProcess {
       if (code !== 0 && this.#state === 'running') this.#state = 'killed';
       this.#poll();
     });
-    this.#scanTimer = setTimeout(() => this.#poll(), SCAN_MS);
   }
 
   #onStartFailure(error: unknown): void {
@@ -118,6 +141,10 @@ export class SupervisedProcess {
   get pid(): number | undefined {
     if (this.#state === 'gone') return undefined;
     return (this.#exit && this.#tree.members[0]?.pid) ?? this.#child?.pid;
+  }
+
+  get has_started(): boolean {
+    return this.#child?.pid !== undefined;
   }
 
   get stdin(): Writable | undefined {
@@ -162,16 +189,21 @@ export class SupervisedProcess {
   terminate(timeout_ms: number, name: NodeJS.Signals = 'SIGTERM', onTimeout?: () => void): void {
     if (this.#state !== 'running') return;
     this.#state = 'stopping';
-    const members = this.#scan();
-    for (const { pid, command } of members)
-      if (!IMPATIENT_WRAPPERS.has(command) || members.length === 1) signal(pid, name);
-    // A process that was suspended from outside would not handle the signal.
-    if (!this.#is_suspended) this.#tree.resume();
+    if (this.#group === undefined) this.#signalTree(name);
+    else signal(-this.#group, name);
     this.#killTimer = setTimeout(() => {
       onTimeout?.();
       this.kill();
     }, timeout_ms);
     this.#poll();
+  }
+
+  #signalTree(name: NodeJS.Signals): void {
+    const members = this.#scan();
+    for (const { pid, command } of members)
+      if (!IMPATIENT_WRAPPERS.has(command) || members.length === 1) signal(pid, name);
+    // A process that was suspended from outside would not handle the signal.
+    if (!this.#is_suspended) this.#tree.resume();
   }
 
   kill(): void {
@@ -183,11 +215,22 @@ export class SupervisedProcess {
 
   #poll(): void {
     if (this.#state === 'gone') return;
+    if (this.#group !== undefined) return this.#pollGroup(this.#group);
     clearTimeout(this.#scanTimer);
     const is_alive = this.#state === 'killed' ? this.#tree.kill() : this.#scan().length > 0;
     this.#checkPermissions();
     if (!is_alive && this.#exit !== undefined) return this.#finish(this.#exit);
     this.#scanTimer = setTimeout(() => this.#poll(), this.#state === 'running' ? SCAN_MS : EXIT_SCAN_MS);
+  }
+
+  #pollGroup(group: number): void {
+    // Descendants may exit during the grace period. The pipes close when the last one has exited.
+    if (this.#state === 'stopping' && !this.#options.pipes.over) return;
+    if (this.#state === 'killed' || this.#exit !== undefined) signal(-group, 'SIGKILL');
+    if (this.#exit === undefined) return;
+    groups.delete(group);
+    if (groups.size === 0) process.removeListener('exit', killGroups);
+    this.#finish(this.#exit);
   }
 
   #checkPermissions(): void {
@@ -211,4 +254,13 @@ export class SupervisedProcess {
       setTimeout(() => this.#options.pipes.cut(), OUTPUT_DRAIN_MS).unref();
     this.#onExited(exit);
   }
+}
+
+/** Describes an error of `spawn`. */
+function startFailure(error: unknown): string {
+  const code = error instanceof Error ? errorCode(error) : String(error);
+  if (code === 'ENOENT') {
+    return 'could not be started (ENOENT): the interpreter in its #! line may be missing';
+  }
+  return `could not be started (${code})`;
 }
