@@ -10,15 +10,16 @@ export function changeVersion(
   how: 'stop' | 'kill' | 'power',
   down_ms: number,
 ): void {
-  const { life, world } = node;
+  const { incarnation, world } = node;
   node.app_version = version;
   const restart = (): void => {
-    if (node.life === life && life !== undefined) node.crashFor(how === 'power', down_ms);
+    if (node.incarnation === incarnation && incarnation !== undefined)
+      node.crashFor(how === 'power', down_ms);
   };
-  if (life === undefined || how !== 'stop') return restart();
+  if (incarnation === undefined || how !== 'stop') return restart();
   world.schedule.after(TIMEOUT_MS, restart);
   world.stir();
-  life.leave().then(
+  incarnation.leave().then(
     () => world.enter(restart),
     // A disk error does not prevent the process from exiting.
     (error: unknown) => ('code' in (error as Error) ? world.enter(restart) : world.fail(error as Error)),

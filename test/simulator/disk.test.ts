@@ -3,7 +3,7 @@ import { DiskFile } from './world/disk-file.js';
 
 const SECTOR_BYTES = 512;
 
-/** A file of three sectors of `a`, flushed, over which two sectors of `b` were written. */
+/** Returns a file with three flushed sectors of `a`, the last two overwritten with `b`. */
 function overwritten(): DiskFile {
   const file = new DiskFile();
   file.write(Buffer.alloc(3 * SECTOR_BYTES, 'a'), 0);
@@ -13,14 +13,14 @@ function overwritten(): DiskFile {
   return file;
 }
 
-/** The bytes in words: which letter how often, in their order. */
+/** Returns the contents in run-length notation. */
 function shown(file: DiskFile): string {
   const runs = file.bytes.toString('latin1').match(/(.)\1*/gs) ?? [];
   return runs.map((run) => `${run.length}${run.startsWith('\0') ? '0' : (run[0] ?? '')}`).join(' ');
 }
 
 describe('a simulated file', () => {
-  it('keeps what was flushed when the power fails, and any part of the rest', () => {
+  it('keeps flushed data and any part of the unflushed data after a power failure', () => {
     const none = overwritten();
     none.losePower(() => 0);
     expect(shown(none)).to.equal('1536a');
@@ -35,7 +35,7 @@ describe('a simulated file', () => {
     expect(shown(flushed)).to.equal('512a 1024b');
   });
 
-  it('shows everything after a kill, and may lose it later', () => {
+  it('keeps unflushed data after a kill, but may lose it in a later power failure', () => {
     const file = overwritten();
     file.beginFlush();
     file.abandonFlush();
@@ -44,7 +44,7 @@ describe('a simulated file', () => {
     expect(shown(file)).to.equal('1536a');
   });
 
-  it('never writes what a failed flush has dropped, unless it is written anew', () => {
+  it('never persists the data of a failed flush unless it is written again', () => {
     const file = overwritten();
     file.beginFlush();
     file.failFlush();
@@ -58,7 +58,7 @@ describe('a simulated file', () => {
     expect(shown(file)).to.equal('1024a 512c');
   });
 
-  it('has zeros where a new file was never flushed', () => {
+  it('reads zeros after a power failure where a new file was not flushed', () => {
     const file = new DiskFile();
     file.write(Buffer.alloc(SECTOR_BYTES + 10, 'a'), 0);
     expect(file.uncertain).to.deep.equal([0, 1]);

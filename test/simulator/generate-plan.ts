@@ -42,9 +42,9 @@ export function generatePlan(seed: number, longest_ms = LONGEST_MS, fixed_nodes?
   const duration_ms = random.spread(5_000, LONGEST_MS) * (longest_ms / LONGEST_MS);
   const has_app = random.chance(0.5);
   // Long enough to fill the session table and to be mostly evicted from memory.
-  const prehistory = random.chance(0.04) ? random.whole(MAX_SESSIONS, MAX_SESSIONS + 1000) : 0;
-  const isCrowd = random.chance(0.05);
-  const clients = generateClients(random, isCrowd);
+  const prehistory = random.chance(0.04) ? random.integer(MAX_SESSIONS, MAX_SESSIONS + 1000) : 0;
+  const isHeavy = random.chance(0.05);
+  const clients = generateClients(random, isHeavy);
   const snapshots = has_app ? generateSnapshots(new Random(seed, 'snapshots')) : undefined;
   const least_bytes = clients.long_values ? 32 * 1024 : 2 * 1024;
   const plan: Plan = {
@@ -53,7 +53,7 @@ export function generatePlan(seed: number, longest_ms = LONGEST_MS, fixed_nodes?
     has_app,
     prehistory,
     segment_bytes: Math.round(random.spread(least_bytes, LARGEST_SEGMENT_BYTES)),
-    duration_ms: prehistory > 0 || isCrowd ? Math.min(duration_ms, SHORT_MS) : duration_ms,
+    duration_ms: prehistory > 0 || isHeavy ? Math.min(duration_ms, SHORT_MS) : duration_ms,
     network: generateNetwork(random, nodes),
     disk: generateDisk(random),
     probes: random.chance(0.2) ? 0.2 : 0,
@@ -73,7 +73,7 @@ export function generatePlan(seed: number, longest_ms = LONGEST_MS, fixed_nodes?
         ? generateDamagedSnapshots(new Random(seed, 'damaged snapshots'), nodes, duration_ms)
         : []),
     ],
-    ...(random.chance(0.5) ? { past_sessions: random.whole(MAX_SESSIONS - 50, MAX_SESSIONS) } : {}),
+    ...(random.chance(0.5) ? { past_sessions: random.integer(MAX_SESSIONS - 50, MAX_SESSIONS) } : {}),
     ...(nodes >= 3 && random.chance(0.05) ? { strange_lists: generateMismatchedLists(random, nodes) } : {}),
     intruder_ms: random.chance(0.3) ? random.spread(100, 5_000) : 0,
     odd_answers: random.chance(0.3) ? random.spread(0.001, 0.1) : 0,
@@ -97,7 +97,7 @@ function generateChanges(plan: Plan, longest_ms: number): Partial<Plan> {
     const actions = [...plan.actions, ...voters];
     if (snapshots === undefined || clients.readers !== undefined) return { actions };
     // Follower reads are hardest when voters change and logs are compacted.
-    return { actions, clients: { ...clients, readers: new Random(seed, 'readers').whole(1, 4) } };
+    return { actions, clients: { ...clients, readers: new Random(seed, 'readers').integer(1, 4) } };
   }
   const members = generateMembers(new Random(seed, 'members'), nodes, duration_ms);
   if (members !== undefined && plan.prehistory === 0)
@@ -194,11 +194,11 @@ function generateMembers(
   duration_ms: number,
 ): (Pick<Plan, 'actions'> & { readonly spares: number }) | undefined {
   if (random.chance(0.8)) return undefined;
-  const spares = random.whole(1, MOST_SPARES);
+  const spares = random.integer(1, MOST_SPARES);
   const mean_ms = random.spread(500, 5_000);
   const actions: TimedAction[] = [];
   for (let at_ms = random.interval(mean_ms); at_ms < duration_ms; at_ms += random.interval(mean_ms)) {
-    const member = random.whole(1, nodes + spares);
+    const member = random.integer(1, nodes + spares);
     const leaves = random.chance(0.4);
     const replaces = random.chance(0.3) ? { replaces: member } : {};
     actions.push(
@@ -214,8 +214,8 @@ function generateMembers(
 function generateMismatchedLists(random: Random, nodes: number): Record<number, number> {
   const strange = random
     .shuffle(Array.from({ length: nodes }, (_, i) => i))
-    .slice(0, random.whole(1, nodes - 1));
-  return Object.fromEntries(strange.map((node) => [node, random.whole(1, 2)]));
+    .slice(0, random.integer(1, nodes - 1));
+  return Object.fromEntries(strange.map((node) => [node, random.integer(1, 2)]));
 }
 
 function generateNetwork(random: Random, nodes: number): NetworkPlan {
@@ -248,14 +248,14 @@ function generateDisk(random: Random): DiskPlan {
   return { least_ms, most_ms: least_ms * random.spread(1.1, 20) };
 }
 
-function generateClients(random: Random, isCrowd: boolean): ClientPlan {
+function generateClients(random: Random, isHeavy: boolean): ClientPlan {
   const sometimes = (probability: number, most: number): number =>
     random.chance(probability) ? random.next() * most : 0;
   return {
-    count: isCrowd ? random.whole(8, 20) : random.whole(1, 6),
-    // A crowd exceeds both the leader's in-flight limit and the per-connection limit.
-    depth: isCrowd ? random.pick([64, 140, 160]) : random.pick([1, 2, 4, 16, 64, 64]),
-    think_ms: isCrowd ? random.spread(0.5, 10) : random.spread(2, 1000),
+    count: isHeavy ? random.integer(8, 20) : random.integer(1, 6),
+    // A heavy load exceeds both the leader's in-flight limit and the per-connection limit.
+    depth: isHeavy ? random.pick([64, 140, 160]) : random.pick([1, 2, 4, 16, 64, 64]),
+    think_ms: isHeavy ? random.spread(0.5, 10) : random.spread(2, 1000),
     patience_ms: random.spread(500, 8000),
     ask_again: sometimes(0.5, 0.3),
     query: sometimes(0.4, 0.3),
@@ -271,11 +271,11 @@ function generateForgetting(random: Random): Pick<ClientPlan, 'forget' | 'carele
 
 function generateReading(random: Random): Pick<ClientPlan, 'reads' | 'readers'> {
   const reads = random.chance(0.6) ? { reads: random.next() } : {};
-  return random.chance(0.4) ? { ...reads, readers: random.whole(1, 4) } : reads;
+  return random.chance(0.4) ? { ...reads, readers: random.integer(1, 4) } : reads;
 }
 
 function generateWatching(random: Random): Pick<ClientPlan, 'watchers'> {
-  return random.chance(0.3) ? { watchers: random.whole(1, 6) } : {};
+  return random.chance(0.3) ? { watchers: random.integer(1, 6) } : {};
 }
 
 function generateLargeValues(random: Random): Pick<ClientPlan, 'large_values'> {

@@ -27,7 +27,7 @@ export function generateVersions(random: Random, plan: Plan): Partial<Plan> {
   // Most runs complete few requests, and would meet no rare poison request. A heavy run could not afford many.
   const isHeavy = plan.prehistory > 0 || plan.clients.count >= HEAVY_CLIENTS;
   const deadly = isDeadly
-    ? { deadly_one_of: isHeavy ? random.whole(500, 1_000) : random.whole(20, 200) }
+    ? { deadly_one_of: isHeavy ? random.integer(500, 1_000) : random.integer(20, 200) }
     : {};
   return { versions: { rules, deaths, ...deadly }, actions: [...actions, ...changes] };
 }
@@ -35,8 +35,8 @@ export function generateVersions(random: Random, plan: Plan): Partial<Plan> {
 /** Some versions behave identically, some always diverge, and some diverge only occasionally. */
 function generateRules(random: Random): Rules[] {
   const rules: Rules[] = [{ salt: 0, one_of: 1 }];
-  for (let version = random.whole(1, 3); version > 0; version--) {
-    const one_of = random.chance(0.5) ? 1 : random.whole(2, 50);
+  for (let version = random.integer(1, 3); version > 0; version--) {
+    const one_of = random.chance(0.5) ? 1 : random.integer(2, 50);
     rules.push(random.chance(0.3) ? random.pick(rules) : { salt: version, one_of });
   }
   return rules;
@@ -53,6 +53,6 @@ function generateChange(random: Random, nodes: number, versions: number, at_ms: 
   const gap_ms = random.spread(100, 4_000);
   // A partial rollout leaves the other nodes on the previous version.
   const order = random.shuffle(Array.from({ length: nodes }, (_, node) => node));
-  const some = order.slice(0, random.chance(0.6) ? nodes : random.whole(1, nodes));
+  const some = order.slice(0, random.chance(0.6) ? nodes : random.integer(1, nodes));
   return some.map((node, i) => ({ ...change, node, at_ms: at_ms + i * gap_ms }));
 }

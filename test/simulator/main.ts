@@ -12,9 +12,9 @@ import { simulate, type RunResult } from './simulation.js';
 import type { Plan } from './world/plan.js';
 import { generatePairPlan } from './generate-pair.js';
 
-function parseWhole(text: string): number {
+function parseInteger(text: string): number {
   const n = Number(text);
-  if (!Number.isSafeInteger(n) || n < 0) throw new InvalidArgumentError('a whole number is wanted');
+  if (!Number.isSafeInteger(n) || n < 0) throw new InvalidArgumentError('expected a non-negative integer');
   return n;
 }
 
@@ -82,7 +82,7 @@ async function open(plan: Plan): Promise<void> {
   const { failure } = await record(plan, (line) => lines.push(line));
   const at = failure === undefined ? undefined : 'end';
   const { url, close } = await serveLaboratory({ address: '127.0.0.1', port: '0' }, lines.join(''), at);
-  printLine(`what the nodes did is in the laboratory, at ${url} (Ctrl-C ends it)`);
+  printLine(`the recording is in the laboratory at ${url} (stop with Ctrl-C)`);
   await new Promise<unknown>((resolve) => process.once('SIGINT', resolve).once('SIGTERM', resolve));
   await close();
 }
@@ -95,7 +95,7 @@ async function explain(result: RunResult, options: Options): Promise<Plan> {
   if (options.trace !== true) for (const line of small.result.trace.slice(-SHOWN_LINES)) printLine(line);
   const { nodes, actions, duration_ms } = small.plan;
   printLine(
-    `seed ${seed} after ${small.tries} tries to shrink it: ${nodes} nodes, ${actions.length} deeds, ` +
+    `seed ${seed} after ${small.tries} shrinking attempts: ${nodes} nodes, ${actions.length} actions, ` +
       `${duration_ms.toFixed(0)} ms: ${small.result.failure?.message ?? ''}`,
   );
   if (options.store === undefined) {
@@ -156,7 +156,7 @@ async function main(options: Options): Promise<void> {
     const result = await runOne(plan, options);
     counters.merge(result.counters);
     if (result.healed_ms > SLOW_HEALING_MS)
-      printLine(`seed ${plan.seed} takes ${result.healed_ms.toFixed(0)} ms to have a leader`);
+      printLine(`seed ${plan.seed} takes ${result.healed_ms.toFixed(0)} ms to elect a leader`);
     results.push(result);
     if (result.failure && options.bail) break;
     if (count === 1) printLine(`hash ${result.hash}`);
@@ -169,21 +169,16 @@ async function main(options: Options): Promise<void> {
 }
 
 const command = new Command('sim')
-  .description(
-    'Runs the real core in a simulated cluster, under every fault that a seed draws, and checks it.',
-  )
-  .option('--seeds <n>', 'how many seeds to run', parseWhole)
-  .option('--first <seed>', 'the first of them', parseWhole, 1)
-  .option('--seed <seed>', 'run this seed only', parseWhole)
+  .description('Run the real core in a simulated cluster under seeded faults, and check its invariants.')
+  .option('--seeds <n>', 'number of seeds to run', parseInteger)
+  .option('--first <seed>', 'first seed', parseInteger, 1)
+  .option('--seed <seed>', 'run this seed only', parseInteger)
   .option('--pair', 'simulate two machines with a tiebreaker or a witness')
   .option('--plan <file>', 'run a stored plan')
-  .option('--store <file>', 'write the plan of a failing seed there, made small')
-  .option(
-    '--record <file>',
-    'write what the nodes do there, for "paxosd replay"; of several runs, the last one',
-  )
-  .option('--no-shrink', 'leave failing plans as they are')
+  .option('--store <file>', 'write the shrunk plan of a failing seed to a file')
+  .option('--record <file>', 'write a recording of the last run for "paxosd replay"')
+  .option('--no-shrink', 'do not shrink failing plans')
   .option('--bail', 'stop at the first seed that fails')
   .option('--trace', 'print every event')
-  .option('--open', 'open what the nodes did in the laboratory, run by run');
+  .option('--open', 'open the recording of each run in the laboratory');
 await main(command.parse().opts<Options>());

@@ -34,7 +34,7 @@ export class Nemesis {
 
   #resolve(target: Target): number {
     if (target !== 'leader') return target;
-    const leaders = this.nodes.filter((node) => node.life?.state.proposer.reign !== undefined);
+    const leaders = this.nodes.filter((node) => node.incarnation?.state.proposer.reign !== undefined);
     return leaders.length > 0
       ? this.world.random.pick(leaders).index
       : this.world.random.below(this.nodes.length);
@@ -48,7 +48,7 @@ export class Nemesis {
       this.world.trace.note('act', action.kind);
       for (const node of this.nodes) {
         const jitter_ms = this.world.random.between(0, 500);
-        if (node.life) node.crashFor(action.power, action.down_ms + jitter_ms);
+        if (node.incarnation) node.crashFor(action.power, action.down_ms + jitter_ms);
       }
       return;
     }
@@ -61,16 +61,16 @@ export class Nemesis {
   }
 
   #actOn(node: Node, action: Exclude<Action, { kind: 'cut' | 'restart-all' | 'update' | 'version' }>): void {
-    const { life } = node;
+    const { incarnation } = node;
     const { schedule } = this.world;
     switch (action.kind) {
       case 'crash':
-        if (life) life.crash_after ??= { ...action };
+        if (incarnation) incarnation.crash_after ??= { ...action };
         return;
       case 'pause':
-        if (life === undefined || life.paused) return;
-        life.pause();
-        schedule.after(action.for_ms, () => life.resume());
+        if (incarnation === undefined || incarnation.paused) return;
+        incarnation.pause();
+        schedule.after(action.for_ms, () => incarnation.resume());
         return;
       case 'disk-hang':
         return node.diskFaults.hang(action.for_ms);
@@ -84,21 +84,21 @@ export class Nemesis {
         if (this.#canLose(node)) node.damage(action.how, action.down_ms);
         return;
       case 'app-crash':
-        return life?.app?.crash();
+        return incarnation?.app?.crash();
       case 'app-hang':
-        return life?.app?.hang(action.for_ms);
+        return incarnation?.app?.hang(action.for_ms);
       case 'app-slow':
-        return life?.app?.slow(action.for_ms);
+        return incarnation?.app?.slow(action.for_ms);
       case 'hand-over':
-        return life?.handOver(agentIndex(action.to), action.down_ms);
+        return incarnation?.handOver(agentIndex(action.to), action.down_ms);
       case 'voters':
-        return life?.changeVoter(agentIndex(action.voter));
+        return incarnation?.changeVoter(agentIndex(action.voter));
       case 'add':
-        return life?.members?.add(action.replaces);
+        return incarnation?.members?.add(action.replaces);
       case 'remove':
-        return life?.members?.remove(action.member);
+        return incarnation?.members?.remove(action.member);
       case 'go-back':
-        return this.#goBack(node, action.down_ms);
+        return this.#downgrade(node, action.down_ms);
       case 'clock':
         this.world.clocks.set(node.index, action.ahead_ms);
         return;
@@ -109,17 +109,17 @@ export class Nemesis {
       case 'cut-at-change':
         return this.#cutAtChange(action);
       case 'break-streams':
-        return life?.breakStreams();
+        return incarnation?.breakStreams();
     }
   }
 
   #stop(node: Node, down_ms: number): void {
-    const { life } = node;
-    if (life === undefined || life.paused) return;
+    const { incarnation } = node;
+    if (incarnation === undefined || incarnation.paused) return;
     this.world.stir();
-    void life.members?.leave().then(() =>
+    void incarnation.members?.leave().then(() =>
       this.world.enter(() => {
-        if (node.life === life) node.crashFor(false, down_ms);
+        if (node.incarnation === incarnation) node.crashFor(false, down_ms);
       }),
     );
   }
@@ -146,7 +146,7 @@ export class Nemesis {
   /** Does nothing until the log names a version, because any version would be accepted before that. */
   #changeVersion({ node, version, how, down_ms }: Action & { kind: 'version' }): void {
     const { checker, trace, random } = this.world;
-    if (checker.model.answers.version === undefined) return;
+    if (checker.model.responses.version === undefined) return;
     trace.note('act', 'version', node, version, how);
     for (const one of this.nodes)
       if (node === 'all') changeVersion(one, version, how, down_ms + random.between(0, 500));
@@ -158,19 +158,21 @@ export class Nemesis {
    * compacted journal or one with newer formats, and counts votes among the founding members. Before the
    * first configuration entry, a downgrade changes nothing.
    */
-  #goBack(node: Node, down_ms: number): void {
+  #downgrade(node: Node, down_ms: number): void {
     const { world } = this;
-    const { life, disk, index } = node;
-    const mayGo = (): boolean => {
+    const { incarnation, disk, index } = node;
+    const canDowngrade = (): boolean => {
       const states = world.checker.nodes.flatMap(({ state }) => state ?? []);
-      const isAgreed = life?.state.learner.configuration !== undefined;
-      return world.older === undefined && isAgreed && life === node.life && !states.some(hasChanged);
+      const isAgreed = incarnation?.state.learner.configuration !== undefined;
+      return (
+        world.older === undefined && isAgreed && incarnation === node.incarnation && !states.some(hasChanged)
+      );
     };
-    if (!mayGo()) return;
+    if (!canDowngrade()) return;
     world.stir();
     void readIdentity(DIRECTORY, new DiskSession(disk, CALM_HOST)).then(({ format }) =>
       world.enter(() => {
-        if (format !== undefined || !mayGo()) return;
+        if (format !== undefined || !canDowngrade()) return;
         world.older = index;
         world.counters.add('nodes that went back to the first release');
         node.crashFor(false, down_ms);
@@ -188,9 +190,9 @@ export class Nemesis {
     const death = { effects: random.below(16), power: random.chance(0.4), down_ms: random.spread(10, 2_000) };
     schedule.after(random.spread(0.1, 300), () => {
       counters.add('fault: death in a takeover');
-      const { life } = this.nodes[victim] ?? {};
-      if (isApp) life?.app?.crash();
-      else if (life) life.crash_after ??= death;
+      const { incarnation } = this.nodes[victim] ?? {};
+      if (isApp) incarnation?.app?.crash();
+      else if (incarnation) incarnation.crash_after ??= death;
     });
   }
 
@@ -206,8 +208,8 @@ export class Nemesis {
 
   /** Whether a majority remains if this node's journal is lost. */
   #canLose(node: Node): boolean {
-    const whole = this.nodes.filter((one) => one !== node && !one.damaged && !one.refused);
-    return !node.refused && whole.length >= this.leastLiving;
+    const intact = this.nodes.filter((one) => one !== node && !one.damaged && !one.refused);
+    return !node.refused && intact.length >= this.leastLiving;
   }
 
   /**
@@ -230,8 +232,8 @@ export class Nemesis {
     for (const [from, to] of links) network.cut(from, to);
     schedule.after(for_ms, () => {
       if (this.world.calm) return;
-      trace.note('mend', links.map(([from, to]) => `${from}>${to}`).join(','));
-      for (const [from, to] of links) network.mend(from, to);
+      trace.note('restore', links.map(([from, to]) => `${from}>${to}`).join(','));
+      for (const [from, to] of links) network.restore(from, to);
     });
   }
 
@@ -240,9 +242,9 @@ export class Nemesis {
     const { schedule } = this.world;
     schedule.after(this.#fuzzer.chance.interval(this.world.plan.hostile_ms ?? 0), () => {
       if (this.world.calm) return;
-      const { life } = this.#fuzzer.chance.pick(this.nodes);
-      const packets = life && this.#fuzzer.generate(life.state);
-      if (packets !== undefined) life?.attack(packets);
+      const { incarnation } = this.#fuzzer.chance.pick(this.nodes);
+      const packets = incarnation && this.#fuzzer.generate(incarnation.state);
+      if (packets !== undefined) incarnation?.attack(packets);
       this.#scheduleFuzzing();
     });
   }

@@ -34,19 +34,19 @@ export class Operator {
     const { plan, schedule } = this.world;
     if (plan.versions?.deadly_one_of === undefined) return;
     schedule.after(this.#random.interval(POLL_INTERVAL_MS), () => {
-      this.#passOver(nodes);
+      this.#skipPoisonEntry(nodes);
       this.start(nodes);
     });
   }
 
-  #passOver(nodes: readonly Node[]): void {
+  #skipPoisonEntry(nodes: readonly Node[]): void {
     const { world } = this;
     const leader = nodes.find(
-      ({ life }) => life?.paused === false && life.state.proposer.reign !== undefined,
+      ({ incarnation }) => incarnation?.paused === false && incarnation.state.proposer.reign !== undefined,
     );
-    const entry = leader?.life?.versioned?.failing_entry;
-    if (leader?.life?.versioned === undefined || entry === undefined) return;
-    const { versioned, members } = leader.life;
+    const entry = leader?.incarnation?.versioned?.failing_entry;
+    if (leader?.incarnation?.versioned === undefined || entry === undefined) return;
+    const { versioned, members } = leader.incarnation;
     world.stir();
     void versioned.skips.skip(entry).then((outcome) =>
       world.enter(() => {
@@ -54,68 +54,74 @@ export class Operator {
         if (typeof outcome === 'object' && 'entry' in outcome) this.acted_ms = world.schedule.now_ms;
         // After healing, a member that is down never returns.
         const refusal = typeof outcome === 'string' ? outcome : '';
-        const [, silent] = /^member (\d+) may have .* or remove it$/.exec(refusal) ?? [];
-        if (world.calm && silent !== undefined) members?.remove(Number(silent));
+        const [, unreachable] = /^member (\d+) may have .* or remove it$/.exec(refusal) ?? [];
+        if (world.calm && unreachable !== undefined) members?.remove(Number(unreachable));
       }),
     );
   }
 
   /** The leader's outstanding work on versions; undefined if there is none. */
   lacks(nodes: readonly Node[]): string | undefined {
-    const leader = nodes.find(({ life }) => life?.state.proposer.reign !== undefined);
-    const { versions } = leader?.life?.versioned ?? {};
+    const leader = nodes.find(({ incarnation }) => incarnation?.state.proposer.reign !== undefined);
+    const { versions } = leader?.incarnation?.versioned ?? {};
     const { kind = 'wait' } = versions?.step ?? {};
     // An empty log stays empty until the first request.
-    const isOver = kind === 'wait' || leader?.life?.state.learner.committed === 0;
+    const isOver = kind === 'wait' || leader?.incarnation?.state.learner.committed === 0;
     if (versions === undefined) return undefined;
-    return (
-      versions.condition?.text ?? (isOver ? this.#awaited(nodes) : `has yet to see to versions: ${kind}`)
-    );
+    return versions.condition?.text ?? (isOver ? this.#awaited(nodes) : `a version step is pending: ${kind}`);
   }
 
   /** A version that can load the previous state must become active once a majority runs it. */
   #awaited(nodes: readonly Node[]): string | undefined {
     const { plan, checker } = this.world;
-    const { version } = checker.model.answers;
-    const voters = nodes[0]?.life?.state.learner.membership.voters ?? [];
-    const here = nodes.filter(({ life, self }) => life !== undefined && voters.includes(self));
+    const { version } = checker.model.responses;
+    const voters = nodes[0]?.incarnation?.state.learner.membership.voters ?? [];
+    const here = nodes.filter(({ incarnation, self }) => incarnation !== undefined && voters.includes(self));
     const next = plan.versions?.rules.findIndex(
-      (_rules, i) => 2 * here.filter(({ life }) => life?.versioned?.version === i).length > voters.length,
+      (_rules, i) =>
+        2 * here.filter(({ incarnation }) => incarnation?.versioned?.version === i).length > voters.length,
     );
     const isDue = plan.snapshots !== undefined && next !== undefined && next >= 0;
     if (!isDue || version === undefined || versionName(next) === version) return undefined;
-    return `version ${versionName(next)} has yet to take over from ${version}`;
+    return `version ${versionName(next)} has not replaced ${version} yet`;
   }
 
   /** Called when the cluster has not been live for `lacking_ms`. */
-  look(nodes: readonly Node[], lacking_ms: number): void {
+  poll(nodes: readonly Node[], lacking_ms: number): void {
     const { checker, counters, schedule, trace, plan } = this.world;
-    const { version } = checker.model.answers;
-    const leader = nodes.find(({ life }) => life?.state.proposer.reign !== undefined);
-    const obstacle = leader?.life?.versioned?.versions.condition?.text;
+    const { version } = checker.model.responses;
+    const leader = nodes.find(({ incarnation }) => incarnation?.state.proposer.reign !== undefined);
+    const obstacle = leader?.incarnation?.versioned?.versions.condition?.text;
     if (lacking_ms < TIMEOUT_MS || leader === undefined || obstacle === undefined) return;
-    const { voters } = leader.life?.state.learner.membership ?? {};
-    const here = nodes.filter(({ life, self }) => life !== undefined && voters?.includes(self) === true);
-    if (here.some(({ life }) => life?.versioned && versionName(life.versioned.version) === version)) return;
+    const { voters } = leader.incarnation?.state.learner.membership ?? {};
+    const here = nodes.filter(
+      ({ incarnation, self }) => incarnation !== undefined && voters?.includes(self) === true,
+    );
+    if (
+      here.some(
+        ({ incarnation }) => incarnation?.versioned && versionName(incarnation.versioned.version) === version,
+      )
+    )
+      return;
     const old = plan.versions?.rules.findIndex((_rules, i) => versionName(i) === version) ?? 0;
-    const [own, decides] = [leader.life?.versioned?.version ?? 0, old].map((each) =>
+    const [own, active] = [leader.incarnation?.versioned?.version ?? 0, old].map((each) =>
       JSON.stringify(plan.versions?.rules[each]),
     );
     mustHold(
-      own !== decides || !obstacle.includes('diverges at entry'),
+      own !== active || !obstacle.includes('diverges at entry'),
       'liveness',
-      () => `node ${leader.index} says wrongly: ${obstacle}`,
+      () => `node ${leader.index} reports a false divergence: ${obstacle}`,
     );
     trace.note('operator', leader.index, obstacle);
     this.acted_ms = schedule.now_ms;
     const [, wrong] = /paxosd rewrite (\d+)\)?$/.exec(obstacle) ?? [];
     // In half of the cases the old version is no longer available.
     if (wrong !== undefined && Number(wrong) % 2 === 0) {
-      counters.add('answers taken back, as nobody could be answered');
-      void leader.life?.versioned?.versions.rewrite(entryOf(Number(wrong)));
+      counters.add('operator voided responses');
+      void leader.incarnation?.versioned?.versions.rewrite(entryOf(Number(wrong)));
       return;
     }
-    counters.add('old versions brought back, as nobody could be answered');
+    counters.add('operator restored the previous version');
     changeVersion(here.find((node) => node !== leader) ?? leader, old, 'stop', DOWN_MS);
   }
 }

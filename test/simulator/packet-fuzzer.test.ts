@@ -9,25 +9,25 @@ import { simulate } from './simulation.js';
 const KINDS = [
   'answered: claim of a round promised to another',
   'answered: message below the promise',
-  'ignored: Accepted for no reign',
+  'ignored: Accepted for no term',
   'ignored: Accepted otherwise',
   "ignored: Heartbeat at another's round",
   'ignored: Heartbeat for another leader',
   'ignored: Nack for another round',
-  'ignored: Nack that says nothing',
+  'ignored: Nack without a promise',
   'ignored: Promise for another round',
   'ignored: absurd round',
   'refused: a message for streams',
-  'refused: from a stranger',
+  'refused: from an unknown sender',
   'refused: garbage',
   'refused: naming another sender',
   'safe: Heartbeat of a non-leader',
-  'safe: Prepare of nobody',
+  'safe: Prepare without a campaign',
   'safe: entry far beyond the window',
   'safe: flood of Nacks',
 ];
 
-function hostile(outcome: Outcome): FuzzedPackets {
+function packets(outcome: Outcome): FuzzedPackets {
   return { kind: 'a test', outcome, source: { address: '10.0.0.1', port: '7000' }, datagrams: [] };
 }
 
@@ -52,10 +52,10 @@ function sends(type: MessageType): Effect {
   return { type: 'send', to: agentIndex(0), message, after: position(0), alone: false } as unknown as Effect;
 }
 
-describe('hostile datagrams (faults.md, invariant 11)', function () {
+describe('fuzzed datagrams (faults.md, invariant 11)', function () {
   this.timeout(60_000);
 
-  it('of every kind reach a simulated cluster, which keeps its invariants and comes back to life', async () => {
+  it('of every kind leave a simulated cluster safe and live', async () => {
     const seen = new Set<string>();
     for (let seed = 1; seed <= 10; seed++) {
       const plan = {
@@ -73,25 +73,25 @@ describe('hostile datagrams (faults.md, invariant 11)', function () {
     expect([...seen].sort()).to.deep.equal([...KINDS].sort());
   });
 
-  it('must not change a state that they are refused by', () => {
-    expect(() => checkFuzzedPackets(hostile('ignored'), 'a', 'b', [])).to.throw('11 bad input');
-    expect(() => checkFuzzedPackets(hostile('answered'), 'a', 'b', [])).to.throw('11 bad input');
-    expect(() => checkFuzzedPackets(hostile('safe'), 'a', 'b', [])).not.to.throw();
+  it('fail the check if they change the state, unless their outcome is "safe"', () => {
+    expect(() => checkFuzzedPackets(packets('ignored'), 'a', 'b', [])).to.throw('11 bad input');
+    expect(() => checkFuzzedPackets(packets('answered'), 'a', 'b', [])).to.throw('11 bad input');
+    expect(() => checkFuzzedPackets(packets('safe'), 'a', 'b', [])).not.to.throw();
   });
 
-  it('must not be acted on beyond what is said of them', () => {
+  it('fail the check if they cause effects that their outcome does not allow', () => {
     const nack = sends(MessageType.Nack);
-    expect(() => checkFuzzedPackets(hostile('ignored'), '', '', [nack])).to.throw('11 bad input');
+    expect(() => checkFuzzedPackets(packets('ignored'), '', '', [nack])).to.throw('11 bad input');
     expect(() =>
-      checkFuzzedPackets(hostile('answered'), '', '', [persists('committed'), nack]),
+      checkFuzzedPackets(packets('answered'), '', '', [persists('committed'), nack]),
     ).not.to.throw();
-    expect(() => checkFuzzedPackets(hostile('answered'), '', '', [nack, nack])).to.throw('11 bad input');
-    expect(() => checkFuzzedPackets(hostile('answered'), '', '', [sends(MessageType.Heartbeat)])).to.throw(
+    expect(() => checkFuzzedPackets(packets('answered'), '', '', [nack, nack])).to.throw('11 bad input');
+    expect(() => checkFuzzedPackets(packets('answered'), '', '', [sends(MessageType.Heartbeat)])).to.throw(
       '11 bad input',
     );
-    expect(() => checkFuzzedPackets(hostile('answered'), '', '', [persists('promised'), nack])).to.throw(
+    expect(() => checkFuzzedPackets(packets('answered'), '', '', [persists('promised'), nack])).to.throw(
       '11 bad input',
     );
-    expect(() => checkFuzzedPackets(hostile('safe'), '', '', [persists('promised')])).not.to.throw();
+    expect(() => checkFuzzedPackets(packets('safe'), '', '', [persists('promised')])).not.to.throw();
   });
 });

@@ -114,8 +114,8 @@ function promise(state: AgentState, round: Round): PeerMessage {
 function nack(state: AgentState, round: Round, promised: Round): PeerMessage {
   const roundvalue = { round: NO_ROUND, value: '', request: NO_REQUEST };
   const entry = state.learner.committed;
-  const nobody = { leaderaddress: '', leaderport: '' };
-  return { type: MessageType.Nack, request: NO_REQUEST, entry, round, roundvalue, promised, ...nobody };
+  const no_leader = { leaderaddress: '', leaderport: '' };
+  return { type: MessageType.Nack, request: NO_REQUEST, entry, round, roundvalue, promised, ...no_leader };
 }
 
 function heartbeat(leader: Address, round: Round): PeerMessage {
@@ -130,7 +130,7 @@ function outstanding({ proposer }: AgentState): Round | undefined {
 /** A round that the node has seen but in which it neither campaigns nor leads. */
 function staleRound({ random }: { readonly random: Random }, state: AgentState): Round | undefined {
   if (state.seen < 0) return undefined;
-  const round = roundOf(random.whole(0, state.seen));
+  const round = roundOf(random.integer(0, state.seen));
   return round === outstanding(state) ? undefined : round;
 }
 
@@ -138,7 +138,7 @@ function staleRound({ random }: { readonly random: Random }, state: AgentState):
 function lowRound(fuzzer: PacketFuzzer, { acceptor }: AgentState): Round | undefined {
   return acceptor.promised.round < 2
     ? undefined
-    : roundOf(fuzzer.chance.whole(1, acceptor.promised.round - 1));
+    : roundOf(fuzzer.chance.integer(1, acceptor.promised.round - 1));
 }
 
 /** A plausible round above all that the node has seen. */
@@ -189,7 +189,7 @@ const KINDS: readonly Kind[] = [
   (fuzzer, state, peer) => {
     const text = encodeMessage(anyMessage(fuzzer, state), fuzzer.address(peer));
     const datagrams = [Buffer.from(text)];
-    return { kind: 'from a stranger', outcome: 'refused', source: UNKNOWN_SENDER, datagrams };
+    return { kind: 'from an unknown sender', outcome: 'refused', source: UNKNOWN_SENDER, datagrams };
   },
   (fuzzer, state, peer) => {
     const text = encodeMessage(anyMessage(fuzzer, state), UNKNOWN_SENDER);
@@ -228,7 +228,7 @@ const KINDS: readonly Kind[] = [
     if (round === undefined) return undefined;
     return packetsFrom(
       fuzzer,
-      'Accepted for no reign',
+      'Accepted for no term',
       'ignored',
       peer,
       accepted(state.learner.committed, round),
@@ -256,7 +256,7 @@ const KINDS: readonly Kind[] = [
     const round = outstanding(state);
     return round === undefined
       ? undefined
-      : packetsFrom(fuzzer, 'Nack that says nothing', 'ignored', peer, nack(state, round, roundOf(0)));
+      : packetsFrom(fuzzer, 'Nack without a promise', 'ignored', peer, nack(state, round, roundOf(0)));
   },
   (fuzzer, state, peer) => {
     const other = fuzzer.address(state.config.self);
@@ -297,7 +297,13 @@ const KINDS: readonly Kind[] = [
     return packetsFrom(fuzzer, 'entry far beyond the window', 'safe', peer, message);
   },
   (fuzzer, state, peer) =>
-    packetsFrom(fuzzer, 'Prepare of nobody', 'safe', peer, prepare(state, freshRound(fuzzer, state))),
+    packetsFrom(
+      fuzzer,
+      'Prepare without a campaign',
+      'safe',
+      peer,
+      prepare(state, freshRound(fuzzer, state)),
+    ),
   (fuzzer, state, peer) => {
     const beat = heartbeat(fuzzer.address(peer), freshRound(fuzzer, state));
     return packetsFrom(fuzzer, 'Heartbeat of a non-leader', 'safe', peer, beat);

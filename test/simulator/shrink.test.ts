@@ -20,7 +20,7 @@ function resultOf(plan: Plan, failure: SimulationFailure | undefined): RunResult
   };
 }
 
-/** A bug that shows when a node crashes on a network that loses something, and not otherwise. */
+/** A fake bug that appears only if a node crashes on a lossy network. */
 function crashAndLoss(plan: Plan): RunResult {
   const fails = plan.network.loss > 0 && plan.actions.some(({ kind }) => kind === 'crash');
   return resultOf(plan, fails ? new SimulationFailure('1 agreement', 'two values') : undefined);
@@ -31,21 +31,21 @@ function failsWithCrashAndLoss(plan: Plan): Promise<RunResult> {
 }
 
 describe('the shrinker', () => {
-  const whole = Array.from({ length: 1000 }, (_, seed) => generatePlan(seed)).find(
+  const original = Array.from({ length: 1000 }, (_, seed) => generatePlan(seed)).find(
     (plan) => plan.nodes === 5 && plan.actions.length > 20 && crashAndLoss(plan).failure !== undefined,
   )!;
 
-  it('leaves what the failure needs, and little else', async () => {
-    const { plan, result } = await shrink(crashAndLoss(whole), failsWithCrashAndLoss);
+  it('reduces a plan to the faults that cause the failure', async () => {
+    const { plan, result } = await shrink(crashAndLoss(original), failsWithCrashAndLoss);
     expect(result.failure?.kind).to.equal('1 agreement');
     expect(plan.actions.map(({ kind }) => kind)).to.deep.equal(['crash']);
     expect(plan.network.loss).to.be.greaterThan(0);
     expect(plan.clients.count).to.equal(1);
-    expect(plan.disk).not.to.deep.equal(whole.disk);
-    expect(plan.seed).to.equal(whole.seed);
+    expect(plan.disk).not.to.deep.equal(original.disk);
+    expect(plan.seed).to.equal(original.seed);
   });
 
-  it('does not take another failure for the same', async () => {
+  it('rejects a smaller plan that fails in a different way', async () => {
     const other = (plan: Plan): Promise<RunResult> => {
       const { failure } = crashAndLoss(plan);
       const calm = plan.network.spike === 0 && plan.network.replay === 0;
@@ -53,7 +53,7 @@ describe('the shrinker', () => {
         resultOf(plan, failure && calm ? new SimulationFailure('liveness', '0 leaders') : failure),
       );
     };
-    const busy = { ...whole, network: { ...CALM_NETWORK, loss: 0.1, replay: 0.1, spike: 0.1 } };
+    const busy = { ...original, network: { ...CALM_NETWORK, loss: 0.1, replay: 0.1, spike: 0.1 } };
     const { result } = await shrink(await other(busy), other);
     expect(result.failure?.kind).to.equal('1 agreement');
   });

@@ -102,7 +102,7 @@ const SIMPLER: readonly ((plan: Plan) => Plan)[] = [
     ...plan,
     actions: plan.actions.filter(({ kind }) => kind !== 'version'),
   }),
-  ({ older: _nobody, ...plan }) => plan,
+  ({ older: _older, ...plan }) => plan,
   (plan) => ({ ...plan, probes: 0 }),
   (plan) => ({ ...plan, timers_first: 0 }),
   ({ snapshots: _without, ...plan }) => plan,
@@ -118,12 +118,12 @@ const SIMPLER: readonly ((plan: Plan) => Plan)[] = [
 
 function withNodes(plan: Plan, nodes: number): Plan {
   if (nodes < 1 || nodes >= plan.nodes) return plan;
-  const isThere = (target: number | 'leader'): boolean => target === 'leader' || target < nodes;
+  const exists = (target: number | 'leader'): boolean => target === 'leader' || target < nodes;
   const actions = plan.actions.flatMap((action): TimedAction[] => {
     if (action.kind === 'restart-all' || action.kind === 'update') return [action];
-    if (action.kind === 'version') return action.node === 'all' || isThere(action.node) ? [action] : [];
-    if (action.kind !== 'cut') return isThere(action.node) ? [action] : [];
-    return [{ ...action, cuts: action.cuts.filter(([from, to]) => isThere(from) && isThere(to)) }];
+    if (action.kind === 'version') return action.node === 'all' || exists(action.node) ? [action] : [];
+    if (action.kind !== 'cut') return exists(action.node) ? [action] : [];
+    return [{ ...action, cuts: action.cuts.filter(([from, to]) => exists(from) && exists(to)) }];
   });
   return { ...plan, nodes, actions };
 }

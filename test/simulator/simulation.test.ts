@@ -10,7 +10,7 @@ import { simulate, type RunResult } from './simulation.js';
 import { CALM_NETWORK, type Plan, type TimedAction } from './world/plan.js';
 import { urlOf } from '../support/project.js';
 
-/** Short runs, so that many fit into seconds; `npm run sim` takes longer ones. */
+/** Short enough for many runs within seconds. `npm run sim` uses longer ones. */
 const LONGEST_MS = 8_000;
 
 /** Coverage is checked from ENOUGH_SEEDS runs on, so only with FAULTS=every. */
@@ -20,10 +20,13 @@ const REGRESSIONS = urlOf('test/simulator/regressions/');
 
 const LIGHT_LOAD = urlOf('test/simulator/loads/light.json');
 
-/** Of a failing run, so that its plan is small and the tests still end. */
+/** Limits the shrinking of a failing run, so that the test still finishes. */
 const SHRINKING_TRIES = 60;
 
-/** Fails with the end of the run, and with its plan made small: here, and in a file for `npm run sim -- --plan`. */
+/**
+ * On a failure, prints the end of the trace and the shrunk plan, and stores the plan for `npm run sim --
+ * --plan`.
+ */
 async function expectClean(result: RunResult): Promise<void> {
   const { plan, failure, trace } = result;
   if (failure === undefined) return;
@@ -32,10 +35,10 @@ async function expectClean(result: RunResult): Promise<void> {
   const text = JSON.stringify(small.plan, undefined, 2);
   writeFileSync(file, `${text}\n`);
   const end = trace.slice(-40).join('\n');
-  expect.fail(`seed ${plan.seed}: ${failure.message}\n${end}\nthe plan, made small, is in ${file}:\n${text}`);
+  expect.fail(`seed ${plan.seed}: ${failure.message}\n${end}\nthe shrunk plan is in ${file}:\n${text}`);
 }
 
-/** Nothing but what a test adds to it goes wrong. */
+/** A plan without scheduled faults, to which a test adds its own. */
 function calmPlan(seed: number): Plan {
   const { segment_bytes = 4096, clients, ...plan } = generatePlan(seed, LONGEST_MS);
   const { seed: same, nodes, has_app, duration_ms, network } = plan;
@@ -43,7 +46,7 @@ function calmPlan(seed: number): Plan {
   return { seed: same, nodes, has_app, duration_ms, network, segment_bytes, clients, ...calm };
 }
 
-/** Leaders that die in the midst of many proposals, over links that lose a third: what makes holes in the log. */
+/** Leaders crash with many proposals in flight, at 30% packet loss. This leaves holes in the log. */
 function holesPlan(seed: number): Plan {
   const plan = calmPlan(seed);
   const network = { ...plan.network, loss: 0.3, least_ms: 0.5, most_ms: 20 };
@@ -59,13 +62,13 @@ function holesPlan(seed: number): Plan {
   return { ...plan, nodes: 3, duration_ms: LONGEST_MS, network, clients, actions };
 }
 
-/** A leader whose disk falls silent while it has work. */
-function silentDiskPlan(seed: number): Plan {
+/** The disk of a busy leader stalls. */
+function stalledDiskPlan(seed: number): Plan {
   const action = { kind: 'disk-hang', node: 'leader', for_ms: 4_000, at_ms: 2_500 } as const;
   return { ...holesPlan(seed), actions: [action] };
 }
 
-/** Nodes that are away for so long that the others have compacted what they lack, among applications that save often. */
+/** Nodes stay down until the others have compacted the entries that they lack. Snapshots are frequent. */
 function awayPlan(seed: number): Plan {
   const plan = calmPlan(seed);
   const clients = { ...plan.clients, count: 3, depth: 4, think_ms: 20, long_values: false };
@@ -83,7 +86,7 @@ function awayPlan(seed: number): Plan {
   return { ...plan, nodes: 3, has_app: true, ...rest };
 }
 
-/** The same applications, on nodes that die at one file operation after the other, in the midst of making snapshots too. */
+/** Frequent snapshots, and nodes that crash at successive file operations, including those of a snapshot. */
 function dyingPlan(seed: number): Plan {
   const actions = Array.from({ length: 24 }, (_, i) => ({
     kind: 'die-at-disk' as const,
@@ -96,7 +99,7 @@ function dyingPlan(seed: number): Plan {
   return { ...awayPlan(seed), actions };
 }
 
-/** Members that join late and leave for good, while logs lose their beginnings, and others read at any node. */
+/** Members are added and removed, during log compaction and follower reads. */
 function membersPlan(seed: number): Plan {
   const plan = awayPlan(seed);
   const actions = [
@@ -108,8 +111,8 @@ function membersPlan(seed: number): Plan {
 }
 
 /**
- * Machines get another version of the application one after the other, and then the first one back. At last the power fails
- * everywhere, and all come back with a program that answers otherwise.
+ * A rolling application upgrade and its rollback. Then the power fails everywhere, and all nodes restart with
+ * a version whose responses differ.
  */
 function versionsPlan(seed: number): Plan {
   const plan = awayPlan(seed);
@@ -135,7 +138,7 @@ function versionsPlan(seed: number): Plan {
   };
 }
 
-/** The same, while one of a hundred values ends every program, until somebody has its entry passed over. */
+/** The same, but one value in a hundred crashes every version until the operator skips its entry. */
 function deadlyPlan(seed: number): Plan {
   const { versions, ...plan } = versionsPlan(seed);
   return { ...plan, ...(versions && { versions: { ...versions, deadly_one_of: 100 } }) };
@@ -144,13 +147,13 @@ function deadlyPlan(seed: number): Plan {
 describe('simulated clusters', function () {
   this.timeout(400_000);
 
-  it(`keep every invariant and come back to life, over ${SEEDS} seeds`, async () => {
+  it(`satisfy every invariant and recover after the faults, over ${SEEDS} seeds`, async () => {
     const counters = new Counters();
     const plans = Array.from({ length: SEEDS }, (_, i) => generatePlan(i + 1, LONGEST_MS));
     const holes = [holesPlan(1), holesPlan(2), holesPlan(3)];
     const others = [
       ...holes,
-      silentDiskPlan(1),
+      stalledDiskPlan(1),
       awayPlan(4),
       awayPlan(5),
       dyingPlan(4),
@@ -168,14 +171,14 @@ describe('simulated clusters', function () {
     expect(unseen(counters, plans.length)).to.deep.equal([]);
   });
 
-  it('prove little when they never see what they should', () => {
+  it('report a coverage event that never occurred, once there are enough runs', () => {
     const counters = new Counters();
     for (const name of SOMETIMES.slice(1)) counters.add(name);
     expect(unseen(counters, ENOUGH_SEEDS - 1)).to.deep.equal([]);
     expect(unseen(counters, ENOUGH_SEEDS)).to.deep.equal([SOMETIMES[0]]);
   });
 
-  it('run alike to the last event from the same seed, and differently from another', async () => {
+  it('produce the same trace for the same seed, and a different one for another', async () => {
     const runs: RunResult[] = [];
     // The first has snapshots.
     for (const seed of [8, 8, 7]) runs.push(await simulate(generatePlan(seed, LONGEST_MS)));
@@ -184,7 +187,7 @@ describe('simulated clusters', function () {
     expect(runs[2]!.hash).not.to.equal(runs[0]!.hash);
   });
 
-  it('read back a log that is older than their memory, and catch up thousands of entries', async () => {
+  it('read old entries from the journal and catch up on thousands of entries', async () => {
     const plan = generatePlan(4, LONGEST_MS);
     const clients = { ...plan.clients, query: 1, think_ms: 20 };
     const result = await simulate({ ...plan, nodes: 3, prehistory: 5_000, clients });
@@ -192,7 +195,7 @@ describe('simulated clusters', function () {
     expect(result.counters.get('entries loaded')).to.be.greaterThan(0);
   });
 
-  it('elect one leader for good where nothing fails', async () => {
+  it('keep their first leader when there are no faults', async () => {
     const calm = calmPlan(5);
     const network = {
       ...calm.network,
@@ -206,19 +209,19 @@ describe('simulated clusters', function () {
     const clients = { ...calm.clients, count: 3, think_ms: 50, reads: 0 };
     const result = await simulate({ ...calm, nodes: 5, clients, network });
     await expectClean(result);
-    expect(result.counters.get('reigns')).to.be.at.most(2); // the second one after a minority was retired
-    expect(result.counters.get('operations answered')).to.be.greaterThan(10);
+    expect(result.counters.get('terms')).to.be.at.most(2); // The second term follows the shutdown of a minority.
+    expect(result.counters.get('operations completed')).to.be.greaterThan(10);
   });
 
   it('serve a light load', async () => {
     const plan = JSON.parse(readFileSync(LIGHT_LOAD, 'utf8')) as Plan;
     const result = await simulate({ ...plan, duration_ms: 400_000 });
     await expectClean(result);
-    expect(result.counters.get('reigns')).to.be.greaterThan(1);
-    expect(result.counters.get('operations answered')).to.be.greaterThan(600);
+    expect(result.counters.get('terms')).to.be.greaterThan(1);
+    expect(result.counters.get('operations completed')).to.be.greaterThan(600);
   });
 
-  it('go on without a node whose journal is damaged', async () => {
+  it('keep serving without a node whose journal is corrupt', async () => {
     for (let seed = 1; seed <= 2; seed++) {
       const how = seed % 2 === 0 ? 'zero' : 'flip';
       const action = { kind: 'damage', node: 1, how, down_ms: 100, at_ms: 5_000 } as const;
@@ -226,11 +229,11 @@ describe('simulated clusters', function () {
       const result = await simulate(plan);
       await expectClean(result);
       expect(result.counters.get('damaged journal refused')).to.equal(1);
-      expect(result.counters.get('operations answered')).to.be.greaterThan(0);
+      expect(result.counters.get('operations completed')).to.be.greaterThan(0);
     }
   });
 
-  it('serve their clients beside one who uses the sessions of others, and applications that answer oddly', async () => {
+  it('keep serving despite a client that uses other sessions and an application that sends invalid responses', async () => {
     const counters = new Counters();
     for (let seed = 1; seed <= 6; seed++) {
       const clients = { ...generatePlan(seed, LONGEST_MS).clients, count: 4, depth: 16, think_ms: 20 };
@@ -247,7 +250,7 @@ describe('simulated clusters', function () {
     }
     for (const name of [
       'intruder',
-      ...['twice', 'never-sent', 'out-of-order'].map((oddity) => `application answers, ${oddity}`),
+      ...['twice', 'never-sent', 'out-of-order'].map((oddity) => `invalid application response, ${oddity}`),
     ])
       expect(counters.get(`fault: ${name}`), name).to.be.greaterThan(10);
     for (const code of ['no-such-session', 'not-connected', 'foreign-id', 'session-taken-over'])
@@ -255,7 +258,7 @@ describe('simulated clusters', function () {
   });
 
   for (const name of readdirSync(REGRESSIONS).filter((each) => each.endsWith('.json'))) {
-    it(`don't fail again as in ${name}`, async () => {
+    it(`pass the regression plan ${name}`, async () => {
       const plan = JSON.parse(readFileSync(new URL(name, REGRESSIONS), 'utf8')) as Plan;
       await expectClean(await simulate(plan));
     });

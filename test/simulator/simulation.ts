@@ -84,11 +84,11 @@ class Simulation {
     const schedule = new Schedule();
     const counters = new Counters();
     const trace = new Trace(() => schedule.now_ms, print);
-    const places = addresses(0, plan.nodes + (plan.spares ?? 0));
+    const machines = addresses(0, plan.nodes + (plan.spares ?? 0));
     const { rules = [] } = plan.versions ?? {};
     const rulesOf = (version: string | undefined): Rules | undefined =>
       rules.find((_rule, i) => versionName(i) === (version ?? versionName(0)));
-    const checker = new Checker(plan.nodes, plan.has_app, counters, trace, places.length, rulesOf);
+    const checker = new Checker(plan.nodes, plan.has_app, counters, trace, machines.length, rulesOf);
     const network = new Network(
       schedule,
       new Random(plan.seed, 'network'),
@@ -97,10 +97,21 @@ class Simulation {
       plan.network,
     );
     const random = new Random(plan.seed, 'driver');
-    const agents = places.slice(0, plan.nodes);
-    this.#world = new World(plan, schedule, trace, counters, network, checker, agents, places, random, tape);
+    const agents = machines.slice(0, plan.nodes);
+    this.#world = new World(
+      plan,
+      schedule,
+      trace,
+      counters,
+      network,
+      checker,
+      agents,
+      machines,
+      random,
+      tape,
+    );
     const world = this.#world;
-    this.#nodes = places.map((_, i) => new Node(world, i));
+    this.#nodes = machines.map((_, i) => new Node(world, i));
     network.machines = this.#nodes;
     checker.nodes = this.#nodes;
     checker.older = () => world.older;
@@ -112,13 +123,13 @@ class Simulation {
     );
     this.#clients = Array.from({ length: plan.clients.count }, (_, i) => new Client(world, this.#history, i));
     this.#intruder = new Intruder(world, this.#history, FIRST_CLIENT_HOST + plan.clients.count);
-    const behind = FIRST_CLIENT_HOST + plan.clients.count + 1;
+    const first_reader = FIRST_CLIENT_HOST + plan.clients.count + 1;
     const { readers = 0, watchers = 0 } = plan.clients;
     this.#readers = [
-      ...Array.from({ length: readers }, (_, i) => new Reader(world, this.#history, i, behind + i)),
+      ...Array.from({ length: readers }, (_, i) => new Reader(world, this.#history, i, first_reader + i)),
       ...Array.from(
         { length: watchers },
-        (_, i) => new Watcher(world, this.#history, i, behind + readers + i),
+        (_, i) => new Watcher(world, this.#history, i, first_reader + readers + i),
       ),
     ];
     this.#nemesis = new Nemesis(world, this.#nodes);
@@ -181,9 +192,9 @@ class Simulation {
   /** Heals a random majority, keeps the rest down, and waits until the cluster has converged and is idle. */
   async #livenessPhase(): Promise<void> {
     const { schedule, network, random, trace } = this.#world;
-    const whole = this.#nodes.filter(({ damaged, refused }) => !damaged && !refused);
-    const living = random.whole(this.#nemesis.leastLiving, whole.length);
-    const majority = new Set(random.shuffle(whole).slice(0, living));
+    const intact = this.#nodes.filter(({ damaged, refused }) => !damaged && !refused);
+    const living = random.integer(this.#nemesis.leastLiving, intact.length);
+    const majority = new Set(random.shuffle(intact).slice(0, living));
     trace.note('heal', [...majority].map(({ index }) => index).join(','));
     this.#world.calm = true;
     this.#world.clocks.clear();
@@ -200,10 +211,10 @@ class Simulation {
     this.#world.counters.most('most ms until led', Math.round(this.#healed_ms));
     // Complete the pending operations, then one more per client to show that the cluster is live.
     await this.#await(began_ms, () => this.#lacks([...majority]));
-    for (const client of this.#clients) client.askOnce();
+    for (const client of this.#clients) client.requestOnce();
     await this.#await(began_ms, () => this.#lacks([...majority]));
     this.#world.counters.most('most ms until idle', Math.round(schedule.now_ms - began_ms));
-    if (!this.#isStrange && this.plan.bucket === undefined) await this.#expectQuiet([...majority]);
+    if (!this.#hasMismatchedLists && this.plan.bucket === undefined) await this.#expectQuiet([...majority]);
   }
 
   /**
@@ -220,7 +231,7 @@ class Simulation {
     const [survivor, victim] = random.shuffle(voters);
     if (survivor === undefined || victim === undefined || voters.length > 2) return;
     await this.#await(schedule.now_ms, () => {
-      const statuses = voters.map(({ life }) => life?.members?.tiebreaker?.status);
+      const statuses = voters.map(({ incarnation }) => incarnation?.members?.tiebreaker?.status);
       return statuses.every((status) => status?.state === 'protected') ? undefined : JSON.stringify(statuses);
     });
     for (const when of ['while armed', 'at its readmission']) {
@@ -229,7 +240,7 @@ class Simulation {
       if (votersOf(survivor).length > 1)
         throw new SimulationFailure('liveness', `node ${victim.index} failed ${when}, and was not demoted`);
       counters.add('failovers of a healed pair');
-      for (const client of this.#clients) client.askOnce();
+      for (const client of this.#clients) client.requestOnce();
       victim.start();
       await this.#advance(schedule.now_ms + PAIR_LIVENESS_LIMIT_MS, () => votersOf(survivor).length > 1);
     }
@@ -241,7 +252,7 @@ class Simulation {
    * round ignores the leader until a higher round. Only safety is guaranteed for such clusters
    * (docs/explanation/safety-proof.md). Here a leader must also exist and clients must get responses.
    */
-  get #isStrange(): boolean {
+  get #hasMismatchedLists(): boolean {
     return this.#nodes.some(({ agents }) => agents.length !== this.plan.nodes);
   }
 
@@ -249,13 +260,13 @@ class Simulation {
   async #expectQuiet(majority: readonly Node[]): Promise<void> {
     const { schedule, counters } = this.#world;
     const prepares = counters.get('sent: Prepare');
-    const reigns = counters.get('reigns');
+    const terms = counters.get('terms');
     const changes = changesOf(majority);
     await this.#advance(schedule.now_ms + QUIET_MS);
     // A membership change may still have been in progress, and new voters need a new round.
     if (changesOf(majority) > changes) return this.#expectQuiet(majority);
-    if (counters.get('sent: Prepare') !== prepares || counters.get('reigns') !== reigns)
-      throw new SimulationFailure('unrest', 'an election in a cluster that is whole and idle');
+    if (counters.get('sent: Prepare') !== prepares || counters.get('terms') !== terms)
+      throw new SimulationFailure('unrest', 'an election in a healthy, idle cluster');
     const lack = this.#lacks(majority);
     if (lack !== undefined) throw new SimulationFailure('unrest', lack);
   }
@@ -269,14 +280,15 @@ class Simulation {
       const since_ms = Math.max(began_ms, this.#operator.acted_ms);
       const limit_ms = this.plan.bucket === undefined ? LIVENESS_LIMIT_MS : PAIR_LIVENESS_LIMIT_MS;
       if (schedule.now_ms - since_ms > limit_ms) throw new SimulationFailure('liveness', lack);
-      this.#operator.look(this.#nodes, schedule.now_ms - since_ms);
+      this.#operator.poll(this.#nodes, schedule.now_ms - since_ms);
     }
   }
 
   /** The nodes that are members according to the leader. Removed nodes need not converge. */
   #membersOf(nodes: readonly Node[]): readonly Node[] {
     if (this.plan.spares === undefined) return nodes;
-    const leader = nodes.find(({ life }) => life?.state.proposer.reign !== undefined)?.life?.state;
+    const leader = nodes.find(({ incarnation }) => incarnation?.state.proposer.reign !== undefined)
+      ?.incarnation?.state;
     const members = leader?.learner.membership.members ?? [];
     return nodes.filter(({ self }) =>
       members.some((member) => indexOf(member) === self && member.role !== 'gone'),
@@ -286,12 +298,12 @@ class Simulation {
   /** Why the healed majority does not yet follow a single leader; undefined if it does. */
   #lacksLeader(all: readonly Node[]): string | undefined {
     const majority = this.#membersOf(all);
-    const leaders = majority.filter(({ life }) => life?.state.proposer.reign !== undefined);
+    const leaders = majority.filter(({ incarnation }) => incarnation?.state.proposer.reign !== undefined);
     const [leader] = leaders;
     if (leader === undefined || leaders.length > 1) return `${leaders.length} leaders`;
-    if (this.#isStrange) return undefined;
+    if (this.#hasMismatchedLists) return undefined;
     const astray = majority.find(
-      ({ self, life }) => self !== leader.self && life?.state.election.leader !== leader.self,
+      ({ self, incarnation }) => self !== leader.self && incarnation?.state.election.leader !== leader.self,
     );
     return astray && `node ${astray.index} doesn't follow ${leader.index}`;
   }
@@ -301,23 +313,25 @@ class Simulation {
     const leaderless = this.#lacksLeader(all);
     if (leaderless !== undefined) return leaderless;
     const majority = this.#membersOf(all);
-    const leader = majority.find(({ life }) => life?.state.proposer.reign !== undefined)?.life?.state;
+    const leader = majority.find(({ incarnation }) => incarnation?.state.proposer.reign !== undefined)
+      ?.incarnation?.state;
     const committed = leader?.learner.committed;
-    for (const { index, life } of this.#isStrange ? [] : majority) {
-      const known = life?.state.learner.committed;
+    for (const { index, incarnation } of this.#hasMismatchedLists ? [] : majority) {
+      const known = incarnation?.state.learner.committed;
       if (index === this.#world.older && isCompactedAmong(majority, known ?? 0)) continue;
-      if (known !== committed) return `node ${index} knows ${known ?? 0} entries chosen of ${committed ?? 0}`;
+      if (known !== committed)
+        return `node ${index} has commit index ${known ?? 0} instead of ${committed ?? 0}`;
     }
     if ((leader?.proposer.reign?.in_flight.size ?? 0) > 0) return 'entries are in flight';
-    const trouble = this.#operator.lacks(majority);
-    if (trouble !== undefined) return trouble;
+    const problem = this.#operator.lacks(majority);
+    if (problem !== undefined) return problem;
     const changing = leader?.learner.membership.members.find(
       ({ role, leaving }) => role === 'joining' || (role === 'voter' && leaving !== undefined),
     );
-    if (changing !== undefined) return `member ${changing.id} is still coming or going`;
+    if (changing !== undefined) return `member ${changing.id} is still joining or leaving`;
     const { model } = this.#world.checker;
-    if (committed !== model.length) return 'chosen entries are not known';
-    if ((model.alarms?.open ?? 0) > 0) return 'an alarm has yet to ring';
+    if (committed !== model.length) return 'the leader has not committed all chosen entries';
+    if ((model.alarms?.open ?? 0) > 0) return 'an alarm is still pending';
     const busy = this.#clients.find((client) => !client.idle);
     return busy?.describe();
   }
@@ -325,10 +339,10 @@ class Simulation {
 
 /** The highest configuration number among these nodes. */
 function changesOf(nodes: readonly Node[]): number {
-  return Math.max(...nodes.map(({ life }) => life?.state.learner.membership.no ?? 0));
+  return Math.max(...nodes.map(({ incarnation }) => incarnation?.state.learner.membership.no ?? 0));
 }
 
 /** Whether some node has compacted entry `known`. A node without snapshot support may then never catch up. */
 function isCompactedAmong(nodes: readonly Node[], known: number): boolean {
-  return nodes.some(({ life }) => (life?.state.learner.first ?? 0) > known);
+  return nodes.some(({ incarnation }) => (incarnation?.state.learner.first ?? 0) > known);
 }

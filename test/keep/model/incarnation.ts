@@ -285,7 +285,7 @@ export class Incarnation {
       this.world.counters.add('polls that only staged data');
       this.#polled = -1;
       this.#found = { upto: this.#confirmed, parts: [''] };
-      const parts = random.whole(0, 1);
+      const parts = random.integer(0, 1);
       this.later(random.between(0, 5), () =>
         this.handle({ type: 'polled', ask, parts, is_latest: false, is_partial: true }),
       );
@@ -305,7 +305,7 @@ export class Incarnation {
     const parts = [text];
     while (random.chance(0.15)) {
       const last = parts.pop() ?? '';
-      const cut = random.whole(0, last.length);
+      const cut = random.integer(0, last.length);
       parts.push(last.slice(0, cut), last.slice(cut));
     }
     this.#found = { upto, parts };

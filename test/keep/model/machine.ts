@@ -71,7 +71,7 @@ export class Program {
 
   #act(): void {
     const { random } = this.environment;
-    const commits = random.chance(0.5) ? random.whole(1, 3) : 0;
+    const commits = random.chance(0.5) ? random.integer(1, 3) : 0;
     for (let i = 0; i < commits; i++) this.#file.commits.push(this.environment.nextCommit());
     if (commits === 0 || random.chance(0.6)) this.#writeOutput();
   }

@@ -16,7 +16,8 @@ export class Alarms {
   /** By value. */
   readonly #open = new Map<string, Open>();
   /** Requests of the entries before the first logged time. */
-  #untimed: { readonly entry: number; readonly wishes: (time_ms: number) => readonly AlarmRequest[] }[] = [];
+  #untimed: { readonly entry: number; readonly requests: (time_ms: number) => readonly AlarmRequest[] }[] =
+    [];
   get open(): number {
     return this.#open.size;
   }
@@ -25,9 +26,9 @@ export class Alarms {
    * Applies the next chosen entry and returns the value of the alarm that it fires, if any. `time_ms` is the
    * entry's time; 0 if unknown.
    */
-  hear(decree: Decree, time_ms: number): string | undefined {
+  fire(decree: Decree, time_ms: number): string | undefined {
     if (time_ms === 0) return undefined;
-    for (const { entry, wishes } of this.#untimed) this.#take(entry, wishes(time_ms));
+    for (const { entry, requests } of this.#untimed) this.#take(entry, requests(time_ms));
     this.#untimed = [];
     if (decree.id !== 0 || decree.no !== 0 || decree.noset) return undefined;
     const { of } = JSON.parse(textOf(decree.value)) as { of?: string };
@@ -40,15 +41,16 @@ export class Alarms {
   }
 
   /**
-   * Records the alarms that the program requests for an entry. `wishes` computes them from the entry's time.
+   * Records the alarms that the program requests for an entry. `requests` computes them from the entry's
+   * time.
    */
-  answer(entry: number, time_ms: number, wishes: (time_ms: number) => readonly AlarmRequest[]): void {
-    if (time_ms === 0) this.#untimed.push({ entry, wishes });
-    else this.#take(entry, wishes(time_ms));
+  record(entry: number, time_ms: number, requests: (time_ms: number) => readonly AlarmRequest[]): void {
+    if (time_ms === 0) this.#untimed.push({ entry, requests });
+    else this.#take(entry, requests(time_ms));
   }
 
-  #take(entry: number, wishes: readonly AlarmRequest[]): void {
-    for (const { value, at_ms } of wishes) {
+  #take(entry: number, requests: readonly AlarmRequest[]): void {
+    for (const { value, at_ms } of requests) {
       const hash = createHash('sha256').update(`\0${value}`).digest('hex');
       if (at_ms === undefined) this.#open.delete(value);
       else this.#open.set(value, { key: `${entry}.${hash.slice(0, 16)}`, at_ms });

@@ -51,7 +51,7 @@ export class Checker {
   readonly #proposals = new Map<number, { readonly owner: number; readonly decrees: Map<number, Decree> }>();
   readonly #seen = new WeakMap<AgentState, Seen>();
   /** The highest round in which any node has led. */
-  #last_reign = -1;
+  #last_term = -1;
   /** Whether the log records that all nodes support the current format. */
   #is_agreed = false;
   /** Changes of voters counted so far. */
@@ -84,14 +84,14 @@ export class Checker {
     for (;;) {
       const next = this.votes.chosen.get(this.model.length);
       if (next === undefined) return;
-      const { changes } = this.model.answers;
+      const { changes } = this.model.responses;
       this.times.fold(next.decree, this.right_ms());
       const entry = this.model.length;
       this.model.fold(next.decree, this.votes.applicationAt(entry), this.times.of(entry));
       if (next.decree.id === 0 && this.model.outcome(entry)?.executed === true)
-        this.#counters.add('alarms heard');
-      if (this.model.answers.changes > changes) this.#counters.add('versions that have taken over');
-      if (this.votes.applicationAt(entry)?.skip !== undefined) this.#counters.add('entries passed over');
+        this.#counters.add('alarms fired');
+      if (this.model.responses.changes > changes) this.#counters.add('version cutovers');
+      if (this.votes.applicationAt(entry)?.skip !== undefined) this.#counters.add('entries skipped');
     }
   }
 
@@ -100,14 +100,19 @@ export class Checker {
    * release must be leaving.
    */
   #checkReleases(entry: number, decree: Decree): void {
-    const said = this.#is_agreed ? undefined : configurationOf(decree);
-    if (said === undefined) return;
+    const configuration = this.#is_agreed ? undefined : configurationOf(decree);
+    if (configuration === undefined) return;
     this.#is_agreed = true;
     const older = this.older();
     const stays =
       older !== undefined &&
-      (said.list === undefined || memberAt(said.list, agentIndex(older))?.leaving === undefined);
-    mustHold(!stays, '14 releases', () => `entry ${entry} allows what node ${older ?? ''} can't read`);
+      (configuration.list === undefined ||
+        memberAt(configuration.list, agentIndex(older))?.leaving === undefined);
+    mustHold(
+      !stays,
+      '14 releases',
+      () => `entry ${entry} enables a format that node ${older ?? ''} cannot read`,
+    );
   }
 
   /* --- the disk ----------------------------------------------------------------------------------------- */
@@ -124,7 +129,7 @@ export class Checker {
         mustHold(
           isHeld,
           '3 durable',
-          () => `node ${node} says that entry ${disk.held} is chosen, and lacks it`,
+          () => `node ${node} has committed entry ${disk.held} but does not store it`,
         );
       }
     }
@@ -150,7 +155,7 @@ export class Checker {
       proposer.used === disk.highest_used &&
       learner.committed >= disk.committed &&
       acceptor.length === disk.length;
-    mustHold(same, '10 recovery', () => `node ${node} recovers to another state than its disk holds`);
+    mustHold(same, '10 recovery', () => `node ${node} recovers a state that differs from its disk`);
     for (const [entry, { round, decree }] of acceptor.accepted) {
       const durable = disk.accepted.get(entry)?.get(round);
       mustHold(
@@ -169,7 +174,7 @@ export class Checker {
     mustHold(
       fingerprint(again) === fingerprint(state),
       '10 recovery',
-      () => `node ${node}: twice is not once`,
+      () => `node ${node}: two recoveries give different states`,
     );
   }
 
@@ -186,11 +191,11 @@ export class Checker {
 
   /** A node that compacts its journal must have a durable snapshot that covers the removed entries. */
   onCompacted(node: number, first: number, snapshots: readonly number[]): void {
-    const isThere = snapshots.some((entry) => entry >= first);
+    const exists = snapshots.some((entry) => entry >= first);
     mustHold(
-      isThere,
+      exists,
       '3 durable',
-      () => `node ${node} gives up what is before entry ${first}, and has no snapshot`,
+      () => `node ${node} compacts the entries below ${first} without a snapshot`,
     );
   }
 
@@ -200,7 +205,7 @@ export class Checker {
     mustHold(
       entry <= committed,
       '3 durable',
-      () => `node ${node} has a snapshot at ${entry}, and knows ${committed}`,
+      () => `node ${node} has a snapshot at ${entry}, but its durable commit index is ${committed}`,
     );
   }
 
@@ -213,7 +218,7 @@ export class Checker {
    * Checks a state that the active application version saves or loads. `known` is the node's commit index.
    */
   onAppState(node: number, entry: number, state: string, known: number): void {
-    const due = this.model.answers.stateAt(entry, known);
+    const due = this.model.responses.stateAt(entry, known);
     mustHold(
       state === due,
       '7 applied',
@@ -247,7 +252,8 @@ export class Checker {
     mustHold(
       is_membership_ahead || membership.generation === due,
       '13 voters',
-      () => `node ${node} goes by voters ${membership.generation} at entry ${committed}, not by ${due}`,
+      () =>
+        `node ${node} uses voter generation ${membership.generation} at entry ${committed} instead of ${due}`,
     );
   }
 
@@ -274,10 +280,10 @@ export class Checker {
     }
   }
 
-  onReign(node: number, state: AgentState): void {
+  onTermStart(node: number, state: AgentState): void {
     const { reign } = state.proposer;
     if (reign === undefined) return;
-    this.#last_reign = Math.max(this.#last_reign, reign.round);
+    this.#last_term = Math.max(this.#last_term, reign.round);
     for (const other of this.nodes) {
       const rival = other.state?.proposer.reign;
       if (other.index !== node && rival !== undefined) this.#counters.add('two leaders at once');
@@ -294,7 +300,7 @@ export class Checker {
       mustHold(
         holds,
         '3 durable',
-        () => `node ${node} sends what its disk doesn't hold: ${JSON.stringify(message)}`,
+        () => `node ${node} sends a message that its disk does not justify: ${JSON.stringify(message)}`,
       );
     switch (message.type) {
       case MessageType.Prepare:
@@ -317,7 +323,7 @@ export class Checker {
           decree !== undefined &&
             sameDecree(isLeftOut ? { ...decree, value } : decree, { ...request, value }),
         );
-        if (preceding > 0) this.#counters.add('entries accepted as one');
+        if (preceding > 0) this.#counters.add('entries accepted in one vote');
         for (let e = entry - preceding; e < entry; e++) justified(disk.accepted.get(e)?.has(round) === true);
         return;
       }
@@ -337,14 +343,14 @@ export class Checker {
     node: number,
     entry: number,
     reported: { readonly round: number; readonly value: string; readonly request: Omit<Decree, 'value'> },
-    asked: number,
+    prepare_round: number,
   ): boolean {
     if (reported.round < 0) return true;
     const decree = { ...reported.request, value: reported.value };
     const accepted = this.votes.disk(node).accepted.get(entry)?.get(reported.round);
     if (accepted !== undefined && sameDecree(accepted, decree)) return true;
     const chosen = this.votes.chosen.get(entry);
-    return reported.round === asked - 1 && chosen !== undefined && sameDecree(chosen.decree, decree);
+    return reported.round === prepare_round - 1 && chosen !== undefined && sameDecree(chosen.decree, decree);
   }
 
   /** A leader must finish its proposals before it names a successor, so that no client loses a response. */
@@ -353,7 +359,7 @@ export class Checker {
     mustHold(
       open === 0,
       '12 handing over',
-      () => `node ${node} calls a successor with ${open} entries in flight`,
+      () => `node ${node} names a successor with ${open} entries in flight`,
     );
   }
 
@@ -361,7 +367,8 @@ export class Checker {
     mustHold(
       committed <= this.model.length,
       '6 chosen',
-      () => `node ${node} says that ${committed} entries are chosen; ${this.model.length} are`,
+      () =>
+        `node ${node} announces commit index ${committed}, but only ${this.model.length} entries are chosen`,
     );
   }
 
@@ -389,7 +396,7 @@ export class Checker {
   /* --- output ------------------------------------------------------------------------------------------- */
 
   /** An entry is streamed to a peer or an application. */
-  onTold(node: number, entry: Entry, decree: Decree): void {
+  onStreamed(node: number, entry: Entry, decree: Decree): void {
     this.votes.mustBeChosen(node, entry, decree, 'streamed');
   }
 
@@ -404,12 +411,12 @@ export class Checker {
   }
 
   /** Checks a response of the active application version, which depends on all earlier entries (7). */
-  onApplied(entry: Entry, answer: string, known: number): void {
-    const due = this.model.answerTo(entry, known);
+  onApplied(entry: Entry, response: string, known: number): void {
+    const due = this.model.responseTo(entry, known);
     mustHold(
-      due === answer,
+      due === response,
       '7 applied',
-      () => `entry ${entry} is answered ${answer}, and should be ${due ?? 'nothing'}`,
+      () => `entry ${entry} has the response ${response} instead of ${due ?? 'none'}`,
     );
   }
 
@@ -424,30 +431,30 @@ export class Checker {
       mustHold(
         chosen !== undefined && textOf(chosen.decree.value) === value,
         '6 chosen',
-        () => `node ${node} answers a query falsely`,
+        () => `node ${node} returns a wrong value to a query`,
       );
       return;
     }
     // The client that sent a read checks it against the history.
-    if (message.read === true) return this.model.answers.show(value);
-    const answer = this.model.answerTo(entry);
-    this.#mustBeDeciding(node, entry, value);
-    this.model.answers.tell(entry, value);
+    if (message.read === true) return this.model.responses.recordRead(value);
+    const response = this.model.responseTo(entry);
+    this.#mustBeActiveVersion(node, entry, value);
+    this.model.responses.recordResponse(entry, value);
     mustHold(
-      this.model.entryOf(request.id, request.no) === entry && answer === value,
+      this.model.entryOf(request.id, request.no) === entry && response === value,
       '8 once',
-      () => `node ${node} answers ${request.id}/${request.no} with entry ${entry} and ${value}`,
+      () => `node ${node} responds to ${request.id}/${request.no} with entry ${entry} and ${value}`,
     );
   }
 
   /** A response must come from the version that is active for its entry (15). */
-  #mustBeDeciding(node: number, entry: Entry, value: string): void {
-    const { answers } = this.model;
+  #mustBeActiveVersion(node: number, entry: Entry, value: string): void {
+    const { responses } = this.model;
     mustHold(
-      answers.changes === 0 || answers.answerTo(entry) === value,
+      responses.changes === 0 || responses.responseTo(entry) === value,
       '15 versions',
       () =>
-        `node ${node} answers entry ${entry} with ${value}; version ${answers.version ?? ''} decides, and says otherwise`,
+        `node ${node} responds to entry ${entry} with ${value}, which differs from the active version ${responses.version ?? ''}`,
     );
   }
 
@@ -457,11 +464,11 @@ export class Checker {
    */
   #checkUnused(node: number, { id, no }: Request): void {
     const round = this.nodes[node]?.state?.proposer.reign?.round;
-    if (round !== this.#last_reign || no === Number.MAX_SAFE_INTEGER) return;
+    if (round !== this.#last_term || no === Number.MAX_SAFE_INTEGER) return;
     mustHold(
       no > this.model.greatestNumber(id),
       '8 once',
-      () => `node ${node} has session ${id} go on from ${no}, which is used`,
+      () => `node ${node} resumes session ${id} at number ${no}, which is already used`,
     );
   }
 }

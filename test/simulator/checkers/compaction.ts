@@ -54,38 +54,42 @@ export class DurableRecords {
   onReadBack(records: readonly JournalRecord[], { first, before }: JournalStart): readonly JournalRecord[] {
     const { node } = this;
     let isEnd = false;
-    for (let given_up = 0; given_up <= this.#kept.length; given_up++) {
-      if (this.#isRest(given_up, records)) {
+    for (let discarded = 0; discarded <= this.#kept.length; discarded++) {
+      if (this.#isRest(discarded, records)) {
         isEnd = true;
         if (this.#past.is(before)) {
-          this.#giveUp(given_up, first);
+          this.#discard(discarded, first);
           return records.slice(this.#kept.length);
         }
       }
-      const next = this.#kept[given_up];
+      const next = this.#kept[discarded];
       if (first === 0 || next === undefined) break;
       this.#past.add(next);
     }
     const text = `node ${node} reads back ${records.length} records of ${this.#kept.length}, from entry ${first} on`;
     mustHold(isEnd, '3 durable', () => text);
-    mustHold(false, '10 recovery', () => `node ${node}: its journal's base isn't what was before it`);
+    mustHold(
+      false,
+      '10 recovery',
+      () => `node ${node}: the journal base does not summarize the removed records`,
+    );
   }
 
-  #isRest(given_up: number, records: readonly JournalRecord[]): boolean {
-    const length = this.#kept.length - given_up;
+  #isRest(discarded: number, records: readonly JournalRecord[]): boolean {
+    const length = this.#kept.length - discarded;
     // A journal always keeps at least its last record.
-    if (records.length < length || (length === 0 && given_up > 0)) return false;
-    for (let i = 0; i < length; i++) if (!isSame(this.#kept[given_up + i], records[i])) return false;
+    if (records.length < length || (length === 0 && discarded > 0)) return false;
+    for (let i = 0; i < length; i++) if (!isSame(this.#kept[discarded + i], records[i])) return false;
     return true;
   }
 
-  #giveUp(count: number, first: number): void {
+  #discard(count: number, first: number): void {
     for (const record of this.#kept.splice(0, count)) {
       const isGone = (record.verdict !== 'accepted' && record.verdict !== 'learnt') || record.entry < first;
       mustHold(
         isGone,
         '3 durable',
-        () => `node ${this.node} has given up a record of entry ${first} or later`,
+        () => `node ${this.node} has discarded a record of entry ${first} or later`,
       );
     }
   }
@@ -118,7 +122,7 @@ export class Tables {
       mustHold(
         next !== undefined,
         '6 chosen',
-        () => `node ${node} knows ${entry} entries chosen, which aren't`,
+        () => `node ${node} has commit index ${entry}, but fewer entries are chosen`,
       );
       this.#model.fold(next.decree);
     }

@@ -7,7 +7,7 @@ interface SupersededResponses {
   readonly from: number;
   /** Nodes that have not applied this entry still expect them. */
   readonly at: number;
-  readonly answers: readonly string[];
+  readonly responses: readonly string[];
   readonly states: readonly string[];
 }
 
@@ -19,13 +19,13 @@ export class ExpectedResponses {
   readonly #program: Program;
   /** The requested values; undefined for an entry without effect. */
   readonly #values: (string | undefined)[] = [];
-  #answers: string[] = [];
+  #responses: string[] = [];
   /** The application's state before each entry, and after the last. */
   #states: string[];
   /** The executed entries in order, each with the result of a read after it. */
-  readonly #looks: { readonly entry: number; readonly look: string }[];
+  readonly #read_results: { readonly entry: number; readonly result: string }[];
   readonly #before: SupersededResponses[] = [];
-  readonly #told = new Map<number, string>();
+  readonly #delivered = new Map<number, string>();
   /** The states that readers have seen, by entry. */
   readonly #seen = new Map<number, string>();
   /** The active version; undefined if the log names none. */
@@ -36,7 +36,7 @@ export class ExpectedResponses {
   constructor(private readonly rulesOf: (version: string | undefined) => Rules | undefined) {
     this.#program = new Program(rulesOf(undefined));
     this.#states = [this.#program.state];
-    this.#looks = [{ entry: -1, look: this.#program.look('') }];
+    this.#read_results = [{ entry: -1, result: this.#program.read('') }];
   }
 
   get length(): number {
@@ -56,72 +56,77 @@ export class ExpectedResponses {
 
   #apply(entry: number): void {
     const value = this.#values[entry];
-    this.#answers.push(value === undefined ? '' : this.#program.apply(value));
+    this.#responses.push(value === undefined ? '' : this.#program.apply(value));
     this.#states.push(this.#program.state);
-    if (value !== undefined) this.#looks.push({ entry, look: this.#program.look('') });
+    if (value !== undefined) this.#read_results.push({ entry, result: this.#program.read('') });
   }
 
   /** Applies the version change in the last entry. */
-  change({ version, ...said }: VersionChange): void {
-    const { from = 0, void_from = Infinity } = said;
+  change({ version, ...range }: VersionChange): void {
+    const { from = 0, void_from = Infinity } = range;
     if (this.version !== undefined && version !== this.version) this.changes++;
     this.version = version;
     this.#program.rules = this.rulesOf(version) ?? this.#program.rules;
-    for (const told of [this.#told, this.#seen])
-      for (const entry of told.keys()) if (entry >= void_from) told.delete(entry);
-    this.#decideFrom(from);
+    for (const delivered of [this.#delivered, this.#seen])
+      for (const entry of delivered.keys()) if (entry >= void_from) delivered.delete(entry);
+    this.#replayFrom(from);
   }
 
   /** Applies the last entry, which skips `entry`. */
-  passOver(entry: number): void {
+  skip(entry: number): void {
     this.#values[entry] = undefined;
-    this.#decideFrom(entry);
+    this.#replayFrom(entry);
   }
 
   /** Re-executes the entries from `from` on. */
-  #decideFrom(from: number): void {
+  #replayFrom(from: number): void {
     const at = this.length - 1;
-    this.#before.push({ from, at, answers: this.#answers.slice(from), states: this.#states.slice(from + 1) });
+    this.#before.push({
+      from,
+      at,
+      responses: this.#responses.slice(from),
+      states: this.#states.slice(from + 1),
+    });
     this.#program.state = this.#states[from] ?? '';
-    this.#answers = this.#answers.slice(0, from);
+    this.#responses = this.#responses.slice(0, from);
     this.#states = this.#states.slice(0, from + 1);
-    while ((this.#looks.at(-1)?.entry ?? -1) >= from) this.#looks.pop();
+    while ((this.#read_results.at(-1)?.entry ?? -1) >= from) this.#read_results.pop();
     for (let entry = from; entry <= at; entry++) this.#apply(entry);
     for (let entry = from; entry <= at; entry++) this.#mustStay(entry, this.version ?? 'one');
   }
 
   #mustStay(entry: number, version: string): void {
-    const [told, answer] = [this.#told.get(entry), this.#answers[entry]];
+    const [delivered, response] = [this.#delivered.get(entry), this.#responses[entry]];
     mustHold(
-      told === undefined || told === answer,
+      delivered === undefined || delivered === response,
       '15 versions',
       () =>
-        `version ${version} answers entry ${entry} with ${answer ?? ''}, and a client was told ${told ?? ''}`,
+        `version ${version} responds to entry ${entry} with ${response ?? ''}, but a client received ${delivered ?? ''}`,
     );
     const seen = this.#seen.get(entry);
     mustHold(
-      seen === undefined || this.#looks.some(({ look }) => look === seen),
+      seen === undefined || this.#read_results.some(({ result }) => result === seen),
       '15 versions',
       () =>
-        `version ${version} has another state behind entry ${entry} than ${seen ?? ''}, which a client was told`,
+        `version ${version} has a state after entry ${entry} that differs from ${seen ?? ''}, which a client has read`,
     );
   }
 
   /** Records a response sent to a client. */
-  tell(entry: number, answer: string): void {
-    this.#told.set(entry, answer);
+  recordResponse(entry: number, response: string): void {
+    this.#delivered.set(entry, response);
   }
 
   /** Records a read response sent to a client. */
-  show(answer: string): void {
-    const state = this.#looks[Number.parseInt(answer, 10)];
-    if (state !== undefined && answer.startsWith(state.look)) this.#seen.set(state.entry, state.look);
+  recordRead(response: string): void {
+    const state = this.#read_results[Number.parseInt(response, 10)];
+    if (state !== undefined && response.startsWith(state.result)) this.#seen.set(state.entry, state.result);
   }
 
   /** The response expected by a node whose commit index is `known`. */
-  answerTo(entry: number, known = Infinity): string | undefined {
+  responseTo(entry: number, known = Infinity): string | undefined {
     const before = this.#before.find((one) => one.at >= known && one.from <= entry && entry <= one.at);
-    return before === undefined ? this.#answers[entry] : before.answers[entry - before.from];
+    return before === undefined ? this.#responses[entry] : before.responses[entry - before.from];
   }
 
   /** The application's state before `entry`; undefined if some earlier entries are missing. */
@@ -131,10 +136,11 @@ export class ExpectedResponses {
   }
 
   /**
-   * The last executed entry of the state that returns `answer` to a read; undefined if no such state existed.
+   * The last executed entry of the state that returns `response` to a read; undefined if no such state
+   * existed.
    */
-  entrySeen(answer: string, value: string): number | undefined {
-    const state = this.#looks[Number.parseInt(answer, 10)];
-    return state !== undefined && answer === state.look + value ? state.entry : undefined;
+  entrySeen(response: string, value: string): number | undefined {
+    const state = this.#read_results[Number.parseInt(response, 10)];
+    return state !== undefined && response === state.result + value ? state.entry : undefined;
   }
 }

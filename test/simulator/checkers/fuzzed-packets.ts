@@ -44,8 +44,8 @@ export function checkFuzzedPackets(
   after: string,
   effects: readonly Effect[],
 ): void {
-  const breaks = (holds: boolean, what: string): void =>
-    mustHold(holds, '11 bad input', () => `${kind}: ${what}`);
+  const breaks = (holds: boolean, text: string): void =>
+    mustHold(holds, '11 bad input', () => `${kind}: ${text}`);
   // After a jump of the clock, any event makes a leader log the alarms that have become due.
   const isAlarm = (effect: Effect): boolean =>
     effect.type === 'persist' &&
@@ -59,9 +59,9 @@ export function checkFuzzedPackets(
   }
   if (outcome === 'safe' || effects.some(isAlarm)) return;
   breaks(before === after, 'the state changes');
-  const loud = effects.filter(({ type }) => type !== 'note' && type !== 'persist');
-  if (outcome !== 'answered') return breaks(loud.length === 0, `${loud.length} effects`);
+  const visible = effects.filter(({ type }) => type !== 'note' && type !== 'persist');
+  if (outcome !== 'answered') return breaks(visible.length === 0, `${visible.length} effects`);
   const isNack = (effect: Effect): boolean =>
     effect.type === 'send' && effect.message.type === MessageType.Nack;
-  breaks(loud.length === 1 && loud.every(isNack), `${loud.length} effects, which aren't one Nack`);
+  breaks(visible.length === 1 && visible.every(isNack), `${visible.length} effects instead of one Nack`);
 }

@@ -19,7 +19,7 @@ export interface Operation {
    */
   state: 'pending' | 'answered' | 'executed' | 'failed' | 'unknown' | 'outrun';
   entry: number | undefined;
-  answer: string | undefined;
+  response: string | undefined;
 }
 
 /**
@@ -31,9 +31,9 @@ export class History {
   readonly operations: Operation[] = [];
   readonly #granted = new Set<number>();
   readonly #contested = new Set<string>();
-  #answered_entry = -1;
+  #completed_entry = -1;
   /** Each time at which the highest completed entry rose, with that entry. */
-  readonly #answered: { readonly at_ms: number; readonly entry: number }[] = [];
+  readonly #completed: { readonly at_ms: number; readonly entry: number }[] = [];
 
   constructor(
     private readonly model: () => LogModel,
@@ -53,19 +53,19 @@ export class History {
   }
 
   /** The highest entry of a completed operation. */
-  get answered_entry(): number {
-    return this.#answered_entry;
+  get completed_entry(): number {
+    return this.#completed_entry;
   }
 
   /** The highest entry that had completed by time `ms`. */
-  answeredBy(ms: number): number {
-    return this.#answered.findLast(({ at_ms }) => at_ms <= ms)?.entry ?? -1;
+  completedBy(ms: number): number {
+    return this.#completed.findLast(({ at_ms }) => at_ms <= ms)?.entry ?? -1;
   }
 
-  #noteAnswered(entry: number): void {
-    if (entry <= this.#answered_entry) return;
-    this.#answered_entry = entry;
-    this.#answered.push({ at_ms: this.now_ms(), entry });
+  #noteCompleted(entry: number): void {
+    if (entry <= this.#completed_entry) return;
+    this.#completed_entry = entry;
+    this.#completed.push({ at_ms: this.now_ms(), entry });
   }
 
   /** Pass `after_entry` for a read that tolerates a stale state. */
@@ -75,7 +75,7 @@ export class History {
     no: number,
     value: string,
     read = false,
-    after_entry = this.#answered_entry,
+    after_entry = this.#completed_entry,
   ): Operation {
     const operation: Operation = {
       client,
@@ -87,7 +87,7 @@ export class History {
       open_attempts: 0,
       state: 'pending',
       entry: undefined,
-      answer: undefined,
+      response: undefined,
     };
     this.operations.push(operation);
     return operation;
@@ -95,87 +95,87 @@ export class History {
 
   /** A new session was issued. */
   onGranted(id: number): void {
-    mustHold(!this.#granted.has(id), '8 once', () => `session ${id} is given twice`);
+    mustHold(!this.#granted.has(id), '8 once', () => `session ${id} is issued twice`);
     this.#granted.add(id);
   }
 
   /** A client received the response to an operation, possibly not for the first time. */
-  onAnswer(operation: Operation, entry: number, answer: string | undefined): void {
+  onResponse(operation: Operation, entry: number, response: string | undefined): void {
     const { id, no, value } = operation;
     mustHold(
       this.model().entryOf(id, no) === entry,
       '9 linearizable',
-      () => `${id}/${no} is said to stand at entry ${entry}`,
+      () => `${id}/${no} is wrongly reported at entry ${entry}`,
     );
     if (this.model().outcome(entry)?.value !== value) {
       const isKnown = entry >= this.model().compacted;
-      mustHold(!isKnown, '8 once', () => `${id}/${no} gets the answer to another value`);
+      mustHold(!isKnown, '8 once', () => `${id}/${no} gets the response to another value`);
       operation.state = 'outrun';
       return;
     }
     mustHold(
       entry > operation.after_entry || this.isContested(operation),
       '9 linearizable',
-      () => `${id}/${no} at entry ${entry} was asked after entry ${operation.after_entry} had been answered`,
+      () => `${id}/${no} at entry ${entry} started after entry ${operation.after_entry} had completed`,
     );
-    if (answer !== undefined && operation.answer !== undefined) {
-      mustHold(answer === operation.answer, '8 once', () => `${id}/${no} is answered in two ways`);
+    if (response !== undefined && operation.response !== undefined) {
+      mustHold(response === operation.response, '8 once', () => `${id}/${no} gets two different responses`);
     }
     operation.entry = entry;
-    operation.answer ??= answer;
+    operation.response ??= response;
     if (operation.state === 'pending' || operation.state === 'unknown')
-      operation.state = answer === undefined ? 'executed' : 'answered';
-    this.#noteAnswered(entry);
+      operation.state = response === undefined ? 'executed' : 'answered';
+    this.#noteCompleted(entry);
   }
 
   /**
-   * Checks a read that bypassed the log with read index `rests_on`. It must reflect every operation that
-   * completed before it started, and all later operations must reflect what it saw.
+   * Checks a read that bypassed the log with this `read_index`. It must reflect every operation that
+   * completed before it started, and all later operations must reflect the state that it saw.
    */
-  onRead(operation: Operation, rests_on: number, answer: string): void {
+  onRead(operation: Operation, read_index: number, response: string): void {
     const { id, no, value, after_entry } = operation;
-    const seen = this.model().entrySeen(answer, value);
+    const seen = this.model().entrySeen(response, value);
     mustHold(
       seen !== undefined,
       '9 linearizable',
-      () => `read ${id}/${no} is answered ${answer}, which no state of the chosen log says`,
+      () => `read ${id}/${no} returns ${response}, which matches no state of the chosen log`,
     );
-    const last = this.model().lastExecutedBelow(rests_on);
+    const last = this.model().lastExecutedBelow(read_index);
     mustHold(
       seen >= Math.max(after_entry, last),
       '9 linearizable',
       () =>
-        `read ${id}/${no} saw entry ${seen}, not ${after_entry}, answered before, nor ${last} that it rests on`,
+        `read ${id}/${no} saw entry ${seen}, but entry ${after_entry} had completed and its read index covers ${last}`,
     );
     operation.state = 'answered';
-    operation.answer = answer;
-    this.#noteAnswered(seen);
+    operation.response = response;
+    this.#noteCompleted(seen);
   }
 
   /**
-   * Checks a response to a watch. It must reflect exactly the entries below `rests_on`, and be no older than
-   * the client's previous one.
+   * Checks a response to a watch. It must reflect exactly the entries below `read_index`, and be no older
+   * than the client's previous one.
    */
-  onWatched(value: string, seen_before: number, rests_on: number, answer: string): void {
-    const seen = this.model().entrySeen(answer, value);
-    const last = this.model().lastExecutedBelow(rests_on);
+  onWatched(value: string, seen_before: number, read_index: number, response: string): void {
+    const seen = this.model().entrySeen(response, value);
+    const last = this.model().lastExecutedBelow(read_index);
     mustHold(
-      rests_on >= seen_before && seen === last,
+      read_index >= seen_before && seen === last,
       '9 linearizable',
       () =>
-        `a watched read rests on ${rests_on} entries after ${seen_before}, and saw entry ${seen ?? ''}, not ${last}`,
+        `a watch has read index ${read_index} after ${seen_before}, and saw entry ${seen ?? ''} instead of ${last}`,
     );
-    this.#noteAnswered(last);
+    this.#noteCompleted(last);
   }
 
   /** Checks a `number-reused` error: the number must have been executed with another value. */
-  onOutrun(operation: Operation, entry: number): void {
+  onNumberReused(operation: Operation, entry: number): void {
     const { id, no, value } = operation;
     const model = this.model();
     mustHold(
       model.entryOf(id, no) === entry && model.outcome(entry)?.value !== value,
       '9 definite',
-      () => `${id}/${no} is said to be used for another value at entry ${entry}`,
+      () => `${id}/${no} is wrongly reported as reused at entry ${entry}`,
     );
     operation.state = 'outrun';
   }
@@ -185,9 +185,9 @@ export class History {
     const { id, no } = operation;
     const model = this.model();
     mustHold(
-      model.entryOf(id, no) === entry && model.outcome(entry)?.passed_over_at !== undefined,
+      model.entryOf(id, no) === entry && model.outcome(entry)?.skipped_at !== undefined,
       '9 definite',
-      () => `${id}/${no} is said to be passed over at entry ${entry}`,
+      () => `${id}/${no} is wrongly reported as skipped at entry ${entry}`,
     );
     operation.state = 'failed';
   }
@@ -202,7 +202,7 @@ export class History {
       mustHold(
         executed !== true || logged !== value,
         '9 definite',
-        () => `${id}/${no} was refused for good, and stands at ${entry ?? ''}`,
+        () => `${id}/${no} got a definite error, but was executed at entry ${entry ?? ''}`,
       );
     }
   }

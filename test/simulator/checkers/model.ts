@@ -14,7 +14,7 @@ export interface Outcome {
   /** The requested value. */
   readonly value: string;
   /** The entry that skips this one. */
-  readonly passed_over_at?: number;
+  readonly skipped_at?: number;
 }
 
 /**
@@ -28,7 +28,7 @@ export class LogModel {
   readonly #executed = new Map<number, number[]>();
   /** Session ids up to this are no longer new. */
   #forgotten = 0;
-  readonly answers: ExpectedResponses;
+  readonly responses: ExpectedResponses;
   /** Absent if the application requests no alarms. */
   alarms: Alarms | undefined;
   /** Some node has compacted the entries below this, and no longer knows their values. */
@@ -41,7 +41,7 @@ export class LogModel {
     private readonly has_app: boolean,
     rulesOf: (version: string | undefined) => Rules | undefined = () => undefined,
   ) {
-    this.answers = new ExpectedResponses(rulesOf);
+    this.responses = new ExpectedResponses(rulesOf);
   }
 
   /** Number of applied entries: the chosen prefix without holes. */
@@ -55,8 +55,8 @@ export class LogModel {
 
   /** Whether a node with commit index `known` sends the entry to its application. */
   isGiven(entry: number, known: number): boolean {
-    const { executed, passed_over_at = -1 } = this.#outcomes[entry] ?? {};
-    return executed === true || passed_over_at >= known;
+    const { executed, skipped_at = -1 } = this.#outcomes[entry] ?? {};
+    return executed === true || skipped_at >= known;
   }
 
   /** The entry at which a request took effect, unless that entry was skipped. */
@@ -65,15 +65,15 @@ export class LogModel {
   }
 
   /** The response to an executed entry, as expected by a node with commit index `known`. */
-  answerTo(entry: number, known?: number): string | undefined {
+  responseTo(entry: number, known?: number): string | undefined {
     const outcome = this.#outcomes[entry];
     if (outcome?.executed !== true) return undefined;
-    return this.has_app ? this.answers.answerTo(entry, known) : outcome.value;
+    return this.has_app ? this.responses.responseTo(entry, known) : outcome.value;
   }
 
   /** See `ExpectedResponses.entrySeen`. */
-  entrySeen(answer: string, value: string): number | undefined {
-    return this.answers.entrySeen(answer, value);
+  entrySeen(response: string, value: string): number | undefined {
+    return this.responses.entrySeen(response, value);
   }
 
   /** The last executed entry below this one; −1 if there is none. */
@@ -92,30 +92,30 @@ export class LogModel {
    * Applies the next entry. `app` is its version change or skip, if any. `time_ms` is its time, if known yet.
    */
   fold(decree: Decree, app: ApplicationEntry = {}, time_ms = 0): void {
-    const heard = this.alarms?.hear(decree, time_ms);
-    const executed = heard !== undefined || (!isNoOp(decree) && !this.#isRepeated(decree));
-    const value = heard ?? textOf(decree.value);
-    if (executed && heard === undefined) {
+    const fired = this.alarms?.fire(decree, time_ms);
+    const executed = fired !== undefined || (!isNoOp(decree) && !this.#isRepeated(decree));
+    const value = fired ?? textOf(decree.value);
+    if (executed && fired === undefined) {
       const key = `${decree.id}/${decree.no}`;
       mustHold(!this.#first.has(key), '8 once', () => `${key} takes effect twice`);
       this.#first.set(key, this.length);
     }
     this.#outcomes.push({ executed, value });
-    this.answers.add(executed ? value : undefined);
-    const { draw } = this.answers;
-    if (executed) this.alarms?.answer(this.length - 1, time_ms, (told_ms) => alarmsOf(draw, told_ms));
+    this.responses.add(executed ? value : undefined);
+    const { draw } = this.responses;
+    if (executed) this.alarms?.record(this.length - 1, time_ms, (entry_ms) => alarmsOf(draw, entry_ms));
     const { version, skip } = app;
-    if (version !== undefined) this.answers.change({ ...app, version });
-    if (skip !== undefined) this.#passOver(skip);
+    if (version !== undefined) this.responses.change({ ...app, version });
+    if (skip !== undefined) this.#skip(skip);
   }
 
   /** Applies the skip in the last entry. */
-  #passOver(skip: number): void {
-    const passed_over_at = this.length - 1;
+  #skip(skip: number): void {
+    const skipped_at = this.length - 1;
     const outcome = this.#outcomes[skip];
-    if (skip >= passed_over_at || outcome === undefined || outcome.passed_over_at !== undefined) return;
-    this.#outcomes[skip] = { ...outcome, executed: false, passed_over_at };
-    this.answers.passOver(skip);
+    if (skip >= skipped_at || outcome === undefined || outcome.skipped_at !== undefined) return;
+    this.#outcomes[skip] = { ...outcome, executed: false, skipped_at };
+    this.responses.skip(skip);
   }
 
   /** A number is new unless it was executed or is at or below its session's floor. */

@@ -62,7 +62,7 @@ export class Program {
   }
 
   /** Serves a read. The response shows how many values were applied. */
-  look(value: string): string {
+  read(value: string): string {
     return `${this.#count}:${this.#hash.toString(36)}?${value}`;
   }
 

@@ -17,13 +17,13 @@ export class Times {
   /** `right_ms` is the true time; undefined if a majority of the clocks may be wrong. */
   fold(decree: Decree, right_ms: number | undefined): void {
     const isOwn = decree.id === 0 && decree.no === 0 && !decree.noset;
-    const [, said] = (isOwn && TIME.exec(textOf(decree.value))) || [];
-    const time_ms = Number(said ?? 0);
+    const [, logged] = (isOwn && TIME.exec(textOf(decree.value))) || [];
+    const time_ms = Number(logged ?? 0);
     const entry = this.#times.length;
     mustHold(
       right_ms === undefined || time_ms <= right_ms + TOLERANCE_MS,
       '16 time',
-      () => `entry ${entry} says that it is ${time_ms}, and it is ${right_ms ?? 0}`,
+      () => `entry ${entry} has time ${time_ms}, but the true time is ${right_ms ?? 0}`,
     );
     this.#began_ms ||= time_ms;
     this.#times.push(Math.max(this.#times.at(-1) ?? 0, time_ms));
@@ -41,7 +41,7 @@ export class Times {
       is_read ? time_ms >= due : time_ms === due,
       '16 time',
       () =>
-        `an application is told ${time_ms} at ${is_read ? 'a read behind ' : ''}entry ${entry}, and ${due} is logged`,
+        `an application receives time ${time_ms} at ${is_read ? 'a read after ' : ''}entry ${entry}, but ${due} is logged`,
     );
   }
 }

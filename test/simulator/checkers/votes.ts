@@ -55,7 +55,7 @@ export class Votes {
    * Round → candidate → its generation of voters. Candidates of different generations may share a round, but
    * only one can win.
    */
-  readonly #asked = new Map<number, Map<number, number>>();
+  readonly #campaigns = new Map<number, Map<number, number>>();
   /** Round → the generation of its leader. */
   readonly #led = new Map<number, number>();
 
@@ -103,7 +103,7 @@ export class Votes {
         disk.highest_used = record.round;
         return;
       case 'promised':
-        this.#ask(record.round, record.owner, record.generation);
+        this.#noteCampaign(record.round, record.owner, record.generation);
         return this.#promise(node, record.round, record.owner);
       case 'accepted':
         this.#promise(node, record.round, record.owner);
@@ -113,7 +113,11 @@ export class Votes {
         disk.learnt.set(record.entry, record.decree);
         return this.mustBeChosen(node, record.entry, record.decree, 'learnt');
       case 'committed':
-        mustHold(record.committed >= disk.committed, '4 committed', () => `node ${node} goes back`);
+        mustHold(
+          record.committed >= disk.committed,
+          '4 committed',
+          () => `the commit index of node ${node} decreases`,
+        );
         disk.committed = record.committed;
     }
   }
@@ -137,20 +141,20 @@ export class Votes {
    * A promise made for an AcceptRequest of a compacted entry has no generation. The owner's own promise came
    * earlier and has it.
    */
-  #ask(round: number, owner: number, generation: number | undefined): void {
-    const asked = this.#asked.get(round) ?? new Map<number, number>();
-    const known = asked.get(owner) ?? generation ?? 0;
+  #noteCampaign(round: number, owner: number, generation: number | undefined): void {
+    const campaigns = this.#campaigns.get(round) ?? new Map<number, number>();
+    const known = campaigns.get(owner) ?? generation ?? 0;
     mustHold(
       known === (generation ?? known),
       '2 owner',
-      () => `node ${owner} asks two generations for round ${round}`,
+      () => `node ${owner} campaigns in two generations for round ${round}`,
     );
-    this.#asked.set(round, asked.set(owner, known));
+    this.#campaigns.set(round, campaigns.set(owner, known));
   }
 
   #lead(round: number, owner: number): void {
     if (this.#led.has(round)) return;
-    this.#led.set(round, this.#asked.get(round)?.get(owner) ?? 0);
+    this.#led.set(round, this.#campaigns.get(round)?.get(owner) ?? 0);
     if (this.#claim_campaigns.has(`${round}/${owner}`)) this.#claim_terms.set(round, owner);
   }
 

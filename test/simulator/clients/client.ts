@@ -39,18 +39,18 @@ export class Client {
   #large = 0;
   #ready = false;
   /** False once the connection is half-closed. */
-  #speaks = true;
+  #can_send = true;
   #pending: Operation[] = [];
   /** The operations of `#pending` that were sent on this connection and have no reply. */
   readonly #sent = new Set<Operation>();
   /** Completed operations of this session, some of which are repeated. */
-  #answered: Operation[] = [];
-  readonly #answered_by_no = new Map<number, Operation>();
+  #completed: Operation[] = [];
+  readonly #completed_by_no = new Map<number, Operation>();
   /** The repeated requests in flight on this connection, at most one per number. */
   readonly #again = new Map<number, string>();
   /** The entry of the latest original response on this connection. */
   #last_entry = -1;
-  #patience: ScheduledEvent | undefined;
+  #timeout: ScheduledEvent | undefined;
   #thinking: ScheduledEvent | undefined;
   /** Whether it has stopped starting new operations. */
   #quiet = false;
@@ -75,7 +75,7 @@ export class Client {
   }
 
   /** Starts one more operation, to verify that the cluster is live. */
-  askOnce(): void {
+  requestOnce(): void {
     if (this.#session !== 0 && this.#pending.length === 0) this.#begin();
   }
 
@@ -90,7 +90,7 @@ export class Client {
   }
 
   #anyNode(): number {
-    return this.#random.below(this.world.places.length);
+    return this.#random.below(this.world.addresses.length);
   }
 
   /* --- connections -------------------------------------------------------------------------------------- */
@@ -106,11 +106,11 @@ export class Client {
     schedule.after(network.delay_ms(), () => {
       if (this.#end !== here) return;
       if (network.machines[node]?.accept(there) !== true) {
-        this.world.counters.add('client finds nobody');
+        this.world.counters.add('client connection refused');
         return this.#lost(here);
       }
       const request = { ...NO_REQUEST, id: clientId(this.#session) };
-      this.#say({ type: MessageType.ClientConnectRequest, request });
+      this.#write({ type: MessageType.ClientConnectRequest, request });
       this.#restartTimeout();
     });
   }
@@ -134,28 +134,28 @@ export class Client {
     this.#end = undefined;
     this.#ready = false;
     this.#last_entry = -1;
-    this.#speaks = true;
+    this.#can_send = true;
     this.#sent.clear(); // their attempts stay open, because their outcome is unknown
     this.#again.clear();
-    if (this.#patience) this.#patience.cancelled = true;
+    if (this.#timeout) this.#timeout.cancelled = true;
     if (this.#thinking) this.#thinking.cancelled = true;
   }
 
   /** Restarts the timeout after which the client tries another node. */
   #restartTimeout(): void {
-    if (this.#patience) this.#patience.cancelled = true;
+    if (this.#timeout) this.#timeout.cancelled = true;
     const end = this.#end;
-    this.#patience = this.world.schedule.after(this.world.plan.clients.patience_ms, () => {
+    this.#timeout = this.world.schedule.after(this.world.plan.clients.patience_ms, () => {
       // A half-closed client with pending operations waits for the node to close the connection, but the node
       // may be dead.
-      const waits = this.#sent.size > 0 || (!this.#speaks && this.#pending.length > 0);
+      const waits = this.#sent.size > 0 || (!this.#can_send && this.#pending.length > 0);
       if (end === undefined || this.#end !== end || (this.#ready && !waits)) return;
       this.world.counters.add('client time-outs');
       this.#lost(end);
     });
   }
 
-  #say(message: Message): void {
+  #write(message: Message): void {
     this.#end?.send(encodeMessage(message, undefined));
   }
 
@@ -163,9 +163,9 @@ export class Client {
 
   #onText(end: StreamEnd, text: string): void {
     if (this.#end !== end) return;
-    this.world.trace.note('hears', this.index, text);
+    this.world.trace.note('receive', this.index, text);
     const decoded = decodeMessage(text);
-    if (!decoded.ok) throw new SimulationFailure('wire', `a node's answer can't be read: ${text}`);
+    if (!decoded.ok) throw new SimulationFailure('wire', `cannot decode a node's response: ${text}`);
     const { message } = decoded;
     switch (message.type) {
       case MessageType.ClientConn:
@@ -184,7 +184,7 @@ export class Client {
         if (message.request.noset) return;
         if (message.read === true)
           return this.#onRead(message.request.no, message.entry, textOf(message.value));
-        return this.#onAnswer(message.request.no, message.request.id, message.entry, textOf(message.value));
+        return this.#onResponse(message.request.no, message.request.id, message.entry, textOf(message.value));
       case MessageType.Error:
         return this.#onError(end, message);
       default:
@@ -200,14 +200,16 @@ export class Client {
     const [operation, ...others] = this.#sent;
     if (!this.#ready || operation === undefined || others.length + this.#again.size > 0) return;
     operation.open_attempts--;
-    this.world.counters.add('requests redirected for good');
+    this.world.counters.add('requests definitely redirected');
     if (operation.open_attempts > 0 || this.#quiet || !this.#trusting.chance(0.5)) return;
     operation.state = 'failed';
     this.#finish(operation);
   }
 
   #nodeAt(address: Address): number {
-    return this.world.places.findIndex((one) => one.port === address.port && one.address === address.address);
+    return this.world.addresses.findIndex(
+      (one) => one.port === address.port && one.address === address.address,
+    );
   }
 
   #onConnected({ id, no }: Request): void {
@@ -216,7 +218,7 @@ export class Client {
       this.#session = id;
       this.#next_no = no;
     }
-    mustHold(id === this.#session, '8 once', () => `session ${this.#session} goes on as ${id}`);
+    mustHold(id === this.#session, '8 once', () => `session ${this.#session} is resumed as ${id}`);
     const { careless } = this.world.plan.clients;
     const heeds = careless === undefined || !this.#random.chance(careless);
     // No number is left once the largest has been used.
@@ -224,49 +226,53 @@ export class Client {
     this.#ready = true;
     for (const operation of this.#pending) this.#send(operation);
     this.#restartTimeout();
-    this.#goOn();
+    this.#continue();
   }
 
-  #onAnswer(no: number, id: number, entry: number, answer: string | undefined): void {
-    mustHold(id === this.#session, '8 once', () => `session ${this.#session} gets an answer to ${id}`);
+  #onResponse(no: number, id: number, entry: number, response: string | undefined): void {
+    mustHold(
+      id === this.#session,
+      '8 once',
+      () => `session ${this.#session} gets a response for session ${id}`,
+    );
     this.#restartTimeout();
-    const again = this.#answered_by_no.get(no);
+    const again = this.#completed_by_no.get(no);
     if (again !== undefined) {
-      const asked = this.#again.get(no) ?? again.value;
+      const requested = this.#again.get(no) ?? again.value;
       this.#again.delete(no);
       const isKnown = entry >= this.world.checker.model.compacted;
       mustHold(
-        asked === again.value || !isKnown,
+        requested === again.value || !isKnown,
         '8 once',
-        () => `${id}/${no} is answered whatever is asked for`,
+        () => `${id}/${no} gets a response although its value differs`,
       );
-      this.world.counters.add('duplicate answered from the table');
-      return this.history.onAnswer(again, entry, answer);
+      this.world.counters.add('duplicate served from the session table');
+      return this.history.onResponse(again, entry, response);
     }
     const operation = this.#pending.find((one) => one.no === no);
     if (operation === undefined) return;
-    this.history.onAnswer(operation, entry, answer);
+    this.history.onResponse(operation, entry, response);
     if (operation.state !== 'outrun') this.#checkOrder(operation, entry);
-    this.world.counters.add(operation.read ? 'reads answered through the log' : 'operations answered');
+    this.world.counters.add(operation.read ? 'reads served through the log' : 'operations completed');
     this.#finish(operation);
-    this.#answered.push(operation);
-    this.#answered_by_no.set(no, operation);
-    this.#goOn();
+    this.#completed.push(operation);
+    this.#completed_by_no.set(no, operation);
+    this.#continue();
   }
 
   /**
    * Handles the response to a read that bypassed the log. The node does not cache it, so a retry would be a
    * new read.
    */
-  #onRead(no: number, rests_on: number, answer: string): void {
+  #onRead(no: number, read_index: number, response: string): void {
     this.#restartTimeout();
     const operation = this.#pending.find((one) => one.no === no);
     if (operation === undefined) return;
-    mustHold(operation.read, '8 once', () => `${no} is answered like a read, and is none`);
-    this.history.onRead(operation, rests_on, answer);
-    this.world.counters.add('reads answered off the log');
+    mustHold(operation.read, '8 once', () => `write ${no} gets the response of a read`);
+    this.history.onRead(operation, read_index, response);
+    this.world.counters.add('reads served without the log');
     this.#finish(operation);
-    this.#goOn();
+    this.#continue();
   }
 
   /** Original responses arrive in log order. The response to a retried operation may be a duplicate. */
@@ -278,7 +284,7 @@ export class Client {
     mustHold(
       entry > this.#last_entry,
       'order',
-      () => `the answer to ${no}, entry ${entry}, comes after that of entry ${this.#last_entry}`,
+      () => `the response to ${no}, entry ${entry}, arrives after that of entry ${this.#last_entry}`,
     );
     this.#last_entry = entry;
   }
@@ -295,25 +301,25 @@ export class Client {
     const operation = [...this.#sent].find(({ no }) => no === request.no && request.id !== 0);
     this.#again.delete(request.no);
     if (operation && code === 'number-reused') {
-      this.world.counters.add('numbers outrun');
-      this.history.onOutrun(operation, entry);
+      this.world.counters.add('request numbers reused');
+      this.history.onNumberReused(operation, entry);
       this.#finish(operation);
-      return this.#goOn();
+      return this.#continue();
     }
     if (operation && code === 'skipped') {
       this.history.onSkipped(operation, entry);
       this.#finish(operation);
-      return this.#goOn();
+      return this.#continue();
     }
     // A retry is pointless while a member runs an older release.
     if (operation && code === 'value-too-large') {
       operation.state = --operation.open_attempts === 0 ? 'failed' : 'unknown';
       this.#finish(operation);
-      return this.#goOn();
+      return this.#continue();
     }
     switch (ERROR_CODES[code]) {
       case 'executed':
-        if (operation) this.#onAnswer(operation.no, operation.id, entry, undefined);
+        if (operation) this.#onResponse(operation.no, operation.id, entry, undefined);
         return;
       case 'definite':
         if (operation) operation.open_attempts--;
@@ -330,7 +336,7 @@ export class Client {
       return this.#tryElsewhere(this.#random.between(5, 200));
     }
     if (operation) this.#sent.delete(operation);
-    else if (this.#answered_by_no.has(request.no)) return;
+    else if (this.#completed_by_no.has(request.no)) return;
     // Retry after a delay, possibly on another node.
     this.world.schedule.after(this.#random.between(5, 200), () => {
       if (this.#end === end) this.#lost(end);
@@ -351,44 +357,44 @@ export class Client {
   #forget(): void {
     for (const operation of this.#pending) operation.state = 'unknown';
     this.#pending = [];
-    this.#answered = [];
-    this.#answered_by_no.clear();
+    this.#completed = [];
+    this.#completed_by_no.clear();
     this.#next_no = 1;
   }
 
   /* --- requests ----------------------------------------------------------------------------------------- */
 
   #send(operation: Operation): void {
-    if (!this.#ready || !this.#speaks || this.#sent.has(operation)) return;
+    if (!this.#ready || !this.#can_send || this.#sent.has(operation)) return;
     operation.open_attempts++;
     this.#sent.add(operation);
-    this.#ask(operation.no, operation.value, operation.read);
+    this.#request(operation.no, operation.value, operation.read);
   }
 
-  #ask(no: number, value: string, read = false): void {
+  #request(no: number, value: string, read = false): void {
     const id = clientId(this.#random.chance(0.5) ? this.#session : 0);
     const request = { id, no: requestNumber(no), noset: false };
     const message = { type: MessageType.ClientRequest, request, entry: entryOf(0), value } as const;
-    this.#say(read ? { ...message, read } : message);
+    this.#write(read ? { ...message, read } : message);
   }
 
   /** Fills the pipeline after a think time, with occasional unusual requests. */
-  #goOn(): void {
+  #continue(): void {
     const { plan, schedule } = this.world;
     if (this.#quiet || this.#pending.length >= plan.clients.depth) return;
     if (this.#thinking) this.#thinking.cancelled = true;
     this.#thinking = schedule.after(this.#random.interval(plan.clients.think_ms), () => {
-      if (this.#quiet || !this.#ready || !this.#speaks) return;
+      if (this.#quiet || !this.#ready || !this.#can_send) return;
       this.#begin();
-      this.#doOddThings();
-      this.#goOn();
+      this.#actUnusually();
+      this.#continue();
     });
   }
 
   #begin(): void {
     const no = this.#next_no;
     // Numbers may have gaps.
-    this.#next_no += this.#random.chance(0.05) ? this.#random.whole(2, 5) : 1;
+    this.#next_no += this.#random.chance(0.05) ? this.#random.integer(2, 5) : 1;
     const { reads = 0, depth } = this.world.plan.clients;
     // A client that exceeds the per-connection limit is rejected and reconnects, so its reads would never get
     // a response.
@@ -408,7 +414,7 @@ export class Client {
     if (large_values > 0 && this.#large < MOST_LARGE && this.#random.chance(large_values)) {
       this.#large++;
       this.world.counters.add('large values');
-      return `${name} `.padEnd(MAX_VALUE_COST + this.#random.whole(1, LARGER_BY), 'x');
+      return `${name} `.padEnd(MAX_VALUE_COST + this.#random.integer(1, LARGER_BY), 'x');
     }
     if (this.#random.chance(0.05)) return `${name} ü€𝄞\u2028\n"\\\u0000`;
     if (this.world.plan.clients.long_values && this.#random.chance(0.2))
@@ -416,21 +422,21 @@ export class Client {
     return name;
   }
 
-  #doOddThings(): void {
+  #actUnusually(): void {
     const { clients } = this.world.plan;
-    if (this.#random.chance(clients.ask_again) && this.#answered.length > 0) {
-      const old = this.#random.pick(this.#answered);
+    if (this.#random.chance(clients.ask_again) && this.#completed.length > 0) {
+      const old = this.#random.pick(this.#completed);
       const value = this.#random.chance(0.5) ? old.value : 'another value';
-      if (!this.#again.has(old.no)) this.#ask(old.no, value);
+      if (!this.#again.has(old.no)) this.#request(old.no, value);
       this.#again.set(old.no, this.#again.get(old.no) ?? value);
     }
     if (this.#random.chance(clients.query)) {
       const entry = entryOf(this.#random.below(this.world.checker.model.length + 2));
       const request = { ...NO_REQUEST, noset: true };
-      this.#say({ type: MessageType.ClientRequest, request, entry, value: '' });
+      this.#write({ type: MessageType.ClientRequest, request, entry, value: '' });
     }
     if (this.#random.chance(clients.half_close)) {
-      this.#speaks = false;
+      this.#can_send = false;
       this.#end?.end();
     }
     if (!this.#random.chance(clients.leave)) return;

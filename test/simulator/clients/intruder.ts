@@ -46,7 +46,7 @@ export class Intruder {
     const { network, schedule, counters } = this.world;
     if (this.world.calm) return;
     this.start();
-    const node = this.#random.below(this.world.places.length);
+    const node = this.#random.below(this.world.addresses.length);
     if (network.isCut(this.host, node)) return;
     if (this.#random.chance(0.5)) this.#end?.close();
     const [here, there] = network.connect(this.host, node);
@@ -55,12 +55,12 @@ export class Intruder {
       if (this.#end !== here || network.machines[node]?.accept(there) !== true) return;
       counters.add('fault: intruder');
       if (this.#random.chance(0.9)) this.#connect();
-      for (let left = this.#random.below(MOST_MESSAGES); left > 0; left--) this.#ask();
+      for (let left = this.#random.below(MOST_MESSAGES); left > 0; left--) this.#request();
       if (this.#random.chance(0.2)) here.end();
     });
   }
 
-  #say(message: Message): void {
+  #write(message: Message): void {
     this.#end?.send(encodeMessage(message, undefined));
   }
 
@@ -74,14 +74,14 @@ export class Intruder {
 
   #connect(): void {
     const request = { ...NO_REQUEST, id: clientId(this.#drawId()) };
-    this.#say({ type: MessageType.ClientConnectRequest, request });
+    this.#write({ type: MessageType.ClientConnectRequest, request });
   }
 
-  #ask(): void {
+  #request(): void {
     const { operations } = this.history;
     const value = `intruder ${this.#random.below(1000)}`;
     const known = operations.length > 0 ? this.#random.pick(operations.slice(-200)) : { id: 0, no: 1 };
-    const far = this.#random.whole(-GAP, GAP);
+    const far = this.#random.integer(-GAP, GAP);
     const nos = [known.no, known.no, Math.max(0, known.no + far), 0, Number.MAX_SAFE_INTEGER];
     const no = this.#random.pick(nos);
     // The session of the connection applies regardless of the id in the request, and it may be that of any
@@ -89,6 +89,6 @@ export class Intruder {
     for (const id of new Set(operations.slice(-200).map((one) => one.id))) this.history.contest(id, no);
     const id = clientId(this.#random.chance(0.7) ? 0 : known.id);
     const request = { id, no: requestNumber(no), noset: false };
-    this.#say({ type: MessageType.ClientRequest, request, entry: entryOf(0), value });
+    this.#write({ type: MessageType.ClientRequest, request, entry: entryOf(0), value });
   }
 }

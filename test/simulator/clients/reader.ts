@@ -33,8 +33,8 @@ export class Reader extends SessionlessClient {
     this.#open.clear();
   }
 
-  protected ask(end: StreamEnd): number {
-    for (let left = this.random.whole(1, MOST_READS); left > 0; left--) this.#read(end);
+  protected sendRequests(end: StreamEnd): number {
+    for (let left = this.random.integer(1, MOST_READS); left > 0; left--) this.#read(end);
     return this.world.plan.clients.patience_ms;
   }
 
@@ -43,7 +43,7 @@ export class Reader extends SessionlessClient {
     const no = ++this.#no;
     const age_ms = this.random.chance(0.5) ? 0 : Math.floor(this.random.spread(1, 5_000));
     const value = `r${this.index} n${no}`;
-    const after = age_ms === 0 ? undefined : this.history.answeredBy(schedule.now_ms - age_ms);
+    const after = age_ms === 0 ? undefined : this.history.completedBy(schedule.now_ms - age_ms);
     this.#open.set(no, this.history.begin(this.index, 0, no, value, true, after));
     const request = { id: clientId(0), no: requestNumber(no), noset: false };
     const message: ClientRequest = {
@@ -57,17 +57,17 @@ export class Reader extends SessionlessClient {
     end.send(encodeMessage(message, undefined));
   }
 
-  protected hear(message: Message, text: string): boolean {
+  protected onReply(message: Message, text: string): boolean {
     // After a redirect or an error, try another node.
     if (message.type !== MessageType.ClientResponse) return false;
     const operation = this.#open.get(message.request.no);
-    if (operation === undefined) throw new SimulationFailure('replies', `an answer too many: ${text}`);
+    if (operation === undefined) throw new SimulationFailure('replies', `unexpected response: ${text}`);
     this.#open.delete(message.request.no);
     this.history.onRead(operation, message.entry, textOf(message.value));
     const { checker, counters } = this.world;
-    counters.add('reads answered without a session');
+    counters.add('reads served without a session');
     if (checker.votes.generation > 0 && checker.model.compacted > 0)
-      counters.add('reads at any node, with voters changed and logs cut');
+      counters.add('follower reads after a voter change and compaction');
     return this.#open.size > 0;
   }
 }

@@ -21,11 +21,11 @@ export abstract class SessionlessClient {
   }
 
   /** Sends its requests. Returns how long it stays connected at most. */
-  protected abstract ask(end: StreamEnd): number;
+  protected abstract sendRequests(end: StreamEnd): number;
   /** Called on disconnect, to abandon the pending requests. */
   protected abstract forget(): void;
   /** Handles a reply. Returns whether to stay connected. */
-  protected abstract hear(message: Message, text: string): boolean;
+  protected abstract onReply(message: Message, text: string): boolean;
 
   start(): void {
     const { plan, schedule } = this.world;
@@ -44,23 +44,23 @@ export abstract class SessionlessClient {
   }
 
   #visit(): void {
-    const { network, schedule, calm, places } = this.world;
+    const { network, schedule, calm, addresses } = this.world;
     this.#leave();
     if (calm) return;
-    const node = this.random.below(places.length);
+    const node = this.random.below(addresses.length);
     if (network.isCut(this.host, node)) return this.start();
     const [here, there] = network.connect(this.host, node);
     this.#end = here;
     here.onText = (text) => this.#onText(here, text);
-    here.onClose = () => this.#goOn(here);
+    here.onClose = () => this.#moveOn(here);
     schedule.after(network.delay_ms(), () => {
       if (this.#end !== here) return;
-      if (network.machines[node]?.accept(there) !== true) return this.#goOn(here);
-      schedule.after(this.ask(here), () => this.#goOn(here));
+      if (network.machines[node]?.accept(there) !== true) return this.#moveOn(here);
+      schedule.after(this.sendRequests(here), () => this.#moveOn(here));
     });
   }
 
-  #goOn(end: StreamEnd): void {
+  #moveOn(end: StreamEnd): void {
     if (this.#end !== end) return;
     this.#leave();
     this.start();
@@ -68,9 +68,9 @@ export abstract class SessionlessClient {
 
   #onText(end: StreamEnd, text: string): void {
     if (this.#end !== end) return;
-    this.world.trace.note(`${this.name} hears`, this.index, text);
+    this.world.trace.note(`${this.name} receive`, this.index, text);
     const decoded = decodeMessage(text);
-    if (!decoded.ok) throw new SimulationFailure('wire', `a node's answer can't be read: ${text}`);
-    if (!this.hear(decoded.message, text)) this.#goOn(end);
+    if (!decoded.ok) throw new SimulationFailure('wire', `cannot decode a node's response: ${text}`);
+    if (!this.onReply(decoded.message, text)) this.#moveOn(end);
   }
 }

@@ -12,7 +12,7 @@ import { SessionlessClient } from './sessionless-client.js';
 const MEAN_STAY_MS = 3000;
 
 /** Number of distinct watched values, so that some watchers share one. */
-const QUESTIONS = 3;
+const WATCHED_VALUES = 3;
 
 /**
  * A client that watches a value and occasionally moves to another node. No response may be older than an
@@ -33,14 +33,14 @@ export class Watcher extends SessionlessClient {
     host: Host,
   ) {
     super(world, 'watcher', index, host);
-    this.#value = `w${index % QUESTIONS}`;
+    this.#value = `w${index % WATCHED_VALUES}`;
   }
 
   protected forget(): void {
     if (this.#first?.state === 'pending') this.#first.state = 'unknown';
   }
 
-  protected ask(end: StreamEnd): number {
+  protected sendRequests(end: StreamEnd): number {
     const no = ++this.#no;
     this.#first = this.history.begin(this.index, 0, no, this.#value, true);
     const message: ClientRequest = {
@@ -55,9 +55,12 @@ export class Watcher extends SessionlessClient {
     return this.random.interval(MEAN_STAY_MS);
   }
 
-  protected hear(message: Message, text: string): boolean {
+  protected onReply(message: Message, text: string): boolean {
     if (message.type === MessageType.Error && message.error.startsWith('not-known-chosen'))
-      throw new SimulationFailure('9 linearizable', `the leader knows less than a watcher has seen: ${text}`);
+      throw new SimulationFailure(
+        '9 linearizable',
+        `the commit index of the leader is below that seen by a watcher: ${text}`,
+      );
     // A membership update. This client already knows all nodes.
     if (message.type === MessageType.ClientConn) return true;
     if (message.type !== MessageType.ClientResponse) return false;
@@ -65,11 +68,11 @@ export class Watcher extends SessionlessClient {
     const { entry, watch, request } = message;
     const value = textOf(message.value);
     if (watch !== true || request.no !== this.#no)
-      throw new SimulationFailure('replies', `no answer to a watch: ${text}`);
+      throw new SimulationFailure('replies', `not a response to the watch: ${text}`);
     if (this.#first?.state === 'pending') this.history.onRead(this.#first, entry, value);
-    else counters.add('news of watched reads');
+    else counters.add('watch updates');
     this.history.onWatched(this.#value, this.#seen, entry, value);
-    counters.add('answers to watched reads');
+    counters.add('watch responses');
     this.#seen = entry;
     return true;
   }

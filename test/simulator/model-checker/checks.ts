@@ -67,14 +67,14 @@ export class Checks {
     const votes = new Map<string, { slot: Slot; voters: Set<number> }>();
     const proposals: { by: number; slot: Slot }[] = [];
     const notices: Notice[] = [];
-    const reigns: Term[] = [];
+    const terms: Term[] = [];
     const { agents, voters: first } = this.bounds;
     for (let i = 0; i < agents; i++) {
       for (const id of this.sets.members(this.sets.facts(sets[i] as number))) {
         const item = this.items.get(id);
         if (item.kind === 'proposal') proposals.push(item);
         if (item.kind === 'notice') notices.push(item);
-        if (item.kind === 'reign') reigns.push(item);
+        if (item.kind === 'reign') terms.push(item);
         if (item.kind !== 'vote') continue;
         const key = slotKey(item.slot);
         const known = votes.get(key) ?? { slot: item.slot, voters: new Set() };
@@ -84,9 +84,9 @@ export class Checks {
     }
     const chosen = [...votes.values()]
       .filter(({ slot, voters }) => {
-        const asked = first === undefined ? [...voters] : (votersAt(reigns, slot.round) ?? []);
-        const all = first === undefined ? agents : asked.length;
-        return 2 * asked.filter((one) => voters.has(one)).length > all;
+        const electorate = first === undefined ? [...voters] : (votersAt(terms, slot.round) ?? []);
+        const all = first === undefined ? agents : electorate.length;
+        return 2 * electorate.filter((one) => voters.has(one)).length > all;
       })
       .map(({ slot }) => slot);
     const claims: [number, Decree][] = [];
@@ -99,7 +99,7 @@ export class Checks {
       broken:
         whyTwoChosen(chosen) ??
         whyNotKept(chosen, proposals) ??
-        (first && whyNotInOrder(reigns, chosen, first[0] ?? [])) ??
+        (first && whyNotInOrder(terms, chosen, first[0] ?? [])) ??
         whyTwoProposed(proposals) ??
         whyNotChosen(claims, chosen) ??
         learners.map((learner) => whyCompactedOtherwise(learner, chosen)).find((why) => why !== undefined) ??
@@ -110,8 +110,8 @@ export class Checks {
         ({ slot }) => !isNoOp(slot.decree) && roundOfClientId(slot.decree.id) < slot.round,
       ),
       learnt: claims.length > 0,
-      led_by_new_voters: reigns.some(({ generation }) => generation > 0),
-      led_after_two_changes: reigns.some(({ generation }) => generation > 1),
+      led_by_new_voters: terms.some(({ generation }) => generation > 0),
+      led_after_two_changes: terms.some(({ generation }) => generation > 1),
     };
   }
 }
@@ -154,7 +154,7 @@ function whyTwoProposed(proposals: readonly { by: number; slot: Slot }[]): strin
 function whyNotChosen(claims: readonly [number, Decree][], chosen: readonly Slot[]): string | undefined {
   for (const [entry, decree] of claims) {
     const is = chosen.some((slot) => slot.entry === entry && decreeKey(slot.decree) === decreeKey(decree));
-    if (!is) return `an agent takes ${decreeKey(decree)} for chosen at entry ${entry}, which it is not`;
+    if (!is) return `an agent treats ${decreeKey(decree)} as chosen at entry ${entry}, but it is not`;
   }
   return undefined;
 }
@@ -167,8 +167,9 @@ function whyCompactedOtherwise(learner: LearnerState, chosen: readonly Slot[]): 
     if (slot === undefined) return `an agent has compacted entry ${e}, where nothing is chosen`;
     const { decree } = slot;
     const request = isNoOp(decree) ? undefined : `${decree.id}.${decree.no}`;
-    const told = executed.get(slot.entry);
-    if (told !== request) return `a snapshot tells of ${told ?? 'nothing'} at entry ${slotKey(slot)}`;
+    const recorded = executed.get(slot.entry);
+    if (recorded !== request)
+      return `a snapshot records ${recorded ?? 'no request'} at entry ${slotKey(slot)}`;
   }
   return undefined;
 }
@@ -189,7 +190,8 @@ function whyUntrue(
     const untrue = covered.find(
       ({ slot }) => whyNotChosen([[slot.entry, slot.decree]], chosen) !== undefined,
     );
-    if (untrue !== undefined) return `a notice says that ${slotKey(untrue.slot)} is chosen, which it is not`;
+    if (untrue !== undefined)
+      return `a commit notification covers ${slotKey(untrue.slot)}, which is not chosen`;
   }
   return undefined;
 }

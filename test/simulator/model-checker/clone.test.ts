@@ -10,19 +10,19 @@ import * as make from '../../support/make.js';
 
 const BOUNDS = { agents: 3, entries: 2, rounds: 2, restarts: 0, learners: true };
 
-/** Every agent's state that a small exploration comes across. */
-function statesMet(): AgentState[] {
-  const explorer = new ModelChecker(BOUNDS);
-  explorer.run({ max_states: 20_000 });
-  return Array.from({ length: explorer.cores.size }, (_unused, id) => explorer.cores.get(id).live);
+/** Returns all agent states that a small exploration reaches. */
+function reachedStates(): AgentState[] {
+  const checker = new ModelChecker(BOUNDS);
+  checker.run({ max_states: 20_000 });
+  return Array.from({ length: checker.cores.size }, (_unused, id) => checker.cores.get(id).live);
 }
 
-/** All of a state, as text. */
+/** Serializes an entire state. */
 function textOf(state: AgentState): string {
   return stateText(state, true);
 }
 
-/** What hits most of a state at once; some of it is refused, and that is a change or none like any other. */
+/** Events that together modify most parts of a state. It does not matter that some are rejected. */
 const EVENTS: readonly Event[] = [
   { type: 'message', from: make.agent(1), message: make.prepare(0, 4) },
   { type: 'message', from: make.agent(1), message: make.acceptRequest(1, 4, make.decree('x'), 1) },
@@ -34,15 +34,15 @@ const EVENTS: readonly Event[] = [
   { type: 'timer', timer: 'progress' },
 ];
 
-describe('explorer: cloning an agent', () => {
-  const states = statesMet();
+describe('model checker: cloning an agent', () => {
+  const states = reachedStates();
 
-  it('copies everything', () => {
+  it('copies the entire state', () => {
     expect(states).to.have.length.above(500);
     for (const state of states) expect(textOf(cloneAgent(state))).to.equal(textOf(state));
   });
 
-  it('leaves the original as it was, whatever is done to the clone', () => {
+  it('leaves the original unchanged when the clone is modified', () => {
     for (const state of states.filter((_unused, i) => i % 17 === 0)) {
       const before = textOf(state);
       const copy = cloneAgent(state);
@@ -54,7 +54,7 @@ describe('explorer: cloning an agent', () => {
     }
   });
 
-  it('copies clients that are there, too', () => {
+  it('copies connected clients too', () => {
     const agent = newAgent(make.config(0));
     step(agent, { type: 'client', connection: make.connection(1), message: make.hello() });
     const copy = cloneAgent(agent);

@@ -46,7 +46,7 @@ function cloneProposer(proposer: ProposerState): ProposerState {
   return {
     used: proposer.used,
     candidate: proposer.candidate && cloneCandidate(proposer.candidate),
-    reign: proposer.reign && cloneReign(proposer.reign),
+    reign: proposer.reign && cloneTerm(proposer.reign),
     own_votes: [...proposer.own_votes],
   };
 }
@@ -58,10 +58,10 @@ function cloneCandidate(candidate: Candidate): Candidate {
   return { ...candidate, reports };
 }
 
-function cloneReign(reign: LeaderState): LeaderState {
+function cloneTerm(term: LeaderState): LeaderState {
   const in_flight: LeaderState['in_flight'] = new EntryMap();
-  for (const [entry, flight] of reign.in_flight) in_flight.set(entry, { ...flight });
-  return { ...reign, in_flight };
+  for (const [entry, flight] of term.in_flight) in_flight.set(entry, { ...flight });
+  return { ...term, in_flight };
 }
 
 /** The general, slow copy. */

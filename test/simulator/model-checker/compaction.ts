@@ -64,7 +64,7 @@ export function recoverAfterSnapshot(protocol: Protocol, disk: AgentState, snaps
   const { acceptor, learner, proposer } = disk;
   const stays = ([entry]: readonly [Entry, unknown]): boolean => entry >= snapshot.entry;
   const accepted = [...acceptor.accepted].filter(stays).sort(([, a], [, b]) => a.round - b.round);
-  const facts: JournalSummary = {
+  const summary: JournalSummary = {
     used: proposer.used,
     promised: accepted.length === 0 ? acceptor.promised : NOTHING_PROMISED,
     fence: acceptor.fence,
@@ -83,7 +83,7 @@ export function recoverAfterSnapshot(protocol: Protocol, disk: AgentState, snaps
     records.push({ verdict: 'promised', round, owner, entry: snapshot.entry });
   }
   const agent = protocol.newAgent(disk.config);
-  protocol.restore(agent, facts, snapshot);
+  protocol.restore(agent, summary, snapshot);
   for (const record of records) protocol.recover(agent, record);
   return agent;
 }
@@ -98,11 +98,12 @@ export function describeLoss(before: AgentState, after: AgentState): string | un
   if (now.promised.round !== promised.round || now.promised.owner !== promised.owner) {
     return `its promise of round ${promised.round}`;
   }
-  if (after.proposer.used < before.proposer.used) return `that round ${before.proposer.used} is spent`;
-  if (now.length < length) return `that it has accepted below entry ${length}`;
+  if (after.proposer.used < before.proposer.used)
+    return `the record that round ${before.proposer.used} is used`;
+  if (now.length < length) return `its log length ${length}`;
   for (const [entry, { round }] of accepted) {
     if (entry >= after.learner.first && now.accepted.get(entry)?.round !== round)
-      return `what it has accepted at entry ${entry}`;
+      return `its acceptance at entry ${entry}`;
   }
   return undefined;
 }

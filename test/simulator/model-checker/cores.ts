@@ -28,7 +28,7 @@ export interface Held {
 }
 
 const DOOMED = 1;
-const REIGNS = 2;
+const LEADS = 2;
 const PROBES = 4;
 
 /** Interns cores as small integers. */
@@ -79,8 +79,8 @@ export class CoreTable {
     return ((this.#flags[id] as number) & PROBES) !== 0;
   }
 
-  reigns(id: number): boolean {
-    return ((this.#flags[id] as number) & REIGNS) !== 0;
+  leads(id: number): boolean {
+    return ((this.#flags[id] as number) & LEADS) !== 0;
   }
 
   id(core: Core): number {
@@ -120,7 +120,7 @@ export class CoreTable {
     const probes = reign !== undefined && this.#mayProbe(core.live);
     this.#outstanding[id] = waitsFor(candidate?.round ?? NO_ROUND, reign?.round ?? NO_ROUND, probes);
     this.#claims[id] = this.#claimsOf(core.live);
-    this.#flags[id] = (core.doomed ? DOOMED : 0) | (reign === undefined ? 0 : REIGNS) | (probes ? PROBES : 0);
+    this.#flags[id] = (core.doomed ? DOOMED : 0) | (reign === undefined ? 0 : LEADS) | (probes ? PROBES : 0);
   }
 
   #state(state: AgentState): { id: number; state: AgentState } {

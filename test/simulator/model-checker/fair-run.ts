@@ -29,9 +29,9 @@ interface Member {
   readonly timers: Map<TimerName, ScheduledEvent>;
   held: SendEffect[];
   isFlushing: boolean;
-  asked_round: number;
+  request_round: number;
   /** The peers that it has received messages from, most recent first. */
-  heard: readonly AgentIndex[];
+  recent_peers: readonly AgentIndex[];
   /** The snapshot that it sends in place of compacted entries. */
   readonly snapshot: Snapshot | undefined;
 }
@@ -63,8 +63,8 @@ export class FairRun {
       timers: new Map<TimerName, ScheduledEvent>(),
       held: [],
       isFlushing: false,
-      asked_round: -1,
-      heard: [],
+      request_round: -1,
+      recent_peers: [],
       snapshot: state.learner.first > 0 ? takeSnapshot(state) : undefined,
     }));
     for (const member of this.#members) this.#wakeUp(member);
@@ -77,13 +77,13 @@ export class FairRun {
       if (next === undefined) return undefined;
       this.#now_ms = next.at_ms;
       next.act();
-      if (this.#isWell()) return this.#now_ms;
+      if (this.#hasSucceeded()) return this.#now_ms;
     }
     return undefined;
   }
 
   /** Only current voters must learn the value. */
-  #isWell(): boolean {
+  #hasSucceeded(): boolean {
     const memberships = this.#members.map(({ state }) => state.learner.membership);
     const { voters } = memberships.reduce((a, b) => (b.generation > a.generation ? b : a));
     return voters.every((voter) => {
@@ -121,11 +121,11 @@ export class FairRun {
   #setTimer(member: Member, timer: TimerName, min_ms: number, max_ms: number): void {
     this.#clearTimer(member, timer);
     const due_ms = min_ms + (max_ms - min_ms) * this.#draw();
-    const appointment = this.#later(due_ms, () => {
+    const scheduled = this.#later(due_ms, () => {
       member.timers.delete(timer);
       this.#step(member, { type: 'timer', timer });
     });
-    member.timers.set(timer, appointment);
+    member.timers.set(timer, scheduled);
   }
 
   #clearTimer(member: Member, timer: TimerName): void {
@@ -142,13 +142,13 @@ export class FairRun {
 
   #step(member: Member, event: Event): void {
     const effects = this.protocol.step(member.state, event);
-    for (const effect of effects) this.#carryOut(member, effect);
+    for (const effect of effects) this.#execute(member, effect);
     const { reign } = member.state.proposer;
     if (reign === undefined) return;
     if (!isVoter(member.state) && !isHandingOver(member.state)) this.#handOver(member);
-    if (reign.round === member.asked_round) return;
-    member.asked_round = reign.round;
-    this.#later(DELAY_MS, () => this.#ask(member));
+    if (reign.round === member.request_round) return;
+    member.request_round = reign.round;
+    this.#later(DELAY_MS, () => this.#sendRequest(member));
   }
 
   /**
@@ -157,11 +157,11 @@ export class FairRun {
    */
   #handOver(member: Member): void {
     const { voters } = member.state.learner.membership;
-    const successor = member.heard.find((one) => voters.includes(one));
+    const successor = member.recent_peers.find((one) => voters.includes(one));
     if (successor !== undefined) this.#step(member, { type: 'hand-over', successor });
   }
 
-  #carryOut(member: Member, effect: Effect): void {
+  #execute(member: Member, effect: Effect): void {
     switch (effect.type) {
       case 'persist':
         return this.#flushSoon(member);
@@ -185,7 +185,7 @@ export class FairRun {
     const from = member.state.config.self;
     if (receiver === undefined) return;
     this.#later(DELAY_MS, () => {
-      receiver.heard = [from, ...receiver.heard.filter((one) => one !== from)];
+      receiver.recent_peers = [from, ...receiver.recent_peers.filter((one) => one !== from)];
       this.#step(receiver, { type: 'message', from, message });
     });
   }
@@ -226,12 +226,12 @@ export class FairRun {
   }
 
   /** Sends a client request to a new leader. */
-  #ask(member: Member): void {
-    const connection = connectionId(1 + member.asked_round);
+  #sendRequest(member: Member): void {
+    const connection = connectionId(1 + member.request_round);
     const hello = { type: MessageType.ClientConnectRequest, request: NO_REQUEST } as const;
     const request = { ...NO_REQUEST, no: requestNumber(1) };
-    const ask = { type: MessageType.ClientRequest, request, entry: entryOf(0), value: WANTED } as const;
+    const message = { type: MessageType.ClientRequest, request, entry: entryOf(0), value: WANTED } as const;
     this.#step(member, { type: 'client', connection, message: hello });
-    this.#step(member, { type: 'client', connection, message: ask });
+    this.#step(member, { type: 'client', connection, message: message });
   }
 }

@@ -19,8 +19,8 @@ const OUTSTANDING = 2 * ROUNDS ** 2;
  * Packs the round of the campaign, the round of the term (each −1 if there is none), and whether checks may
  * be in flight.
  */
-export function waitsFor(stands: number, leads: number, probes: boolean): Outstanding {
-  return (stands + 1 + ROUNDS * (leads + 1) + (probes ? ROUNDS ** 2 : 0)) as Outstanding;
+export function waitsFor(campaign_round: number, term_round: number, probes: boolean): Outstanding {
+  return (campaign_round + 1 + ROUNDS * (term_round + 1) + (probes ? ROUNDS ** 2 : 0)) as Outstanding;
 }
 
 /** Interns sets of items as small integers; 0 is the empty set. All operations are memoized. */

@@ -26,13 +26,13 @@ const MAX_STUCK = 100;
  * of discovery.
  */
 export function checkLiveness(
-  explorer: ModelChecker,
+  checker: ModelChecker,
   protocol: Protocol,
   { sample = Infinity, max_seconds = Infinity }: { sample?: number; max_seconds?: number } = {},
 ): LivenessResult {
   const began_ms = performance.now();
   const seconds = (): number => (performance.now() - began_ms) / 1000;
-  const distinct = distinctStates(explorer);
+  const distinct = distinctStates(checker);
   const every = Math.max(1, distinct.length / sample);
   const stuck: number[] = [];
   let tried = 0;
@@ -41,7 +41,7 @@ export function checkLiveness(
     if (seconds() > max_seconds) break;
     const index = distinct[Math.floor(at)] as number;
     tried++;
-    const took_ms = new FairRun(clusterAt(explorer, index, protocol), protocol).run();
+    const took_ms = new FairRun(clusterAt(checker, index, protocol), protocol).run();
     if (took_ms === undefined) stuck.push(index);
     else longest_ms = Math.max(longest_ms, took_ms);
   }
@@ -49,11 +49,11 @@ export function checkLiveness(
 }
 
 /** The first state of each class that differs in more than the messages in flight. */
-function distinctStates(explorer: ModelChecker): number[] {
+function distinctStates(checker: ModelChecker): number[] {
   const seen = new Set<string>();
   const first: number[] = [];
-  for (let index = 0; index < explorer.states.size; index++) {
-    const key = explorer.coresOf(index).join();
+  for (let index = 0; index < checker.states.size; index++) {
+    const key = checker.coresOf(index).join();
     if (seen.has(key)) continue;
     seen.add(key);
     first.push(index);
@@ -62,9 +62,9 @@ function distinctStates(explorer: ModelChecker): number[] {
 }
 
 /** The agents of a state, ready to run. Doomed agents have crashed and recovered. */
-export function clusterAt(explorer: ModelChecker, index: number, protocol: Protocol): AgentState[] {
-  return explorer.coresOf(index).map((id) => {
-    const { live, disk, doomed } = explorer.cores.get(id);
+export function clusterAt(checker: ModelChecker, index: number, protocol: Protocol): AgentState[] {
+  return checker.coresOf(index).map((id) => {
+    const { live, disk, doomed } = checker.cores.get(id);
     if (!doomed || disk === undefined) return cloneAgent(live);
     const back = cloneAgent(disk);
     protocol.step(back, { type: 'start' });

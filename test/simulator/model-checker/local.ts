@@ -23,7 +23,7 @@ import { readPart, type Item, type ItemTable } from './items.js';
 import { armingOf, configurationOf, laterVoters, configOf, tiebreakerActions } from './members.js';
 import { nextRound, rebase, settle, stateKey } from './project.js';
 import { Violation } from './violation.js';
-import { answersTo, readIndexRetries, isReadSeen, knowLeader, readEvent } from './reading.js';
+import { responsesTo, readIndexRetries, isReadSeen, knowLeader, readEvent } from './reading.js';
 import type { Protocol } from './protocol.js';
 import { clientEvents } from './requests.js';
 import { missingTimer } from './wake.js';
@@ -76,7 +76,7 @@ interface Draft {
 export class Local {
   steps = 0;
   /** Number of steps that served a read which could have missed an entry. */
-  reads_answered = 0;
+  reads_served = 0;
 
   constructor(
     private readonly bounds: Bounds,
@@ -132,8 +132,9 @@ export class Local {
     actions.push(
       ...tiebreakerActions(core.live, this.bounds).filter(({ kind }) => kind === 'arm' || may_campaign),
     );
-    const asks = proposer.candidate === undefined && core.live.clients.reads.question !== undefined;
-    if (asks) actions.push(...readIndexRetries(core.self, this.bounds.agents));
+    const awaits_read_index =
+      proposer.candidate === undefined && core.live.clients.reads.question !== undefined;
+    if (awaits_read_index) actions.push(...readIndexRetries(core.self, this.bounds.agents));
     return actions;
   }
 
@@ -204,14 +205,14 @@ export class Local {
     if (action.kind === 'silent-disk') draft.live.journal.appended++;
     if (action.kind === 'ask-again') knowLeader(draft.live, action);
     if (action.kind === 'flush') this.#reachDisk(core.self, draft, action.count);
-    if (action.kind === 'compact') this.#beginBehind(core, draft, takeSnapshot(draft.live), true);
-    if (action.kind === 'deliver') this.#takeOver(core, draft, this.items.get(action.item));
+    if (action.kind === 'compact') this.#moveBase(core, draft, takeSnapshot(draft.live), true);
+    if (action.kind === 'deliver') this.#receiveSnapshot(core, draft, this.items.get(action.item));
     const effects: Effect[] = [];
     for (const event of events) {
       if (event.type === 'fetched') draft.live.catchup.source = event.peer;
       effects.push(...this.#step(core, draft, event));
       const lost = isCut(event) ? describeLoss(core.live, draft.live) : undefined;
-      if (lost !== undefined) throw new Violation(`agent ${core.self} gives up its log and loses ${lost}`);
+      if (lost !== undefined) throw new Violation(`agent ${core.self} compacts its log and loses ${lost}`);
     }
     if (action.kind === 'silent-disk') draft.live.journal.appended--;
     if (action.kind === 'flush') this.#release(draft, action.count);
@@ -232,15 +233,15 @@ export class Local {
   #step(core: Core, draft: Draft, event: Event): Effect[] {
     this.steps++;
     const effects = this.protocol.step(draft.live, event);
-    this.#carryOut(core, draft, effects);
-    this.reads_answered += effects.filter((effect) => isReadSeen(core.self, effect)).length;
-    const answers = effects.flatMap((effect) => (effect.type === 'read' ? answersTo(effect) : []));
-    return [...effects, ...answers.flatMap((answer) => this.#step(core, draft, answer))];
+    this.#execute(core, draft, effects);
+    this.reads_served += effects.filter((effect) => isReadSeen(core.self, effect)).length;
+    const responses = effects.flatMap((effect) => (effect.type === 'read' ? responsesTo(effect) : []));
+    return [...effects, ...responses.flatMap((response) => this.#step(core, draft, response))];
   }
 
   /** Moves the journal base to a snapshot, and makes the snapshot available to the peers. */
-  #beginBehind(core: Core, draft: Draft, snapshot: Snapshot, isForJournal: boolean): void {
-    if (draft.disk !== undefined && isForJournal) draft.disk = this.#behind(draft.disk, snapshot);
+  #moveBase(core: Core, draft: Draft, snapshot: Snapshot, isForJournal: boolean): void {
+    if (draft.disk !== undefined && isForJournal) draft.disk = this.#compacted(draft.disk, snapshot);
     for (let i = 0; i < this.bounds.agents; i++) {
       const to = agentIndex(i);
       if (to !== core.self)
@@ -248,12 +249,12 @@ export class Local {
     }
   }
 
-  #takeOver(core: Core, draft: Draft, item: Item): void {
+  #receiveSnapshot(core: Core, draft: Draft, item: Item): void {
     if (item.kind !== 'snapshot') return;
-    this.#beginBehind(core, draft, item.snapshot, installationOf(core, item.snapshot).isForJournal);
+    this.#moveBase(core, draft, item.snapshot, installationOf(core, item.snapshot).isForJournal);
   }
 
-  #behind(disk: AgentState, snapshot: Snapshot): AgentState {
+  #compacted(disk: AgentState, snapshot: Snapshot): AgentState {
     const next = recoverAfterSnapshot(this.protocol, disk, snapshot);
     const lost = describeLoss(disk, next);
     if (lost !== undefined)
@@ -294,11 +295,11 @@ export class Local {
     };
   }
 
-  #carryOut(core: Core, draft: Draft, effects: readonly Effect[]): void {
+  #execute(core: Core, draft: Draft, effects: readonly Effect[]): void {
     for (const effect of effects) {
       if (effect.type === 'persist') this.#write(core.self, draft, effect.record);
       if (effect.type === 'reign' && this.bounds.voters !== undefined)
-        this.#noteReign(core, draft, effect.round);
+        this.#noteTerm(core, draft, effect.round);
       if (effect.type !== 'send') continue;
       this.#noteNotice(core.self, draft, effect.message);
       const message = readPart(effect.message, this.bounds);
@@ -318,7 +319,7 @@ export class Local {
   }
 
   /** The term may already have ended within this step. */
-  #noteReign({ self, live: before }: Core, { live, added }: Draft, round: Round): void {
+  #noteTerm({ self, live: before }: Core, { live, added }: Draft, round: Round): void {
     const known = [live.proposer.reign, before.proposer.candidate].find((one) => one?.round === round);
     const { generation, voters, is_claim } = known?.electorate ?? live.learner.membership;
     added.add(
@@ -338,7 +339,7 @@ export class Local {
     if (draft.disk === undefined || item.kind !== 'message') return;
     const why = whyUnjustified(draft.disk, item.to, item.message);
     if (why !== undefined)
-      throw new Violation(`agent ${item.from} sends what its disk does not hold: ${why}`);
+      throw new Violation(`agent ${item.from} sends a message that its disk does not justify: ${why}`);
   }
 
   /** Makes the first `count` pending records durable. */

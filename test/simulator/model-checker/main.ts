@@ -21,16 +21,16 @@ interface Options extends Bounds {
 const MAX_ROUNDS = 30;
 const MAX_EXPLORED_AGENTS = 7;
 
-function whole(text: string): number {
+function parseInteger(text: string): number {
   const n = Number(text);
-  if (!Number.isSafeInteger(n) || n < 0) throw new InvalidArgumentError('a whole number is wanted');
+  if (!Number.isSafeInteger(n) || n < 0) throw new InvalidArgumentError('expected a non-negative integer');
   return n;
 }
 
 function within(low: number, high: number): (text: string) => number {
   return (text) => {
-    const n = whole(text);
-    if (n < low || n > high) throw new InvalidArgumentError(`a number from ${low} to ${high} is wanted`);
+    const n = parseInteger(text);
+    if (n < low || n > high) throw new InvalidArgumentError(`expected a number from ${low} to ${high}`);
     return n;
   };
 }
@@ -41,7 +41,7 @@ function setsOfVoters(text: string): number[][] {
   const isSet = (set: readonly number[]): boolean =>
     set.length > 0 && set.every((one, i) => one < MAX_EXPLORED_AGENTS && one > (set[i - 1] ?? -1));
   if (sets.every(isSet)) return sets;
-  throw new InvalidArgumentError('sets of agents in their order are wanted, as in 01,012');
+  throw new InvalidArgumentError('expected sets of agents in ascending order, such as 01,012');
 }
 
 function print(line: string): void {
@@ -76,20 +76,21 @@ function boundsOf(options: Options): Bounds {
 
 /** Describes an invalid combination of bounds; undefined if they are valid. */
 function whyNot({ agents, snapshots, reads = 0, reads_anywhere, voters }: Bounds): string | undefined {
-  if (reads_anywhere && reads === 0) return '--reads-anywhere needs to be told how many: add --reads 1';
+  if (reads_anywhere && reads === 0) return '--reads-anywhere requires --reads; add --reads 1';
   if (voters === undefined) return undefined;
-  if (snapshots || reads > 0) return '--voters goes with neither --snapshots nor --reads: explore them apart';
-  const stranger = voters.flat().find((voter) => voter >= agents);
-  return stranger === undefined
+  if (snapshots || reads > 0)
+    return '--voters cannot be combined with --snapshots or --reads; explore them separately';
+  const unknown = voters.flat().find((voter) => voter >= agents);
+  return unknown === undefined
     ? undefined
-    : `--voters names agent ${stranger}, and there are ${agents}, from 0 on`;
+    : `--voters names agent ${unknown}, but there are only ${agents} agents, numbered from 0`;
 }
 
 function describeBounds(bounds: Bounds): string {
   const { agents, entries, rounds, restarts, learners, snapshots, reads, reads_anywhere, voters } = bounds;
-  const parts = ['learners, notices and catch-up'];
+  const parts = ['learners, commit notifications and catch-up'];
   if (snapshots) parts.push('snapshots');
-  if (reads) parts.push(reads_anywhere ? `reads at any agent (${reads} each)` : `reads (${reads} a reign)`);
+  if (reads) parts.push(reads_anywhere ? `reads at any agent (${reads} each)` : `reads (${reads} per term)`);
   if (voters) parts.push(`changes of the voters from ${voters.map((set) => set.join('')).join(' to ')}`);
   const who = learners ? `with ${parts.join(', ')}` : 'acceptors and proposers alone';
   return `${agents} agents × ${entries} entries × ${rounds} rounds × ${restarts} restarts, ${who}`;
@@ -109,41 +110,41 @@ function report(result: Result): void {
   const speed = show(Math.round(expanded / Math.max(seconds, 0.001)));
   print(`${show(transitions)} transitions in ${seconds.toFixed(1)} s: ${speed} states/s`);
   print(`${show(cores)} different agents; the core itself ran ${show(core_steps)} times`);
-  for (const [what, count] of Object.entries(sometimes)) {
-    print(`sometimes ${what.replaceAll('_', ' ')}: ${show(count as number)}`);
+  for (const [name, count] of Object.entries(sometimes)) {
+    print(`sometimes ${name.replaceAll('_', ' ')}: ${show(count as number)}`);
   }
 }
 
 /** Prints the shortest path to the violation, or stores it if requested. */
-function explain(explorer: ModelChecker, result: Result, options: Options): void {
+function explain(checker: ModelChecker, result: Result, options: Options): void {
   const { violation } = result;
   if (violation === undefined) return;
-  print(`\nBROKEN: ${violation.what}\n`);
-  printScenario(explorer, violation.what, violation.moves, options);
+  print(`\nBROKEN: ${violation.reason}\n`);
+  printScenario(checker, violation.reason, violation.moves, options);
 }
 
 function printScenario(
-  explorer: ModelChecker,
+  checker: ModelChecker,
   title: string,
   moves: Parameters<ScenarioWriter['write']>[1],
   options: Options,
 ): void {
   const describe = ({ agent, action }: (typeof moves)[number]): string =>
-    `agent ${agent}: ${JSON.stringify(action.kind === 'deliver' ? explorer.items.get(action.item) : action)}`;
+    `agent ${agent}: ${JSON.stringify(action.kind === 'deliver' ? checker.items.get(action.item) : action)}`;
   // Scenarios have no commands for the tiebreaker.
-  const text = explorer.bounds.winners
+  const text = checker.bounds.winners
     ? moves.map(describe).join('\n')
-    : new ScenarioWriter(explorer, SHIPPED).write(title, moves);
+    : new ScenarioWriter(checker, SHIPPED).write(title, moves);
   if (options.store === undefined) return print(text);
   writeFileSync(options.store, text);
-  print(`kept as ${options.store}; REWRITE=1 with the scenario tests fills in what it brings about`);
+  print(`stored in ${options.store}; run the scenario tests with REWRITE=1 to fill in its results`);
 }
 
 /** Without learners no agent can learn a value, so liveness cannot be checked. */
-function tryLiveness(explorer: ModelChecker, options: Options): boolean {
-  if (!options.liveness || !explorer.bounds.learners) return true;
+function tryLiveness(checker: ModelChecker, options: Options): boolean {
+  if (!options.liveness || !checker.bounds.learners) return true;
   const { sample, maxSeconds } = options;
-  const found = checkLiveness(explorer, SHIPPED, {
+  const found = checkLiveness(checker, SHIPPED, {
     ...(sample !== undefined && { sample }),
     ...(maxSeconds !== undefined && { max_seconds: maxSeconds }),
   });
@@ -153,61 +154,65 @@ function tryLiveness(explorer: ModelChecker, options: Options): boolean {
   );
   const [first] = found.stuck;
   if (first === undefined) return true;
-  const title = 'From here on no value is ever chosen, though all are up and nothing is lost.';
+  const title = 'No value is ever chosen from this state, although all agents are up and no message is lost.';
   print(`\nSTUCK: ${found.stuck.length} states. ${title}\n`);
-  printScenario(explorer, title, explorer.path(first), options);
+  printScenario(checker, title, checker.path(first), options);
   return false;
 }
 
 function explore(options: Options): void {
   const bounds = boundsOf(options);
-  const complaint = whyNot(bounds);
-  if (complaint !== undefined) return program.error(`error: ${complaint}`);
+  const problem = whyNot(bounds);
+  if (problem !== undefined) return program.error(`error: ${problem}`);
   print(describeBounds(bounds) + (options.reduction === 'none' ? ', without reductions' : ''));
-  const explorer = new ModelChecker(bounds, options.reduction);
+  const checker = new ModelChecker(bounds, options.reduction);
   const { maxStates, maxSeconds } = options;
-  const result = explorer.run({
+  const result = checker.run({
     ...(maxStates !== undefined && { max_states: maxStates }),
     ...(maxSeconds !== undefined && { max_seconds: maxSeconds }),
     onProgress: showProgress,
   });
   report(result);
-  explain(explorer, result, options);
-  const isLive = result.violation === undefined && tryLiveness(explorer, options);
+  explain(checker, result, options);
+  const isLive = result.violation === undefined && tryLiveness(checker, options);
   if (result.violation !== undefined || !isLive) process.exitCode = 1;
 }
 
 const program = new Command('explore');
 program
-  .description('Reaches every state of a small cluster of the real core, and checks each')
-  .addOption(new Option('--preset <name>', 'bounds with a name').choices(Object.keys(PRESETS)))
+  .description('Explore and check every state of a small cluster that runs the real core.')
+  .addOption(new Option('--preset <name>', 'named bounds').choices(Object.keys(PRESETS)))
   .option('--agents <n>', 'agents', within(1, MAX_EXPLORED_AGENTS), 3)
   .option('--entries <n>', 'entries that get new values', within(1, 8), 1)
   .option(
     '--rounds <n>',
-    'rounds, from 0 on; agent i uses those with round mod N = i',
+    'number of rounds; agent i uses those with round mod N = i',
     within(1, MAX_ROUNDS),
     2,
   )
   .option('--restarts <n>', 'crashes and recoveries, over all agents', within(0, 15), 0)
-  .option('--learners', 'deliver Accepted, notices and catch-up', false)
-  .option('--snapshots', 'have agents give up their log, and take over snapshots; with --learners', false)
-  .option('--reads <n>', 'reads that each reign answers off the log; with --learners', within(0, 4), 0)
-  .option('--reads-anywhere', "have agents answer as many that don't lead, too; with --reads", false)
+  .option('--learners', 'deliver Accepted, commit notifications and catch-up', false)
+  .option('--snapshots', 'let agents compact their logs and install snapshots (implies --learners)', false)
+  .option('--reads <n>', 'reads that each term serves without the log (implies --learners)', within(0, 4), 0)
+  .option('--reads-anywhere', 'let followers serve as many reads (requires --reads)', false)
   .option(
     '--voters <sets>',
-    'have the voters change, as in 01,012,12: agent 2 comes, then 0 goes',
+    'successive sets of voters, such as 01,012,12: add agent 2, then remove agent 0',
     setsOfVoters,
   )
   .addOption(
-    new Option('--reduction <kind>', 'leave out what leads to the same')
+    new Option('--reduction <kind>', 'state space reduction')
       .choices(['full', 'disks', 'none'])
       .default('full'),
   )
-  .option('--max-states <n>', 'stop after so many states', whole)
-  .option('--max-seconds <n>', 'stop after so many seconds; liveness gets as many again', whole)
-  .option('--no-liveness', 'try no fair runs')
-  .option('--sample <n>', 'try fair runs from so many states only', whole)
-  .option('--store <file>', 'write the scenario of what is wrong to a file')
+  .option('--max-states <n>', 'maximum number of states', parseInteger)
+  .option(
+    '--max-seconds <n>',
+    'time limit for the exploration, and again for the liveness check',
+    parseInteger,
+  )
+  .option('--no-liveness', 'skip the liveness check')
+  .option('--sample <n>', 'number of states from which liveness is checked', parseInteger)
+  .option('--store <file>', 'write the scenario of a violation to a file')
   .action(explore)
   .parse();

@@ -11,12 +11,12 @@ import { SHIPPED } from './protocol.js';
 import { foundBehind, leads, preset, type Wanted } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
-/** What an agent has accepted at an entry, and at which round. */
+/** The decree that an agent has accepted at an entry, and its round. */
 function held(agent: AgentState | undefined, e: number): { round: number; decree: Decree } | undefined {
   return agent?.acceptor.accepted.get(entry(e));
 }
 
-/** Agent 0 alone holds an entry about the members, behind another one that nobody else has heard of either. */
+/** Only agent 0 has accepted a membership entry, which follows another entry that only it has. */
 const holdsRival: Wanted = ([zero]) => {
   const rival = held(zero, 1);
   return (
@@ -24,7 +24,7 @@ const holdsRival: Wanted = ([zero]) => {
   );
 };
 
-/** Agent 1 has the next entry about the members chosen in its place: by it agent 2 goes. */
+/** Agent 1 gets a competing membership entry chosen, which removes agent 2. */
 const RIVALS: readonly Wanted[] = [
   (agents) => leads(agents, 0),
   (agents) => holdsRival(agents) && leads(agents, 0) && agents[1]?.acceptor.length === 0,
@@ -34,7 +34,7 @@ const RIVALS: readonly Wanted[] = [
   (agents) => holdsRival(agents) && agents[0]?.acceptor.promised.round === 3,
 ];
 
-describe('explorer: members that come and go', function () {
+describe('model checker: membership changes', function () {
   this.timeout(60_000);
 
   const COUNTS: Record<string, number> = {
@@ -43,14 +43,14 @@ describe('explorer: members that come and go', function () {
     'replace-2-2-4': 11_554,
   };
   for (const [name, count] of Object.entries(COUNTS)) {
-    it(`${name} has ${count} states, all of them safe, and none in which nobody can be elected`, () => {
-      const explorer = new ModelChecker(preset(name));
-      const { violation, complete, states, sometimes } = explorer.run();
+    it(`${name} has ${count} states, all safe, and a leader can be elected from the sampled ones`, () => {
+      const checker = new ModelChecker(preset(name));
+      const { violation, complete, states, sometimes } = checker.run();
       expect(violation).to.equal(undefined);
       expect([complete, states]).to.deep.equal([true, count]);
       expect(sometimes.led_by_new_voters).to.be.above(0);
       if (name.startsWith('replace')) expect(sometimes.led_after_two_changes).to.be.above(0);
-      const { stuck, tried } = checkLiveness(explorer, SHIPPED, { sample: 300 });
+      const { stuck, tried } = checkLiveness(checker, SHIPPED, { sample: 300 });
       expect(stuck).to.deep.equal([]);
       expect(tried).to.be.above(250);
     });
@@ -63,27 +63,27 @@ describe('explorer: members that come and go', function () {
     ...{ ...two, agents: 3, entries: 2, rounds: 5, restarts: 0 },
     voters: [
       [0, 1, 2],
-      // The same voters again: an entry about the members may leave them as they are.
+      // The same voters again, because a membership entry need not change them.
       [0, 1, 2],
       [0, 1],
     ],
   };
   const PROMISED_AMONG_NEW: Wanted = ([zero]) => zero?.acceptor.fence === 1;
   const OLDER = /round 3 is led among older voters than round 1/;
-  const UNAGREED = /leads among voters that nobody has agreed on/;
+  const UNAGREED = /leads among voters that the log has not chosen/;
   const MUTANTS: readonly [Mutant, Bounds, readonly Wanted[], RegExp][] = [
     ['unfenced', removed, [PROMISED_AMONG_NEW], OLDER],
     ['fence_not_durable', removed, [PROMISED_AMONG_NEW], OLDER],
     ['two_voters_at_once', replaced, [], /round 0 has two leaders/],
     ['two_changes_in_reign', replaced, [], /round 0 has two leaders/],
-    ['new_voters_in_old_reign', { ...removed, entries: 2 }, [], /takes .* for chosen/],
+    ['new_voters_in_old_reign', { ...removed, entries: 2 }, [], /treats .* as chosen/],
     ['last_change_counts', rivals, RIVALS, UNAGREED],
     ['promised_unread', replaced, [], /the fence never exceeds the applied generation of voters/],
   ];
-  for (const [mutant, bounds, landmarks, what] of MUTANTS) {
-    itWithMutants(`sees ${mutant.replaceAll('_', ' ')}`, () => {
+  for (const [mutant, bounds, landmarks, expected] of MUTANTS) {
+    itWithMutants(`detects ${mutant.replaceAll('_', ' ')}`, () => {
       const found = withMutant(mutant, () => foundBehind(bounds, landmarks));
-      expect(found.violation?.what).to.match(what);
+      expect(found.violation?.reason).to.match(expected);
     });
   }
 });

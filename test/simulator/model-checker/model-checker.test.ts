@@ -10,16 +10,16 @@ import { preset } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 function explored(bounds: Bounds, reduction: Reduction = 'full'): [ModelChecker, Result] {
-  const explorer = new ModelChecker(bounds, reduction);
-  const result = explorer.run();
+  const checker = new ModelChecker(bounds, reduction);
+  const result = checker.run();
   expect(result.violation).to.equal(undefined);
   expect(result.complete).to.equal(true);
-  return [explorer, result];
+  return [checker, result];
 }
 
-/** What an agent promised, accepted, learnt, asked and was told: all but how far its disk is. */
-function show(explorer: ModelChecker, id: number): string {
-  const { acceptor, learner, proposer, seen } = explorer.cores.get(id).live;
+/** Serializes an agent's protocol state, excluding the progress of its disk. */
+function show(checker: ModelChecker, id: number): string {
+  const { acceptor, learner, proposer, seen } = checker.cores.get(id).live;
   const { candidate, reign } = proposer;
   const sorted = <K extends number, V, R>(map: Iterable<readonly [K, V]>, value: (v: V) => R): [K, R][] =>
     [...map].sort(([a], [b]) => a - b).map(([key, v]) => [key, value(v)]);
@@ -51,14 +51,14 @@ function show(explorer: ModelChecker, id: number): string {
   ]);
 }
 
-/** All combinations of agents that are ever seen together. */
+/** Returns all reachable combinations of agent states. */
 function reached(bounds: Bounds, reduction: Reduction): Set<string> {
-  const [explorer, { states }] = explored(bounds, reduction);
+  const [checker, { states }] = explored(bounds, reduction);
   const shown = new Map<number, string>();
   const all = new Set<string>();
   for (let index = 0; index < states; index++) {
-    const agents = explorer.coresOf(index).map((id) => {
-      const text = shown.get(id) ?? show(explorer, id);
+    const agents = checker.coresOf(index).map((id) => {
+      const text = shown.get(id) ?? show(checker, id);
       shown.set(id, text);
       return text;
     });
@@ -67,10 +67,10 @@ function reached(bounds: Bounds, reduction: Reduction): Set<string> {
   return all;
 }
 
-describe('explorer: complete spaces', function () {
+describe('model checker: complete state spaces', function () {
   this.timeout(60_000);
 
-  // The counts change whenever the protocol does, or what the explorer tells apart. They never change by chance.
+  // The counts are deterministic. They change only with the protocol or with the normalization of states.
   const COUNTS: Record<string, number> = {
     'alone-3-1-2': 1841,
     'alone-3-1-2-1': 7029,
@@ -84,11 +84,11 @@ describe('explorer: complete spaces', function () {
       expect(result.states).to.equal(states);
       expect(result.sometimes.chosen_above_round_0).to.be.above(0);
       expect(result.sometimes.old_value_again).to.be.above(0);
-      expect(result.sometimes.two_reigns).to.be.above(0);
+      expect(result.sometimes.two_leaders).to.be.above(0);
     });
   }
 
-  it('sees no-ops chosen, values learnt and promises kept over a restart', () => {
+  it('reaches chosen no-ops, learned values and a restart after a promise', () => {
     const [, holes] = explored(preset('alone-3-2-2'));
     expect(holes.sometimes.no_op_chosen).to.be.above(0);
     const [, learners] = explored({ ...preset('learners-3-1-2'), agents: 2, restarts: 1 });
@@ -96,21 +96,21 @@ describe('explorer: complete spaces', function () {
     expect(learners.sometimes.restart_after_promise).to.be.above(0);
   });
 
-  it('comes from every different state of learners-3-1-2 to a new value that everybody knows', () => {
-    const [explorer] = explored(preset('learners-3-1-2'));
-    const { tried, distinct, stuck } = checkLiveness(explorer, SHIPPED);
+  it('gets a new value chosen and learned from every distinct state of learners-3-1-2', () => {
+    const [checker] = explored(preset('learners-3-1-2'));
+    const { tried, distinct, stuck } = checkLiveness(checker, SHIPPED);
     expect(stuck).to.deep.equal([]);
     expect(tried).to.equal(distinct);
     expect(tried).to.be.above(1000);
   });
 });
 
-describe('explorer: what the reductions leave out leads nowhere else', function () {
+describe('model checker: the reductions lose no behaviour', function () {
   this.timeout(60_000);
 
   const two = { agents: 2, entries: 1, rounds: 2, restarts: 1, learners: false };
   for (const bounds of [two, { ...two, rounds: 3, restarts: 2 }, { ...two, agents: 3, restarts: 0 }]) {
-    it(`the same combinations of agents are met: ${JSON.stringify(bounds)}`, () => {
+    it(`reach every combination of agent states with ${JSON.stringify(bounds)}`, () => {
       const [reduced, all] = [reached(bounds, 'full'), reached(bounds, 'none')];
       for (const agents of all) expect(reduced.has(agents), agents).to.equal(true);
       expect(all.size).to.be.above(80);
@@ -119,54 +119,54 @@ describe('explorer: what the reductions leave out leads nowhere else', function 
 
   const learners = { ...two, learners: true };
   const MORE: readonly [string, Bounds][] = [
-    ['learners, crashes and silent disks', learners],
-    ['a voter that goes', { ...learners, voters: [[0, 1], [0]] }],
-    ['a voter that comes', { ...learners, rounds: 3, voters: [[0], [0, 1]] }],
+    ['learners, crashes and stalled disks', learners],
+    ['a removed voter', { ...learners, voters: [[0, 1], [0]] }],
+    ['an added voter', { ...learners, rounds: 3, voters: [[0], [0, 1]] }],
     ['reads at any agent', { ...learners, rounds: 1, reads: 1, reads_anywhere: true }],
   ];
-  for (const [what, bounds] of MORE) {
-    it(`none is lost with ${what}`, () => {
+  for (const [expected, bounds] of MORE) {
+    it(`reach every combination of agent states with ${expected}`, () => {
       const [reduced, all] = [reached(bounds, 'full'), reached(bounds, 'none')];
       for (const agents of all) expect(reduced.has(agents), agents).to.equal(true);
     });
   }
 });
 
-describe('explorer: it is not blind', function () {
+describe('model checker: detection of bugs', function () {
   this.timeout(60_000);
 
-  /** The core, but a leader's own durable vote counts for two. */
+  /** A faulty core in which the leader counts a vote that it has not received. */
   const twice: Protocol = {
     ...SHIPPED,
     step(agent, event) {
       const effects = SHIPPED.step(agent, event);
       const { reign } = agent.proposer;
-      const asks = effects.some((e) => e.type === 'send' && e.message.type === MessageType.AcceptRequest);
-      if (reign === undefined || !asks) return effects;
-      const stranger = (agent.config.self + 1) % agent.config.agents.length;
-      for (const flight of reign.in_flight.values()) flight.votes = (1 << stranger) as typeof flight.votes;
+      const proposes = effects.some((e) => e.type === 'send' && e.message.type === MessageType.AcceptRequest);
+      if (reign === undefined || !proposes) return effects;
+      const peer = (agent.config.self + 1) % agent.config.agents.length;
+      for (const flight of reign.in_flight.values()) flight.votes = (1 << peer) as typeof flight.votes;
       return effects;
     },
   };
 
-  it('sees a value taken for chosen that is one vote short', () => {
+  it('detects a value that is treated as chosen with one vote too few', () => {
     const result = new ModelChecker(preset('learners-3-1-2'), 'full', twice).run();
-    expect(result.violation?.what).to.match(/takes .* for chosen/);
+    expect(result.violation?.reason).to.match(/treats .* as chosen/);
     expect(result.violation?.moves).to.have.length.below(10);
   });
 
-  it('sees an agent that would never be woken', () => {
-    const sleepy: Protocol = {
+  it('detects an agent that has no timer running', () => {
+    const without_timer: Protocol = {
       ...SHIPPED,
       step: (agent, event) =>
         SHIPPED.step(agent, event).filter((e) => e.type !== 'set-timer' || e.timer !== 'try'),
     };
-    const result = new ModelChecker(preset('alone-3-1-2'), 'full', sleepy).run();
-    expect(result.violation?.what).to.equal('agent 0 would never be woken: its try timer is not running');
+    const result = new ModelChecker(preset('alone-3-1-2'), 'full', without_timer).run();
+    expect(result.violation?.reason).to.equal('agent 0 would never be woken: its try timer is not running');
   });
 
-  it('sees states from which no leader comes', () => {
-    const aloof: Protocol = {
+  it('detects states from which no leader is elected', () => {
+    const ignoring_prepares: Protocol = {
       ...SHIPPED,
       step(agent, event) {
         const isRefused = agent.proposer.used >= 0 && event.type === 'message';
@@ -175,9 +175,9 @@ describe('explorer: it is not blind', function () {
       },
     };
     const bounds = { ...preset('learners-3-1-2'), agents: 2 };
-    const explorer = new ModelChecker(bounds, 'full', aloof);
-    expect(explorer.run().violation).to.equal(undefined);
-    const { stuck, tried } = checkLiveness(explorer, aloof);
+    const checker = new ModelChecker(bounds, 'full', ignoring_prepares);
+    expect(checker.run().violation).to.equal(undefined);
+    const { stuck, tried } = checkLiveness(checker, ignoring_prepares);
     expect(stuck).to.have.length.above(0);
     expect(stuck).to.have.length.below(tried);
   });
@@ -186,14 +186,14 @@ describe('explorer: it is not blind', function () {
     ['promise_not_durable', 'alone-3-1-2-1', /the promise of round 0 is not on disk/],
     ['accept_without_raising', 'alone-3-1-3-1', /is proposed where .* is chosen/],
     ['round_reused_after_restart', 'alone-3-1-2-1', /not on disk as spent/],
-    ['duplicates_counted', 'learners-3-1-2', /takes .* for chosen/],
-    ['commit_at_acceptor', 'alone-3-1-2-1', /takes .* for chosen/],
+    ['duplicates_counted', 'learners-3-1-2', /treats .* as chosen/],
+    ['commit_at_acceptor', 'alone-3-1-2-1', /treats .* as chosen/],
     ['quorum_one_short', 'alone-3-1-2', /is proposed where .* is chosen|has two owners/],
   ];
-  for (const [mutant, name, what] of MUTANTS) {
-    itWithMutants(`sees ${mutant.replaceAll('_', ' ')}`, () => {
+  for (const [mutant, name, expected] of MUTANTS) {
+    itWithMutants(`detects ${mutant.replaceAll('_', ' ')}`, () => {
       const result = withMutant(mutant, () => new ModelChecker(preset(name)).run());
-      expect(result.violation?.what).to.match(what);
+      expect(result.violation?.reason).to.match(expected);
     });
   }
 });

@@ -47,12 +47,12 @@ export interface Sometimes {
   learnt: number;
   led_by_new_voters: number;
   led_after_two_changes: number;
-  two_reigns: number;
+  two_leaders: number;
   restart_after_promise: number;
   compacted: number;
   installed: number;
   /** Counts steps of the core instead of states, because a read leaves no trace. */
-  read_answered: number;
+  read_served: number;
 }
 
 export interface Result {
@@ -69,7 +69,7 @@ export interface Result {
   readonly cores: number;
   readonly core_steps: number;
   readonly sometimes: Sometimes;
-  readonly violation: { readonly what: string; readonly moves: readonly Move[] } | undefined;
+  readonly violation: { readonly reason: string; readonly moves: readonly Move[] } | undefined;
 }
 
 /** States between two readings of the clock. */
@@ -94,11 +94,11 @@ export class ModelChecker {
     learnt: 0,
     led_by_new_voters: 0,
     led_after_two_changes: 0,
-    two_reigns: 0,
+    two_leaders: 0,
     restart_after_promise: 0,
     compacted: 0,
     installed: 0,
-    read_answered: 0,
+    read_served: 0,
   };
   readonly #transitions: Transitions;
   readonly #local: Local;
@@ -120,7 +120,7 @@ export class ModelChecker {
   #count = 0;
   /** The path to the first state of the table. */
   readonly #before: Move[] = [];
-  #broken: { what: string; from: number; move: Move } | undefined;
+  #broken: { reason: string; from: number; move: Move } | undefined;
 
   constructor(
     readonly bounds: Bounds,
@@ -169,9 +169,9 @@ export class ModelChecker {
       seconds: seconds(),
       cores: this.cores.size,
       core_steps: this.#local.steps,
-      sometimes: { ...this.sometimes, read_answered: this.#local.reads_answered },
+      sometimes: { ...this.sometimes, read_served: this.#local.reads_served },
       violation: this.#broken && {
-        what: this.#broken.what,
+        reason: this.#broken.reason,
         moves: [...this.path(this.#broken.from), this.#broken.move],
       },
     };
@@ -193,7 +193,7 @@ export class ModelChecker {
       this.states.add(this.#word, -1);
       return this;
     }
-    if (this.#broken === undefined) throw new RangeError('no state is like that');
+    if (this.#broken === undefined) throw new RangeError('no reachable state matches');
     return this;
   }
 
@@ -231,7 +231,7 @@ export class ModelChecker {
         const addressed = this.sets.addressedTo(this.#at_set[i] as number, j);
         if (addressed !== 0) this.#follow(j, this.#transitions.deliveries(core, addressed), spare);
       }
-      if (this.bounds.reads && (this.bounds.reads_anywhere || this.cores.reigns(core))) {
+      if (this.bounds.reads && (this.bounds.reads_anywhere || this.cores.leads(core))) {
         this.#follow(j, this.#transitions.read(core, this.#known()), spare);
       }
       const isDoomed = this.cores.isDoomed(core);
@@ -285,9 +285,9 @@ export class ModelChecker {
     }
   }
 
-  #breakAt(agent: number, core: number, action: number, what: string): void {
+  #breakAt(agent: number, core: number, action: number, reason: string): void {
     this.#broken ??= {
-      what,
+      reason,
       from: this.#at_index,
       move: this.#move(agent, this.#at_core[agent] as number, action, core),
     };
@@ -297,8 +297,8 @@ export class ModelChecker {
   #succeed(j: number, core: number, set: number, action: number, restarts: number): boolean {
     this.#make(j, core, set, restarts);
     if (!this.states.add(this.#word, this.#at_index)) return false;
-    const reigns = this.#reigns();
-    if (reigns > 1) this.sometimes.two_reigns++;
+    const leaders = this.#leaders();
+    if (leaders > 1) this.sometimes.two_leaders++;
     if (this.bounds.snapshots) this.#countCuts(this.#at_core[j] as number, core);
     const newFacts = this.sets.facts(set) !== this.sets.facts(this.#at_set[j] as number);
     const before = this.cores.claims(this.#at_core[j] as number);
@@ -351,10 +351,10 @@ export class ModelChecker {
     else this.sometimes.compacted++;
   }
 
-  #reigns(): number {
-    let reigns = 0;
-    for (let i = 0; i < this.#n; i++) if (this.cores.reigns(this.#to_core[i] as number)) reigns++;
-    return reigns;
+  #leaders(): number {
+    let leaders = 0;
+    for (let i = 0; i < this.#n; i++) if (this.cores.leads(this.#to_core[i] as number)) leaders++;
+    return leaders;
   }
 
   #countVerdict(verdict: Verdict): void {
@@ -397,12 +397,12 @@ export class ModelChecker {
   }
 
   #move(agent: number, from: number, action: number, to: number): Move {
-    const what = this.#transitions.actions[action] as Action;
+    const reason = this.#transitions.actions[action] as Action;
     return {
       agent: agentIndex(agent),
-      action: what,
+      action: reason,
       core: from,
-      durable: this.#local.durableWith(from, what, to),
+      durable: this.#local.durableWith(from, reason, to),
     };
   }
 

@@ -66,7 +66,7 @@ export function settle(agent: AgentState, bounds: Bounds, sees_disk: boolean): A
     proposer: {
       used: proposer.used,
       candidate: proposer.candidate && settleCandidate(proposer.candidate),
-      reign: proposer.reign && settleReign(agent, proposer.reign, bounds),
+      reign: proposer.reign && settleTerm(agent, proposer.reign, bounds),
       own_votes: bounds.learners ? proposer.own_votes : [],
     },
     election: { ...newElection(), idle_ticks: ABOUT_TO_STEP_DOWN, renews: election.renews },
@@ -90,7 +90,7 @@ function settleCandidate(candidate: Candidate): Candidate {
  * Inherited entries were proposed immediately, since there is capacity. Below the gap only the commit index
  * matters.
  */
-function settleReign(agent: AgentState, reign: LeaderState, bounds: Bounds): LeaderState {
+function settleTerm(agent: AgentState, reign: LeaderState, bounds: Bounds): LeaderState {
   const { learner } = agent;
   const in_flight: LeaderState['in_flight'] = new EntryMap();
   for (const [entry, { decree, votes }] of reign.in_flight)
@@ -148,7 +148,7 @@ export function stateKey(agent: AgentState): string {
       : `${learner.notice.round}/${learner.notice.from}/${learner.notice.committed}`,
     `${proposer.used}/${agent.seen}/${journal.appended - journal.durable}`,
     candidateKey(proposer.candidate),
-    reignKey(proposer.reign),
+    termKey(proposer.reign),
     proposer.own_votes.map((vote) => `${vote.position}/${vote.round}/${vote.entry}`).join(),
   ];
   return parts.join('|') + readsKey(agent) + membersKey(agent);
@@ -174,7 +174,7 @@ function candidateKey(candidate: Candidate | undefined): string {
   return `${round}/${first}/${complete}/${against}/${own_promise ?? ''}/${shown.join()}`;
 }
 
-function reignKey(reign: LeaderState | undefined): string {
+function termKey(reign: LeaderState | undefined): string {
   if (reign === undefined) return '';
   const { round, gap, next, in_flight, issued, inherited } = reign;
   const flights = byEntry(in_flight, ({ decree, votes }) => `${decreeKey(decree)}/${votes}`);

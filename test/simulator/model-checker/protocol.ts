@@ -10,7 +10,7 @@ export interface Protocol {
   readonly newAgent: (config: AgentConfig) => AgentState;
   readonly step: (agent: AgentState, event: Event) => Effect[];
   readonly recover: (agent: AgentState, record: JournalRecord) => void;
-  readonly restore: (agent: AgentState, facts: JournalSummary, snapshot: Snapshot) => void;
+  readonly restore: (agent: AgentState, summary: JournalSummary, snapshot: Snapshot) => void;
 }
 
 export const SHIPPED: Protocol = { newAgent, step, recover, restore };

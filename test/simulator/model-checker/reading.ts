@@ -47,7 +47,7 @@ export function knownBefore({ value }: AppRead): number {
  * The application's immediate responses. Each contains the entries in its state, which may be as few as
  * `index`, and the entries known to be chosen when the read arrived.
  */
-export function answersTo({ index, reads }: Effect & { type: 'read' }): Event[] {
+export function responsesTo({ index, reads }: Effect & { type: 'read' }): Event[] {
   return reads.map((read) => ({
     type: 'read-answered',
     ticket: read.ticket,
@@ -65,8 +65,8 @@ export function isReadSeen(self: AgentIndex, effect: Effect): boolean {
   if (message.type !== MessageType.ClientResponse || message.read !== true) return false;
   const [held = 0, known = 0] = textOf(message.value).split(' ').map(Number);
   if (known <= held) return known > 0;
-  const what = `which holds ${held} entries, though ${known} were known chosen when it came`;
-  throw new Violation(`agent ${self} answers a read from a state ${what}`);
+  const detail = `with ${held} entries, although ${known} were chosen when it arrived`;
+  throw new Violation(`agent ${self} serves a read from a state ${detail}`);
 }
 
 /**
@@ -74,11 +74,12 @@ export function isReadSeen(self: AgentIndex, effect: Effect): boolean {
  * pending reads. Time is arbitrary, so any read may time out at the next tick. Leadership checks need unique
  * numbers only within a term, so numbering restarts in each. Followers admit reads only with `anywhere`.
  */
-export function settleReads({ reads }: ClientsState, reigns: boolean, anywhere: boolean): ClientsState {
+export function settleReads({ reads }: ClientsState, is_leader: boolean, anywhere: boolean): ClientsState {
   const clients = newClients(newResponses(false));
   clients.answers.app = 'attached';
-  const { waiting, probe, question, questions, asking, tickets } = reigns || anywhere ? reads : newReads(0);
-  const probes = reigns ? reads.probes : 0;
+  const { waiting, probe, question, questions, asking, tickets } =
+    is_leader || anywhere ? reads : newReads(0);
+  const probes = is_leader ? reads.probes : 0;
   const old = (read: Read): Read => ({ ...read, ticks: TICKS_PER_TIMEOUT });
   Object.assign(clients.reads, {
     known: true,
@@ -88,7 +89,7 @@ export function settleReads({ reads }: ClientsState, reigns: boolean, anywhere: 
       reads: new Map([...probe.reads].map(([ticket, read]) => [ticket, old(read)])),
     },
     question: question && { ...question, reads: question.reads.map(old), sent: 0 },
-    asking: reigns ? asking : new Map(),
+    asking: is_leader ? asking : new Map(),
     probes,
     questions,
     tickets,
@@ -115,15 +116,16 @@ export function readsKey({ clients, journal }: AgentState): string {
   const promised = Math.max(0, journal.promised - journal.durable);
   if (tickets + probes + asking.size === 0) return `|${promised}`;
   const shown = (some: readonly Read[]): string => some.map(knownBefore).join();
-  const asked = (of: ReadonlyMap<AgentIndex, number>): string => [...of].sort(([a], [b]) => a - b).join(';');
+  const requests = (of: ReadonlyMap<AgentIndex, number>): string =>
+    [...of].sort(([a], [b]) => a - b).join(';');
   const out =
     probe &&
-    `${probe.entry}/${probe.index}/${probe.votes}/${probe.isAhead}/${shown([...probe.reads.values()])}/${asked(probe.asking)}`;
-  const told = question && `${question.no}(${shown(question.reads)})`;
-  return `|${promised}/${tickets}/${probes}/${shown(waiting)}/${out ?? ''}/${asked(asking)}/${told ?? ''}/${questions}`;
+    `${probe.entry}/${probe.index}/${probe.votes}/${probe.isAhead}/${shown([...probe.reads.values()])}/${requests(probe.asking)}`;
+  const pending = question && `${question.no}(${shown(question.reads)})`;
+  return `|${promised}/${tickets}/${probes}/${shown(waiting)}/${out ?? ''}/${requests(asking)}/${pending ?? ''}/${questions}`;
 }
 
-/** A follower may take any other agent for the leader. The properties must hold whichever it asks. */
+/** A follower may take any other agent for the leader. The properties must hold whichever it queries. */
 export function readIndexRetries(self: AgentIndex, agents: number): ReadIndexRetry[] {
   const others = Array.from({ length: agents }, (_unused, i) => agentIndex(i)).filter((i) => i !== self);
   return others.flatMap((leader) =>

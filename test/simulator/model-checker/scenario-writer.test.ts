@@ -8,11 +8,11 @@ import { showDecree } from '../../../tools/lab/scenario-text.js';
 import { Scenario } from '../../../tools/lab/scenario.js';
 import { some } from '../../faults/support/mode.js';
 
-function kindOf(explorer: ModelChecker, action: Action): string {
-  return action.kind === 'deliver' ? explorer.items.get(action.item).kind : action.kind;
+function kindOf(checker: ModelChecker, action: Action): string {
+  return action.kind === 'deliver' ? checker.items.get(action.item).kind : action.kind;
 }
 
-/** What a scenario's last `state` says. */
+/** Runs a scenario and returns the output of its last `state` command. */
 function play(text: string): string[] {
   const scenario = new Scenario();
   let last: string[] = [];
@@ -24,7 +24,7 @@ function play(text: string): string[] {
   return last;
 }
 
-describe('explorer: paths as scenarios', function () {
+describe('model checker: paths as scenarios', function () {
   this.timeout(60_000);
 
   const NAMES = [
@@ -32,19 +32,19 @@ describe('explorer: paths as scenarios', function () {
     ...['alone-3-2-2', 'learners-3-1-2', 'add-3-1-3'],
   ];
   for (const name of some(1, NAMES)) {
-    it(`the way to states of ${name} can be played, and leads there`, () => {
-      const explorer = new ModelChecker(PRESETS[name]!);
-      const { states } = explorer.run();
+    it(`the scenario of a path in ${name} reproduces its final state`, () => {
+      const checker = new ModelChecker(PRESETS[name]!);
+      const { states } = checker.run();
       let played = 0;
       const seen = new Set<string>();
       for (let index = 1; index < states; index += Math.ceil(states / 150)) {
-        const moves = explorer.path(index);
-        for (const { action } of moves) seen.add(kindOf(explorer, action));
+        const moves = checker.path(index);
+        for (const { action } of moves) seen.add(kindOf(checker, action));
         played++;
-        const text = new ScenarioWriter(explorer, SHIPPED).write('A path.', moves);
+        const text = new ScenarioWriter(checker, SHIPPED).write('A path.', moves);
         const shown = play(text);
-        for (const [i, id] of explorer.coresOf(index).entries()) {
-          const { live } = explorer.cores.get(id);
+        for (const [i, id] of checker.coresOf(index).entries()) {
+          const { live } = checker.cores.get(id);
           const { promised } = live.acceptor;
           const promise =
             promised.owner === undefined

@@ -70,30 +70,30 @@ export class ScenarioWriter {
   write(title: string, moves: readonly Move[]): string {
     const { voters } = this.explorer.bounds;
     const some = voters?.[0] === undefined ? '' : ` voters=${voters[0].join()}`;
-    this.#say(`# ${title}`, '', `> cluster ${this.#actors.length}${some}`);
-    for (let i = 0; i < this.#actors.length; i++) this.#say(`> disk ${i} slow`);
-    this.#say('> start all');
+    this.#emit(`# ${title}`, '', `> cluster ${this.#actors.length}${some}`);
+    for (let i = 0; i < this.#actors.length; i++) this.#emit(`> disk ${i} slow`);
+    this.#emit('> start all');
     for (const actor of this.#actors) this.#start(actor);
     for (const move of moves) {
-      this.#say('');
+      this.#emit('');
       try {
         this.#move(move);
       } catch (error) {
-        this.#say(`# Here it breaks: ${error instanceof Error ? error.message : String(error)}`);
+        this.#emit(`# This step fails: ${error instanceof Error ? error.message : String(error)}`);
       }
     }
-    this.#say('> state', '> chosen', '');
+    this.#emit('> state', '> chosen', '');
     return this.#lines.join('\n');
   }
 
-  #say(...lines: string[]): void {
+  #emit(...lines: string[]): void {
     this.#lines.push(...lines);
   }
 
   #start(actor: Actor): void {
     this.#step(actor, { type: 'start' });
     if (!this.explorer.bounds.reads) return;
-    this.#say(`> app ${actor.state.config.self} attach reads`);
+    this.#emit(`> app ${actor.state.config.self} attach reads`);
     this.#step(actor, { type: 'app-attached', first: entryOf(0), reads: true });
   }
 
@@ -111,15 +111,15 @@ export class ScenarioWriter {
       else if (effect.type === 'send') {
         if (effect.after > actor.state.journal.durable) actor.held.push(effect);
         else this.#leave(actor, effect);
-      } else if (effect.type === 'read') this.#answer(actor, effect.reads);
+      } else if (effect.type === 'read') this.#respond(actor, effect.reads);
     }
   }
 
-  #answer(actor: Actor, reads: readonly AppRead[]): void {
+  #respond(actor: Actor, reads: readonly AppRead[]): void {
     for (const read of reads) {
       const { ticket } = read;
       const value = String(knownBefore(read));
-      this.#say(`> app ${actor.state.config.self} answers read=${ticket} value=${value}`);
+      this.#emit(`> app ${actor.state.config.self} answers read=${ticket} value=${value}`);
       this.#step(actor, { type: 'read-answered', ticket, value });
     }
   }
@@ -149,11 +149,11 @@ export class ScenarioWriter {
       case 'timer':
         return this.#timer(actor, action.timer);
       case 'silent-disk':
-        return this.#silentDisk(actor);
+        return this.#stallDisk(actor);
       case 'client': {
         const name = `c${++this.#clients}`;
-        this.#say(`> client ${name} ${self} connect`, `> client ${name} request no=1 value=v${self}`);
-        this.#say(`> client ${name} close`);
+        this.#emit(`> client ${name} ${self} connect`, `> client ${name} request no=1 value=v${self}`);
+        this.#emit(`> client ${name} close`);
         for (const event of this.explorer.clientEvents(self, connectionId(this.#clients)))
           this.#step(actor, event);
         return;
@@ -167,7 +167,7 @@ export class ScenarioWriter {
       case 'read':
         return this.#read(actor, action.known);
       case 'save':
-        this.#say(`> save ${self}`);
+        this.#emit(`> save ${self}`);
         return this.#step(actor, { type: 'saving' });
       case 'compact':
         return this.#compact(actor);
@@ -177,12 +177,12 @@ export class ScenarioWriter {
       case 'claim':
         throw new RangeError('scenarios have no commands for the tiebreaker');
       case 'ask-again':
-        return this.#askAgain(actor, action);
+        return this.#retryReadIndex(actor, action);
     }
   }
 
   #fire(actor: Actor, timer: TimerName): void {
-    this.#say(`> timer ${actor.state.config.self} ${timer}`);
+    this.#emit(`> timer ${actor.state.config.self} ${timer}`);
     actor.timers.delete(timer);
     this.#step(actor, { type: 'timer', timer });
   }
@@ -202,9 +202,9 @@ export class ScenarioWriter {
   }
 
   /** The model checker flushes early and leaves the duration of the flush unspecified. */
-  #silentDisk(actor: Actor): void {
+  #stallDisk(actor: Actor): void {
     const { proposer, journal, config } = actor.state;
-    this.#say(`> disk ${config.self} silent`);
+    this.#emit(`> disk ${config.self} silent`);
     journal.appended = position(journal.appended + 1);
     for (let i = 0; i < MAX_FIRINGS && proposer.reign !== undefined; i++) {
       actor.timers.delete('progress');
@@ -218,7 +218,7 @@ export class ScenarioWriter {
   }
 
   #flush(actor: Actor, count: number): void {
-    this.#say(`> durable ${actor.state.config.self} ${count}`);
+    this.#emit(`> durable ${actor.state.config.self} ${count}`);
     this.#reachDisk(actor, count);
   }
 
@@ -233,7 +233,7 @@ export class ScenarioWriter {
 
   #restart(actor: Actor): void {
     const { config } = actor.state;
-    this.#say(`> crash ${config.self}`, `> restart ${config.self}`);
+    this.#emit(`> crash ${config.self}`, `> restart ${config.self}`);
     actor.state = this.#recovered(actor);
     actor.records = [];
     actor.held = [];
@@ -253,25 +253,25 @@ export class ScenarioWriter {
       const some = configuration.list?.members.filter((member) => member.role === role).map(indexOf) ?? [];
       return some.length === 0 ? [] : [`${role === 'voter' ? 'voters' : role}=${some.join()}`];
     });
-    this.#say(`> members ${actor.state.config.self} ${roles.join(' ')}`);
+    this.#emit(`> members ${actor.state.config.self} ${roles.join(' ')}`);
     this.#step(actor, { type: 'configure', configuration });
   }
 
   /**
-   * In the model checker a follower may ask any agent. Here it must first receive a Heartbeat from that
+   * In the model checker a follower may query any agent. Here it must first receive a Heartbeat from that
    * leader.
    */
-  #askAgain(actor: Actor, { leader, gives_up }: Action & { kind: 'ask-again' }): void {
+  #retryReadIndex(actor: Actor, { leader, gives_up }: Action & { kind: 'ask-again' }): void {
     const { acceptor, config, clients } = actor.state;
     const { reads } = clients;
-    const asked = reads.question;
-    const sign = this.#sent.find(({ from, to, message }) => {
-      const isSign = message.type === MessageType.Heartbeat && message.round >= acceptor.promised.round;
-      return from === leader && to === config.self && isSign;
+    const request = reads.question;
+    const heartbeat = this.#sent.find(({ from, to, message }) => {
+      const isCurrent = message.type === MessageType.Heartbeat && message.round >= acceptor.promised.round;
+      return from === leader && to === config.self && isCurrent;
     });
-    if (sign !== undefined) this.#hand(actor, sign);
+    if (heartbeat !== undefined) this.#hand(actor, heartbeat);
     this.#fire(actor, 'probe');
-    if (gives_up) this.#fireUntil(actor, 'probe', () => reads.question !== asked);
+    if (gives_up) this.#fireUntil(actor, 'probe', () => reads.question !== request);
   }
 
   #read(actor: Actor, known: number): void {
@@ -279,38 +279,38 @@ export class ScenarioWriter {
     const name = `c${++this.#clients}`;
     const connection = connectionId(this.#clients);
     if (actor.state.proposer.reign === undefined) this.#forgetLeader(actor);
-    this.#say(`> client ${name} ${self} read no=1 value=${known}`);
+    this.#emit(`> client ${name} ${self} read no=1 value=${known}`);
     this.#step(actor, { ...readEvent(known), connection });
   }
 
   /** The `compact` command also flushes the pending records. */
   #compact(actor: Actor): void {
-    this.#say(`> compact ${actor.state.config.self}`);
+    this.#emit(`> compact ${actor.state.config.self}`);
     this.#step(actor, { type: 'saving' });
     this.#reachDisk(actor, actor.records.length);
     const snapshot = takeSnapshot(actor.state);
     this.#step(actor, { type: 'compacted', first: snapshot.entry });
-    this.#beginBehind(actor, snapshot);
+    this.#moveBase(actor, snapshot);
   }
 
-  #beginBehind(actor: Actor, snapshot: Snapshot): void {
+  #moveBase(actor: Actor, snapshot: Snapshot): void {
     actor.base = recoverAfterSnapshot(this.protocol, this.#recovered(actor), snapshot);
     actor.disk = [];
   }
 
-  #takeOver(actor: Actor, { from, snapshot }: Item & { kind: 'snapshot' }, core: Core): void {
+  #receiveSnapshot(actor: Actor, { from, snapshot }: Item & { kind: 'snapshot' }, core: Core): void {
     const { self } = actor.state.config;
     const { events } = installationOf(core, snapshot);
     if (actor.base?.learner.first !== snapshot.entry) {
-      this.#say(`> snapshot ${self} from ${from} ${snapshot.entry}`);
-      this.#beginBehind(actor, snapshot);
+      this.#emit(`> snapshot ${self} from ${from} ${snapshot.entry}`);
+      this.#moveBase(actor, snapshot);
     }
-    if (events.some(({ type }) => type === 'installed')) this.#say(`> install ${self}`);
+    if (events.some(({ type }) => type === 'installed')) this.#emit(`> install ${self}`);
     for (const event of events) this.#step(actor, event);
   }
 
   #deliver(actor: Actor, item: Item, core: Core): void {
-    if (item.kind === 'snapshot') return this.#takeOver(actor, item, core);
+    if (item.kind === 'snapshot') return this.#receiveSnapshot(actor, item, core);
     if (item.kind === 'streamed') return this.#stream(actor, item);
     if (item.kind !== 'message') return;
     if (actor.state.proposer.reign === undefined) this.#forgetLeader(actor);
@@ -319,7 +319,7 @@ export class ScenarioWriter {
 
   #hand(actor: Actor, sent: Sent): void {
     sent.name ??= this.#copy(sent);
-    this.#say(`> deliver ${sent.name}`);
+    this.#emit(`> deliver ${sent.name}`);
     this.#step(actor, { type: 'message', from: sent.from, message: sent.message });
   }
 
@@ -330,7 +330,7 @@ export class ScenarioWriter {
       if (from !== item.from || to !== item.to) return false;
       return JSON.stringify(readPart(this.#renumbered(message), this.explorer.bounds)) === wanted;
     });
-    if (sent === undefined) throw new Error(`nobody has sent ${wanted}`);
+    if (sent === undefined) throw new Error(`no agent has sent ${wanted}`);
     return sent;
   }
 
@@ -353,13 +353,13 @@ export class ScenarioWriter {
     const shown = Object.entries(message)
       .filter(([key, value]) => key !== 'type' && typeof value !== 'object' && value !== '')
       .map(([key, value]) => `${key}=${String(value)}`);
-    this.#say(`> copy ${from}->${to} ${MESSAGE_NAMES[message.type] ?? ''} ${shown.join(' ')} as ${name}`);
+    this.#emit(`> copy ${from}->${to} ${MESSAGE_NAMES[message.type] ?? ''} ${shown.join(' ')} as ${name}`);
     return name;
   }
 
   #stream(actor: Actor, { from: peer, entry, decree }: Item & { kind: 'streamed' }): void {
     const { catchup, config } = actor.state;
-    this.#say(`> stream ${config.self} from ${peer} ${entry}`);
+    this.#emit(`> stream ${config.self} from ${peer} ${entry}`);
     catchup.source = peer;
     this.#step(actor, { type: 'fetched', peer, entry, decrees: [decree] });
   }

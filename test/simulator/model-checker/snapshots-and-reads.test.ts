@@ -13,21 +13,21 @@ const hasReadOnce: Wanted = (agents) => {
   return leads(agents, 0) && reads?.tickets === 1 && reads.probe === undefined;
 };
 
-/** Agent 0 leads, and knows what is chosen. */
+/** Agent 0 leads and has committed an entry. */
 const CHOSEN: readonly Wanted[] = [(agents) => leads(agents, 0), (agents) => knows(agents, 0) === 1];
-/** Agent 1 comes to lead, and has something chosen, while agent 0 still believes that it leads. */
+/** Agent 1 is elected and commits an entry, while agent 0 still acts as the leader. */
 const TAKING_OVER: readonly Wanted[] = [
   (agents) => leads(agents, 0) && agents[1]?.proposer.candidate !== undefined,
   (agents) => leads(agents, 0) && leads(agents, 1),
   (agents) => leads(agents, 0) && knows(agents, 1) === 1,
 ];
-/** Before that agent 0 has proposed a value of its own, which nobody else heard of. */
+/** Before that, agent 0 has proposed a value that no other agent received. */
 const DEPOSED: readonly Wanted[] = [
   (agents) => leads(agents, 0) && agents[0]?.acceptor.length === 1,
   ...TAKING_OVER,
 ];
-/** Agent 4 has heard nothing of that, and asks agent 0 on behalf of a read. */
-const ASKING_DEPOSED: readonly Wanted[] = [
+/** Agent 4 is unaware of the new leader, and requests a read index from agent 0. */
+const READING_FROM_DEPOSED: readonly Wanted[] = [
   ...TAKING_OVER,
   (agents) => leads(agents, 0) && agents[4]?.clients.reads.waiting.length === 1,
   (agents) => leads(agents, 0) && agents[4]?.clients.reads.question !== undefined,
@@ -37,45 +37,45 @@ const isCompacted =
   (agents) =>
     agents[i]?.learner.first === 1;
 
-/** Agent 0 has compacted what agent 1, which may stand next, has never heard of. */
+/** Agent 0 has compacted an entry that agent 1, the next candidate, never received. */
 const hasCompactedAlone: Wanted = (agents) => isCompacted(0)(agents) && agents[1]?.acceptor.length === 0;
 
-describe('explorer: snapshots and reads', function () {
+describe('model checker: snapshots and reads', function () {
   this.timeout(60_000);
 
-  it('reaches every state of two agents that compact, crash, and take over snapshots', () => {
-    const explorer = new ModelChecker(preset('snapshots-2-1-2-1'));
-    const { violation, complete, states, sometimes } = explorer.run();
+  it('finds all states safe for two agents that compact, crash and install snapshots', () => {
+    const checker = new ModelChecker(preset('snapshots-2-1-2-1'));
+    const { violation, complete, states, sometimes } = checker.run();
     expect(violation).to.equal(undefined);
     expect([complete, states]).to.deep.equal([true, 4250]);
     expect(sometimes.compacted).to.be.above(0);
     expect(sometimes.installed).to.be.above(0);
-    const { stuck, tried } = checkLiveness(explorer, SHIPPED, { sample: 100 });
+    const { stuck, tried } = checkLiveness(checker, SHIPPED, { sample: 100 });
     expect(stuck).to.deep.equal([]);
     expect(tried).to.be.above(50);
   });
 
-  it('reaches every state of two agents that answer reads', () => {
+  it('finds all states safe for two agents that serve reads', () => {
     const { violation, complete, states, sometimes } = new ModelChecker(preset('reads-2-1-2')).run();
     expect(violation).to.equal(undefined);
     expect([complete, states]).to.deep.equal([true, 1765]);
-    expect(sometimes.read_answered).to.be.above(0);
+    expect(sometimes.read_served).to.be.above(0);
   });
 
   for (const [name, count] of [
     ['anywhere-2-1-1', 19_910],
     ['anywhere-2-1-2', 5_987],
   ] as const) {
-    it(`reaches every state of ${name}, in which agents answer reads that don't lead`, () => {
+    it(`finds all states of ${name} safe, in which followers serve reads`, () => {
       const { violation, complete, states, sometimes } = new ModelChecker(preset(name)).run();
       expect(violation).to.equal(undefined);
       expect([complete, states]).to.deep.equal([true, count]);
-      expect(sometimes.read_answered).to.be.above(0);
+      expect(sometimes.read_served).to.be.above(0);
     });
   }
 
-  const UNTRUE = /a notice says that .* is chosen, which it is not/;
-  const BLIND = /answers a read from a state which holds 0 entries, though 1 were known chosen/;
+  const UNTRUE = /a commit notification covers .*, which is not chosen/;
+  const STALE_READ = /serves a read from a state with 0 entries, although 1 were chosen/;
   const five = { ...preset('reads-3-1-2'), agents: 5 };
   const MUTANTS: readonly [Mutant, Bounds, readonly Wanted[], RegExp][] = [
     ['notice_after_foreign_learn', preset('learners-3-1-2'), DEPOSED, UNTRUE],
@@ -86,29 +86,29 @@ describe('explorer: snapshots and reads', function () {
       [...CHOSEN, isCompacted(0)],
       /a committed entry is in the journal/,
     ],
-    ['nack_confirms_probe', preset('reads-3-1-2'), TAKING_OVER, BLIND],
+    ['nack_confirms_probe', preset('reads-3-1-2'), TAKING_OVER, STALE_READ],
     [
       'inherited_not_awaited',
       preset('reads-3-1-2'),
       [...CHOSEN, (agents) => leads(agents, 1) && knows(agents, 1) === 0],
-      BLIND,
+      STALE_READ,
     ],
-    ['read_before_applied', preset('reads-3-1-2'), CHOSEN, BLIND],
-    ['unconfirmed_read_answered', preset('reads-3-1-2'), TAKING_OVER, BLIND],
-    ['probe_number_reused', preset('reads-3-1-2'), [hasReadOnce, ...TAKING_OVER], BLIND],
-    // With three agents one vote of another suffices, and none has to be counted twice.
-    ['probe_votes_per_message', five, [(agents) => leads(agents, 0), ...TAKING_OVER], BLIND],
-    ['question_number_reused', preset('anywhere-2-1-1'), [], BLIND],
-    ['question_unprobed', { ...five, reads: 1, reads_anywhere: true }, ASKING_DEPOSED, BLIND],
+    ['read_before_applied', preset('reads-3-1-2'), CHOSEN, STALE_READ],
+    ['unconfirmed_read_answered', preset('reads-3-1-2'), TAKING_OVER, STALE_READ],
+    ['probe_number_reused', preset('reads-3-1-2'), [hasReadOnce, ...TAKING_OVER], STALE_READ],
+    // With three agents, one vote of a peer suffices, so counting it twice has no effect.
+    ['probe_votes_per_message', five, [(agents) => leads(agents, 0), ...TAKING_OVER], STALE_READ],
+    ['question_number_reused', preset('anywhere-2-1-1'), [], STALE_READ],
+    ['question_unprobed', { ...five, reads: 1, reads_anywhere: true }, READING_FROM_DEPOSED, STALE_READ],
   ];
-  for (const [mutant, bounds, landmarks, what] of MUTANTS) {
-    itWithMutants(`sees ${mutant.replaceAll('_', ' ')}`, () => {
+  for (const [mutant, bounds, landmarks, expected] of MUTANTS) {
+    itWithMutants(`detects ${mutant.replaceAll('_', ' ')}`, () => {
       const found = withMutant(mutant, () => foundBehind(bounds, landmarks));
-      expect(found.violation?.what).to.match(what);
+      expect(found.violation?.reason).to.match(expected);
     });
   }
 
-  it('sees that an agent reports nothing where it has given up its log', () => {
+  it('detects an agent whose Promise reports a compacted entry as empty', () => {
     const blank: Protocol = {
       ...SHIPPED,
       step(agent, event) {
@@ -127,11 +127,11 @@ describe('explorer: snapshots and reads', function () {
       [(agents) => leads(agents, 0), hasCompactedAlone],
       blank,
     );
-    expect(result.violation?.what).to.match(/is proposed where .* is chosen/);
+    expect(result.violation?.reason).to.match(/is proposed where .* is chosen/);
   });
 
-  it('sees that a snapshot takes the place of what was accepted behind it', () => {
-    const forgetful: Protocol = {
+  it('detects an agent that discards later acceptances when it installs a snapshot', () => {
+    const discarding: Protocol = {
       ...SHIPPED,
       step(agent, event) {
         const effects = SHIPPED.step(agent, event);
@@ -140,8 +140,8 @@ describe('explorer: snapshots and reads', function () {
         return effects;
       },
     };
-    const result = new ModelChecker(preset('snapshots-2-2-2'), 'full', forgetful).run();
-    expect(result.violation?.what).to.match(/loses what it has accepted at entry 1/);
+    const result = new ModelChecker(preset('snapshots-2-2-2'), 'full', discarding).run();
+    expect(result.violation?.reason).to.match(/loses its acceptance at entry 1/);
   });
 });
 

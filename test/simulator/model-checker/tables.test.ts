@@ -5,8 +5,8 @@ import { StateTable } from './state-table.js';
 
 const small = fc.nat({ max: 40 });
 
-describe('explorer: tables', () => {
-  it('a pair map does as a Map of pairs does, while it grows', () => {
+describe('model checker: tables', () => {
+  it('PairMap behaves like a Map of pairs while it grows', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(small, small, fc.nat()), { maxLength: 3000 }), (writes) => {
         const map = new PairMap(8);
@@ -24,7 +24,7 @@ describe('explorer: tables', () => {
     );
   });
 
-  it('a state table keeps each state once, with its first parent, while it grows', () => {
+  it('StateTable stores each state once, with its first parent, while it grows', () => {
     const table = new StateTable(3, 4);
     const read = new Int32Array(3);
     for (let n = 0; n < 5000; n++) expect(table.add(Int32Array.of(n % 7, n, n >> 3), n - 1)).to.equal(true);

@@ -6,8 +6,8 @@ import type { Item, Slot } from './items.js';
 export type Term = Item & { readonly kind: 'reign' };
 
 /** The voters of a round; undefined if it had no leader. */
-export function votersAt(reigns: readonly Term[], round: number): readonly AgentIndex[] | undefined {
-  return reigns.find((reign) => reign.round === round)?.voters;
+export function votersAt(terms: readonly Term[], round: number): readonly AgentIndex[] | undefined {
+  return terms.find((term) => term.round === round)?.voters;
 }
 
 /**
@@ -16,21 +16,21 @@ export function votersAt(reigns: readonly Term[], round: number): readonly Agent
  * one at a time (N).
  */
 export function whyNotInOrder(
-  reigns: readonly Term[],
+  terms: readonly Term[],
   chosen: readonly Slot[],
   first: readonly number[],
 ): string | undefined {
   const generations = new Generations(first as AgentIndex[]);
   generations.follow({ get: (entry: Entry) => chosen.find((slot) => slot.entry === entry) });
-  for (const reign of reigns) {
-    const { by, round, generation, voters, is_claim } = reign;
-    const rival = reigns.find((other) => other.round === round && other !== reign);
+  for (const term of terms) {
+    const { by, round, generation, voters, is_claim } = term;
+    const rival = terms.find((other) => other.round === round && other !== term);
     if (rival !== undefined) return `round ${round} has two leaders: ${by} and ${rival.by}`;
-    const older = reigns.find((other) => other.round > round && other.generation < generation);
+    const older = terms.find((other) => other.round > round && other.generation < generation);
     if (older !== undefined)
       return `round ${older.round} is led among older voters than round ${round}: ${older.voters.join()}, not ${voters.join()}`;
     if (is_claim !== true && !generations.is(generation, voters))
-      return `agent ${by} leads among voters that nobody has agreed on: ${voters.join()}`;
+      return `agent ${by} leads among voters that the log has not chosen: ${voters.join()}`;
   }
   return undefined;
 }

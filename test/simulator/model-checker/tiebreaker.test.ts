@@ -37,7 +37,7 @@ describe('model checker: two voters with a tiebreaker', function () {
   for (const [mutant, bounds, ...landmarks] of MUTANTS)
     itWithMutants(`finds a violation with ${mutant}`, () => {
       const { violation } = withMutant(mutant, () => foundBehind(bounds, landmarks));
-      expect(violation?.what).to.match(/is chosen|two values are chosen|among older voters/);
+      expect(violation?.reason).to.match(/is chosen|two values are chosen|among older voters/);
     });
 });
 

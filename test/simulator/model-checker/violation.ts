@@ -1,7 +1,7 @@
 /** A step violated a property. */
 export class Violation extends Error {
-  constructor(what: string) {
-    super(what);
+  constructor(reason: string) {
+    super(reason);
     this.name = 'Violation';
   }
 }

@@ -17,13 +17,13 @@ function neededBy(agent: AgentState): readonly (readonly TimerName[])[] {
 
 /** A leader may also campaign among new voters. A sole voter waits for no peer. */
 function neededByPart({ proposer: { candidate, reign } }: AgentState): TimerName[][] {
-  const asks = candidate !== undefined && candidate.electorate.voters.length > 1;
+  const needs_promises = candidate !== undefined && candidate.electorate.voters.length > 1;
   if (reign !== undefined) {
     const leads: TimerName[][] = reign.electorate.voters.length > 1 ? [['progress'], ['accept']] : [];
-    return [['heartbeat'], ...leads, ...(asks ? [['prepare'] as TimerName[]] : [])];
+    return [['heartbeat'], ...leads, ...(needs_promises ? [['prepare'] as TimerName[]] : [])];
   }
   if (candidate === undefined) return [['leader', 'election']];
-  return asks ? [['try'], ['prepare']] : [['try']];
+  return needs_promises ? [['try'], ['prepare']] : [['try']];
 }
 
 /** Every choice of one running timer from each group. */

@@ -38,10 +38,10 @@ export interface AppHost<State extends LoadFile = LoadFile> {
   readonly mayChooseAgain: (error: unknown) => boolean;
   onAttached(first: Entry, reads: boolean, state: State | undefined): void;
   onDetached(): void;
-  onAnswer(entry: Entry, value: string): void;
+  onResponse(entry: Entry, value: string): void;
   /** A duplicate response, which must be ignored. */
-  onAnswerAgain(entry: Entry, value: string): void;
-  onReadAnswered(ticket: ReadTicket, value: string): void;
+  onDuplicateResponse(entry: Entry, value: string): void;
+  onReadResponse(ticket: ReadTicket, value: string): void;
   onBusy(busy: boolean): void;
   onLoadFailed(state: LoadFile): void;
   /** It crashed while the response to `entry` was due. */
@@ -67,9 +67,9 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   #queue: LogResponse[] = [];
   #working = false;
   /** Entries whose responses were sent out of order. */
-  readonly #spoilt = new Set<Entry>();
+  readonly #reordered = new Set<Entry>();
   /** Whether any ever was. This run then never delivers that response. */
-  #spoils = false;
+  #has_reordered = false;
   #hangs_until_ms = 0;
   #slow_until_ms = 0;
 
@@ -92,18 +92,18 @@ export class AppProcess<State extends LoadFile = LoadFile> {
         if (this.host.choose === undefined) return this.#attach();
         this.process.world.stir();
         this.host.choose().then(
-          (state) => this.#hear(run, () => this.#attach(state)),
-          (error: unknown) => this.#hear(run, () => this.#refused(error)),
+          (state) => this.#deliver(run, () => this.#attach(state)),
+          (error: unknown) => this.#deliver(run, () => this.#refused(error)),
         );
       }),
     );
   }
 
   /** Delivers an input to this run, unless it has ended. */
-  #hear(run: number, happens: () => void): void {
+  #deliver(run: number, handler: () => void): void {
     this.process.world.enter(() =>
       this.process.arrive(() => {
-        if (!this.#killed && run === this.#run) happens();
+        if (!this.#killed && run === this.#run) handler();
       }),
     );
   }
@@ -111,7 +111,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   /** Retries after a transient system error. */
   #refused(error: unknown): void {
     if (this.host.mayChooseAgain(error))
-      return this.#startLater('application begun later, as its state was refused');
+      return this.#startLater('application start delayed by a snapshot error');
     throw new SimulationFailure('app', `node ${this.process.machine.index}: ${String(error)}`);
   }
 
@@ -120,10 +120,11 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const { learner } = this.core.state;
     const { entry: first = entryOf(0) } = state ?? {};
     this.#program = new Program(this.host.rules);
-    if (first < learner.first) return this.#startLater('application refused: the log begins later');
+    if (first < learner.first)
+      return this.#startLater('application start delayed: its entries are compacted');
     this.#files = new AppFiles((busy) => this.host.onBusy(busy));
     if (state !== undefined) this.#queue.push(this.#files.load(state));
-    const source = this.core.time?.keeper;
+    const source = this.core.time?.timekeeper;
     const time = source && new LogTime(source, state?.time_ms);
     this.#stream = new AppStream(first, this.host.source, MAX_UNANSWERED_ENTRIES, time, state?.open);
     this.#reads = new AppReads(time);
@@ -148,7 +149,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   }
 
   /** Its pending alarms and calls; undefined until it attaches. */
-  get wishes(): PendingActions | undefined {
+  get pending_actions(): PendingActions | undefined {
     return this.#stream?.wishes;
   }
 
@@ -159,7 +160,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
 
   /** Saves its state before `entry`, which is the commit index. */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
-    if (this.#stream === undefined) return Promise.reject(new Error('no application is there'));
+    if (this.#stream === undefined) return Promise.reject(new Error('no application is attached'));
     const saved = this.#files.save(entry, file);
     this.process.world.enter(() => this.feed());
     return saved;
@@ -213,7 +214,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
 
   /** Restarts it if it hangs or will never deliver a response. */
   heal(): void {
-    const hangs = this.#hangs_until_ms > this.process.world.schedule.now_ms || this.#spoils;
+    const hangs = this.#hangs_until_ms > this.process.world.schedule.now_ms || this.#has_reordered;
     this.#hangs_until_ms = 0;
     this.#slow_until_ms = 0;
     if (hangs) this.crash();
@@ -226,8 +227,8 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     this.#files = new AppFiles();
     this.#queue = [];
     this.#working = false;
-    this.#spoilt.clear();
-    this.#spoils = false;
+    this.#reordered.clear();
+    this.#has_reordered = false;
     this.#run++;
   }
 
@@ -257,7 +258,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
       if (stream.next < learner.first) return this.restart();
       const stored = this.records.stored(stream.next);
       if (stream.mustWait(stored)) break;
-      world.checker.onTold(machine.index, stored.entry, stored.decree);
+      world.checker.onStreamed(machine.index, stored.entry, stored.decree);
       const message = stream.offer(stored);
       world.checker.onOffered(stored.entry, message !== undefined, learner.committed);
       if (message !== undefined) this.#queue.push(message);
@@ -278,7 +279,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
         if (this.#killed || run !== this.#run) return;
         this.#working = false;
         const wait_ms = this.#hangs_until_ms - schedule.now_ms;
-        if (wait_ms <= 0) return this.#answer();
+        if (wait_ms <= 0) return this.#respond();
         // A process that hangs beyond the timeout is replaced. A shorter hang only delays it.
         this.#working = true;
         schedule.after(wait_ms, () =>
@@ -292,7 +293,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     );
   }
 
-  #answer(): void {
+  #respond(): void {
     const sent = this.#queue.shift();
     const stream = this.#stream;
     if (sent === undefined || stream === undefined) return;
@@ -300,7 +301,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     if (sent.time_ms !== undefined)
       this.process.world.checker.times.mustBe(sent.entry, sent.time_ms, sent.read === true);
     if (sent.read === true) {
-      this.#answerRead(sent);
+      this.#serveRead(sent);
       return this.feed();
     }
     const { entry, request } = sent;
@@ -308,23 +309,23 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const value = this.#program.apply(textOf(sent.value));
     if (this.host.counts())
       this.process.world.checker.onApplied(entry, value, this.core.state.learner.committed);
-    const isSpoilt = this.#spoilt.delete(entry);
-    if (isSpoilt) this.#say(sent, value, ...AGAIN);
+    const isReordered = this.#reordered.delete(entry);
+    if (isReordered) this.#checkResponse(sent, value, ...AGAIN);
     else if (!request.noset) {
-      this.#say(sent, value, 'answered');
-      this.host.onAnswer(entry, value);
+      this.#checkResponse(sent, value, 'answered');
+      this.host.onResponse(entry, value);
     }
     const { random, plan, calm } = this.process.world;
     const isOdd = !calm && random.chance(plan.odd_answers ?? 0);
-    if (isOdd && !isSpoilt && !this.#killed) this.#beOdd(sent);
+    if (isOdd && !isReordered && !this.#killed) this.#misbehave(sent);
     this.feed();
   }
 
-  #answerRead({ entry, request, value: asked }: LogResponse): void {
-    const value = this.#program.look(textOf(asked));
+  #serveRead({ entry, request, value: query }: LogResponse): void {
+    const value = this.#program.read(textOf(query));
     const read = this.#reads.match({ type: MessageType.AppResponse, request, entry, value, read: true });
-    mustHold(read !== undefined, 'app', () => `a read at entry ${entry} is answered, and was not asked`);
-    passOn(read, value, (ticket) => this.host.onReadAnswered(ticket, value));
+    mustHold(read !== undefined, 'app', () => `unrequested response to a read at entry ${entry}`);
+    passOn(read, value, (ticket) => this.host.onReadResponse(ticket, value));
   }
 
   /** Saves or loads its state. It does nothing else meanwhile, and may fail or crash. */
@@ -333,15 +334,17 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const { machine, world } = this.process;
     const { failures = 0 } = world.plan.snapshots ?? {};
     const fate =
-      !world.calm && world.random.chance(failures) ? world.random.pick(['dies', 'fails'] as const) : 'lives';
+      !world.calm && world.random.chance(failures)
+        ? world.random.pick(['dies', 'fails'] as const)
+        : 'succeeds';
     const run = this.#run;
     const program = this.#program;
     this.#working = true;
     const over = (value: string): void => {
       world.schedule.after(world.random.between(0.1, 20), () =>
-        this.#hear(run, () => {
+        this.#deliver(run, () => {
           this.#working = false;
-          if (fate !== 'lives')
+          if (fate !== 'succeeds')
             world.counters.add(`fault: application ${fate} in ${save === undefined ? 'load' : 'save'}`);
           if (fate === 'dies' || (load !== undefined && value !== '')) return this.crash();
           const problem = this.#files.answered({
@@ -385,15 +388,21 @@ export class AppProcess<State extends LoadFile = LoadFile> {
       world.checker.onAppState(machine.index, entry, state, this.core.state.learner.committed);
   }
 
-  #say(
+  #checkResponse(
     { entry, request, time_ms }: LogResponse,
     value: string,
     ...verdicts: AnswerVerdict['verdict'][]
   ): void {
-    const wishes = this.process.world.plan.time?.wishes === true && time_ms !== undefined;
-    const later = wishes ? alarmsOf(this.#program.draw, time_ms) : [];
-    const said = { type: MessageType.AppResponse, request, entry, value, ...(later.length > 0 && { later }) };
-    const result = this.#stream?.check(said);
+    const sets_alarms = this.process.world.plan.time?.wishes === true && time_ms !== undefined;
+    const later = sets_alarms ? alarmsOf(this.#program.draw, time_ms) : [];
+    const response = {
+      type: MessageType.AppResponse,
+      request,
+      entry,
+      value,
+      ...(later.length > 0 && { later }),
+    };
+    const result = this.#stream?.check(response);
     mustHold(
       result === undefined || verdicts.includes(result.verdict),
       'app',
@@ -402,26 +411,26 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   }
 
   /** Sends a duplicate, unsolicited or out-of-order response, which must be ignored (faults.md, row 62). */
-  #beOdd(sent: LogResponse): void {
+  #misbehave(sent: LogResponse): void {
     const { world } = this.process;
     const oddity = world.random.pick(['twice', 'never-sent', 'out-of-order'] as const);
     if (oddity === 'twice') {
       if (sent.request.noset) return;
-      this.#say(sent, 'another answer', ...AGAIN);
-      this.host.onAnswerAgain(sent.entry, 'another answer');
+      this.#checkResponse(sent, 'another answer', ...AGAIN);
+      this.host.onDuplicateResponse(sent.entry, 'another answer');
     } else if (oddity === 'never-sent') {
       const next = this.#stream?.next ?? 0;
-      this.#say({ ...sent, entry: entryOf(next + world.random.below(1000)) }, '', 'never-sent');
+      this.#checkResponse({ ...sent, entry: entryOf(next + world.random.below(1000)) }, '', 'never-sent');
     } else {
       const [first, later] = this.#queue.filter(
         ({ entry, request, read, save, load }) =>
-          !request.noset && (read ?? save ?? load) === undefined && !this.#spoilt.has(entry),
+          !request.noset && (read ?? save ?? load) === undefined && !this.#reordered.has(entry),
       );
       if (first === undefined || later === undefined) return;
-      this.#say(later, 'too early', 'out-of-order');
-      this.#spoilt.add(later.entry);
-      this.#spoils = true;
+      this.#checkResponse(later, 'too early', 'out-of-order');
+      this.#reordered.add(later.entry);
+      this.#has_reordered = true;
     }
-    world.counters.add(`fault: application answers, ${oddity}`);
+    world.counters.add(`fault: invalid application response, ${oddity}`);
   }
 }

@@ -44,7 +44,7 @@ export class AppRun implements AppRunner {
       ...(rules && { rules }),
       counts: () => {
         // A node accepts any version until it has applied the entry that names one.
-        const isNamed = world.checker.model.answers.version !== undefined;
+        const isNamed = world.checker.model.responses.version !== undefined;
         if (isNamed && this.core.state.learner.deciding === undefined) return false;
         return !application.waits && application.answers.difference === undefined;
       },
@@ -53,18 +53,22 @@ export class AppRun implements AppRunner {
       mayChooseAgain: () => true,
       onAttached: (first, reads) => callbacks.onAttached(first, reads),
       onDetached: () => callbacks.onDetached(true),
-      onAnswer: (entry, value) => {
+      onResponse: (entry, value) => {
         if (entry >= (this.#death?.entry ?? Infinity)) this.#death = undefined;
         callbacks.onAnswer(entry, value, 0);
       },
-      onAnswerAgain: () => undefined,
-      onReadAnswered: (ticket, value) => callbacks.onReadAnswered(ticket, value),
+      onDuplicateResponse: () => undefined,
+      onReadResponse: (ticket, value) => callbacks.onReadAnswered(ticket, value),
       onBusy: (busy) => callbacks.onBusy?.(busy),
       onLoadFailed: (state) => callbacks.onLoadFailed?.(state),
       onEnded: (entry) => {
         const { entry: last, times = 0 } = this.#death ?? {};
         this.#death = entry === undefined ? undefined : { entry, times: entry === last ? times + 1 : 1 };
-        callbacks.onTrouble({ kind: 'exited', text: 'it has ended', ...(entry !== undefined && { entry }) });
+        callbacks.onTrouble({
+          kind: 'exited',
+          text: 'the application has exited',
+          ...(entry !== undefined && { entry }),
+        });
       },
     };
     return this;
@@ -122,7 +126,7 @@ export class AppRun implements AppRunner {
   }
 
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
-    return this.app?.save(entry, file) ?? Promise.reject(new Error('no application is there'));
+    return this.app?.save(entry, file) ?? Promise.reject(new Error('no application is attached'));
   }
 
   read(index: Entry, reads: readonly AppRead[]): void {

@@ -16,10 +16,10 @@ export interface Boot {
   readonly again: AgentState;
   snapshots: NodeSnapshots | undefined;
   /** The response metadata, if application versions change. */
-  answers: StoredResponses | undefined;
+  responses: StoredResponses | undefined;
   /** The records recovered so far. */
   readonly records: JournalRecord[];
-  life: Incarnation | undefined;
+  incarnation: Incarnation | undefined;
   /** Whether a disk fault was injected. */
   faulty: boolean;
   /** A copy of the disk at startup, for a second recovery. */
@@ -30,6 +30,6 @@ const NO_AGENTS = { self: agentIndex(0), agents: [], has_app: false, ...DEFAULT_
 
 export function newBoot(session: DiskSession, config: AgentConfig = NO_AGENTS): Boot {
   const [state, again] = [newAgent(config), newAgent(config)];
-  const nothing = { snapshots: undefined, answers: undefined, life: undefined, image: undefined };
+  const nothing = { snapshots: undefined, responses: undefined, incarnation: undefined, image: undefined };
   return { session, state, again, records: [], faulty: false, ...nothing };
 }

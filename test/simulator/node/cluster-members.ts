@@ -26,7 +26,7 @@ interface LastGreeting {
   readonly at_ms: number;
   readonly behind: number;
   readonly journal: string;
-  readonly told: ReportedState;
+  readonly reported: ReportedState;
 }
 
 /** The membership code's view of an application whose version changes. */
@@ -34,7 +34,7 @@ export interface ChangingApp {
   readonly peerState: AppReport;
   readonly condition_inputs: ConditionInputs;
   /** Called for each greeting from a member. */
-  heard(from: AgentIndex): void;
+  onGreeting(from: AgentIndex): void;
 }
 
 const NO_APP: ConditionInputs = {
@@ -55,7 +55,7 @@ export class ClusterMembers {
   readonly handover: Handover;
   readonly tiebreaker: Tiebreaker | undefined;
   readonly peers: Pick<Peers, 'peerState' | 'journalOf' | 'whyNotAll' | 'greetAll'>;
-  readonly #heard = new Map<AgentIndex, LastGreeting>();
+  readonly #greetings = new Map<AgentIndex, LastGreeting>();
 
   constructor(
     private readonly process: Process,
@@ -68,12 +68,12 @@ export class ClusterMembers {
     const { now_ms } = ports.clock;
     const peers = {
       peerState: (peer: AgentIndex) => this.#peerState(peer),
-      journalOf: (peer: AgentIndex) => this.#heard.get(peer)?.journal ?? '',
+      journalOf: (peer: AgentIndex) => this.#greetings.get(peer)?.journal ?? '',
       whyNotAll: (_format: number, isExempt?: (peer: AgentIndex) => boolean) => {
         const { older, counters } = process.world;
         if (older === undefined || isExempt?.(agentIndex(older)) === true) return undefined;
         counters.add(REFUSED);
-        return 'a member is of the first release';
+        return 'a member runs the first release';
       },
       greetAll: () => {
         if ((this.app() ?? this.tiebreaker) !== undefined) this.#greetAll();
@@ -135,7 +135,7 @@ export class ClusterMembers {
   /** Periodically greets the peers and advances the pending change. */
   beat(): void {
     this.#greetAll();
-    this.look();
+    this.poll();
     this.ports.after(this.core.state.config.heartbeat_ms, () => this.beat());
   }
 
@@ -149,46 +149,46 @@ export class ClusterMembers {
     const pair = this.tiebreaker && {
       pair: { tiebreaker: this.tiebreaker.report, ineligible: this.handover.ineligible },
     };
-    const card: PeerGreeting = { committed, membership, journal: machine.journal, ...about, ...pair };
+    const greeting: PeerGreeting = { committed, membership, journal: machine.journal, ...about, ...pair };
     for (const [peer, listener] of network.machines.entries()) {
       if (peer === machine.index || network.isCut(machine.index, peer)) continue;
-      schedule.after(network.delay_ms(), () => listener.meet(machine.self, card));
+      schedule.after(network.delay_ms(), () => listener.onGreeting(machine.self, greeting));
     }
   }
 
   /** Handles a peer's greeting. */
-  meet(from: AgentIndex, { committed, membership, journal, app, pair }: PeerGreeting): void {
+  onGreeting(from: AgentIndex, { committed, membership, journal, app, pair }: PeerGreeting): void {
     const { state, driver } = this.core;
     const known = Math.max(state.learner.committed, target(state));
     const behind = Math.max(0, known - committed);
-    const told =
+    const reported =
       app === undefined ? NOTHING_REPORTED : reportedBy({ release: 'simulated', committed, ...app }, behind);
-    this.#heard.set(from, {
+    this.#greetings.set(from, {
       at_ms: this.ports.clock.now_ms(),
       behind,
       journal,
-      told: pair ? { ...told, ...pair, committed } : told,
+      reported: pair ? { ...reported, ...pair, committed } : reported,
     });
-    const isNews = membership.no > state.learner.membership.no;
-    if (isNews && isRemoved(membership, state.config.self)) return this.process.machine.leave();
-    if (isNews || (isBehind(state) && committed > state.learner.committed))
+    const isNewer = membership.no > state.learner.membership.no;
+    if (isNewer && isRemoved(membership, state.config.self)) return this.process.machine.leave();
+    if (isNewer || (isBehind(state) && committed > state.learner.committed))
       driver.dispatch({ type: 'outdated', peer: from, committed });
     this.handover.heard(from);
     this.handover.relieve();
-    this.look();
-    this.app()?.heard(from);
+    this.poll();
+    this.app()?.onGreeting(from);
   }
 
   #peerState(peer: AgentIndex): PeerState {
-    const heard = this.#heard.get(peer);
-    const heard_ms_ago = heard && this.ports.clock.now_ms() - heard.at_ms;
+    const onGreeting = this.#greetings.get(peer);
+    const heard_ms_ago = onGreeting && this.ports.clock.now_ms() - onGreeting.at_ms;
     const is_present = (heard_ms_ago ?? Infinity) < PRESENT_BEATS * this.core.state.config.heartbeat_ms;
-    const { told = NOTHING_REPORTED, behind } = heard ?? {};
-    return { ...told, refusal: undefined, is_present, heard_ms_ago, behind };
+    const { reported = NOTHING_REPORTED, behind } = onGreeting ?? {};
+    return { ...reported, refusal: undefined, is_present, heard_ms_ago, behind };
   }
 
   /** Advances the pending change. */
-  look(): void {
+  poll(): void {
     this.process.world.stir();
     this.#changes.poll();
     this.tiebreaker?.poll();
@@ -197,7 +197,7 @@ export class ClusterMembers {
   /** Adds the next spare machine, optionally replacing a member. */
   add(replaces?: number): void {
     const { world } = this.process;
-    const place = world.places[this.core.state.learner.membership.next - 1];
+    const place = world.addresses[this.core.state.learner.membership.next - 1];
     if (place === undefined) return;
     world.stir();
     if (replaces === undefined) void this.#changes.add(place, 'joining');

@@ -22,7 +22,7 @@ export class Connections {
   #accepted = 0;
   readonly #servers = new Set<LogServer>();
   /** The current batch of requests. */
-  #asked: (() => void)[] = [];
+  #batch: (() => void)[] = [];
 
   constructor(
     private readonly process: Process,
@@ -55,11 +55,11 @@ export class Connections {
   #readMessage(text: string): Message {
     const bytes = Buffer.from(text);
     const request = this.#input.read(bytes, 0, bytes.length);
-    if (request !== undefined) this.process.world.counters.add('ClientRequests read as they came');
+    if (request !== undefined) this.process.world.counters.add('ClientRequests read on the fast path');
     const decoded =
       request === undefined ? decodeMessage(text) : { ok: true as const, message: request as Message };
     if (decoded.ok) return decoded.message;
-    throw new SimulationFailure('wire', `a client's message can't be read: ${text}`);
+    throw new SimulationFailure('wire', `cannot decode a client's message: ${text}`);
   }
 
   #onText(name: ConnectionId, end: StreamEnd, text: string): void {
@@ -73,9 +73,9 @@ export class Connections {
       }
       case MessageType.ClientConnectRequest:
       case MessageType.ClientRequest:
-        this.clients.asked(name, end);
+        this.clients.onRequest(name, end);
         this.process.world.trace.note('client', this.process.machine.index, name, text);
-        return this.#ask(() => {
+        return this.#addToBatch(() => {
           const client = this.clients.portOf(name);
           if (this.core.watches.take(this.clients.watchPortOf(name), message))
             return this.clients.watches(name);
@@ -95,19 +95,19 @@ export class Connections {
   }
 
   /** Adds a request to the current batch. */
-  #ask(handle: () => void): void {
-    this.#asked.push(handle);
-    if (this.#asked.length === 1) this.process.after(AT_ONCE_MS, () => this.settle());
+  #addToBatch(handle: () => void): void {
+    this.#batch.push(handle);
+    if (this.#batch.length === 1) this.process.after(AT_ONCE_MS, () => this.settle());
   }
 
   /** Handles the current batch. */
   settle(): void {
-    const asked = this.#asked;
-    if (asked.length === 0) return;
-    this.#asked = [];
-    if (asked.length > 1) this.process.world.counters.add('requests handled together', asked.length);
+    const batch = this.#batch;
+    if (batch.length === 0) return;
+    this.#batch = [];
+    if (batch.length > 1) this.process.world.counters.add('requests handled together', batch.length);
     this.core.driver.together(() => {
-      for (const handle of asked) handle();
+      for (const handle of batch) handle();
     });
   }
 
@@ -128,14 +128,14 @@ export class Connections {
   tear(): void {
     for (const end of [...this.#ends]) {
       if (!end.open) continue;
-      const told = end.onClose;
+      const onClose = end.onClose;
       end.reset(false);
-      told();
+      onClose();
     }
   }
 
-  /** The process has died. With `silent`, its host died too, so the peers are not notified. */
-  stop(silent: boolean): void {
-    for (const end of this.#ends) end.reset(silent);
+  /** The process has died. With `is_host_down`, the peers are not notified. */
+  stop(is_host_down: boolean): void {
+    for (const end of this.#ends) end.reset(is_host_down);
   }
 }

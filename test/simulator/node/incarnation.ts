@@ -47,7 +47,7 @@ export interface Recovered {
   readonly state: AgentState;
   readonly records: readonly JournalRecord[];
   readonly snapshots: NodeSnapshots | undefined;
-  readonly answers: StoredResponses | undefined;
+  readonly responses: StoredResponses | undefined;
 }
 
 /**
@@ -71,7 +71,7 @@ export class Incarnation implements Core {
   readonly #ports: SimulatedPorts;
   readonly #records: Records;
   readonly #connections: Connections;
-  readonly #way: LargeValueTransport;
+  readonly #large_values: LargeValueTransport;
   readonly #snapshots: ProcessSnapshots | undefined;
   readonly #app: NodeApp;
   /** `#app`, if application versions change. */
@@ -84,7 +84,7 @@ export class Incarnation implements Core {
   constructor(
     private readonly machine: Machine,
     journal: Journal,
-    { state, records, snapshots, answers }: Recovered,
+    { state, records, snapshots, responses }: Recovered,
     private readonly onFailure: (error: Error) => void,
   ) {
     this.state = state;
@@ -107,13 +107,13 @@ export class Incarnation implements Core {
       callbacks: this.#callbacks(),
       transfer: snapshots?.transfer ?? NO_SNAPSHOTS,
       step: (event) => this.#step(event),
-      ...(this.time && { ahead: this.time.keeper.ahead }),
+      ...(this.time && { ahead: this.time.timekeeper.ahead }),
       log,
       limited_log: log,
       log_debug: false,
     });
     this.watches = this.#newWatches();
-    this.#way = this.#newWay();
+    this.#large_values = this.#newLargeValueTransport();
     const { spares, versions } = machine.world.plan;
     if (spares !== undefined || versions !== undefined)
       this.members = new ClusterMembers(
@@ -123,8 +123,8 @@ export class Incarnation implements Core {
         () => this.#drawHex(),
         () => this.versioned,
       );
-    if (answers !== undefined && snapshots !== undefined && this.members !== undefined)
-      this.versioned = this.#newVersionedApp(journal, answers, snapshots, this.members);
+    if (responses !== undefined && snapshots !== undefined && this.members !== undefined)
+      this.versioned = this.#newVersionedApp(journal, responses, snapshots, this.members);
     this.#app = this.versioned ?? new SteadyApp(this.#process, this, this.#records, this.#snapshots?.states);
   }
 
@@ -165,13 +165,15 @@ export class Incarnation implements Core {
     });
   }
 
-  #newWay(): LargeValueTransport {
+  #newLargeValueTransport(): LargeValueTransport {
     const { machine } = this;
     const { agents, random } = machine.world;
     return new LargeValueTransport({
       state: this.state,
       whyNotAll: () =>
-        machine.agents.length === agents.length && !this.#isMixed() ? undefined : 'not all members know this',
+        machine.agents.length === agents.length && !this.#isMixed()
+          ? undefined
+          : 'not all members support large values',
       reaches: (peer) => peer !== machine.world.older && random.chance(CONNECTED),
       drawConfiguration: () => this.#drawConfiguration(),
       dispatch: (event) => this.driver.dispatch(event),
@@ -207,7 +209,7 @@ export class Incarnation implements Core {
   die(power: boolean): void {
     this.#process.dead = true;
     this.driver.stop();
-    this.#way.stop();
+    this.#large_values.stop();
     this.time?.stop();
     this.members?.stop();
     this.#app.kill();
@@ -285,8 +287,8 @@ export class Incarnation implements Core {
   /* --- input -------------------------------------------------------------------------------------------- */
 
   /** Delivers an input now or, if paused, on resume. */
-  arrive(happens: () => void): void {
-    this.#process.arrive(happens);
+  arrive(handler: () => void): void {
+    this.#process.arrive(handler);
   }
 
   /** A connection from a client or a peer. */
@@ -307,7 +309,7 @@ export class Incarnation implements Core {
     this.arrive(() => {
       const { from, messages, is_raw, dropped } = this.#read(source, datagram);
       mustHold(dropped.length === 0, 'wire', () => `a peer's datagram is dropped: ${dropped.join()}`);
-      if (is_raw) counters.add('votes and proposals read as they came', messages.length);
+      if (is_raw) counters.add('votes and proposals read on the fast path', messages.length);
       const { older } = this.#world;
       // Like a real node, infer the sender's release when its message arrives.
       const isOlder = from === older;
@@ -343,7 +345,11 @@ export class Incarnation implements Core {
     this.#wanted = effects;
     for (const datagram of datagrams) {
       const { from, messages } = this.#read(source, datagram);
-      mustHold(outcome !== 'refused' || messages.length === 0, '11 bad input', () => `${kind}: it is read`);
+      mustHold(
+        outcome !== 'refused' || messages.length === 0,
+        '11 bad input',
+        () => `${kind}: the datagram was accepted`,
+      );
       for (const { message } of messages) this.driver.dispatch({ type: 'message', from, message });
     }
     this.#wanted = undefined;
@@ -396,31 +402,31 @@ export class Incarnation implements Core {
       onCommitted: () => {
         this.#connections.wakeReaders();
         this.#app.wake();
-        this.#snapshots?.look();
+        this.#snapshots?.poll();
       },
       onReign: () => {
         trace.note('reign', index, this.state.proposer.reign?.round);
-        counters.add('reigns');
-        checker.onReign(index, this.state);
+        counters.add('terms');
+        checker.onTermStart(index, this.state);
         mustHold(index !== this.#world.plan.witness, '19 witness', () => `node ${index} leads`);
         this.#app.lead();
       },
-      onAbdicate: (reason) => this.#onAbdicate(reason),
+      onAbdicate: (reason) => this.#onStepDown(reason),
       onFollow: (leader) => trace.note('follow', index, leader),
       onFinished: () => this.versioned?.finished(),
       onHandedOver: (leader) => this.#onHandedOver(leader),
       onRead: (first, reads) => this.#app.read(first, reads),
       onOpenWay: () => {
-        if (index !== this.#world.older) return this.#way.open();
-        this.driver.dispatch({ type: 'way', refusal: 'the first release knows no large values' });
+        if (index !== this.#world.older) return this.#large_values.open();
+        this.driver.dispatch({ type: 'way', refusal: 'the first release does not support large values' });
       },
       onInstalled: (snapshot) => this.#onInstalled(snapshot),
-      onMembers: () => this.members?.look(),
+      onMembers: () => this.members?.poll(),
       onRemoved: () => this.machine.leave(),
       onHandled: () => {
         this.watches.look();
         this.versioned?.handled();
-        this.time?.look();
+        this.time?.poll();
         this.#ports.flush();
       },
       onNote: () => undefined,
@@ -428,10 +434,10 @@ export class Incarnation implements Core {
     };
   }
 
-  #onAbdicate(reason: string): void {
+  #onStepDown(reason: string): void {
     const { trace, counters } = this.#world;
     trace.note('abdicate', this.machine.index, reason);
-    if (reason.includes('disk')) counters.add('step-down for a silent disk');
+    if (reason.includes('disk')) counters.add('step-down for a stalled disk');
     counters.add(`abdicated: ${reason}`);
     this.#app.follow();
   }
@@ -439,7 +445,7 @@ export class Incarnation implements Core {
   #onHandedOver(leader: AgentIndex | undefined): void {
     const { trace, counters } = this.#world;
     trace.note('handed-over', this.machine.index, leader);
-    counters.add(leader === this.machine.self ? 'leads handed over in vain' : 'leads handed over');
+    counters.add(leader === this.machine.self ? 'leadership transfers failed' : 'leadership transfers');
     this.members?.onHandedOver(leader);
     if (this.#departs_ms !== undefined)
       this.crash_after ??= { effects: 0, power: false, down_ms: this.#departs_ms };
@@ -448,7 +454,7 @@ export class Incarnation implements Core {
   #onInstalled({ entry }: Snapshot): void {
     const { trace, counters, checker } = this.#world;
     trace.note('installed', this.machine.index, entry);
-    counters.add('snapshots taken over');
+    counters.add('snapshots installed');
     checker.onInstalled(this.machine.index, this.state);
     this.#app.reload();
   }
@@ -462,12 +468,12 @@ export class Incarnation implements Core {
   #note(level: string, code: string): void {
     const { trace, counters } = this.#world;
     if (level !== 'debug') trace.note('note', this.machine.index, code);
-    counters.add(code === 'leader-gone' ? 'leaders found gone' : `note: ${code}`);
+    counters.add(code === 'leader-gone' ? 'leader exits detected' : `note: ${code}`);
   }
 
   /** Opens a log stream for real code outside the driver. */
   fetchLog({ peer, ...taker }: FetchOptions): LogFetch {
-    return this.#ports.fetchLog(indexOfAddress(this.#world.places, peer) as AgentIndex, taker);
+    return this.#ports.fetchLog(indexOfAddress(this.#world.addresses, peer) as AgentIndex, taker);
   }
 
   /* --- journal callbacks -------------------------------------------------------------------------------- */
@@ -491,5 +497,5 @@ export class Incarnation implements Core {
 /** Without snapshots there is nothing to receive. */
 const NO_SNAPSHOTS: SnapshotReceiver = {
   ask: () => undefined,
-  take: () => Promise.reject(new Error('nothing was asked for')),
+  take: () => Promise.reject(new Error('no snapshot was requested')),
 };

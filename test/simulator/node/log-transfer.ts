@@ -57,14 +57,18 @@ export class LogServer {
   #send(batch: readonly StoredEntry[]): void {
     const { machine, world } = this.process;
     if (batch.length === 0) {
-      world.counters.add('streams of the log that it left behind');
+      world.counters.add('log streams ended by compaction');
       return this.end.close();
     }
     for (const { entry, decree } of batch) {
       if (!this.end.open) return;
-      mustHold(entry === this.#next, 'journal', () => `it gives entry ${entry} for ${this.#next}`);
+      mustHold(
+        entry === this.#next,
+        'journal',
+        () => `the journal returned entry ${entry} instead of ${this.#next}`,
+      );
       this.#next++;
-      world.checker.onTold(machine.index, entry, decree);
+      world.checker.onStreamed(machine.index, entry, decree);
       const { id, no, noset, value } = decree;
       const message = { type: MessageType.LogResponse, request: { id, no, noset }, entry, value };
       this.end.send(encodeMessage(message, machine.address));
@@ -95,10 +99,10 @@ export class LogStream implements LogFetch {
   constructor(
     private readonly process: Process,
     private readonly peer: AgentIndex,
-    private readonly taker: LogSink,
+    private readonly sink: LogSink,
     private readonly track: (end: StreamEnd) => void,
   ) {
-    const { first } = taker;
+    const { first } = sink;
     this.#next = first;
     const { machine, world } = process;
     this.#lines = new RawReader(templateOf(MessageType.LogResponse, nameOf(world.agents, peer)));
@@ -124,7 +128,7 @@ export class LogStream implements LogFetch {
         this.#hand();
       });
     const request = { ...NO_REQUEST, noset: true };
-    const { snapshots } = this.taker;
+    const { snapshots } = this.sink;
     const { begun, only = false } = snapshots ?? {};
     const wanted = snapshots && { snapshot: only ? NEWEST_SNAPSHOT : ANY_SNAPSHOT, ...begun };
     const hello = { type: MessageType.ClientApp, request, entry: first, ...wanted };
@@ -152,7 +156,7 @@ export class LogStream implements LogFetch {
 
   /** Handles a snapshot part or an Error. */
   #takeOther(text: string): void {
-    const { snapshots } = this.taker;
+    const { snapshots } = this.sink;
     const decoded = decodeMessage(text);
     if (decoded.ok && decoded.message.type === MessageType.Error) return this.#finish(decoded.message.error);
     if (!decoded.ok || decoded.message.type !== MessageType.LogResponse || snapshots === undefined)
@@ -177,13 +181,14 @@ export class LogStream implements LogFetch {
   }
 
   #give(entry: Entry, decree: Decree, text: string): void {
-    if (entry !== this.#next) throw new SimulationFailure('wire', `entry ${entry} came for ${this.#next}`);
+    if (entry !== this.#next)
+      throw new SimulationFailure('wire', `received entry ${entry} instead of ${this.#next}`);
     this.#next = entryOf(entry + 1);
     const { machine, world } = this.process;
     if (machine.index === world.older && !fitsDatagram(decree.value))
       return this.#finish('too long for the first release');
     world.trace.note('fetched', machine.index, this.peer, text);
-    this.taker.onEntry(entry, decree);
+    this.sink.onEntry(entry, decree);
   }
 
   /** Stops reading until the disk has caught up. Input stays in the socket meanwhile. */
@@ -216,6 +221,6 @@ export class LogStream implements LogFetch {
   #finish(reason: string): void {
     if (this.#over) return;
     this.cancel();
-    this.taker.onEnded(reason);
+    this.sink.onEnded(reason);
   }
 }

@@ -15,7 +15,9 @@ const FOLLOWER_FEED_MS = 20;
 /** A node's interface to its application. */
 export interface NodeApp extends SavingApp {
   /** The current process, if any. */
-  readonly program: Pick<AppProcess, 'crash' | 'hang' | 'slow' | 'heal' | 'wishes' | 'progress'> | undefined;
+  readonly program:
+    | Pick<AppProcess, 'crash' | 'hang' | 'slow' | 'heal' | 'pending_actions' | 'progress'>
+    | undefined;
   /** The node has started taking part. */
   begin(): void;
   lead(): void;
@@ -80,10 +82,10 @@ export class SteadyApp implements NodeApp {
         driver.dispatch({ type: 'app-attached', first, reads });
       },
       onDetached: () => driver.dispatch({ type: 'app-detached', expected: true }),
-      onAnswer: (entry, value) => driver.dispatch({ type: 'app-response', entry, value }),
+      onResponse: (entry, value) => driver.dispatch({ type: 'app-response', entry, value }),
       // The core must ignore a duplicate without relying on the stream's check.
-      onAnswerAgain: (entry, value) => driver.dispatch({ type: 'app-response', entry, value }),
-      onReadAnswered: (ticket, value) => driver.dispatch({ type: 'read-answered', ticket, value }),
+      onDuplicateResponse: (entry, value) => driver.dispatch({ type: 'app-response', entry, value }),
+      onReadResponse: (ticket, value) => driver.dispatch({ type: 'read-answered', ticket, value }),
       onBusy: () => undefined,
       onLoadFailed: (unloaded) => states?.failed(unloaded),
       onEnded: () => {
@@ -130,7 +132,7 @@ export class SteadyApp implements NodeApp {
   }
 
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
-    return this.#app?.save(entry, file) ?? Promise.reject(new Error('there is no application'));
+    return this.#app?.save(entry, file) ?? Promise.reject(new Error('no application is attached'));
   }
 
   kill(): void {

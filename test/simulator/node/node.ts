@@ -38,7 +38,7 @@ const SNAPSHOTS = snapshotsPath(DIRECTORY);
 /** Maps the journal's log codes to coverage counters. */
 const COUNTED: Readonly<Record<string, string>> = {
   'journal-torn': 'torn tail dropped',
-  'journal-segment': 'segment begun',
+  'journal-segment': 'segment started',
   'journal-compacted': 'journals compacted',
 };
 
@@ -52,7 +52,7 @@ export class Node implements Listener, Machine, CheckedNode {
   readonly agents: readonly Address[];
   readonly disk: Disk;
   /** The process, once it has recovered its journal. */
-  life: Incarnation | undefined;
+  incarnation: Incarnation | undefined;
   readonly diskFaults: DiskFaults;
   /** Permanently down. */
   retired = false;
@@ -83,7 +83,7 @@ export class Node implements Listener, Machine, CheckedNode {
   #death = { power: false, down_ms: 0 };
   readonly #host: DiskHost = {
     flush: (over) => this.#flush(over),
-    arrive: (happens) => this.#arrive(happens),
+    arrive: (handler) => this.#arrive(handler),
     fails: (kind) => this.#fails(kind),
     refuses: (path) => this.#refuses(path),
     die: () => this.#dieAtDisk(),
@@ -97,10 +97,10 @@ export class Node implements Listener, Machine, CheckedNode {
     this.#random = new Random(world.plan.seed, `node ${index}`);
     this.#refusing = new Random(world.plan.seed, `refusing ${index}`);
     this.#questions = new Random(world.plan.seed, `questions ${index}`);
-    const strangers = world.plan.strange_lists?.[index] ?? 0;
-    this.agents = [...world.agents, ...addresses(world.plan.nodes, strangers)];
+    const nonexistent = world.plan.strange_lists?.[index] ?? 0;
+    this.agents = [...world.agents, ...addresses(world.plan.nodes, nonexistent)];
     this.#joining = new Random(world.plan.seed, `joining ${index}`);
-    this.place = world.places[index] as Address;
+    this.place = world.addresses[index] as Address;
     this.address = nameOf(world.agents, this.self);
     this.#identity = { self: this.place, agents: this.agents, journal: String(index).padStart(32, '0') };
     this.#segment_bytes = world.plan.segment_bytes ?? DEFAULT_SEGMENT_BYTES;
@@ -117,13 +117,13 @@ export class Node implements Listener, Machine, CheckedNode {
   }
 
   /** Retries like `paxosd init --join` until a node lists it as a member, then starts. */
-  #askToJoin(): void {
+  #tryToJoin(): void {
     const { checker, counters, schedule } = this.world;
     if (this.#is_made || this.retired) return;
     const membership = this.#joining.pick(checker.nodes).state?.learner.membership;
     const member = membership && memberAt(membership, this.self);
     if (membership === undefined || member === undefined || member.role === 'gone') {
-      schedule.after(this.#joining.interval(JOIN_MS), () => this.#askToJoin());
+      schedule.after(this.#joining.interval(JOIN_MS), () => this.#tryToJoin());
       return;
     }
     const joined = { id: member.id, membership };
@@ -158,12 +158,12 @@ export class Node implements Listener, Machine, CheckedNode {
       onRecord: (record) => boot.records.push(record),
       onDurable: (durable) =>
         this.world.enter(() => {
-          if (this.#boot === boot) boot.life?.onDurable(durable);
+          if (this.#boot === boot) boot.incarnation?.onDurable(durable);
         }),
-      mayBegin: () => this.#boot !== boot || (boot.life?.mayBegin() ?? true),
+      mayBegin: () => this.#boot !== boot || (boot.incarnation?.mayBegin() ?? true),
       onWriting: () =>
         this.world.enter(() => {
-          if (this.#boot === boot) boot.life?.onWriting();
+          if (this.#boot === boot) boot.incarnation?.onWriting();
         }),
       onFailure: (error) => this.world.enter(() => this.#onDiskFailure(boot, error)),
       log: (_level, code, _text, details) => {
@@ -189,8 +189,8 @@ export class Node implements Listener, Machine, CheckedNode {
         `snapshots ${this.index} ${this.world.schedule.now_ms}`,
       );
       const open = (options: FetchOptions): LogFetch => {
-        if (boot.life === undefined) throw new Error('nothing is fetched before the start');
-        return boot.life.fetchLog(options);
+        if (boot.incarnation === undefined) throw new Error('cannot fetch before the process has started');
+        return boot.incarnation.fetchLog(options);
       };
       boot.snapshots = await openSnapshots(this, boot.session, random, open);
       await boot.snapshots.restore(boot.state, this.#identity);
@@ -198,7 +198,7 @@ export class Node implements Listener, Machine, CheckedNode {
     }
     const { session, state } = boot;
     if (this.world.plan.versions !== undefined)
-      boot.answers = await openResponses(session, state, () => undefined);
+      boot.responses = await openResponses(session, state, () => undefined);
     return this.#open(boot);
   }
 
@@ -222,7 +222,7 @@ export class Node implements Listener, Machine, CheckedNode {
   /** Starts the process, which recovers and then takes part. */
   start(): void {
     if (this.#boot !== undefined || this.retired || this.refused) return;
-    if (!this.#is_made) return this.#askToJoin();
+    if (!this.#is_made) return this.#tryToJoin();
     const session = new DiskSession(this.disk, this.#host);
     const boot = newBoot(session, this.#config);
     if (this.#random.chance(this.world.plan.probes ?? 0)) boot.image = this.disk.clone();
@@ -240,13 +240,13 @@ export class Node implements Listener, Machine, CheckedNode {
     const { world } = this;
     const calm = new DiskSession(this.disk, CALM_HOST);
     const beginning = await readBase(calm, DIRECTORY, membersOf(this.#identity));
-    world.enter(() => this.#putTogether(boot, journal, beginning));
-    if (this.#boot !== boot || boot.life === undefined) return;
-    if (boot.snapshots !== undefined) await boot.life.attach();
+    world.enter(() => this.#assemble(boot, journal, beginning));
+    if (this.#boot !== boot || boot.incarnation === undefined) return;
+    if (boot.snapshots !== undefined) await boot.incarnation.attach();
     world.enter(() => this.#begin(boot));
   }
 
-  #putTogether(boot: Boot, journal: Journal, beginning: JournalStart): void {
+  #assemble(boot: Boot, journal: Journal, beginning: JournalStart): void {
     // It crashed at the last file operation of its startup.
     if (this.#boot !== boot) return;
     const { checker, counters, trace } = this.world;
@@ -255,17 +255,17 @@ export class Node implements Listener, Machine, CheckedNode {
     checker.onReadBack(this.index, records, beginning);
     if (this.damaged) counters.add('damage without loss');
     this.damaged = false;
-    boot.life = new Incarnation(this, journal, boot, (error) => this.#onDiskFailure(boot, error));
+    boot.incarnation = new Incarnation(this, journal, boot, (error) => this.#onDiskFailure(boot, error));
     checker.onRecovered(this.index, boot.state, records, boot.again);
-    counters.add('lives');
-    if (beginning.first > 0) counters.add('lives that began with a snapshot');
+    counters.add('incarnations');
+    if (beginning.first > 0) counters.add('starts from a snapshot');
     if (boot.image !== undefined) this.#probe(boot.image, records);
   }
 
   #begin(boot: Boot): void {
     if (this.#boot !== boot) return;
-    this.life = boot.life;
-    this.life?.begin();
+    this.incarnation = boot.incarnation;
+    this.incarnation?.begin();
   }
 
   /** File access for the application. */
@@ -284,7 +284,7 @@ export class Node implements Listener, Machine, CheckedNode {
   }
 
   get #storage(): DiskSession {
-    if (this.#boot === undefined) throw new Error('nothing runs there');
+    if (this.#boot === undefined) throw new Error('no process is running');
     return this.#boot.session;
   }
 
@@ -318,7 +318,7 @@ export class Node implements Listener, Machine, CheckedNode {
   /** Crashes the node, corrupts durable bytes and restarts it. The node must not trust those bytes. */
   damage(how: Damage | 'snapshot', down_ms: number): void {
     const { counters, schedule, trace } = this.world;
-    const first = this.life?.state.learner.first ?? Infinity;
+    const first = this.incarnation?.state.learner.first ?? Infinity;
     this.crash(this.#random.chance(0.5));
     if (how === 'snapshot') {
       const done = damageSnapshot(this.disk, first, this.#random);
@@ -361,9 +361,9 @@ export class Node implements Listener, Machine, CheckedNode {
     this.world.trace.note('crash', this.index, power ? 'power' : 'kill');
     boot.session.dead = true;
     this.#boot = undefined;
-    this.life = undefined;
+    this.incarnation = undefined;
     this.diskFaults.abandon();
-    boot.life?.die(power);
+    boot.incarnation?.die(power);
     this.disk.crash(power);
   }
 
@@ -373,7 +373,7 @@ export class Node implements Listener, Machine, CheckedNode {
   }
 
   leave(): void {
-    this.world.counters.add('members removed for good');
+    this.world.counters.add('members removed permanently');
     this.world.schedule.after(0, () => this.retire());
   }
 
@@ -387,8 +387,8 @@ export class Node implements Listener, Machine, CheckedNode {
     this.dies_after = undefined;
     if (this.#boot !== undefined) this.#boot.session.dies_after = undefined;
     this.diskFaults.heal();
-    if (this.life === undefined) this.start();
-    else this.life.heal();
+    if (this.incarnation === undefined) this.start();
+    else this.incarnation.heal();
   }
 
   /* --- disk faults -------------------------------------------------------------------------------------- */
@@ -408,7 +408,7 @@ export class Node implements Listener, Machine, CheckedNode {
 
   #dieAtDisk(): void {
     const { power, down_ms } = this.#death;
-    this.world.counters.add(this.life === undefined ? 'died in recovery' : 'died at a file operation');
+    this.world.counters.add(this.incarnation === undefined ? 'died in recovery' : 'died at a file operation');
     const { segments, snapshots } = this.disk.unfinished;
     if (segments > 0) this.world.counters.add('died while a segment was made');
     if (snapshots > 0) this.world.counters.add('died while a snapshot was made');
@@ -434,54 +434,54 @@ export class Node implements Listener, Machine, CheckedNode {
 
   /** Flushes during recovery take no time. */
   #flush(over: () => void): void {
-    if (this.life === undefined) over();
+    if (this.incarnation === undefined) over();
     else this.diskFaults.flush(over);
   }
 
-  #arrive(happens: () => void): void {
+  #arrive(handler: () => void): void {
     const stirring = (): void => {
       this.world.stir();
-      happens();
+      handler();
     };
-    if (this.life === undefined) stirring();
-    else this.life.arrive(stirring);
+    if (this.incarnation === undefined) stirring();
+    else this.incarnation.arrive(stirring);
   }
 
   /* --- network interface -------------------------------------------------------------------------------- */
 
   get state(): AgentState | undefined {
-    return this.life?.state;
+    return this.incarnation?.state;
   }
 
   get listens(): boolean {
-    return this.life !== undefined;
+    return this.incarnation !== undefined;
   }
 
   accept(end: StreamEnd): boolean {
-    if (this.life === undefined) return false;
-    this.life.accept(end);
+    if (this.incarnation === undefined) return false;
+    this.incarnation.accept(end);
     return true;
   }
 
   receive(source: Address, datagram: Buffer): void {
-    this.life?.receive(source, datagram);
+    this.incarnation?.receive(source, datagram);
   }
 
-  meet(from: AgentIndex, card: PeerGreeting): void {
-    const { life } = this;
-    life?.arrive(() => life.members?.meet(from, card));
+  onGreeting(from: AgentIndex, greeting: PeerGreeting): void {
+    const { incarnation } = this;
+    incarnation?.arrive(() => incarnation.members?.onGreeting(from, greeting));
   }
 
-  hearClock(from: AgentIndex, told: Parameters<Listener['hearClock']>[1]): void {
-    const { life } = this;
-    life?.arrive(() => life.time?.keeper.heard(from, told));
+  onClockReading(from: AgentIndex, reading: Parameters<Listener['onClockReading']>[1]): void {
+    const { incarnation } = this;
+    incarnation?.arrive(() => incarnation.time?.timekeeper.heard(from, reading));
   }
 
   digests(first: Entry, count: number): string | undefined {
-    return this.life?.paused === false ? this.life.versioned?.digests(first, count) : undefined;
+    return this.incarnation?.paused === false ? this.incarnation.versioned?.digests(first, count) : undefined;
   }
 
-  hasAnswered(entry: Entry): boolean | undefined {
-    return this.life?.paused === false ? this.life.versioned?.hasAnswered(entry) : undefined;
+  hasResponded(entry: Entry): boolean | undefined {
+    return this.incarnation?.paused === false ? this.incarnation.versioned?.hasResponded(entry) : undefined;
   }
 }

@@ -54,29 +54,29 @@ export class SimulatedPorts implements Ports {
   }
 
   /** As with TCP, a process that has recovered listens even while it is paused. */
-  askPort(agent: AgentIndex, onAnswer: (answer: PortStatus) => void): () => void {
+  askPort(agent: AgentIndex, onResult: (status: PortStatus) => void): () => void {
     const { network, random } = this.process.world;
     const here = this.process.machine.index;
     const reaches = !network.isCut(here, agent) && !network.isCut(agent, here);
     const listens = network.machines[agent]?.listens === true;
-    const answer = listens ? 'listens' : random.chance(UNKNOWN) ? 'unknown' : 'refused';
-    return this.process.after(2 * network.delay_ms(), () => onAnswer(reaches ? answer : 'unknown'));
+    const status = listens ? 'listens' : random.chance(UNKNOWN) ? 'unknown' : 'refused';
+    return this.process.after(2 * network.delay_ms(), () => onResult(reaches ? status : 'unknown'));
   }
 
-  fetchLog(peer: AgentIndex, taker: LogSink): LogFetch {
-    return new LogStream(this.process, peer, taker, this.track);
+  fetchLog(peer: AgentIndex, sink: LogSink): LogFetch {
+    return new LogStream(this.process, peer, sink, this.track);
   }
 
   /** Packs messages into datagrams like the real socket. */
   send(to: AgentIndex, message: PeerMessage, alone: boolean): void {
     const { machine, world } = this.process;
     world.checker.onSend(machine.index, to, message);
-    const isQuestion = message.type === MessageType.Prepare && isLeadershipCheck(message.entry);
+    const isCheck = message.type === MessageType.Prepare && isLeadershipCheck(message.entry);
     // Counted separately: an idle cluster may still check for the read of a departed client, but holds no
     // election.
-    world.counters.add(`sent: ${isQuestion ? 'probe' : (MESSAGE_NAMES[message.type] ?? '')}`);
+    world.counters.add(`sent: ${isCheck ? 'probe' : (MESSAGE_NAMES[message.type] ?? '')}`);
     const raw = this.#writer.writeRaw(message);
-    if (raw !== undefined) world.counters.add('AcceptRequests written without being read');
+    if (raw !== undefined) world.counters.add('AcceptRequests written on the fast path');
     const encoded = raw ?? encodeMessage(message, machine.address);
     if (alone || sizeOf(encoded) > MAX_DATAGRAM_BYTES) return this.#transmit(to, joined([encoded]));
     let packer = this.#packers.get(to);

@@ -9,14 +9,14 @@ import type { Core, Process } from './process.js';
 const BEAT_MS = 500;
 
 /** Probability of logging a pending alarm that is not due. */
-const MISTAKES = 0.2;
+const EARLY_ALARM_RATE = 0.2;
 
 /** Number of alarms remembered to be logged again later. */
 const REMEMBERED = 4;
 
 /** Runs the real timekeeping and alarm code. Only the exchange of clock readings is simulated. */
 export class ProcessTime {
-  readonly keeper: Timekeeper;
+  readonly timekeeper: Timekeeper;
   readonly #due: AlarmScheduler;
   /** Recently pending alarms. */
   readonly #last: string[] = [];
@@ -28,7 +28,7 @@ export class ProcessTime {
     program: () => NodeApp['program'],
   ) {
     const { machine, world } = process;
-    this.keeper = new Timekeeper({
+    this.timekeeper = new Timekeeper({
       state: core.state,
       isWanted: () => true,
       whyNotAll: () => undefined,
@@ -42,7 +42,7 @@ export class ProcessTime {
       reign: () => core.state.proposer.reign,
       app: {
         get wishes() {
-          return program()?.wishes;
+          return program()?.pending_actions;
         },
         get done() {
           const { firstUnanswered, next } = program()?.progress ?? {};
@@ -50,7 +50,7 @@ export class ProcessTime {
         },
       },
       dispatch: (event) => core.driver.dispatch(event),
-      time_ms: () => this.keeper.time_ms,
+      time_ms: () => this.timekeeper.time_ms,
       now_ms: ports.clock.now_ms,
       after: ports.after,
     });
@@ -61,14 +61,14 @@ export class ProcessTime {
     const { world } = this.process;
     const { wishes } = this.#due;
     if (wishes === undefined || world.calm) return;
-    for (const of of wishes.open.keys()) if (world.random.chance(MISTAKES)) this.#due.propose({ of });
+    for (const of of wishes.open.keys()) if (world.random.chance(EARLY_ALARM_RATE)) this.#due.propose({ of });
     this.#last.push(...wishes.open.keys());
     for (const of of this.#last.splice(0, this.#last.length - REMEMBERED)) this.#due.propose({ of });
   }
 
   /** Called after each batch of events. */
-  look(): void {
-    this.keeper.poll();
+  poll(): void {
+    this.timekeeper.poll();
     this.#due.poll();
   }
 
@@ -80,13 +80,13 @@ export class ProcessTime {
   beat(): void {
     const { machine, world } = this.process;
     const { network, schedule } = world;
-    const told = this.keeper.greeting;
+    const reading = this.timekeeper.greeting;
     for (const [peer, listener] of network.machines.entries()) {
       if (peer === machine.index || network.isCut(machine.index, peer)) continue;
-      schedule.after(network.delay_ms(), () => listener.hearClock(machine.self, told));
+      schedule.after(network.delay_ms(), () => listener.onClockReading(machine.self, reading));
     }
     this.#err();
-    this.look();
+    this.poll();
     this.ports.after(BEAT_MS, () => this.beat());
   }
 }

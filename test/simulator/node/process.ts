@@ -40,7 +40,7 @@ export interface Core {
   readonly driver: Driver;
   readonly watches: Watches;
   /** The time source, if the application requests the time. */
-  readonly time: { readonly keeper: TimeSource } | undefined;
+  readonly time: { readonly timekeeper: TimeSource } | undefined;
 }
 
 /** A simulated process. Input is queued while it is paused, and lost once it is dead. */
@@ -62,16 +62,16 @@ export class Process {
   }
 
   /** Delivers an input now or, if paused, on resume. */
-  arrive(happens: () => void): void {
+  arrive(handler: () => void): void {
     if (this.dead) return;
-    if (this.#paused) this.#arrived.push(happens);
-    else happens();
+    if (this.#paused) this.#arrived.push(handler);
+    else handler();
   }
 
   /** Starts a timer. Returns a function that cancels it. */
-  after(ms: number, happens: () => void): () => void {
+  after(ms: number, handler: () => void): () => void {
     const ring = (): void => {
-      if (!made.cancelled && !this.dead) happens();
+      if (!made.cancelled && !this.dead) handler();
     };
     const made = this.world.schedule.after(ms, () => {
       if (this.#paused) this.#due.push(ring);
@@ -98,6 +98,6 @@ export class Process {
   drain(): void {
     const arrived = this.#arrived;
     this.#arrived = [];
-    for (const happens of arrived) this.arrive(happens);
+    for (const handler of arrived) this.arrive(handler);
   }
 }

@@ -77,7 +77,7 @@ export class Records implements SimulatedJournal {
   /** The latest record of an entry, from the shadow copy. */
   stored(entry: Entry): StoredEntry {
     const found = this.#stored.get(entry);
-    if (found === undefined) throw new SimulationFailure('journal', `entry ${entry} isn't in the journal`);
+    if (found === undefined) throw new SimulationFailure('journal', `entry ${entry} is not in the journal`);
     return found;
   }
 

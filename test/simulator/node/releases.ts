@@ -3,7 +3,7 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import { fitsDatagram } from '../../../src/core/types/value.js';
 
 /** The counter for features that are refused until all nodes are upgraded. */
-export const REFUSED = 'refused while a node is of the first release';
+export const REFUSED = 'refused while a node runs the first release';
 
 /**
  * Whether the first release accepts a message. It supports neither large values nor votes that omit their

@@ -37,7 +37,7 @@ export class ReplyChecker {
     this.#clients.delete(name);
   }
 
-  asked(name: ConnectionId, end: StreamEnd): void {
+  onRequest(name: ConnectionId, end: StreamEnd): void {
     const served = this.#clients.get(name) ?? { end, open: 0, replaced: false };
     served.open++;
     this.#clients.set(name, served);
@@ -87,7 +87,7 @@ export class ReplyChecker {
       world.counters.add('sessions taken over');
     } else {
       served.open--;
-      mustHold(served.open >= 0, 'replies', () => `node ${machine.index} answers once too often: ${text}`);
+      mustHold(served.open >= 0, 'replies', () => `node ${machine.index} sends a surplus reply: ${text}`);
     }
     served.end.send(text);
   }
@@ -97,7 +97,11 @@ export class ReplyChecker {
     if (served === undefined) return;
     const { world, machine } = this.process;
     const { end, open, replaced } = served;
-    mustHold(open === 0 || replaced, 'replies', () => `node ${machine.index} leaves ${open} unanswered`);
+    mustHold(
+      open === 0 || replaced,
+      'replies',
+      () => `node ${machine.index} closes a connection with ${open} replies outstanding`,
+    );
     end.close();
     world.schedule.after(world.random.between(0, 5), () => {
       if (!this.process.dead && this.#clients.has(name)) this.process.arrive(() => this.onClosed(name, end));

@@ -53,8 +53,8 @@ export function openSnapshots(
       world.enter(() => {
         trace.note('snapshots', index, code, details?.['entry']?.toString(), text);
         counters.add(COUNTED[code] ?? `snapshots: ${code}`);
-        const isWhole = code !== 'snapshot-damaged' || machine.snapshot_damaged;
-        mustHold(isWhole, '3 durable', () => `node ${index}: ${text}`);
+        const isExpected = code !== 'snapshot-damaged' || machine.snapshot_damaged;
+        mustHold(isExpected, '3 durable', () => `node ${index}: ${text}`);
         if (code === 'snapshot') checker.onSnapshot(index, Number(details?.['entry']));
       }),
   });
@@ -88,7 +88,7 @@ export class ProcessSnapshots {
   }
 
   /** The commit index has moved. */
-  look(): void {
+  poll(): void {
     this.process.world.stir();
     this.snapshots.poll();
   }

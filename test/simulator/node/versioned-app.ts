@@ -77,13 +77,13 @@ export class VersionedApp implements NodeApp, ChangingApp {
   readonly #versions: Versions;
   readonly skips: Skips;
   readonly #comparison: Comparison;
-  readonly #keeper: ResponseRecorder;
+  readonly #recorder: ResponseRecorder;
 
   constructor(
     private readonly process: Process,
-    private readonly around: VersionedAppDeps,
+    private readonly deps: VersionedAppDeps,
   ) {
-    const { core, records, stored, snapshots, after, log } = around;
+    const { core, records, stored, snapshots, after, log } = deps;
     const { state } = core;
     const { machine, world } = process;
     this.version = machine.app_version;
@@ -106,28 +106,28 @@ export class VersionedApp implements NodeApp, ChangingApp {
       place: app_follows === true ? 'all' : 'leader',
       run: (options) => this.#run.with(options, this.#application),
     });
-    this.#keeper = new ResponseRecorder(state, stored.record, around.now_ms, after);
+    this.#recorder = new ResponseRecorder(state, stored.record, deps.now_ms, after);
     this.#comparison = this.#newComparison();
     this.#versions = this.#newVersions();
     this.skips = this.#newSkips();
   }
 
   #newComparison(): Comparison {
-    const { core, stored, snapshots } = this.around;
+    const { core, stored, snapshots } = this.deps;
     return new Comparison({
       state: core.state,
       here: this.process.machine.place,
       record: stored.record,
-      keeper: this.#keeper,
+      keeper: this.#recorder,
       app: this.#application,
       check: this.#application.answers,
-      ask: this.#ask,
+      ask: this.#queryDigests,
       newestState: () => snapshots.newest,
     });
   }
 
   #newVersions(): Versions {
-    const { core, stored, snapshots, members, after, now_ms, drawHex, log } = this.around;
+    const { core, stored, snapshots, members, after, now_ms, drawHex, log } = this.deps;
     const { state, driver } = core;
     const { peers, handover } = members;
     return new Versions({
@@ -147,7 +147,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   #newSkips(): Skips {
-    const { core, stored, members, after, now_ms, drawHex } = this.around;
+    const { core, stored, members, after, now_ms, drawHex } = this.deps;
     const { state, driver } = core;
     return new Skips({
       state,
@@ -160,36 +160,36 @@ export class VersionedApp implements NodeApp, ChangingApp {
       peers: members.peers,
       hasGotPast: (member, entry) =>
         new Promise((resolve) => {
-          this.#reach(member, (there) => resolve(there?.hasAnswered(entry)));
+          this.#reach(member, (there) => resolve(there?.hasResponded(entry)));
         }),
     });
   }
 
   /** Queries another node over the simulated network. */
-  readonly #ask: typeof queryDigests = (_here, peer, { entry, digests }, onAnswer) =>
-    this.#reach(indexOfAddress(this.process.world.places, peer) ?? 0, (there) =>
-      onAnswer(there?.digests(entry, digests)),
+  readonly #queryDigests: typeof queryDigests = (_here, peer, { entry, digests }, onResponse) =>
+    this.#reach(indexOfAddress(this.process.world.addresses, peer) ?? 0, (there) =>
+      onResponse(there?.digests(entry, digests)),
     );
 
-  /** `ask` receives undefined if the node is unreachable. */
-  #reach(there: number, ask: (there: Listener | undefined) => void): () => void {
+  /** `query` receives undefined if the node is unreachable. */
+  #reach(there: number, query: (there: Listener | undefined) => void): () => void {
     const { world, machine } = this.process;
     const { network } = world;
-    return this.around.after(2 * network.delay_ms(), () => {
+    return this.deps.after(2 * network.delay_ms(), () => {
       const reaches = !network.isCut(machine.index, there) && !network.isCut(there, machine.index);
-      ask(reaches ? network.machines[there] : undefined);
+      query(reaches ? network.machines[there] : undefined);
     });
   }
 
   /** The response digests reported to peers. */
   digests(first: Entry, count: number): string {
-    const { core, stored } = this.around;
+    const { core, stored } = this.deps;
     return sentDigests(core.state, first, count, stored.record);
   }
 
   /** Whether the application has responded to this entry or a later one, as reported to peers. */
-  hasAnswered(entry: Entry): boolean {
-    const { given } = this.around.core.state.clients.answers;
+  hasResponded(entry: Entry): boolean {
+    const { given } = this.deps.core.state.clients.answers;
     return this.digests(entry, 1) !== '' || given.get(entry) !== undefined;
   }
 
@@ -208,7 +208,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
 
   /** Called once the journal is open. */
   attach(): void {
-    const { core, journal } = this.around;
+    const { core, journal } = this.deps;
     const { state, driver } = core;
     const known = (): Entry => (isBehind(state) ? target(state) : state.learner.committed);
     this.#application.attach(logSource(state, journal), driver, known, state.learner);
@@ -218,19 +218,19 @@ export class VersionedApp implements NodeApp, ChangingApp {
   begin(): void {
     this.#application.start();
     this.#compareIn(COMPARE_MS);
-    void this.around.stored.record.prepare();
-    this.#keeper.start();
+    void this.deps.stored.record.prepare();
+    this.#recorder.start();
     this.#versions.start();
   }
 
   /** Called after each batch of events, before responses are sent. */
   handled(): void {
-    this.around.stored.unanswered_index.handled();
-    this.#keeper.soon();
+    this.deps.stored.unanswered_index.handled();
+    this.#recorder.soon();
   }
 
   #compareIn(ms: number): void {
-    this.around.after(ms, () => {
+    this.deps.after(ms, () => {
       void this.#comparison.poll().then((isMore) => {
         const isWaitedFor = isMore && !this.#comparison.is_over;
         this.process.world.enter(() => this.#compareIn(isWaitedFor ? SEARCH_MS : COMPARE_MS));
@@ -239,12 +239,12 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   lead(): void {
-    this.around.stored.unanswered_index.lead();
+    this.deps.stored.unanswered_index.lead();
     this.#application.lead();
   }
 
   follow(): void {
-    this.around.stored.unanswered_index.follow();
+    this.deps.stored.unanswered_index.follow();
     this.#application.follow();
   }
 
@@ -257,7 +257,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
     this.#versions.finished();
   }
 
-  heard(from: AgentIndex): void {
+  onGreeting(from: AgentIndex): void {
     this.#versions.heard(from);
   }
 
@@ -296,10 +296,10 @@ export class VersionedApp implements NodeApp, ChangingApp {
 
   /** Stops responding. The metadata for the next incarnation is durable when this resolves. */
   async close(): Promise<void> {
-    const { note, unanswered_index } = this.around.stored;
+    const { note, unanswered_index } = this.deps.stored;
     await this.#application.end();
     this.#versions.stop();
-    await this.#keeper.stop();
+    await this.#recorder.stop();
     await note.keep(unanswered_index.stored);
   }
 

@@ -35,9 +35,9 @@ function writtenSegments(disk: Disk): Written[] {
 /** Corrupts the journal. Returns false if there is no suitable location. */
 export function damage(disk: Disk, how: Damage, random: Random): boolean {
   const written = writtenSegments(disk);
-  const places = how === 'zero' ? written.slice(0, -1) : written;
-  if (places.length === 0) return false;
-  const { file, end } = random.pick(places);
+  const candidates = how === 'zero' ? written.slice(0, -1) : written;
+  if (candidates.length === 0) return false;
+  const { file, end } = random.pick(candidates);
   if (how === 'flip') {
     const at = random.below(end);
     file.damage(at, Buffer.of((file.bytes[at] ?? 0) ^ (1 << random.below(8))));

@@ -9,7 +9,7 @@ export interface DiskHost {
   /** Calls `over` when a flush that starts now completes, after 0 or more virtual milliseconds. */
   flush(over: () => void): void;
   /** Delivers a result to the process now or, if paused, on resume. */
-  arrive(happens: () => void): void;
+  arrive(handler: () => void): void;
   /** Whether the next operation of this kind fails. */
   fails(kind: 'flush' | 'write'): DiskFault | undefined;
   /** Whether opening, reading or renaming this intact file fails with a transient error. */
@@ -21,7 +21,7 @@ export interface DiskHost {
 /** A host where flushing takes no time and nothing fails. */
 export const CALM_HOST: DiskHost = {
   flush: (over) => over(),
-  arrive: (happens) => happens(),
+  arrive: (handler) => handler(),
   fails: () => undefined,
   refuses: () => false,
   die: () => undefined,

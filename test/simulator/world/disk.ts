@@ -113,7 +113,7 @@ export class Disk {
       case 'beginning': {
         const { uncertain } = file;
         const last = uncertain.length === 0 ? 0 : this.random.pick(uncertain);
-        const kept = this.random.whole(0, SECTOR_BYTES);
+        const kept = this.random.integer(0, SECTOR_BYTES);
         return (sector) => (sector < last ? SECTOR_BYTES : sector === last ? kept : 0);
       }
       case 'some sectors':

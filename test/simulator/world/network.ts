@@ -34,15 +34,15 @@ export interface Listener {
   accept(end: StreamEnd): boolean;
   receive(source: Address, datagram: Buffer): void;
   /** Delivers a peer's greeting. */
-  meet(from: AgentIndex, card: PeerGreeting): void;
+  onGreeting(from: AgentIndex, greeting: PeerGreeting): void;
   /** Delivers a peer's clock reading. */
-  hearClock(from: AgentIndex, told: Pick<Greeting, 'time_ms' | 'later'>): void;
+  onClockReading(from: AgentIndex, reading: Pick<Greeting, 'time_ms' | 'later'>): void;
   /** The digests of `count` responses from `first` on; undefined if no process is running. */
   digests(first: Entry, count: number): string | undefined;
   /**
    * Whether its application has responded to this entry or a later one; undefined if the node does not reply.
    */
-  hasAnswered(entry: Entry): boolean | undefined;
+  hasResponded(entry: Entry): boolean | undefined;
 }
 
 /** Old datagrams kept per link for replay. */
@@ -78,7 +78,7 @@ export class Network {
     this.#cuts.set(link(from, to), (this.#cuts.get(link(from, to)) ?? 0) + 1);
   }
 
-  mend(from: Host, to: Host): void {
+  restore(from: Host, to: Host): void {
     const cuts = (this.#cuts.get(link(from, to)) ?? 0) - 1;
     if (cuts > 0) this.#cuts.set(link(from, to), cuts);
     else this.#cuts.delete(link(from, to));
@@ -166,7 +166,7 @@ export class StreamEnd {
   /** The connection is closed. Called once, and not on the end that closed it. */
   onClose: () => void = () => undefined;
   #open = true;
-  readonly #queue: { readonly at_ms: number; readonly parcel: StreamItem }[] = [];
+  readonly #queue: { readonly at_ms: number; readonly item: StreamItem }[] = [];
   #pumping = false;
 
   constructor(
@@ -196,18 +196,18 @@ export class StreamEnd {
     this.#put({ kind: 'close' });
   }
 
-  /** Resets the connection and drops the data in flight. With `silent`, the other end is not notified. */
-  reset(silent: boolean): void {
+  /** Resets the connection and drops the data in flight. With `is_host_down`, the other end is not notified. */
+  reset(is_host_down: boolean): void {
     this.#queue.length = 0;
     if (this.peer) this.peer.#queue.length = 0;
     if (!this.#open) return;
     this.#open = false;
-    if (!silent) this.#put({ kind: 'close' });
+    if (!is_host_down) this.#put({ kind: 'close' });
   }
 
-  #put(parcel: StreamItem): void {
+  #put(item: StreamItem): void {
     const latest = this.#queue.at(-1)?.at_ms ?? 0;
-    this.#queue.push({ at_ms: Math.max(latest, this.schedule.now_ms + this.network.delay_ms()), parcel });
+    this.#queue.push({ at_ms: Math.max(latest, this.schedule.now_ms + this.network.delay_ms()), item });
     this.#pump();
   }
 
@@ -222,18 +222,18 @@ export class StreamEnd {
         this.#pumping = false;
         if (!this.network.isCut(this.here, this.there)) {
           const first = this.#queue.shift();
-          if (first !== undefined) this.peer?.take(first.parcel);
+          if (first !== undefined) this.peer?.take(first.item);
         }
         this.#pump();
       },
     );
   }
 
-  private take(parcel: StreamItem): void {
+  private take(item: StreamItem): void {
     if (!this.#open) return;
-    switch (parcel.kind) {
+    switch (item.kind) {
       case 'text':
-        return this.onText(parcel.text);
+        return this.onText(item.text);
       case 'end':
         return this.onEnd();
       case 'close':

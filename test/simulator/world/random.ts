@@ -44,7 +44,7 @@ export class Random {
   }
 
   /** An integer from `least` to `most`, inclusive. */
-  whole(least: number, most: number): number {
+  integer(least: number, most: number): number {
     return least + this.below(most - least + 1);
   }
 

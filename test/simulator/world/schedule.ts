@@ -13,24 +13,24 @@ export class Schedule {
   now_ms = 0;
   /** Number of events run so far. */
   events = 0;
-  #arranged = 0;
-  readonly #appointments = new Heap<ScheduledEvent>(isBefore);
+  #scheduled = 0;
+  readonly #heap = new Heap<ScheduledEvent>(isBefore);
 
   after(delay_ms: number, run: () => void): ScheduledEvent {
-    const made = { at_ms: this.now_ms + delay_ms, order: this.#arranged++, cancelled: false, run };
-    this.#appointments.push(made);
+    const made = { at_ms: this.now_ms + delay_ms, order: this.#scheduled++, cancelled: false, run };
+    this.#heap.push(made);
     return made;
   }
 
   /** Runs the next event. If there is none up to `end_ms`, advances to that time and returns false. */
   step(end_ms: number): boolean {
     for (;;) {
-      const next = this.#appointments.first;
+      const next = this.#heap.first;
       if (next === undefined || next.at_ms > end_ms) {
         this.now_ms = end_ms;
         return false;
       }
-      this.#appointments.pop();
+      this.#heap.pop();
       if (next.cancelled) continue;
       this.now_ms = next.at_ms;
       this.events++;

@@ -44,7 +44,7 @@ export class World {
     /** The founding members. */
     readonly agents: readonly Address[],
     /** The addresses of all machines, including spares. */
-    readonly places: readonly Address[],
+    readonly addresses: readonly Address[],
     /** Randomness for the drivers: timers, crashes and delays within a host. */
     readonly random: Random,
     /** Records every step, if set. */
