@@ -6,8 +6,8 @@ import { runToEnd } from '../../support/process.js';
 import { PROJECT } from '../../support/project.js';
 import { needsPython } from '../../support/python.js';
 import { describeWithReleases, releaseDirectory } from '../../support/releases.js';
-import { FILE_SYSTEMS, fileSystemForMistakes, whyUnavailable, type FileSystem } from './file-systems.js';
-import { MISTAKES } from './mistakes.js';
+import { FILE_SYSTEMS, fileSystemForMutants, whyUnavailable, type FileSystem } from './file-systems.js';
+import { CAPTURE_MUTANTS } from './mutants.js';
 import type { ScenarioName } from './scenarios.js';
 
 const TIMEOUT_MS = 600_000;
@@ -77,7 +77,7 @@ describe('the capture of a directory, checked at every response', function () {
   itIfEvery('passes every pair of a state and a step', () => expectExit(0, ['--scenarios', 'pairs']));
   itIfEvery('passes seeds 101-200', () => expectExit(0, ['--seeds', '101-200']));
 
-  for (const [name, { scenario, file_system = fileSystemForMistakes() }] of Object.entries(MISTAKES)) {
+  for (const [name, { scenario, file_system = fileSystemForMutants() }] of Object.entries(CAPTURE_MUTANTS)) {
     if (scenario !== undefined)
       itOn(file_system, `detects ${name}`, (args) => expectViolation(scenario, ['--mistake', name, ...args]));
     else
@@ -86,7 +86,7 @@ describe('the capture of a directory, checked at every response', function () {
       );
   }
 
-  it('has its mutants listed in the manual', () => expectInTable(Object.keys(MISTAKES)));
+  it('has its mutants listed in the manual', () => expectInTable(Object.keys(CAPTURE_MUTANTS)));
 
   describeWithReleases('with release 0.4.0', () => {
     before(() => releaseDirectory('0.4.0'));

@@ -34,8 +34,8 @@ export function mounted(
 
 const [EXT4_MAGIC, XFS_MAGIC] = [0xef53, 0x58465342];
 
-/** Returns ext4 unless TMPDIR is as good. On tmpfs and overlayfs, the capture's additional checks hide mistakes. */
-export function fileSystemForMistakes(): FileSystem | undefined {
+/** Returns ext4 unless TMPDIR is as good. On tmpfs and overlayfs, the capture's additional checks hide mutants. */
+export function fileSystemForMutants(): FileSystem | undefined {
   return [EXT4_MAGIC, XFS_MAGIC].includes(statfsSync(tmpdir()).type) ? undefined : 'ext4';
 }
 

@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { PROJECT } from '../../support/project.js';
 import { FILE_SYSTEMS, mounted, type FileSystem } from './file-systems.js';
-import { MISTAKES } from './mistakes.js';
+import { CAPTURE_MUTANTS } from './mutants.js';
 import { PAIRS } from './pairs.js';
 import { FILE_KINDS, SQLITE_KINDS } from './plan.js';
 import { SCENARIOS } from './scenarios.js';
@@ -64,7 +64,7 @@ const options = new Command('npm run test:capture --')
   .addOption(new Option('--release <version>', 'release to test instead of this build').choices(['0.4.0']))
   .addOption(
     new Option('--mistake <name>', 'source patch to apply')
-      .choices(Object.keys(MISTAKES))
+      .choices(Object.keys(CAPTURE_MUTANTS))
       .conflicts('release'),
   )
   .option('--bail', 'stop at the first failure')

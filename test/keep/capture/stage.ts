@@ -79,7 +79,7 @@ export class Stage {
     await this.#primary.cut(true);
   }
 
-  /** Before Linux 6.13, a file with a recent timestamp is compared again, which would hide some mistakes. */
+  /** Before Linux 6.13, a file with a recent timestamp is compared again, which would hide some mutants. */
   async runAndAge(command: string): Promise<void> {
     this.run(command);
     await pause(SETTLE_MS);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { DatabaseChecker } from './database-checker.js';
 import { Interceptor } from './interceptor.js';
 import type { Options } from './main.js';
-import { MISTAKES } from './mistakes.js';
+import { CAPTURE_MUTANTS } from './mutants.js';
 import { Violation } from './oracle.js';
 import { PAIRS } from './pairs.js';
 import { describePlan, KINDS, planOf } from './plan.js';
@@ -19,7 +19,10 @@ const [scratch, json] = process.argv.slice(2) as [string, string];
 const { scenarios = [], seeds, kinds, release, mistake, bail, trace } = JSON.parse(json) as Options;
 const [first, last] = seeds ?? (scenarios.length > 0 ? [1, 0] : [1, 1000]);
 
-const subject = await loadSubject(release, mistake === undefined ? undefined : MISTAKES[mistake]!.patch);
+const subject = await loadSubject(
+  release,
+  mistake === undefined ? undefined : CAPTURE_MUTANTS[mistake]!.patch,
+);
 const environment: Environment = {
   subject,
   interceptor: new Interceptor(subject.libc),

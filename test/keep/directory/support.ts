@@ -241,17 +241,17 @@ export function usePair(): () => Pair {
 /** Declares a test, and one that the same scenario fails with each mutant. */
 export function itDetecting(
   title: string,
-  mistakes: (keyof typeof DIRECTORY_MUTANTS)[],
+  mutants: (keyof typeof DIRECTORY_MUTANTS)[],
   scenario: () => Promise<void>,
 ): void {
   it(title, scenario);
-  for (const mistake of mistakes) {
-    itWithMutants(`detects ${mistake}`, async () => {
-      const error = await withMutantAsync(mistake, scenario).then(
+  for (const mutant of mutants) {
+    itWithMutants(`detects ${mutant}`, async () => {
+      const error = await withMutantAsync(mutant, scenario).then(
         () => undefined,
         (thrown: unknown) => thrown as Error,
       );
-      if (error?.name !== 'AssertionError') throw error ?? new Error(`the scenario passes with ${mistake}`);
+      if (error?.name !== 'AssertionError') throw error ?? new Error(`the scenario passes with ${mutant}`);
     });
   }
 }

@@ -1,11 +1,11 @@
-/** The mistakes in docs/reference/mutants.md, "Directory capture", as source patches. */
+/** The mutants in docs/reference/mutants.md, "Directory capture", as source patches. */
 import type { Change } from '../../support/altered.js';
 import type { FileSystem } from './file-systems.js';
 import type { ScenarioName } from './scenarios.js';
 
-interface Mistake {
+interface CaptureMutant {
   readonly patch: readonly Change[];
-  /** The scenario that fails with it; undefined if another check covers the mistake. */
+  /** The scenario that fails with it; undefined if another check covers the mutant. */
   readonly scenario: ScenarioName | undefined;
   readonly file_system?: FileSystem;
 }
@@ -24,7 +24,7 @@ const EARLY_SIZE: readonly Change[] = [
 ];
 const NO_CHAIN: Change = [' || !chain.endsIn(sample.sums)', ''];
 
-export const MISTAKES: Readonly<Record<string, Mistake>> = {
+export const CAPTURE_MUTANTS: Readonly<Record<string, CaptureMutant>> = {
   events_only: {
     patch: [['if (is_racy || stampOf(stats) !== node.stamp) this.#markChanged(node);', ''], NO_MAPS],
     scenario: 'short_mapping',
