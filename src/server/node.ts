@@ -256,9 +256,9 @@ export class Node implements StatusSource {
     const led = state.proposer.reign !== undefined;
     await this.#tiebreaker?.beginStop();
     await this.#members.handover.beforeStop();
+    if (!hasEnded()) await this.#backup.awaitTimeline();
     if (!hasEnded()) await this.#versions.beforeStop(this.#tiebreaker?.has_partner);
     if (!hasEnded()) await this.#tiebreaker?.awaitDemotion();
-    if (!hasEnded()) await this.#backup.drain();
     // Keep the listener open while the application exits, so that late clients are redirected to the new
     // leader.
     if (led && !hasEnded()) await application.end();

@@ -84,6 +84,8 @@ export class NodeBackup {
   #uploader: UploaderProcess | undefined;
   #check: StoreCheck | undefined;
   #timer: NodeJS.Timeout | undefined;
+  /** Whether the uploader's last report named a restorable timeline. */
+  #has_timeline = false;
   #is_uploading = false;
   #is_urgent = false;
   #is_stopping = false;
@@ -231,16 +233,17 @@ export class NodeBackup {
     this.#is_stopping = true;
   }
 
-  /**
-   * Waits a limited time for the upload of the entries that are committed now. Call it before the node halts too,
-   * because a timeline that has not started needs a log entry.
-   */
-  async drain(): Promise<void> {
-    const { state, now_ms } = this.#node;
-    const { committed } = state.learner;
+  /** Call while a stopping leader can still commit, because the start of a timeline needs a log entry. */
+  awaitTimeline(): Promise<void> {
+    return this.#uploadWhile(() => this.#node.state.proposer.reign !== undefined && !this.#has_timeline);
+  }
+
+  /** Repeats uploads while this node owes entries and `isNeeded` holds, for a limited time in total. */
+  async #uploadWhile(isNeeded: () => boolean): Promise<void> {
+    const { now_ms } = this.#node;
     const end_ms = now_ms() + this.#last_upload_ms;
     this.#retry_ms = this.#failures = 0;
-    while (this.#owes(committed) && now_ms() < end_ms) {
+    while (this.#owes_entries && isNeeded() && now_ms() < end_ms) {
       this.flush();
       await new Promise((done) => setTimeout(done, TIMESTAMP_MS));
     }
@@ -249,9 +252,9 @@ export class NodeBackup {
 
   /** Waits for the last upload, then ends the uploader. */
   async stop(): Promise<void> {
-    const { state, log } = this.#node;
-    await this.drain();
-    if (this.#owes(state.learner.committed)) {
+    const { log } = this.#node;
+    await this.#uploadWhile(() => true);
+    if (this.#owes_entries) {
       const cause = this.#error === '' ? '' : `: ${this.#error}`;
       this.incomplete = new Error(
         `stopped before the backup received entry ${this.uploaded} and later${cause}`,
@@ -265,10 +268,13 @@ export class NodeBackup {
     await this.#noting;
   }
 
-  /** Whether this node is stopping, and is responsible for uploading an entry below `end`. */
-  #owes(end: Entry): boolean {
-    const is_leader = this.#timer !== undefined && this.#node.state.proposer.reign !== undefined;
-    return this.#is_stopping && (this.#uploader !== undefined || is_leader) && this.uploaded < end;
+  /** Whether this node is stopping, and is responsible for entries that are not uploaded. */
+  get #owes_entries(): boolean {
+    const { proposer, learner } = this.#node.state;
+    const is_leader = this.#timer !== undefined && proposer.reign !== undefined;
+    return (
+      this.#is_stopping && (this.#uploader !== undefined || is_leader) && this.uploaded < learner.committed
+    );
   }
 
   get #check_error(): string {
@@ -329,12 +335,14 @@ export class NodeBackup {
       this.#error = cause;
       this.#finish(true);
     };
+    this.#has_timeline = false;
     let counted = noRequests();
     const onReport = ({ progress, error, requests, outcome }: UploaderReport): void => {
       for (const name of Object.keys(requests) as Operation[])
         this.#requests[name] += requests[name] - counted[name];
       counted = requests;
       if (error !== '' || progress !== undefined) this.#error = printable(error, MAX_ERROR_LENGTH);
+      this.#has_timeline = progress !== undefined;
       if (progress !== undefined) this.#advance(progress);
       if (outcome !== undefined) this.#finish(outcome === 'failed');
     };

@@ -4,6 +4,10 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
+import { Archive } from '../../../src/backup/continuous/archive.js';
+import { readLog } from '../../../src/backup/continuous/history.js';
+import { chooseRestorePoint, readCatalog } from '../../../src/backup/continuous/restore-point.js';
+import { timeOfLine } from '../../../src/backup/continuous/segment.js';
 import { paxosd, PROJECT, runToEnd } from '../../support/process.js';
 import { notesIn, succeed } from './support.js';
 
@@ -38,5 +42,24 @@ describe('continuous backups of each release (make-fixture.ts)', () => {
       expect((await runToEnd(paxosd(...words))).stderr).to.include(
         `${target} ${is_directory ? 'is not empty' : 'exists'}`,
       );
+    });
+
+  for (const name of readdirSync(FIXTURES))
+    it(`stops ${name} before the first timestamp after each of its times`, async () => {
+      await runToEnd(['tar', '-xzf', join(FIXTURES, name), '-C', folder]);
+      const archive = await Archive.open(join(folder, 'store'), join(folder, 'key'));
+      const catalog = await readCatalog(archive);
+      const { history } = await chooseRestorePoint(archive, catalog, {});
+      const base = history.bases[0]!;
+      const times: number[] = [];
+      for await (const { lines } of readLog(archive, history, base, history.end))
+        times.push(...lines.map((line) => timeOfLine(line) ?? 0));
+      const later = times.filter((time_ms) => time_ms > base.time_ms);
+      expect(later).to.not.be.empty;
+      for (const at_ms of [base.time_ms, ...later.flatMap((time_ms) => [time_ms - 1, time_ms])]) {
+        const next = times.findIndex((time_ms) => time_ms > at_ms);
+        const { end } = await chooseRestorePoint(archive, catalog, { at_ms });
+        expect(end).to.equal(next < 0 ? history.end : base.entry + next);
+      }
     });
 });

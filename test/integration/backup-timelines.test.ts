@@ -1,0 +1,148 @@
+import { expect } from 'chai';
+import { existsSync } from 'node:fs';
+import { mkdir, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+
+import { writeBackupNote } from '../../src/server/backup/note.js';
+import { backupOf, caughtUp, separator } from '../backup/continuous/support.js';
+import { itIfEvery } from '../faults/support/mode.js';
+import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
+import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
+import { eventually, PAXOSD, runToEnd } from '../support/process.js';
+import { describeWithReleases, initializeWithRelease, releasedScript } from '../support/releases.js';
+import { addVoter, expectKeys, put, rebuildAt, succeed } from '../support/restoring.js';
+
+const storeOf = ({ folder }: Cluster): string => join(folder, 'store');
+const flagsOf = (all: Cluster): string[] => ['--backup-to', storeOf(all), '--backup-every', '100ms'];
+
+/** Starts a node on a new, empty machine with `--restore-if-empty`. */
+async function startContainer(all: Cluster): Promise<TestNode> {
+  const node = await all.another();
+  await node.start(...flagsOf(all), '--restore-if-empty', '--listen', node.name);
+  return node;
+}
+
+async function stop(node: TestNode): Promise<number | null> {
+  node.process.signal('SIGTERM');
+  return (await node.process.over('the last upload')).code;
+}
+
+describe('continuous backup across restores and stops', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const clusters = useClusters();
+
+  it('starts its first timeline during a stop, and continues it after a restore', async () => {
+    const all = await clusters({ nodes: 1, app: 'kvapp', starting: [] });
+    const first = all.nodes[0]!;
+    // The node has used this directory before, so it does not create it.
+    await writeBackupNote(first.directory, { url: storeOf(all) });
+    await first.start(...flagsOf(all));
+    await put(all, [first], 'one');
+    await backupOf(first, 'a problem', ({ problems }) =>
+      problems.some(({ text }) => text.includes('is mounted')),
+    );
+    const stopped = stop(first);
+    await first.process.logged('stop');
+    await mkdir(storeOf(all));
+    expect(await stopped).to.equal(0);
+
+    const second = await startContainer(all);
+    await put(all, [second], 'two');
+    await caughtUp(second);
+    await expectKeys(all, [second], 'one', 'two');
+    expect(
+      (await succeed(second, 'backup', '--list', storeOf(all))).match(/^Timeline|latest/gm),
+    ).to.have.length(2);
+
+    const third = await all.another();
+    const { text } = await third.refusal(...flagsOf(all), '--restore-if-empty', '--listen', third.name);
+    // The check of the backup's end comes first, and the running node may still log entries.
+    expect(text).to.match(/is still running at|is still uploading/);
+  });
+
+  itIfEvery(
+    'exits with 1 if the directory is missing at its stop, and does not create it again',
+    async () => {
+      const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
+      const node = await startContainer(all);
+      await caughtUp(node);
+      await rename(storeOf(all), join(all.folder, 'unmounted'));
+      await put(all, [node], 'one');
+      expect([await stop(node), node.process.log('backup-incomplete').length]).to.deep.equal([1, 1]);
+      expect(existsSync(storeOf(all))).to.equal(false);
+    },
+  );
+
+  itIfEvery('restores a restored cluster that has grown, but not while one of its members runs', async () => {
+    const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
+    const first = await startContainer(all);
+    await put(all, [first], 'one');
+    await stop(first);
+    const second = await startContainer(all);
+    const added = await addVoter(all, second);
+    await second.process.logged('backup-restore', ({ msg }) => msg.includes('remove --restore-if-empty'));
+    await put(all, [second], 'two');
+    await caughtUp(second);
+    await second.kill();
+    await rm(second.directory, { recursive: true });
+    const { text } = await second.refusal(...flagsOf(all), '--restore-if-empty', '--listen', second.name);
+    expect(text).to.include(`still running at ${added.name}`);
+    await added.kill();
+    await expectKeys(all, [await startContainer(all)], 'one', 'two');
+  });
+});
+
+describeWithReleases('continuous backup of release 0.4.0 (needs the Git history)', function () {
+  this.timeout(2 * TEST_TIMEOUT_MS);
+  const clusters = useClusters();
+
+  itIfEvery(
+    'continues during a rolling upgrade and after a restore, and keeps its earlier times',
+    async () => {
+      const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
+      const old = await releasedScript('0.4.0');
+      const nodes = [await all.another(), await all.another(), await all.another()];
+      for (const node of nodes) node.script = old;
+      await initializeWithRelease(nodes, 128 * 1024);
+      await Promise.all(nodes.map((node) => node.start(...flagsOf(all))));
+      const keys = ['old'];
+      await put(all, nodes, 'old');
+      const { timeline } = await caughtUp(await all.leader(nodes));
+      const at = await separator();
+      const writeThrough = async (leader: TestNode): Promise<void> => {
+        await eventually('a leadership transfer', async () => {
+          if ((await all.leader(nodes)) === leader) return true;
+          await all.command('transfer-leader', leader.name, '--ask', leader.name);
+          return undefined;
+        });
+        keys.push(`key-${keys.length}`);
+        await put(all, nodes, keys.at(-1)!);
+        expect(await caughtUp(leader)).to.include({ timeline });
+      };
+      // Each release continues the segments of the other.
+      for (const node of nodes) {
+        await writeThrough(node);
+        await stop(node);
+        node.script = PAXOSD;
+        await node.start(...flagsOf(all));
+        await node.until('readiness', ({ ready }) => ready);
+        await writeThrough(node);
+      }
+      for (const node of nodes) await node.kill();
+      const check = [process.execPath, old, 'backup', '--check', storeOf(all)];
+      expect((await runToEnd(check)).code).to.equal(0);
+
+      const container = await startContainer(all);
+      await put(all, [container], 'restored');
+      expect(await caughtUp(container)).to.deep.include({ timeline, problems: [] });
+      await expectKeys(all, [container], ...keys);
+      expect((await runToEnd(check)).stderr).to.include('needs a newer release');
+      const past = await rebuildAt(await all.another(), 'restore', storeOf(all), '--at', at);
+      await expectKeys(all, [past], 'old');
+      const { value } = await all
+        .client({ servers: past.name })
+        .request(JSON.stringify({ op: 'get', key: 'key-1' }));
+      expect(value).to.not.include('key-1');
+    },
+  );
+});
