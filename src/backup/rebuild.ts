@@ -22,6 +22,9 @@ import { copySnapshotFiles, entryOfName } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
 import { startWarning, type RecoverySource } from './recovery-source.js';
 
+/** Bounds `identity.json` and the description in each backup segment, however often a machine is replaced. */
+const MAX_PREDECESSORS = 64;
+
 /** The log that can be reconstructed from the remaining data directories. */
 export interface RecoveredLog {
   /** The source with the highest commit index. */
@@ -195,7 +198,9 @@ export function predecessorsOf(
   entry: number,
 ): Predecessor[] {
   const { cluster } = state.learner.configuration ?? {};
-  return [...(identity.before ?? []), ...(cluster === undefined ? [] : [{ cluster, entry }])];
+  return [...(identity.before ?? []), ...(cluster === undefined ? [] : [{ cluster, entry }])].slice(
+    -MAX_PREDECESSORS,
+  );
 }
 
 /**

@@ -76,6 +76,10 @@ describe('a rebuilt cluster', () => {
     const one = source(0);
     recover(one.state, { verdict: 'committed', committed: entry(1) });
     expect(predecessorsOf(one, 1)).to.eql([{ cluster: 'c', entry: 1 }]);
+    let { identity } = one;
+    for (let end = 1; end <= 1000; end++)
+      identity = { ...identity, before: predecessorsOf({ ...one, identity }, end) };
+    expect([identity.before?.length, identity.before?.at(-1)?.entry]).to.eql([64, 1000]);
     const again = { ...source(0, 'new'), identity: { ...one.identity, before: predecessorsOf(one, 1) } };
     expect(predecessorsOf(again, 5)).to.eql([
       { cluster: 'c', entry: 1 },

@@ -139,9 +139,23 @@ async function historyAt(
   const next = catalog.timelines.find(({ started_ms }) => started_ms > lastTime(history));
   const reason = next && (next.info?.reason ?? 'damaged');
   const has_expired = histories.some((one) => one.timeline.started_ms <= at_ms && lastTime(one) >= at_ms);
-  if (has_hole || has_expired || reason === 'gap' || reason === 'damaged')
+  if (
+    has_hole ||
+    has_expired ||
+    hasDeletedSuccessor(catalog, timeline) ||
+    reason === 'gap' ||
+    reason === 'damaged'
+  )
     throw refusal(`the backup has a gap at ${time}`, catalog.histories);
   return history;
+}
+
+/** Whether a timeline that started after this one has expired, so that its writes are unknown. */
+function hasDeletedSuccessor({ timelines }: Catalog, { id, info }: Timeline): boolean {
+  const known = new Set([...timelines.map((one) => one.id), ...Object.keys(info?.replaces ?? {})]);
+  return timelines
+    .map((one) => Object.keys(one.info?.replaces ?? {}))
+    .some((replaced) => replaced.includes(id) && replaced.some((other) => other > id && !known.has(other)));
 }
 
 /** Adds the nearest restorable times to the error about a damaged segment. */

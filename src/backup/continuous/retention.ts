@@ -4,7 +4,7 @@ import type { History } from './history.js';
 import { infoKey, type Base } from './layout.js';
 import type { Catalog } from './restore-point.js';
 import { getManifest } from './snapshot-files.js';
-import { areRelated } from './succession.js';
+import { areRelated, isComplete } from './succession.js';
 
 /** Merged segments stay this long, so that a running restore rarely has to list again. */
 const MERGED_GRACE_MS = 3_600_000;
@@ -57,7 +57,8 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
   for (const other of catalog.timelines) {
     const last_ms = other.segments.reduce((most, { time_ms }) => Math.max(most, time_ms), other.started_ms);
     if (other === timeline || last_ms > oldest.time_ms) continue;
-    const is_aborted = other.segments.length === 0 && other.info?.origin === timeline.info?.origin;
+    const is_complete = catalog.histories.some((one) => one.timeline === other && isComplete(one));
+    const is_aborted = !is_complete && other.info?.origin === timeline.info?.origin;
     if (!is_aborted && !areRelated(timeline, other)) continue;
     for (const list of [other.snapshots, other.segments, other.chunks, other.verified])
       await remove(archive, list, [...list]);

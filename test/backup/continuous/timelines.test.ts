@@ -116,6 +116,16 @@ describe('continuous backup: timelines', () => {
       expect([await restored(), await restored({ name })]).to.deep.equal(['x', 'a']);
     });
 
+    it('does not restore an unrelated timeline for a time whose own timeline has expired', async () => {
+      await node.upload('a');
+      node = Object.assign(new FakeNode(store, folder), { name: 'f'.repeat(32) });
+      const at_ms = await node.upload('x');
+      await node.uploader.restart();
+      await node.maintain(9 * DAY_MS);
+      expect(timelines()).to.equal(2);
+      expect(await failure(restored({ at_ms }))).to.include('has a gap');
+    });
+
     it('continues a timeline of format 1, and raises its format only for another cluster', async () => {
       const key = infoKey(node.timeline!);
       const format = async (): Promise<unknown> =>
