@@ -11,7 +11,7 @@ import type * as base from '../../src/journal/base.js';
 import { initialise } from '../../src/journal/identity.js';
 import type * as journal from '../../src/journal/journal.js';
 import { accepted, DIRECTORY, MEMBERS, newDisk, Opened, recover, segment, SELF } from '../journal/support.js';
-import { altered, expectInTable, type Change } from '../support/altered.js';
+import { buildMutant, expectInTable, type SourcePatch } from '../support/build-mutant.js';
 
 let folder = '';
 before(async () => {
@@ -72,17 +72,17 @@ async function beginsApart({ rebuild }: typeof rebuilding): Promise<void> {
 }
 
 interface Mistake {
-  readonly change: Change;
+  readonly change: SourcePatch;
   /** What fails with it. */
-  readonly check: (change: Change) => Promise<void>;
+  readonly check: (change: SourcePatch) => Promise<void>;
 }
 
-const checkFence = async (change: Change): Promise<void> =>
-  keepsFence(await altered(['journal/base'], [change]));
-const checkSegments = async (change: Change): Promise<void> =>
-  keepsSegments(await altered(['journal/journal'], [change]));
-const checkRounds = async (change: Change): Promise<void> =>
-  beginsApart(await altered(['backup/rebuild'], [change]));
+const checkFence = async (change: SourcePatch): Promise<void> =>
+  keepsFence(await buildMutant(['journal/base'], [change]));
+const checkSegments = async (change: SourcePatch): Promise<void> =>
+  keepsSegments(await buildMutant(['journal/journal'], [change]));
+const checkRounds = async (change: SourcePatch): Promise<void> =>
+  beginsApart(await buildMutant(['backup/rebuild'], [change]));
 
 const JUMP = 'RECOVERED_ROUND_JUMP + randomInt(Math.ceil(room * RECOVERED_ROUND_SHARE))';
 const FLUSH = 'await storage.syncDirectory(journalPath(directory));\n}\n\n/** Writes `contents`';

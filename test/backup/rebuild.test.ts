@@ -91,10 +91,10 @@ describe('a rebuilt cluster', () => {
   it('issues session ids that differ from those of another rebuild in the same round', () => {
     const idsOf = (cluster: string): string[] => {
       const one = new OneAgent(0, 3, { cluster }).lead();
-      const told = [1, 2].flatMap((n) => one.client(n, hello()).told(n));
+      const told = [1, 2].flatMap((n) => one.client(n, hello()).replyTexts(n));
       const id = Number(told[0]!.split(' ')[1]);
-      expect(one.client(3, hello(id - 1)).told(3)).to.deep.equal(['0: no-such-session']);
-      expect(one.client(4, hello(id)).told(4)).to.deep.equal([told[0]]);
+      expect(one.client(3, hello(id - 1)).replyTexts(3)).to.deep.equal(['0: no-such-session']);
+      expect(one.client(4, hello(id)).replyTexts(4)).to.deep.equal([told[0]]);
       return told;
     };
     const [first, second] = ['00ff', 'ffff'].map((digits) => idsOf(digits.padEnd(32, '0')));

@@ -16,7 +16,7 @@ import { runBench, type BenchOptions } from '../../bench/run.js';
 import { TINY } from '../../bench/scale.js';
 import { until } from '../../bench/wait.js';
 import type { Address } from '../../src/index.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 
 /** Runs the benchmarks at their smallest scale, and checks their counts and reports but not their speed. */
 
@@ -157,7 +157,7 @@ describe('bench', function () {
     });
   });
 
-  itIfEvery('reports a failover, and with --profile the hottest functions of the nodes', async () => {
+  itSlow('reports a failover, and with --profile the hottest functions of the nodes', async () => {
     const text = await report({ only: ['failover'], profile: true });
     expect(text.match(/^## .*/gm)).to.deep.equal(['## Failover', '## Profiles']);
     expect(text).to.match(/one request: fdatasync \+ UDP \+ 2 × TCP \| [\d,.]*[1-9]/);
@@ -168,14 +168,14 @@ describe('bench', function () {
     expect(text).to.match(/\| by module: \d+ ms busy .*\n.*\n(\|.*\n)*\| src\/core \| \d/);
   });
 
-  itIfEvery('reports the catch-up rate of a restarted node', async () => {
+  itSlow('reports the catch-up rate of a restarted node', async () => {
     const text = await report({ only: ['catch-up'] });
     const caught_up = /^\| entries missed .*\n.*\n\|(.*)\|$/m.exec(text)?.[1]?.split('|');
     expect(caught_up).to.have.length(8);
     for (const one of caught_up ?? []) expect(Number(one.replaceAll(',', ''))).to.be.at.least(0);
   });
 
-  itIfEvery('reports the cost of a backup, which uploads nothing while idle', async () => {
+  itSlow('reports the cost of a backup, which uploads nothing while idle', async () => {
     const text = await report({ only: ['backup', 'backup-memory'] });
     expect(text).to.match(/cost, % .*\n.*(\n\| [^|]+(\| -?[\d,.]+ [^|]*){3}\|){2}/);
     expect(text.match(/^\| [\d.]+ (\| [\d,.]*[1-9][\d,.]* ){2}\| 0 \|$/gm), text).to.have.length(1);
@@ -183,7 +183,7 @@ describe('bench', function () {
     expect(text).to.match(/restore, MiB .*\n.*(\n(\| [1-9]\d* ){4}\|){2}/);
   });
 
-  itIfEvery(
+  itSlow(
     'compares a replicated program with PostgreSQL (needs postgresql, psycopg2 and wrk)',
     async function () {
       // PostgreSQL refuses to run as root, and its own user must reach the data.
@@ -197,20 +197,20 @@ describe('bench', function () {
     },
   );
 
-  itIfEvery('counts the round trips of a replicated program', async () => {
+  itSlow('counts the round trips of a replicated program', async () => {
     const text = await report({ only: ['kept-distance'] });
     const [, write_ms, read_ms] = /^\| 20 \| ([\d.]+) \| ([\d.]+) \|$/m.exec(text) ?? [];
     for (const ms of [write_ms, read_ms]) expect(Number(ms)).to.be.at.least(20);
   });
 
-  itIfEvery('reports the cost of a replicated directory by its size', async () => {
+  itSlow('reports the cost of a replicated directory by its size', async () => {
     const text = await report({ only: ['kept-directory'] });
     expect(text.match(/^\| 100? (\| [\d,.]+ [^|]*){4}\|$/gm)).to.have.length(2);
     expect(text).to.match(/ms until another proxy responds .*\n.*\n\| 1 \| 1 \| [1-9].*\n\| 3 \| 1 \| [1-9]/);
     expect(text).to.match(/longest wait of another client.*\n.*\n\| 3 (\| [\d,.]+ ){2}\|$/m);
   });
 
-  itIfEvery('reports the cost of small and large writes of a replicated program', async () => {
+  itSlow('reports the cost of small and large writes of a replicated program', async () => {
     const text = await report({ only: ['kept', 'kept-large'] });
     expect(
       text.match(/^\| (write|read) \| 10? \| (primary|other node) (\| -?[\d,.]+ ){8}\|$/gm),

@@ -9,7 +9,7 @@ import { DRAGONBOAT, HASHICORP, RaftPeer, type RaftLibrary } from '../../bench/p
 import { SILENT } from '../../bench/progress.js';
 import { runBench } from '../../bench/run.js';
 import { TINY } from '../../bench/scale.js';
-import { EVERY, itIfEvery } from '../faults/support/mode.js';
+import { EVERY, itSlow } from '../faults/support/mode.js';
 import { isOnPath, PROJECT } from '../support/process.js';
 
 /** Checks that the Go servers with which the benchmark compares paxosd build and respond. */
@@ -109,7 +109,7 @@ describe('benchmark peers', function () {
         for (const module of ['raft', 'etcd']) tool('go', ['vet', './...'], module);
       });
 
-    itIfEvery('appear in the report with a ratio for every load', async () => {
+    itSlow('appear in the report with a ratio for every load', async () => {
       const text = await readFile(await bench(['peers'], 'dragonboat'), 'utf8');
       expect(text.match(/^dragonboat: github\.com\/lni\/dragonboat\/v4 v4\.\d/gm)).to.have.length(1);
       const loads = [...text.matchAll(/^\| (?:write|read), [\d,]+ bytes \| \d+ × \d+ \| (.*) \|$/gm)].map(
@@ -124,7 +124,7 @@ describe('benchmark peers', function () {
     });
 
     for (const library of [DRAGONBOAT, HASHICORP])
-      itIfEvery(`serve writes and reads: ${library.name}`, () =>
+      itSlow(`serve writes and reads: ${library.name}`, () =>
         withPeer(library, async (peer) => {
           if (typeof peer === 'string') throw new Error(peer);
           expect(peer.description).to.match(/^github\.com\/\S+ v\d\S+.* \(go1\.\d+/);

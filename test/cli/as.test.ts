@@ -1,5 +1,5 @@
 import { writeFile } from 'node:fs/promises';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { createServer as createHttpServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { once } from 'node:events';
@@ -109,7 +109,7 @@ describe('paxosd --as', function () {
     expect((await cluster.ended).code).to.equal(0);
   });
 
-  itIfEvery('authenticates clients and commands at the new leader after a failover', async () => {
+  itSlow('authenticates clients and commands at the new leader after a failover', async () => {
     await start(3);
     const [servers, credentials] = [`${base},${base + 1},${base + 2}`, await fileOf('write')];
     const clients = Array.from({ length: 20 }, () => new Client({ servers, credentials }));

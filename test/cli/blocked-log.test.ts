@@ -3,7 +3,7 @@ import { closeSync, openSync } from 'node:fs';
 import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
 import { initialise } from '../../src/index.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { paxosd, Program } from '../support/process.js';
 import { useSandbox } from './support.js';
@@ -106,7 +106,7 @@ describe('log output that cannot be written', function () {
     await expectServesAndStops(node);
   });
 
-  itIfEvery('does not affect the node when the terminal is not read', async () => {
+  itSlow('does not affect the node when the terminal is not read', async () => {
     await expectServesAndStops(launch(['python3', '-c', STOPPED_TERMINAL, ...start()]));
   });
 
@@ -122,7 +122,7 @@ describe('log output that cannot be written', function () {
     await expectServesAndStops(launch(into(unread().file, await cluster())));
   });
 
-  itIfEvery('does not stop the cluster command on SIGHUP under nohup', async () => {
+  itSlow('does not stop the cluster command on SIGHUP under nohup', async () => {
     const program = launch(['nohup', ...(await cluster())]);
     await program.until('a leader', () => /leads \(pid/.exec(program.stdout) ?? undefined);
     program.signal('SIGHUP');

@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { eventually, gone, isAlive, PROJECT, runToEnd, type Program } from '../support/process.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { run, useSandbox } from './support.js';
 
 const QUICK = ['--heartbeat-ms', '50', '--leader-timeout-ms', '300', '--segment-bytes', '65536'];
@@ -108,7 +108,7 @@ describe('paxosd cluster', function () {
     expect(cluster.stdout).to.include(' stopped.').and.include('All nodes have exited.');
   });
 
-  itIfEvery('lets a node wait for a slow call on Ctrl-C', async () => {
+  itSlow('lets a node wait for a slow call on Ctrl-C', async () => {
     args = clusterArgs(1);
     const app = `'${process.execPath}' '${PROJECT}dist/test/support/orders-app.js'`;
     // Longer than the grace period without calls, and shorter than the drain timeout.
@@ -149,7 +149,7 @@ describe('paxosd cluster', function () {
     await back.logged('follow', ({ msg }) => msg.includes('following leader 127.0.0.1:'));
   });
 
-  itIfEvery('with --restart restarts a killed node, but not one that was stopped by Done', async () => {
+  itSlow('with --restart restarts a killed node, but not one that was stopped by Done', async () => {
     const cluster = await running('--restart');
     const [first, second] = nodesOf(cluster);
     process.kill(first!.pid, 'SIGKILL');

@@ -9,7 +9,7 @@ import { sharedStartFlags, startArguments } from '../../src/cli/commands/start-l
 import { createProgram } from '../../src/cli/program.js';
 import { formatAddress, parseAddress } from '../../src/index.js';
 import type { MemberList } from '../../src/cluster/members/member-list.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually, type Program } from '../support/process.js';
 import { run, useSandbox } from './support.js';
@@ -150,7 +150,7 @@ describe('paxosd start --join', function () {
     expect([...again.log('join'), ...again.log('join-waits')]).to.eql([]);
   });
 
-  itIfEvery('never replaces a voter or creates a second cluster after the loss of a disk', async () => {
+  itSlow('never replaces a voter or creates a second cluster after the loss of a disk', async () => {
     await bootstrap();
     const nodes = [start(0), start(1), start(2)];
     await expectMembers('1 voter', '2 voter', '3 voter');
@@ -176,7 +176,7 @@ describe('paxosd start --join', function () {
     for (const node of [replacement, ...nodes]) expect(node.log('datagram-forged')).to.eql([]);
   });
 
-  itIfEvery('resumes after an interruption at any step, without a second member id', async () => {
+  itSlow('resumes after an interruption at any step, without a second member id', async () => {
     await bootstrap();
     await start(0).logged('leading');
     // The state after a crash between `add` and the end of the initialization.
@@ -198,7 +198,7 @@ describe('paxosd start --join', function () {
     await expectMembers('1 voter', '2 voter', '4 learner');
   });
 
-  itIfEvery('is printed complete by add, which takes the address and the key from --config', async () => {
+  itSlow('is printed complete by add, which takes the address and the key from --config', async () => {
     await bootstrap();
     await start(0, '--app', 'kvapp', '--app-on=all').logged('leading');
     const config = ['--config', path('node.yaml')];
@@ -211,7 +211,7 @@ describe('paxosd start --join', function () {
     expect((await run('members', '--wait', ...config)).stdout).to.include('2 of 2 voters');
   });
 
-  itIfEvery('adds no member that could not start', async () => {
+  itSlow('adds no member that could not start', async () => {
     await bootstrap();
     await start(0).logged('leading');
     const failure = async (...more: string[]): Promise<string> => {
@@ -228,7 +228,7 @@ describe('paxosd start --join', function () {
     await expectMembers('1 voter');
   });
 
-  itIfEvery('starts once init --bootstrap has created the directory for which it waits', async () => {
+  itSlow('starts once init --bootstrap has created the directory for which it waits', async () => {
     await run('key', 'new', path('cluster.key'));
     const [first, second] = [start(0), start(1)];
     await Promise.all([first, second].map((node) => node.logged('join-waits')));

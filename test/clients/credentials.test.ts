@@ -3,8 +3,8 @@ import { createServer, type AddressInfo } from 'node:net';
 import { once } from 'node:events';
 import { expect } from 'chai';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
-import { itIfEvery, some } from '../faults/support/mode.js';
-import { Lock } from '../support/lock.js';
+import { itSlow, some } from '../faults/support/mode.js';
+import { TestCredentials } from '../support/credentials.js';
 import { FakeLeader } from './fake-leader.js';
 import { FakeNode, STEP_TIMEOUT_MS } from './fake-node.js';
 import { describeLanguage, itOf, JAVA, LANGUAGES, TYPESCRIPT } from './languages.js';
@@ -26,12 +26,12 @@ describe('clients of a cluster with a key', () => {
   for (const language of some(3, LANGUAGES)) {
     describeLanguage(language, () => {
       const { warm_up = 1 } = language;
-      const itIfFirst = language === TYPESCRIPT ? it : itIfEvery;
-      let lock: Lock;
+      const itIfFirst = language === TYPESCRIPT ? it : itSlow;
+      let lock: TestCredentials;
       let cleanups: (() => unknown)[] = [];
 
       before(() => {
-        lock = new Lock();
+        lock = new TestCredentials();
       });
       afterEach(async () => {
         for (const end of cleanups.reverse()) await end();
@@ -39,7 +39,7 @@ describe('clients of a cluster with a key', () => {
       });
       after(() => lock.remove());
 
-      const start = async (key?: Lock): Promise<FakeNode> => {
+      const start = async (key?: TestCredentials): Promise<FakeNode> => {
         const node = await FakeNode.start(key);
         cleanups.push(() => node.stop());
         return node;
@@ -92,7 +92,7 @@ describe('clients of a cluster with a key', () => {
       });
 
       it('send nothing to a node of another cluster', async () => {
-        const other = new Lock();
+        const other = new TestCredentials();
         cleanups.push(() => other.remove());
         const node = await start(other);
         const received: unknown[] = [];
@@ -150,7 +150,7 @@ describe('clients of a cluster with a key', () => {
       itIfFirst(
         'verify nodes against the CA and name in the credentials file, or the system CAs',
         async () => {
-          const company = new Lock();
+          const company = new TestCredentials();
           cleanups.push(() => company.remove());
           const node = await start(company);
           const [, ca = ''] = /^token .*\n([^]*)/.exec(readFileSync(company.file('read'), 'utf8')) ?? [];

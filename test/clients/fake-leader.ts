@@ -1,4 +1,4 @@
-import type { Lock } from '../support/lock.js';
+import type { TestCredentials } from '../support/credentials.js';
 import { FakeNode, type FakeConnection } from './fake-node.js';
 
 interface ClientMessage {
@@ -32,7 +32,7 @@ export class FakeLeader {
   }
 
   /** `fault_rate` is the probability of each fault per message. */
-  static async start(seed: number, fault_rate = 0.05, lock?: Lock): Promise<FakeLeader> {
+  static async start(seed: number, fault_rate = 0.05, lock?: TestCredentials): Promise<FakeLeader> {
     return new FakeLeader([await FakeNode.start(lock), await FakeNode.start(lock)], seed, fault_rate);
   }
 

@@ -1,6 +1,6 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { once } from 'node:events';
-import type { Lock } from '../support/lock.js';
+import type { TestCredentials } from '../support/credentials.js';
 
 /** The timeout of one step. It is generous for busy machines, because only a failing test waits this long. */
 export const STEP_TIMEOUT_MS = 30_000;
@@ -150,7 +150,7 @@ export class FakeNode {
   /** Override this to handle connections without `accept`. */
   onConnection = (connection: FakeConnection): void => this.#connections.put(connection);
 
-  private constructor(server: Server, lock: Lock | undefined) {
+  private constructor(server: Server, lock: TestCredentials | undefined) {
     this.#server = server;
     this.port = (server.address() as AddressInfo).port;
     const secure = lock?.server((socket) => this.#take(socket, true));
@@ -168,7 +168,7 @@ export class FakeNode {
   }
 
   /** With a cluster key, the node accepts only TLS. */
-  static async start(lock?: Lock, host = '127.0.0.1'): Promise<FakeNode> {
+  static async start(lock?: TestCredentials, host = '127.0.0.1'): Promise<FakeNode> {
     const server = createServer({ allowHalfOpen: false });
     server.listen(0, host);
     await once(server, 'listening');

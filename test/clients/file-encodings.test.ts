@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { some } from '../faults/support/mode.js';
-import { Lock } from '../support/lock.js';
+import { TestCredentials } from '../support/credentials.js';
 import { textVariants, utf16Variants } from '../support/text-variants.js';
 import { FakeNode } from './fake-node.js';
 import { describeLanguage, LANGUAGES } from './languages.js';
@@ -10,12 +10,12 @@ import { RunningProgram } from './programs.js';
 describe('a client file that was saved on another system', () => {
   for (const language of some(3, LANGUAGES)) {
     describeLanguage(language, () => {
-      let lock: Lock;
+      let lock: TestCredentials;
       let node: FakeNode;
       let text: string;
 
       before(async () => {
-        lock = new Lock();
+        lock = new TestCredentials();
         text = readFileSync(lock.file('read'), 'utf8');
         node = await FakeNode.start(lock);
       });

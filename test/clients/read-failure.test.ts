@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { FakeNode } from './fake-node.js';
 import { describeInlineApps } from './inline-apps.js';
 
@@ -18,7 +18,7 @@ const SOURCES = {
 };
 
 describeInlineApps('an exception in a read handler', SOURCES, (start, name) => {
-  (name === 'java' ? itIfEvery : it)('fails only that read', async () => {
+  (name === 'java' ? itSlow : it)('fails only that read', async () => {
     const node = await FakeNode.start();
     try {
       const program = start(node.port);

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect } from 'chai';
-import { Lock } from '../support/lock.js';
+import { TestCredentials } from '../support/credentials.js';
 import { eventually } from '../support/process.js';
 import { FakeLeader } from './fake-leader.js';
 import { FakeNode } from './fake-node.js';
@@ -147,7 +147,7 @@ describe('the shell client in a host script', () => {
 
     for (const end of ['paxosd_close', 'exit', 'kill -9 $$']) {
       it(`leaves no process behind after ${end}, with or without a key`, async () => {
-        const lock = new Lock();
+        const lock = new TestCredentials();
         const locked = await FakeLeader.start(0, 0, lock);
         try {
           for (const [{ servers }, file] of [

@@ -3,7 +3,7 @@ import { describeLanguage, itOf, LANGUAGES, TYPESCRIPT, type Language } from './
 import { Driver } from './programs.js';
 import { Player, readTranscript, type Scenario } from './transcript.js';
 import { EVERY, some } from '../faults/support/mode.js';
-import { Lock } from '../support/lock.js';
+import { TestCredentials } from '../support/credentials.js';
 import { urlOf } from '../support/project.js';
 
 /** The one transcript that the clients of all languages must pass (clients/README.md, "Transcript"). */
@@ -50,7 +50,7 @@ describe('the clients’ transcript', () => {
 describe('the clients’ transcript with a cluster key', () => {
   for (const language of some(2, LANGUAGES)) {
     describeLanguage(language, () => {
-      const lock = new Lock();
+      const lock = new TestCredentials();
       let driver: Driver;
       let output = '';
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
-import type { Lock } from '../support/lock.js';
+import type { TestCredentials } from '../support/credentials.js';
 import { FakeNode, STEP_TIMEOUT_MS, type FakeConnection } from './fake-node.js';
 import { Driver, RunningProgram } from './programs.js';
 import type { Language, Program } from './languages.js';
@@ -39,7 +39,7 @@ let plays = 0;
 export class Player {
   readonly #language: Language;
   readonly #driver: Driver;
-  readonly #lock: Lock | undefined;
+  readonly #lock: TestCredentials | undefined;
   readonly #nodes = new Map<string, FakeNode>();
   readonly #connections = new Map<string, FakeConnection>();
   readonly #clients = new Set<string>();
@@ -48,7 +48,7 @@ export class Player {
   readonly #prefix = `${++plays}/`;
 
   /** With `lock`, the nodes use that cluster key and require a token. */
-  constructor(language: Language, driver: Driver, lock?: Lock) {
+  constructor(language: Language, driver: Driver, lock?: TestCredentials) {
     this.#language = language;
     this.#driver = driver;
     this.#lock = lock;

@@ -207,7 +207,7 @@ describe('core, acceptor (spec.md, "Acceptors")', () => {
     });
 
     it('as a candidate, ignores a Prepare below its own round and yields to a higher one', () => {
-      const one = acceptor().stand();
+      const one = acceptor().campaign();
       const { round } = one.state.proposer.candidate!;
       one.message(0, prepare(0, 0));
       expect(one.of('send')).to.be.empty;

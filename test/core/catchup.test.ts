@@ -94,7 +94,7 @@ describe('core, catch-up (spec.md, "Catch-up")', () => {
   });
 
   it('steps down and discards the rest of a batch when a fetched entry differs from its own proposal', () => {
-    const one = new OneAgent(0).stand();
+    const one = new OneAgent(0).campaign();
     one.message(1, promise(0, 0, { length: 1, roundvalue: accepted_at(0, x) })).durable();
     one.state.catchup.source = agentIndex(1);
     one.fetched(1, 0, y, y);
@@ -157,7 +157,7 @@ describe('core, catch-up (spec.md, "Catch-up")', () => {
     });
 
     it('as a new leader, fetches committed entries from the peer that reported them instead of proposing them (faults 52)', () => {
-      const one = new OneAgent(0).stand();
+      const one = new OneAgent(0).campaign();
       one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 2, committed: 2 }));
       expect(one.of('fetch')).to.deep.equal([{ type: 'fetch', peer: 1, first: 0 }]);
       expect(one.state.proposer.reign).to.include({ gap: 2, next: 2 });

@@ -48,38 +48,42 @@ describe('core, clients (spec.md, "Clients")', () => {
   describe('connecting', () => {
     it("assigns a session id from the leader's round, and request number 1", () => {
       const one = new OneAgent(1).lead();
-      expect(one.client(1, hello()).told()).to.deep.equal([`connected ${1 * CLIENT_IDS_PER_ROUND + 1}`]);
-      expect(one.client(2, hello()).told(2)).to.deep.equal([`connected ${1 * CLIENT_IDS_PER_ROUND + 2}`]);
+      expect(one.client(1, hello()).replyTexts()).to.deep.equal([
+        `connected ${1 * CLIENT_IDS_PER_ROUND + 1}`,
+      ]);
+      expect(one.client(2, hello()).replyTexts(2)).to.deep.equal([
+        `connected ${1 * CLIENT_IDS_PER_ROUND + 2}`,
+      ]);
       expect(one.client(2, hello()).replies(2)[0]).to.have.nested.property('request.no', 1);
     });
 
     it('redirects the connect request and later requests from a follower to the leader', () => {
       const one = new OneAgent(0).message(2, heartbeat(2, 2));
-      expect(one.client(1, hello()).told()).to.deep.equal(['redirected to 7003']);
-      expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['redirected to 7003']);
+      expect(one.client(1, hello()).replyTexts()).to.deep.equal(['redirected to 7003']);
+      expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['redirected to 7003']);
     });
 
     it('keeps redirecting a redirected connection after becoming leader, until the client connects again', () => {
       const one = new OneAgent(0).message(2, heartbeat(2, 2));
       one.client(1, hello());
       one.lead();
-      expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['redirected to 7001']);
-      expect(one.client(1, hello()).told()[0]).to.match(/^connected/);
+      expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['redirected to 7001']);
+      expect(one.client(1, hello()).replyTexts()[0]).to.match(/^connected/);
     });
 
     it('queues connect requests and requests during an election, and handles them in order', () => {
       const one = new OneAgent(0);
-      expect(one.client(1, hello()).told()).to.be.empty;
-      expect(one.client(1, ask(1, 'x')).told()).to.be.empty;
+      expect(one.client(1, hello()).replyTexts()).to.be.empty;
+      expect(one.client(1, ask(1, 'x')).replyTexts()).to.be.empty;
       one.lead();
-      expect(one.told()[0]).to.equal('connected 1');
-      expect(one.accept(0, 'x', 1, 1).told()).to.deep.equal(['1: x at 0']);
+      expect(one.replyTexts()[0]).to.equal('connected 1');
+      expect(one.accept(0, 'x', 1, 1).replyTexts()).to.deep.equal(['1: x at 0']);
     });
 
     it('redirects queued requests when a leader becomes known', () => {
       const one = new OneAgent(0).client(1, hello()).client(1, ask(1, 'x'));
       one.message(2, heartbeat(2, 2));
-      expect(one.told()).to.deep.equal(['redirected to 7003', 'redirected to 7003']);
+      expect(one.replyTexts()).to.deep.equal(['redirected to 7003', 'redirected to 7003']);
     });
 
     it("queues requests while the leader's address is unknown", () => {
@@ -87,9 +91,9 @@ describe('core, clients (spec.md, "Clients")', () => {
       const { learner } = one.state;
       const { membership } = learner;
       learner.membership = { ...membership, members: membership.members.slice(0, 2) };
-      expect(one.client(1, hello()).client(1, ask(1, 'x')).told()).to.be.empty;
+      expect(one.client(1, hello()).client(1, ask(1, 'x')).replyTexts()).to.be.empty;
       learner.membership = membership;
-      expect(one.message(2, heartbeat(2, 2)).told()).to.deep.equal([
+      expect(one.message(2, heartbeat(2, 2)).replyTexts()).to.deep.equal([
         'redirected to 7003',
         'redirected to 7003',
       ]);
@@ -97,8 +101,9 @@ describe('core, clients (spec.md, "Clients")', () => {
 
     it('fails queued requests with no-leader after the request timeout', () => {
       const one = new OneAgent(0).client(1, hello()).client(1, ask(7, 'x'));
-      for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++) expect(one.timer('requests').told()).to.be.empty;
-      expect(one.timer('requests').told()).to.deep.equal(['0: no-leader', '7: no-leader']);
+      for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++)
+        expect(one.timer('requests').replyTexts()).to.be.empty;
+      expect(one.timer('requests').replyTexts()).to.deep.equal(['0: no-leader', '7: no-leader']);
       expect(one.timer('requests').of('set-timer')).to.be.empty;
       expect(one.state.clients.ticking).to.equal(false);
       closed(one, 1);
@@ -115,19 +120,19 @@ describe('core, clients (spec.md, "Clients")', () => {
     it('limits the requests that one connection can queue while there is no leader', () => {
       const one = new OneAgent(0).client(1, hello());
       for (let no = 1; no < MAX_REQUESTS_PER_CLIENT; no++) one.client(1, ask(no, 'x'));
-      expect(one.client(1, ask(200, 'x')).told()).to.deep.equal(['200: too-many-requests']);
-      expect(one.client(1, hello()).told()).to.deep.equal(['0: too-many-requests']);
+      expect(one.client(1, ask(200, 'x')).replyTexts()).to.deep.equal(['200: too-many-requests']);
+      expect(one.client(1, hello()).replyTexts()).to.deep.equal(['0: too-many-requests']);
     });
 
     it('rejects a request that precedes the connect request', () => {
       const one = new OneAgent(0).lead();
-      expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: not-connected']);
+      expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: not-connected']);
     });
 
     it('starts a new round when the session ids of its round are exhausted', () => {
       const one = new OneAgent(0).lead();
       one.state.proposer.reign!.issued = CLIENT_IDS_PER_ROUND - 2;
-      expect(one.client(1, hello()).told()).to.deep.equal([`connected ${CLIENT_IDS_PER_ROUND - 1}`]);
+      expect(one.client(1, hello()).replyTexts()).to.deep.equal([`connected ${CLIENT_IDS_PER_ROUND - 1}`]);
       expect(one.of('abdicate')).to.have.length(1);
       expect(one.state.proposer.candidate?.round).to.equal(3);
     });
@@ -165,11 +170,11 @@ describe('core, clients (spec.md, "Clients")', () => {
   describe('resuming a session', () => {
     it('resumes a session of an earlier round or of the current round', () => {
       const one = new OneAgent(2).lead();
-      expect(one.client(1, hello(1)).told()).to.deep.equal(['connected 1']);
-      const [own] = one.client(2, hello()).told(2);
+      expect(one.client(1, hello(1)).replyTexts()).to.deep.equal(['connected 1']);
+      const [own] = one.client(2, hello()).replyTexts(2);
       const id = Number(own!.split(' ')[1]);
       closed(one, 2);
-      expect(one.client(3, hello(id)).told(3)).to.deep.equal([own]);
+      expect(one.client(3, hello(id)).replyTexts(3)).to.deep.equal([own]);
     });
 
     it('rejects a session id that was never issued', () => {
@@ -180,22 +185,22 @@ describe('core, clients (spec.md, "Clients")', () => {
         2 * CLIENT_IDS_PER_ROUND + 1,
         2 ** 52,
       ]) {
-        expect(one.client(1, hello(id)).told(), String(id)).to.deep.equal(['0: no-such-session']);
+        expect(one.client(1, hello(id)).replyTexts(), String(id)).to.deep.equal(['0: no-such-session']);
       }
     });
 
     it('rejects an evicted session with session-expired', () => {
       const one = new OneAgent(1).lead();
       one.state.learner.sessions.floor = 7;
-      expect(one.client(1, hello(7)).told()).to.deep.equal(['0: session-expired']);
-      expect(one.client(1, hello(8)).told()).to.deep.equal(['connected 8']);
+      expect(one.client(1, hello(7)).replyTexts()).to.deep.equal(['0: session-expired']);
+      expect(one.client(1, hello(8)).replyTexts()).to.deep.equal(['connected 8']);
     });
 
     it('closes the old connection with session-taken-over when a new one resumes the session', () => {
       const one = new OneAgent(0).lead().client(1, hello());
       one.client(2, hello(1));
-      expect(one.told(2)).to.deep.equal(['connected 1']);
-      expect(one.told(1)).to.deep.equal(['0: session-taken-over']);
+      expect(one.replyTexts(2)).to.deep.equal(['connected 1']);
+      expect(one.replyTexts(1)).to.deep.equal(['0: session-taken-over']);
       expect(one.of('close')).to.deep.equal([{ type: 'close', connection: connection(1) }]);
       closed(one, 1);
       expect(one.state.clients.bound.get(clientId(1))).to.equal(connection(2));
@@ -207,23 +212,23 @@ describe('core, clients (spec.md, "Clients")', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       one.client(2, hello(1)).client(2, ask(1, 'x'));
       expect(one.of('persist')).to.be.empty;
-      expect(one.accept(0, 'x', 1, 1).told(2)).to.deep.equal(['1: x at 0']);
-      expect(one.told(1)).to.be.empty;
+      expect(one.accept(0, 'x', 1, 1).replyTexts(2)).to.deep.equal(['1: x at 0']);
+      expect(one.replyTexts(1)).to.be.empty;
     });
   });
 
   describe('requests', () => {
     it('returns the value and its entry when there is no application', () => {
       const one = new OneAgent(0).lead().log('x', 1);
-      expect(one.told()).to.deep.equal(['1: x at 0']);
-      expect(one.log('', 2).told()).to.deep.equal(['2:  at 1']);
+      expect(one.replyTexts()).to.deep.equal(['1: x at 0']);
+      expect(one.log('', 2).replyTexts()).to.deep.equal(['2:  at 1']);
     });
 
     it("rejects another session's id, and accepts the connection's own id or none", () => {
       const one = new OneAgent(0).lead().client(1, hello());
-      expect(one.client(1, ask(1, 'x', 2)).told()).to.deep.equal(['1: foreign-id']);
-      expect(one.client(1, ask(1, 'x', 1)).told()).to.be.empty;
-      expect(one.client(1, ask(2, 'y')).told()).to.be.empty;
+      expect(one.client(1, ask(1, 'x', 2)).replyTexts()).to.deep.equal(['1: foreign-id']);
+      expect(one.client(1, ask(1, 'x', 1)).replyTexts()).to.be.empty;
+      expect(one.client(1, ask(2, 'y')).replyTexts()).to.be.empty;
       expect(
         [...one.state.proposer.reign!.in_flight.values()].map(({ decree: { id, no } }) => [id, no]),
       ).to.deep.equal([
@@ -246,39 +251,41 @@ describe('core, clients (spec.md, "Clients")', () => {
     it('proposes a duplicate of a request in flight once and responds to both (faults 56)', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       expect(one.client(1, ask(1, 'x')).of('persist')).to.be.empty;
-      expect(one.accept(0, 'x', 1, 1).told()).to.deep.equal(['1: x at 0', '1: x at 0']);
+      expect(one.accept(0, 'x', 1, 1).replyTexts()).to.deep.equal(['1: x at 0', '1: x at 0']);
       expect(one.committed).to.equal(1);
     });
 
     it('returns the first response for a retry of an executed request (faults 58)', () => {
       const one = new OneAgent(0).lead().log('x', 1).log('y', 2);
-      expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: x at 0']);
+      expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: x at 0']);
       expect(one.of('persist')).to.be.empty;
     });
 
     it('accepts request numbers with gaps and in descending order', () => {
       const one = new OneAgent(0).lead().log('x', 1000).log('y', 3).log('z', 500);
-      expect(one.told()).to.deep.equal(['500: z at 2']);
+      expect(one.replyTexts()).to.deep.equal(['500: z at 2']);
     });
 
     it('rejects a retry whose number has been evicted from the session', () => {
       const one = new OneAgent(0).lead();
       for (let no = 1; no <= 300; no++) one.log('x', no);
-      expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: session-expired']);
-      expect(one.client(1, ask(299, 'x')).told()).to.deep.equal(['299: x at 298']);
+      expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: session-expired']);
+      expect(one.client(1, ask(299, 'x')).replyTexts()).to.deep.equal(['299: x at 298']);
     });
 
     it('limits the outstanding requests per connection', () => {
       const one = new OneAgent(0).lead().client(1, hello());
       for (let no = 1; no <= MAX_REQUESTS_PER_CLIENT; no++)
-        expect(one.client(1, ask(no, 'x')).told()).to.be.empty;
-      expect(one.client(1, ask(129, 'x')).told()).to.deep.equal(['129: too-many-requests']);
+        expect(one.client(1, ask(no, 'x')).replyTexts()).to.be.empty;
+      expect(one.client(1, ask(129, 'x')).replyTexts()).to.deep.equal(['129: too-many-requests']);
     });
 
     it('limits duplicates of a request in flight, and reports an unknown outcome for the excess', () => {
       const one = new OneAgent(0).lead().client(1, hello());
-      for (let i = 0; i < MAX_REQUESTS_PER_CLIENT; i++) expect(one.client(1, ask(1, 'x')).told()).to.be.empty;
-      for (let i = 0; i < 10; i++) expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: timeout']);
+      for (let i = 0; i < MAX_REQUESTS_PER_CLIENT; i++)
+        expect(one.client(1, ask(1, 'x')).replyTexts()).to.be.empty;
+      for (let i = 0; i < 10; i++)
+        expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: timeout']);
       expect(one.state.clients.answers.waiters.get(entry(0))).to.have.length(MAX_REQUESTS_PER_CLIENT);
       expect(ERROR_CODES.timeout).to.equal('unknown');
     });
@@ -297,7 +304,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       fill(MAX_REQUESTS_QUEUED);
       expect(one.state.clients.queue).to.have.length(MAX_REQUESTS_QUEUED);
       one.client(999, hello());
-      expect(one.client(999, ask(1, 'x')).told(999)).to.deep.equal(['1: overloaded']);
+      expect(one.client(999, ask(1, 'x')).replyTexts(999)).to.deep.equal(['1: overloaded']);
 
       one.accept(0, 'v0', 1, 0);
       expect(one.state.clients.queue).to.have.length(MAX_REQUESTS_QUEUED - 1);
@@ -307,15 +314,15 @@ describe('core, clients (spec.md, "Clients")', () => {
     it('returns timeout for an unanswered request, and responds to a later retry', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++) one.timer('requests');
-      expect(one.timer('requests').told()).to.deep.equal(['1: timeout']);
+      expect(one.timer('requests').replyTexts()).to.deep.equal(['1: timeout']);
       one.client(1, ask(1, 'x'));
-      expect(one.accept(0, 'x', 1, 1).told(), 'the retry (faults 60)').to.deep.equal(['1: x at 0']);
+      expect(one.accept(0, 'x', 1, 1).replyTexts(), 'the retry (faults 60)').to.deep.equal(['1: x at 0']);
     });
 
     it('fails a request in flight with leadership-lost when the term ends', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       one.message(1, nack(0, 4));
-      expect(one.told()).to.deep.equal(['1: leadership-lost']);
+      expect(one.replyTexts()).to.deep.equal(['1: leadership-lost']);
       expect(one.state.clients.proposed.size + one.state.clients.bound.size).to.equal(0);
     });
   });
@@ -336,8 +343,8 @@ describe('core, clients (spec.md, "Clients")', () => {
 
     it("gets an unknown outcome instead of too-many-requests at the connection's limit", () => {
       const one = saturatedLeader(MAX_REQUESTS_PER_CLIENT);
-      expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: timeout']);
-      expect(one.client(1, ask(2, 'y')).told()).to.deep.equal(['2: too-many-requests']);
+      expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: timeout']);
+      expect(one.client(1, ask(2, 'y')).replyTexts()).to.deep.equal(['2: too-many-requests']);
     });
 
     it('gets an unknown outcome if the term ends after the first copy was proposed', () => {
@@ -345,25 +352,25 @@ describe('core, clients (spec.md, "Clients")', () => {
       one.accept(0, 'v0', 1, 0);
       expect(one.state.clients.queue, 'the second copy is still queued').to.have.length(1);
       one.message(1, nack(0, 4));
-      expect(one.told()).to.deep.equal(['1: leadership-lost', '1: leadership-lost']);
+      expect(one.replyTexts()).to.deep.equal(['1: leadership-lost', '1: leadership-lost']);
     });
 
     it('gets timeout instead of overloaded if the first copy was proposed', () => {
       const one = saturatedLeader(2);
       one.accept(0, 'v0', 1, 0);
       for (let tick = 0; tick <= TICKS_PER_TIMEOUT; tick++) one.timer('requests');
-      expect(one.told()).to.deep.equal(['1: timeout', '1: timeout']);
+      expect(one.replyTexts()).to.deep.equal(['1: timeout', '1: timeout']);
     });
   });
 
   describe('queries', () => {
     it('returns an entry only if it is known to be chosen', () => {
       const one = new OneAgent(0);
-      expect(one.client(1, query(0)).told()).to.deep.equal(['0: not-known-chosen']);
+      expect(one.client(1, query(0)).replyTexts()).to.deep.equal(['0: not-known-chosen']);
       one.lead().log('x', 1, 2);
-      expect(one.client(1, query(0)).told()).to.deep.equal(['0: x at 0']);
+      expect(one.client(1, query(0)).replyTexts()).to.deep.equal(['0: x at 0']);
       one.client(2, ask(2, 'accepted only'));
-      expect(one.client(1, query(1)).told()).to.deep.equal(['0: not-known-chosen']);
+      expect(one.client(1, query(1)).replyTexts()).to.deep.equal(['0: not-known-chosen']);
     });
 
     it('loads an evicted entry from the journal', () => {
@@ -373,7 +380,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(load?.entry).to.equal(0);
       const stored = { entry: entry(0), round: 0 as never, decree: decree('v1', 1, 1) };
       one.step({ type: 'loaded', stored, retry: load!.retry });
-      expect(one.told()).to.deep.equal(['0: v1 at 0']);
+      expect(one.replyTexts()).to.deep.equal(['0: v1 at 0']);
       expect(one.state.clients.connections.get(connection(1))!.outstanding).to.equal(0);
     });
 
@@ -409,7 +416,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       for (let i = 0; i < MAX_REQUESTS_PER_CLIENT; i++) {
         expect(one.client(900, query(0)).of('load')).to.have.length(1);
       }
-      expect(one.client(900, query(0)).told(900)).to.deep.equal(['0: too-many-requests']);
+      expect(one.client(900, query(0)).replyTexts(900)).to.deep.equal(['0: too-many-requests']);
     });
   });
 
@@ -419,7 +426,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(ended(one, 1).of('close')).to.be.empty;
       expect(one.accept(0, 'x', 1, 1).of('close')).to.be.empty;
       one.accept(1, 'y', 1, 2);
-      expect(one.told()).to.deep.equal(['2: y at 1']);
+      expect(one.replyTexts()).to.deep.equal(['2: y at 1']);
       expect(one.of('close')).to.have.length(1);
     });
 
@@ -437,7 +444,7 @@ describe('core, clients (spec.md, "Clients")', () => {
         .map(({ type }) => type);
       expect(types).to.deep.equal(['reply', 'reply']);
       one.accept(0, 'x', 2, 1);
-      expect(one.told()).to.deep.equal(['1: x at 0']);
+      expect(one.replyTexts()).to.deep.equal(['1: x at 0']);
       expect(one.of('close')).to.have.length(1);
     });
 

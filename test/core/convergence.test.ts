@@ -3,8 +3,8 @@ import { expect } from 'chai';
 import { agentIndex, connectionId, type AgentIndex, type ConnectionId } from '../../src/core/types/ids.js';
 import { MAX_VOTED_LENGTH } from '../../src/core/types/limits.js';
 import { withMutant } from '../../tools/mutants/switches.js';
-import { Bag, USUAL, type Odds } from '../support/bag.js';
-import { HealedWorld } from '../support/healed.js';
+import { RandomNetwork, DEFAULT_ODDS, type Odds } from '../support/random-network.js';
+import { FaultFreeRun } from '../support/fault-free-run.js';
 import { ask, hello } from '../support/make.js';
 import { SeededRandom } from '../support/random.js';
 import type { CoreNode } from '../../tools/lab/core-node.js';
@@ -37,16 +37,16 @@ function heal(
   down: number,
   odds: Odds,
   older?: AgentIndex,
-): { network: Bag; world: HealedWorld } {
+): { network: RandomNetwork; world: FaultFreeRun } {
   const random = new SeededRandom(seed);
-  const network = new Bag(random, agents, odds);
+  const network = new RandomNetwork(random, agents, odds);
   network.onStep = (node) => {
     if (!hasPendingTimer(node)) throw new Error(`agent ${node.self} has no pending timer`);
   };
   network.run(200 + random.below(1500));
   for (const node of network.nodes.slice(0, down)) node.crash();
   if (older !== undefined) for (const node of network.nodes) if (node.self !== older) compactLog(node);
-  const world = new HealedWorld(network.nodes, random, older);
+  const world = new FaultFreeRun(network.nodes, random, older);
   network.onSent = (sent) => world.sent(sent);
   world.begin();
   world.run(HEALING_MS);
@@ -86,15 +86,15 @@ function expectNoTraces({ self, state }: CoreNode): void {
 }
 
 function logOne(
-  world: HealedWorld,
+  world: FaultFreeRun,
   leader: CoreNode,
   connection: ConnectionId,
   value = 'after the storm',
 ): void {
   const before = leader.state.learner.committed;
-  world.did(leader, leader.step({ type: 'client', connection, message: hello() }));
-  world.did(leader, leader.step({ type: 'client', connection, message: ask(1, value) }));
-  world.did(leader, leader.step({ type: 'client-closed', connection }));
+  world.applyEffects(leader, leader.step({ type: 'client', connection, message: hello() }));
+  world.applyEffects(leader, leader.step({ type: 'client', connection, message: ask(1, value) }));
+  world.applyEffects(leader, leader.step({ type: 'client-closed', connection }));
   world.run(1000);
   expect(leader.state.learner.committed, 'one more request is committed').to.equal(before + 1);
 }
@@ -115,10 +115,10 @@ describe('core, convergence after faults (spec.md, "Liveness")', function () {
     it(`converges to one leader and one log with ${name}, in ${runs} random runs`, () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + runs; seed++) {
         try {
-          const { network, world } = heal(seed, agents, down, USUAL);
+          const { network, world } = heal(seed, agents, down, DEFAULT_ODDS);
           const up = network.nodes.slice(down);
           const leader = expectHealthy(up);
-          expect(world.counts.reigns, 'terms after the faults ended').to.be.at.most(MAX_TERMS_WHILE_HEALING);
+          expect(world.counts.terms, 'terms after the faults ended').to.be.at.most(MAX_TERMS_WHILE_HEALING);
           logOne(world, leader, connectionId(1_000_000));
           for (const node of up) expectNoTraces(node);
         } catch (error) {
@@ -133,7 +133,7 @@ describe('core, convergence after faults (spec.md, "Liveness")', function () {
     let changes = 0;
     for (let seed = FIRST_SEED; seed < FIRST_SEED + 40; seed++) {
       const { network, world } = heal(seed, 1 + (seed % 3), 0, {
-        ...USUAL,
+        ...DEFAULT_ODDS,
         members: 0.05,
         compact: 0.02,
       });
@@ -151,7 +151,7 @@ describe('core, convergence after faults (spec.md, "Liveness")', function () {
     let led = 0;
     for (let seed = FIRST_SEED; seed < FIRST_SEED + 30; seed++) {
       const older = agentIndex(seed % 3);
-      const { network, world } = heal(seed, 3, 0, USUAL, older);
+      const { network, world } = heal(seed, 3, 0, DEFAULT_ODDS, older);
       // The downgraded member may never get the entries that the others have only in snapshots.
       const others = network.nodes.filter(
         ({ self, state }) => self !== older || state.proposer.reign !== undefined,

@@ -144,8 +144,8 @@ describe('core, election (spec.md, "Liveness")', () => {
 
     it('does not redirect clients to a candidate before its first Heartbeat', () => {
       const one = new OneAgent(1).message(0, prepare(0, 3)).client(1, hello());
-      expect(one.told()).to.be.empty;
-      expect(one.message(0, heartbeat(0, 3)).told()).to.deep.equal(['redirected to 7001']);
+      expect(one.replyTexts()).to.be.empty;
+      expect(one.message(0, heartbeat(0, 3)).replyTexts()).to.deep.equal(['redirected to 7001']);
     });
   });
 
@@ -167,7 +167,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(one.of('abdicate')).to.be.empty;
       one.timer('progress');
       expect(one.of('abdicate')[0]).to.include({ reason: 'none of its proposals were chosen' });
-      expect(one.told()).to.deep.equal(['1: leadership-lost']);
+      expect(one.replyTexts()).to.deep.equal(['1: leadership-lost']);
       expect(set(one, 'leader')).to.deep.equal([400, 400]);
       expect(one.timer('heartbeat').of('send')).to.be.empty;
     });
@@ -214,7 +214,7 @@ describe('core, election (spec.md, "Liveness")', () => {
     });
 
     it('campaigns again when catch-up of missing entries makes no progress', () => {
-      const one = new OneAgent(0).stand().message(1, promise(0, 0, { length: 5, committed: 5 }));
+      const one = new OneAgent(0).campaign().message(1, promise(0, 0, { length: 5, committed: 5 }));
       expect(one.of('fetch')).to.deep.equal([{ type: 'fetch', peer: 1, first: 0 }]);
       one.timer('progress').timer('progress').timer('progress');
       expect(one.of('abdicate')).to.have.length(1);
@@ -222,7 +222,7 @@ describe('core, election (spec.md, "Liveness")', () => {
     });
 
     it('campaigns again when catch-up makes no progress, even though later entries are chosen', () => {
-      const one = new OneAgent(0).stand().message(1, promise(0, 0, { length: 5, committed: 5 }));
+      const one = new OneAgent(0).campaign().message(1, promise(0, 0, { length: 5, committed: 5 }));
       one.client(1, hello());
       const tries = [];
       for (let i = 0; i < 3; i++) {
@@ -237,7 +237,7 @@ describe('core, election (spec.md, "Liveness")', () => {
     });
 
     it('does not step down while catch-up makes progress', () => {
-      const one = new OneAgent(0).stand().message(1, promise(0, 0, { length: 9, committed: 9 }));
+      const one = new OneAgent(0).campaign().message(1, promise(0, 0, { length: 9, committed: 9 }));
       for (let e = 0; e < 9; e++)
         expect(
           one
@@ -249,7 +249,7 @@ describe('core, election (spec.md, "Liveness")', () => {
     });
 
     it('still reports its own round while it campaigns for a new round after a change of voters', () => {
-      const one = new OneAgent(0).lead().passOver();
+      const one = new OneAgent(0).lead().removeThirdVoter();
       expect([one.state.proposer.reign, ownRound(one.state)]).to.deep.equal([undefined, 0]);
       const { round } = one.state.proposer.candidate!;
       expect(ownRound(one.durable().state)).to.equal(round);

@@ -19,12 +19,12 @@ describe('core, application failure', () => {
     const one = new OneAgent(0, 3, { has_app: true }).lead().client(1, hello()).client(1, ask(1, 'x'));
     one.step(FAILED);
     expect(one.of('abdicate').map(({ reason }) => reason)).to.deep.equal([FAILED.reason]);
-    expect(one.told()).to.deep.equal(['1: leadership-lost']);
+    expect(one.replyTexts()).to.deep.equal(['1: leadership-lost']);
     expect(one.timer('leader').timer('election').state.proposer.candidate).to.not.equal(undefined);
   });
 
   it('makes the leader step down during the campaign that follows a change of voters', () => {
-    const one = new OneAgent(0, 3, { has_app: true }).lead().passOver().step(FAILED);
+    const one = new OneAgent(0, 3, { has_app: true }).lead().removeThirdVoter().step(FAILED);
     expect(one.of('abdicate')).to.have.length(1);
     expect(one.timer('leader').timer('election').state.proposer.candidate).to.not.equal(undefined);
   });

@@ -36,7 +36,7 @@ describe('core, leadership transfer', () => {
     expect(namedSuccessors(one.timer('heartbeat'))).to.be.empty;
     expect(namedSuccessors(one.timer('hand-over'))).to.deep.equal([2, 2]);
     // A proposed request must not be redirected, because it may have been executed.
-    expect(one.message(1, prepare(0, 4)).told()).to.deep.equal(['1: leadership-lost']);
+    expect(one.message(1, prepare(0, 4)).replyTexts()).to.deep.equal(['1: leadership-lost']);
   });
 
   it('cancels the transfer and proposes queued requests if the successor does not campaign', () => {
@@ -51,8 +51,8 @@ describe('core, leadership transfer', () => {
 
   it("redirects queued requests only after the new leader's first Heartbeat", () => {
     const one = startTransfer(new OneAgent(0).lead().client(1, hello())).client(1, ask(1, 'x'));
-    expect(one.message(1, prepare(0, 4)).told()).to.be.empty;
-    expect(one.message(1, heartbeat(1, 4)).told()).to.deep.equal(['redirected to 7002']);
+    expect(one.message(1, prepare(0, 4)).replyTexts()).to.be.empty;
+    expect(one.message(1, heartbeat(1, 4)).replyTexts()).to.deep.equal(['redirected to 7002']);
     expect(one.of('handed-over')).to.deep.equal([{ type: 'handed-over', leader: 1 }]);
     expect(one.state.clients.connections.get(connection(1))?.outstanding).to.equal(0);
   });

@@ -132,7 +132,7 @@ describe('core, invariants (docs/explanation/safety-proof.md)', () => {
   });
 
   it("detects each violation in a candidate's state", () => {
-    const { state } = new OneAgent(0).stand();
+    const { state } = new OneAgent(0).campaign();
     checkState(state);
     state.proposer.used = round(3);
     expectBroken('a candidate campaigns in the last round that it used', () => checkState(state));

@@ -46,7 +46,7 @@ describe('core, large values (spec.md, "Large values")', () => {
       expect(one.of('open-way')).to.have.length(1);
       expect(one.sent(MessageType.AcceptRequest)).to.be.empty;
       expect(one.step(transportOpen).sent(MessageType.AcceptRequest)).to.have.length(2);
-      expect(choose(one, 0, 1).told()).to.deep.equal([`1: ${LARGE} at 0`]);
+      expect(choose(one, 0, 1).replyTexts()).to.deep.equal([`1: ${LARGE} at 0`]);
     });
 
     it('delays later requests of the same client, but not those of other clients', () => {
@@ -75,19 +75,19 @@ describe('core, large values (spec.md, "Large values")', () => {
 
     it('rejects a value above 1 MiB even if the transport is open', () => {
       const one = submitLarge(LARGEST).step(transportOpen);
-      expect(one.told(), 'a value of the maximum size').to.be.empty;
+      expect(one.replyTexts(), 'a value of the maximum size').to.be.empty;
       expect(
         one
           .client(1, ask(2, `${LARGEST}x`))
           .step(transportOpen)
-          .told(),
+          .replyTexts(),
       ).to.deep.equal(['2: value-too-large']);
     });
 
     it('fails with overloaded, and never proposes the value, if the transport does not open in time', () => {
       const one = submitLarge();
       for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++) one.timer('requests');
-      expect(one.timer('requests').told()).to.deep.equal(['1: overloaded']);
+      expect(one.timer('requests').replyTexts()).to.deep.equal(['1: overloaded']);
       expect(one.step(transportOpen).sent(MessageType.AcceptRequest)).to.be.empty;
     });
 
@@ -97,12 +97,12 @@ describe('core, large values (spec.md, "Large values")', () => {
       const [load] = one.client(2, hello()).client(1, ask(1, LARGE)).of('load');
       const stored = { entry: entry(0), round: round(0), decree: decree(LARGE, one.session, 1) };
       one.step({ type: 'loaded', stored, retry: load!.retry });
-      expect(one.told()).to.deep.equal([`1: ${LARGE} at 0`]);
+      expect(one.replyTexts()).to.deep.equal([`1: ${LARGE} at 0`]);
     });
 
     it('redirects a waiting request when the term ends, and checks the transport again in the next term', () => {
       const one = submitLarge().message(1, acceptRequest(0, 10, decree('of another')));
-      expect(one.told()).to.deep.equal(['redirected to 7002']);
+      expect(one.replyTexts()).to.deep.equal(['redirected to 7002']);
       one.lead();
       expect(one.client(2, hello()).client(2, ask(1, LARGE)).of('open-way')).to.have.length(1);
     });

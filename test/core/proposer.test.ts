@@ -38,7 +38,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     it('persists its round before it sends any Prepare (trace 5)', () => {
       const one = new OneAgent(0);
       one.fast_disk = false;
-      one.stand();
+      one.campaign();
       expect(one.records).to.deep.equal([{ verdict: 'used', round: 0, entry: 0 }]);
       expect(one.of('send').map(({ to, after, alone }) => [to, after, alone])).to.deep.equal([
         [1, 1, true],
@@ -57,7 +57,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
 
     it('records its own promise last, and counts it only when it is durable', () => {
-      const one = new OneAgent(0, 5).stand();
+      const one = new OneAgent(0, 5).campaign();
       one.message(1, promise(0, 0));
       expect(one.state.acceptor.promised.round, 'before a quorum is within reach').to.equal(-1);
       one.fast_disk = false;
@@ -73,7 +73,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
 
     it('counts each agent once, and only Promises for its own round (trace 5, faults 46)', () => {
-      const one = new OneAgent(0, 5).stand();
+      const one = new OneAgent(0, 5).campaign();
       for (let i = 0; i < 4; i++) one.message(1, promise(0, 0));
       one.message(2, promise(0, 5)).message(3, promise(0, 10));
       expect(one.notes).to.deep.equal(['stale-promise']);
@@ -81,7 +81,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
 
     it('waits for a Promise for every entry including holes, and requests the first missing one again', () => {
-      const one = new OneAgent(0).stand();
+      const one = new OneAgent(0).campaign();
       one.message(1, promise(0, 0, { length: 3 })).message(1, promise(2, 0, { length: 3 }));
       expect(one.state.proposer.reign).to.equal(undefined);
       one.timer('prepare');
@@ -95,20 +95,20 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
 
     it('treats a report as incomplete if its length is below a reported entry (`length` absent)', () => {
-      const one = new OneAgent(0).stand();
+      const one = new OneAgent(0).campaign();
       one.message(1, promise(4, 0, { roundvalue: accepted_at(0, x), length: 0 }));
       expect(one.state.proposer.reign).to.equal(undefined);
     });
 
     it('needs no Promises and proposes nothing below the highest reported commit index', () => {
-      const one = new OneAgent(0).stand();
+      const one = new OneAgent(0).campaign();
       one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 10, committed: 10 }));
       expect(one.state.proposer.reign).to.include({ gap: 10, next: 10 });
       expect(proposals(one)).to.be.empty;
     });
 
     it('fails on a Nack with a higher promise, backs off, and retries in a higher round', () => {
-      const one = new OneAgent(0).stand().message(1, nack(0, 7));
+      const one = new OneAgent(0).campaign().message(1, nack(0, 7));
       expect(one.state.proposer.candidate).to.equal(undefined);
       expect(one.of('set-timer')).to.deep.equal([
         { type: 'set-timer', timer: 'election', min_ms: 1, max_ms: 400 },
@@ -121,14 +121,14 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
 
     it('ignores a Nack for another round or without a higher promise (faults 47)', () => {
-      const one = new OneAgent(0).stand().message(1, nack(3, 7));
+      const one = new OneAgent(0).campaign().message(1, nack(3, 7));
       expect(one.notes).to.deep.equal(['stale-nack']);
       one.message(1, nack(0, 0));
       expect(one.state.proposer.candidate?.round).to.equal(0);
     });
 
     it('fails without increasing the back-off when a majority has a live leader', () => {
-      const one = new OneAgent(0).stand();
+      const one = new OneAgent(0).campaign();
       const leader = addresses(3)[2];
       one.message(1, nack(0, 0, leader)).message(1, nack(0, 0, leader));
       expect(one.state.proposer.candidate, 'two Nacks from one agent count once').to.not.equal(undefined);
@@ -138,7 +138,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
 
     it('continues while new Promises arrive, and times out when none does', () => {
-      const one = new OneAgent(0).stand().message(1, promise(0, 0, { length: 9 }));
+      const one = new OneAgent(0).campaign().message(1, promise(0, 0, { length: 9 }));
       expect(one.timer('try').of('set-timer')).to.deep.include({
         type: 'set-timer',
         timer: 'try',
@@ -152,7 +152,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
 
     it('ends on a Heartbeat or AcceptRequest from a leader', () => {
       for (const message of [heartbeat(2, 2), acceptRequest(0, 2, x)]) {
-        const one = new OneAgent(0).stand().message(2, message);
+        const one = new OneAgent(0).campaign().message(2, message);
         expect(one.state.proposer.candidate).to.equal(undefined);
         expect(one.state.election.leader).to.equal(2);
       }
@@ -166,7 +166,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       one.timer('election');
       expect(one.state.proposer.reign?.round).to.equal(0);
       one.client(1, hello()).client(1, ask(1, 'x'));
-      expect(one.told()).to.deep.equal(['1: x at 0']);
+      expect(one.replyTexts()).to.deep.equal(['1: x at 0']);
       expect(one.of('send')).to.be.empty;
       expect(one.timer('progress').effects).to.deep.include({
         type: 'set-timer',
@@ -179,12 +179,12 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
 
   describe('at the start of a term', () => {
     it('proposes in its own round the value that was accepted in the highest round (trace 4)', () => {
-      const one = new OneAgent(4, 5).stand();
+      const one = new OneAgent(4, 5).campaign();
       const r = one.state.proposer.candidate!.round;
       one.message(0, promise(0, r, { roundvalue: accepted_at(0, x), length: 1 }));
       one.message(1, promise(0, r, { roundvalue: accepted_at(0, x), length: 1 }));
       expect(proposals(one)).to.deep.equal([[0, 'x']]);
-      const two = new OneAgent(4, 5).stand();
+      const two = new OneAgent(4, 5).campaign();
       two.message(0, promise(0, r, { roundvalue: accepted_at(0, x), length: 1 }));
       two.message(1, promise(0, r, { roundvalue: accepted_at(2, y), length: 1 }));
       expect(proposals(two)).to.deep.equal([[0, 'y']]);
@@ -201,7 +201,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
 
     it('fills holes with no-ops (faults 51)', () => {
-      const one = new OneAgent(0).stand();
+      const one = new OneAgent(0).campaign();
       one.message(1, promise(0, 0, { length: 3 })).message(1, promise(1, 0, { length: 3 }));
       one.message(1, promise(2, 0, { roundvalue: accepted_at(0, x), length: 3 }));
       expect(proposals(one)).to.deep.equal([
@@ -213,7 +213,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
 
     it('also uses values from incomplete reports', () => {
-      const one = new OneAgent(0, 5).stand();
+      const one = new OneAgent(0, 5).campaign();
       one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 2 })); // entry 1 is missing
       one.message(2, promise(0, 0)).message(3, promise(0, 0));
       expect(proposals(one)).to.deep.equal([
@@ -223,7 +223,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
 
     it('sends a Heartbeat, and proposes new values after all inherited ones', () => {
-      const one = new OneAgent(0).client(1, hello()).client(1, ask(1, 'new')).stand();
+      const one = new OneAgent(0).client(1, hello()).client(1, ask(1, 'new')).campaign();
       one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 1 }));
       expect(one.sent(MessageType.Heartbeat)).to.have.length(2);
       expect(proposals(one)).to.deep.equal([
@@ -233,7 +233,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     });
 
     it('applies the in-flight limit to inherited entries', () => {
-      const one = new OneAgent(0).stand();
+      const one = new OneAgent(0).campaign();
       const length = MAX_ENTRIES_IN_FLIGHT + 2;
       for (let e = 0; e < length; e++) one.message(1, promise(e, 0, { length }));
       expect(one.state.proposer.reign!.in_flight.size).to.equal(MAX_ENTRIES_IN_FLIGHT);
@@ -247,7 +247,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
 
   describe('counting votes', () => {
     it('requires a majority of distinct agents, and counts its own vote only when it is durable', () => {
-      const one = new OneAgent(0, 5).stand().message(1, promise(0, 0)).message(2, promise(0, 0));
+      const one = new OneAgent(0, 5).campaign().message(1, promise(0, 0)).message(2, promise(0, 0));
       one.client(1, hello());
       one.fast_disk = false;
       one.client(1, ask(1, 'x'));
@@ -257,7 +257,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       expect(one.committed, 'two peers have voted, and its own vote is not durable (faults 45)').to.equal(0);
       one.durable();
       expect(one.committed).to.equal(1);
-      expect(one.told()).to.deep.equal(['1: x at 0']);
+      expect(one.replyTexts()).to.deep.equal(['1: x at 0']);
     });
 
     it('commits without its own vote if the peers form a majority', () => {
@@ -283,9 +283,9 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     it('commits in order, so an entry chosen beyond a hole waits', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'a')).client(1, ask(2, 'b'));
       one.message(1, accepted(1, 0, decree('b', 1, 2)));
-      expect([one.committed, ...one.told()]).to.deep.equal([0]);
+      expect([one.committed, ...one.replyTexts()]).to.deep.equal([0]);
       one.message(1, accepted(0, 0, decree('a', 1, 1)));
-      expect([one.committed, ...one.told()]).to.deep.equal([2, '1: a at 0', '2: b at 1']);
+      expect([one.committed, ...one.replyTexts()]).to.deep.equal([2, '1: a at 0', '2: b at 1']);
       expect(one.of('committed')).to.deep.equal([{ type: 'committed', committed: 2 }]);
     });
 
@@ -299,7 +299,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
 
   describe('retransmission', () => {
     it('resends an unchosen entry after a full tick, unbatched, to the peers that have not voted', () => {
-      const one = new OneAgent(0, 5).stand().message(1, promise(0, 0)).message(2, promise(0, 0));
+      const one = new OneAgent(0, 5).campaign().message(1, promise(0, 0)).message(2, promise(0, 0));
       one
         .client(1, hello())
         .client(1, ask(1, 'x'))
@@ -408,7 +408,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
   });
 
   it('proposes nothing for entries that it knows to be chosen', () => {
-    const one = new OneAgent(0).stand();
+    const one = new OneAgent(0).campaign();
     one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 2 }));
     one.state.learner.chosen.set(entry(1), y);
     one.message(1, promise(1, 0, { length: 2 }));

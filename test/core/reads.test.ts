@@ -56,21 +56,21 @@ describe('core, reads (spec.md, "Reads")', () => {
     expect(one.of('persist')).to.be.empty;
     expect(submitted(one), 'the read runs concurrently with the leadership check').to.deep.equal(['k']);
     expect(confirm(one, 1).of('read')).to.be.empty;
-    expect(respond(one, 1, 'v').told()).to.deep.equal(['1: v at 0']);
+    expect(respond(one, 1, 'v').replyTexts()).to.deep.equal(['1: v at 0']);
     expect(one.replies()[0]).to.have.property('read', true);
     expect(one.state.learner.committed).to.equal(0);
   });
 
   it("withholds the application's response until a majority confirms the leader", () => {
     const one = leader().client(1, read(1)).client(1, read(2));
-    expect(respond(one, 1, 'v').told()).to.be.empty;
-    expect(confirm(one, 1).told()).to.deep.equal(['1: v at 0']);
-    expect(respond(one, 2, 'w').told()).to.be.empty;
-    expect(one.message(1, nack(0, 1)).told()).to.deep.equal(['2: leadership-lost']);
+    expect(respond(one, 1, 'v').replyTexts()).to.be.empty;
+    expect(confirm(one, 1).replyTexts()).to.deep.equal(['1: v at 0']);
+    expect(respond(one, 2, 'w').replyTexts()).to.be.empty;
+    expect(one.message(1, nack(0, 1)).replyTexts()).to.deep.equal(['2: leadership-lost']);
   });
 
   it('delays a read until the new leader has committed its inherited entries', () => {
-    const one = new OneAgent(0, 3, { has_app: true }).stand();
+    const one = new OneAgent(0, 3, { has_app: true }).campaign();
     const x = decree('x', 9, 1);
     one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 1 }));
     one.step(attached()).client(1, hello()).client(1, read(1, 'k'));
@@ -88,8 +88,8 @@ describe('core, reads (spec.md, "Reads")', () => {
     one.step({ type: 'app-detached', expected: true }).step(attached());
     expect(submitted(one)).to.deep.equal(['a', 'c']);
     respond(one, 3, 'of c');
-    expect(confirm(one, 2).told()).to.deep.equal(['2: of b at 0', '3: of c at 0']);
-    expect(respond(one, 1, 'of a').told()).to.deep.equal(['1: of a at 0']);
+    expect(confirm(one, 2).replyTexts()).to.deep.equal(['2: of b at 0', '3: of c at 0']);
+    expect(respond(one, 1, 'of a').replyTexts()).to.deep.equal(['1: of a at 0']);
   });
 
   it('submits a read immediately in a single-node cluster', () => {
@@ -99,14 +99,14 @@ describe('core, reads (spec.md, "Reads")', () => {
   it('requires confirmations from a majority of distinct agents, and does not count a Nack', () => {
     const one = leader(3);
     expect(one.state.config.agents).to.have.length(3);
-    const five = new OneAgent(0, 5, { has_app: true }).stand();
+    const five = new OneAgent(0, 5, { has_app: true }).campaign();
     five.message(1, promise(0, 0)).message(2, promise(0, 0)).step(attached()).client(1, hello());
     five.client(1, read(1, 'k'));
     respond(five, 1, 'v');
-    for (let i = 0; i < 4; i++) expect(confirm(five, 1, 1).told()).to.be.empty;
+    for (let i = 0; i < 4; i++) expect(confirm(five, 1, 1).replyTexts()).to.be.empty;
     const refusal = { ...nack(0, 0), entry: entry(FIRST_CHECK_ENTRY + 1) };
-    expect(five.message(3, refusal).told()).to.be.empty;
-    expect(confirm(five, 1, 4).told()).to.deep.equal(['1: v at 0']);
+    expect(five.message(3, refusal).replyTexts()).to.be.empty;
+    expect(confirm(five, 1, 4).replyTexts()).to.deep.equal(['1: v at 0']);
   });
 
   it('batches reads that arrive during a leadership check into the next check', () => {
@@ -116,8 +116,8 @@ describe('core, reads (spec.md, "Reads")', () => {
     expect(submitted(confirm(one, 1))).to.deep.equal(['b', 'c']);
     expect(one.sent(MessageType.Prepare)[0]).to.have.property('entry', FIRST_CHECK_ENTRY + 2);
     respond(one, 2, 'v');
-    expect(confirm(one, 1, 2).told(), 'a confirmation of the previous check').to.be.empty;
-    expect(confirm(one, 2).told()).to.deep.equal(['2: v at 0']);
+    expect(confirm(one, 1, 2).replyTexts(), 'a confirmation of the previous check').to.be.empty;
+    expect(confirm(one, 2).replyTexts()).to.deep.equal(['2: v at 0']);
   });
 
   it('logs a read if there is no application or it has no read handler', () => {
@@ -141,13 +141,13 @@ describe('core, reads (spec.md, "Reads")', () => {
       expect([...one.of('persist'), ...one.replies()]).to.be.empty;
       expect(submitted(one.step(attached()))).to.deep.equal(['k']);
       confirm(one, 1);
-      expect(respond(one, 1, 'v').told()).to.deep.equal(['1: v at 0']);
+      expect(respond(one, 1, 'v').replyTexts()).to.deep.equal(['1: v at 0']);
       expect(one.state.acceptor.length).to.equal(0);
     });
 
     it(`time out with a retryable error while the application ${condition}`, () => {
       const one = newLeader().client(1, read(1));
-      const replies = Array.from({ length: TICKS_PER_TIMEOUT + 1 }, () => one.timer('requests').told());
+      const replies = Array.from({ length: TICKS_PER_TIMEOUT + 1 }, () => one.timer('requests').replyTexts());
       expect(replies.flat()).to.deep.equal(['1: overloaded']);
       expect(one.state.acceptor.length).to.equal(0);
     });
@@ -156,19 +156,22 @@ describe('core, reads (spec.md, "Reads")', () => {
   it('neither uses nor fills the response cache for a read', () => {
     const one = leader().log('x', 1);
     one.step({ type: 'app-response', entry: entry(0), value: 'logged' });
-    expect(one.client(1, read(1)).told()).to.be.empty;
+    expect(one.client(1, read(1)).replyTexts()).to.be.empty;
     confirm(one, 1);
-    expect(respond(one, 1, 'read').told()).to.deep.equal(['1: read at 1']);
-    expect(respond(one, 1, 'again').told()).to.be.empty;
-    expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: logged at 0']);
+    expect(respond(one, 1, 'read').replyTexts()).to.deep.equal(['1: read at 1']);
+    expect(respond(one, 1, 'again').replyTexts()).to.be.empty;
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: logged at 0']);
   });
 
   it('fails pending reads when the term ends or they time out, and releases their state', () => {
     const one = leader().client(1, read(1)).client(1, read(2));
-    expect(one.message(1, nack(0, 1)).told()).to.deep.equal(['1: leadership-lost', '2: leadership-lost']);
+    expect(one.message(1, nack(0, 1)).replyTexts()).to.deep.equal([
+      '1: leadership-lost',
+      '2: leadership-lost',
+    ]);
     const old = leader().client(1, read(1)).client(1, read(2));
     const replies: string[] = [];
-    for (let i = 0; i < 12; i++) replies.push(...old.timer('requests').told());
+    for (let i = 0; i < 12; i++) replies.push(...old.timer('requests').replyTexts());
     expect(replies).to.deep.equal(['1: timeout', '2: timeout']);
     expect(old.state.clients.connections.get(connection(1))?.outstanding).to.equal(0);
     expect(submitted(confirm(old, 1))).to.be.empty;
@@ -176,7 +179,7 @@ describe('core, reads (spec.md, "Reads")', () => {
 
   it('returns answer-too-large for an oversized response', () => {
     const one = confirm(leader().client(1, read(1)), 1);
-    expect(respond(one, 1, undefined).told()).to.deep.equal(['1: answer-too-large']);
+    expect(respond(one, 1, undefined).replyTexts()).to.deep.equal(['1: answer-too-large']);
   });
 
   it('limits the pending reads, and does not count those of disconnected clients', () => {
@@ -186,9 +189,9 @@ describe('core, reads (spec.md, "Reads")', () => {
       one.client(n, hello());
       for (let no = 1; no <= 100; no++) one.client(n, read(no));
     }
-    expect(one.told(1 + clients)).to.deep.equal(['100: overloaded']);
+    expect(one.replyTexts(1 + clients)).to.deep.equal(['100: overloaded']);
     for (let n = 2; n < 2 + clients; n++) one.step({ type: 'client-closed', connection: connection(n) });
-    expect(one.client(1, read(1, 'mine')).told()).to.be.empty;
+    expect(one.client(1, read(1, 'mine')).replyTexts()).to.be.empty;
     expect(submitted(confirm(one, 1))).to.deep.equal(['mine']);
   });
 
@@ -257,7 +260,7 @@ describe('core, reads (spec.md, "Reads")', () => {
   it('returns session-expired for a read in an evicted session', () => {
     const one = leader();
     one.state.learner.sessions.floor = Number.MAX_SAFE_INTEGER;
-    expect(one.client(1, read(1)).told()).to.deep.equal(['1: session-expired']);
+    expect(one.client(1, read(1)).replyTexts()).to.deep.equal(['1: session-expired']);
   });
 
   describe('on a follower (spec.md, "Follower reads")', () => {
@@ -284,7 +287,7 @@ describe('core, reads (spec.md, "Reads")', () => {
       expect(submitted(one.message(0, beat(0, 7)))).to.be.empty;
       expect(submitted(one.message(0, beat(3, 8)))).to.deep.equal(['k']);
       expect(one.of('read')[0]).to.have.property('index', 3);
-      expect(respond(one, 1, 'v').told()).to.deep.equal(['1: v at 3']);
+      expect(respond(one, 1, 'v').replyTexts()).to.deep.equal(['1: v at 3']);
       expect(one.state.clients.connections.get(connection(1))?.outstanding).to.equal(0);
     });
 
@@ -304,13 +307,15 @@ describe('core, reads (spec.md, "Reads")', () => {
       const one = follower().client(1, sessionlessRead(1)).client(1, sessionlessRead(2));
       one.message(0, beat(0, 8));
       for (let i = 0; i < 4; i++) expect(readIndexRequests(one.timer('probe'))).to.deep.equal([9]);
-      expect(one.timer('probe').told()).to.deep.equal(['redirected to 7001']);
+      expect(one.timer('probe').replyTexts()).to.deep.equal(['redirected to 7001']);
     });
 
     it('redirects the read to the leader if the local application has no read handler', () => {
-      expect(follower(false).client(1, sessionlessRead(1)).told()).to.deep.equal(['redirected to 7001']);
+      expect(follower(false).client(1, sessionlessRead(1)).replyTexts()).to.deep.equal([
+        'redirected to 7001',
+      ]);
       const one = leader().step(attached(false)).client(9, sessionlessRead(1));
-      expect(one.told(9)).to.deep.equal(['1: not-connected']);
+      expect(one.replyTexts(9)).to.deep.equal(['1: not-connected']);
     });
 
     it('skips the read index request if the local state is recent enough for the client', () => {
@@ -331,7 +336,7 @@ describe('core, reads (spec.md, "Reads")', () => {
       one.message(2, promise(0, one.state.proposer.candidate!.round));
       expect(one.state.proposer.reign).to.not.equal(undefined);
       respond(one, 1, 'v');
-      expect(confirm(one, 1, 2).told()).to.deep.equal(['1: v at 0']);
+      expect(confirm(one, 1, 2).replyTexts()).to.deep.equal(['1: v at 0']);
     });
 
     it('responds to a read index request only as leader, after the next leadership check', () => {

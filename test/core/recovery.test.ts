@@ -5,7 +5,7 @@ import { newAgent, recover } from '../../src/core/agent.js';
 import { agentIndex, entry, round } from '../../src/core/types/ids.js';
 import { InvariantError } from '../../src/core/state/invariants.js';
 import type { JournalRecord } from '../../src/core/types/record.js';
-import { Bag, USUAL } from '../support/bag.js';
+import { RandomNetwork, DEFAULT_ODDS } from '../support/random-network.js';
 import { config, decree, NO_OP } from '../support/make.js';
 import { SeededRandom } from '../support/random.js';
 
@@ -92,7 +92,7 @@ describe('core, recovery (spec.md, "Recovery")', () => {
   it('restores exactly the durable state, with the same result on every replay', () => {
     fc.assert(
       fc.property(fc.nat(), (seed) => {
-        const network = new Bag(new SeededRandom(seed), 3, USUAL);
+        const network = new RandomNetwork(new SeededRandom(seed), 3, DEFAULT_ODDS);
         network.run(600);
         for (const node of network.nodes) {
           if (node.pending > 0) node.flush();

@@ -31,7 +31,7 @@ function next(one: OneAgent, id = 1, n = 77): RequestNumber | undefined {
  * Returns a new leader whose Promises reported the commit index `committed`, followed by the accepted decrees `tail`.
  */
 function leaderAfter(committed: number, ...tail: ReturnType<typeof decree>[]): OneAgent {
-  const one = new OneAgent(1).stand();
+  const one = new OneAgent(1).campaign();
   const { round } = one.state.proposer.candidate!;
   const length = committed + tail.length;
   tail.forEach((logged, i) => {
@@ -94,15 +94,17 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
     it('never exceeds the maximum safe integer', () => {
       const one = new OneAgent(0).lead().log('x', Number.MAX_SAFE_INTEGER);
       expect(next(one)).to.equal(Number.MAX_SAFE_INTEGER);
-      expect(one.client(77, ask(Number.MAX_SAFE_INTEGER, 'y')).told(77)[0]).to.match(/: number-reused$/);
+      expect(one.client(77, ask(Number.MAX_SAFE_INTEGER, 'y')).replyTexts(77)[0]).to.match(
+        /: number-reused$/,
+      );
     });
 
     it('is sent only after the leader has caught up, while a new session starts immediately', () => {
       const one = leaderAfter(2);
       expect(next(one)).to.equal(undefined);
-      expect(one.client(77, ask(9, 'z')).told(77)).to.be.empty;
-      expect(one.client(2, hello()).told(2)).to.have.length(1);
-      expect(one.fetched(0, 0, decree('x', 1, 5)).told(77), 'one entry is still missing').to.be.empty;
+      expect(one.client(77, ask(9, 'z')).replyTexts(77)).to.be.empty;
+      expect(one.client(2, hello()).replyTexts(2)).to.have.length(1);
+      expect(one.fetched(0, 0, decree('x', 1, 5)).replyTexts(77), 'one entry is still missing').to.be.empty;
       const [greeting] = one.fetched(0, 1, decree('y', 1, 8)).replies(77);
       expect(greeting).to.have.nested.property('request.no', 9);
       expect(
@@ -123,8 +125,9 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
       const one = leaderAfter(2);
       next(one);
       one.client(77, ask(9, 'z'));
-      for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++) expect(one.timer('requests').told(77)).to.be.empty;
-      expect(one.timer('requests').told(77)).to.deep.equal(['0: no-leader', '9: no-leader']);
+      for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++)
+        expect(one.timer('requests').replyTexts(77)).to.be.empty;
+      expect(one.timer('requests').replyTexts(77)).to.deep.equal(['0: no-leader', '9: no-leader']);
       expect(one.state.clients.patient.size).to.equal(0);
     });
   });
@@ -132,33 +135,37 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
   describe('a request number reused for a different value', () => {
     it('is rejected without a log entry if the first request was executed', () => {
       const one = new OneAgent(0).lead().log('x', 1).client(1, ask(1, 'other'));
-      expect(one.told()).to.deep.equal(['1: number-reused']);
+      expect(one.replyTexts()).to.deep.equal(['1: number-reused']);
       expect(one.replies()[0])
         .to.include({ entry: 0 })
         .and.deep.include({ request: { id: 1, no: 1, noset: false } });
       expect(one.of('persist')).to.be.empty;
-      expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: x at 0']);
+      expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: x at 0']);
     });
 
     it('is rejected even if the first response is no longer cached', () => {
       const one = new OneAgent(0, 3, { has_app: true })
         .lead()
         .step({ type: 'app-attached', first: entry(1) });
-      expect(one.log('x', 1).told()).to.deep.equal(['1: answer-forgotten']);
-      expect(one.client(1, ask(1, 'other')).told()).to.deep.equal(['1: number-reused']);
+      expect(one.log('x', 1).replyTexts()).to.deep.equal(['1: answer-forgotten']);
+      expect(one.client(1, ask(1, 'other')).replyTexts()).to.deep.equal(['1: number-reused']);
     });
 
     it('is rejected if either value is empty', () => {
       const one = new OneAgent(0).lead().log('x', 1).log('', 2);
-      expect(one.client(1, ask(1, '')).told()).to.deep.equal(['1: number-reused']);
-      expect(one.client(1, ask(2, 'x')).told()).to.deep.equal(['2: number-reused']);
-      expect(one.client(1, ask(2, '')).told()).to.deep.equal(['2:  at 1']);
+      expect(one.client(1, ask(1, '')).replyTexts()).to.deep.equal(['1: number-reused']);
+      expect(one.client(1, ask(2, 'x')).replyTexts()).to.deep.equal(['2: number-reused']);
+      expect(one.client(1, ask(2, '')).replyTexts()).to.deep.equal(['2:  at 1']);
     });
 
     it('is rejected as soon as the first request, still in flight, is committed', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       expect(one.client(1, ask(1, 'other')).client(1, ask(1, 'x')).effects).to.be.empty;
-      expect(one.accept(0, 'x', 1, 1).told()).to.deep.equal(['1: number-reused', '1: x at 0', '1: x at 0']);
+      expect(one.accept(0, 'x', 1, 1).replyTexts()).to.deep.equal([
+        '1: number-reused',
+        '1: x at 0',
+        '1: x at 0',
+      ]);
     });
 
     it("is rejected without waiting for the application's response to the first request", () => {
@@ -166,8 +173,8 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
         .lead()
         .step({ type: 'app-attached', first: entry(0) });
       one.client(1, hello()).client(1, ask(1, 'x')).client(1, ask(1, 'other'));
-      expect(one.accept(0, 'x', 1, 1).told()).to.deep.equal(['1: number-reused']);
-      expect(one.step({ type: 'app-response', entry: entry(0), value: 'X' }).told()).to.deep.equal([
+      expect(one.accept(0, 'x', 1, 1).replyTexts()).to.deep.equal(['1: number-reused']);
+      expect(one.step({ type: 'app-response', entry: entry(0), value: 'X' }).replyTexts()).to.deep.equal([
         '1: X at 0',
       ]);
     });
@@ -178,7 +185,9 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
         .step({ type: 'app-attached', first: entry(0) });
       one.client(1, hello()).client(1, ask(1, 'x'));
       for (let tick = 0; tick <= TICKS_PER_TIMEOUT; tick++) one.timer('requests');
-      expect(one.client(1, ask(1, 'other')).accept(0, 'x', 1, 1).told()).to.deep.equal(['1: number-reused']);
+      expect(one.client(1, ask(1, 'other')).accept(0, 'x', 1, 1).replyTexts()).to.deep.equal([
+        '1: number-reused',
+      ]);
       expect(one.state.clients.answers.waiters.size).to.equal(0);
     });
 
@@ -195,7 +204,7 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
       for (let i = 0; i < 2; i++) one.accept(i, `v${i}`, 1, i);
       expect(one.state.clients.queue).to.be.empty;
       for (let i = 2; i < MAX_ENTRIES_IN_FLIGHT; i++) one.accept(i, `v${i}`, 1 + (i >> 6), i);
-      expect(one.accept(MAX_ENTRIES_IN_FLIGHT, 'x', id, 1).told()).to.deep.equal([
+      expect(one.accept(MAX_ENTRIES_IN_FLIGHT, 'x', id, 1).replyTexts()).to.deep.equal([
         '1: number-reused',
         `1: x at ${MAX_ENTRIES_IN_FLIGHT}`,
       ]);
@@ -206,10 +215,10 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
       for (let no = 1; no <= RETAINED_ENTRIES + 1; no++) one.log(`v${no}`, no, 1 + (no >> 7));
       const { session } = one.state.clients.connections.get(connection(1))!;
       one.client(1, ask(1, 'other'));
-      expect(one.told()).to.be.empty;
-      expect(loaded(one, decree('v1', session, 1)).told()).to.deep.equal(['1: number-reused']);
+      expect(one.replyTexts()).to.be.empty;
+      expect(loaded(one, decree('v1', session, 1)).replyTexts()).to.deep.equal(['1: number-reused']);
       one.client(1, ask(1, 'v1'));
-      expect(loaded(one, decree('v1', session, 1)).told()).to.deep.equal(['1: v1 at 0']);
+      expect(loaded(one, decree('v1', session, 1)).replyTexts()).to.deep.equal(['1: v1 at 0']);
       expect(one.state.clients.connections.get(connection(1))!.outstanding).to.equal(0);
     });
 
@@ -223,7 +232,7 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
         one.state.catchup.source = agent(1);
         one.fetched(1, 1, decree('x', 1, 1)).client(1, ask(1, value));
         one.message(1, accepted(2, 0, decree(value, 1, 1)));
-        expect(one.accept(0, 'first', 2, 1).told()).to.deep.equal([expected]);
+        expect(one.accept(0, 'first', 2, 1).replyTexts()).to.deep.equal([expected]);
       }
     });
 
@@ -231,7 +240,7 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
       const one = new OneAgent(0).lead();
       for (let no = 1; no <= MAX_NUMBERS_PER_SESSION + 1; no++) one.log('x', no);
       for (const value of ['x', 'other'])
-        expect(one.client(1, ask(1, value)).told()).to.deep.equal(['1: session-expired']);
+        expect(one.client(1, ask(1, value)).replyTexts()).to.deep.equal(['1: session-expired']);
     });
   });
 
@@ -265,7 +274,7 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
     one.fetched(0, last, NO_OP);
     for (let e = 0; e < last; e++) one.message(0, accepted(e, 1, tail[e]!));
     expect(one.committed).to.equal(last + 1);
-    expect(one.told()).to.deep.equal([`${last + 1}: leadership-lost`]);
+    expect(one.replyTexts()).to.deep.equal([`${last + 1}: leadership-lost`]);
     expect(
       one.state.learner.sessions.sessions.get(clientId(1))!.entries.has(requestNumber(last + 1)),
     ).to.equal(false);

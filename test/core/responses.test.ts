@@ -32,82 +32,84 @@ function respond(one: OneAgent, e: number, value: string | undefined): OneAgent 
 describe('core, application responses (spec.md, "Responses")', () => {
   it("sends the application's response after the entry is chosen", () => {
     const one = withApp().log('put a 1', 1);
-    expect(one.told()).to.be.empty;
-    expect(respond(one, 0, 'done').told()).to.deep.equal(['1: done at 0']);
+    expect(one.replyTexts()).to.be.empty;
+    expect(respond(one, 0, 'done').replyTexts()).to.deep.equal(['1: done at 0']);
   });
 
   it('waits for an application that is still starting', () => {
     const one = new OneAgent(0, 3, { has_app: true }).lead().log('x', 1);
-    expect(one.told()).to.be.empty;
+    expect(one.replyTexts()).to.be.empty;
     one.step(attached());
-    expect(respond(one, 0, 'X').told()).to.deep.equal(['1: X at 0']);
+    expect(respond(one, 0, 'X').replyTexts()).to.deep.equal(['1: X at 0']);
   });
 
   it('responds to retries with restored responses, also after compaction', () => {
     const one = new OneAgent(0, 3, { has_app: true }).lead().log('x', 1).log('y', 2);
     one.step({ type: 'recalled', answers: [[entry(0), 'X']] }).step(attached(2));
-    expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: X at 0']);
-    expect(one.client(1, ask(2, 'y')).told(), 'this response was not restored').to.deep.equal([
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: X at 0']);
+    expect(one.client(1, ask(2, 'y')).replyTexts(), 'this response was not restored').to.deep.equal([
       '2: answer-forgotten',
     ]);
     one.step({ type: 'compacted', first: entry(2) });
-    expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: X at 0']);
-    expect(one.client(1, ask(2, 'y')).told()).to.deep.equal(['2: answer-forgotten']);
-    expect(one.client(2, query(0)).told(2)).to.deep.equal(['0: compacted']);
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: X at 0']);
+    expect(one.client(1, ask(2, 'y')).replyTexts()).to.deep.equal(['2: answer-forgotten']);
+    expect(one.client(2, query(0)).replyTexts(2)).to.deep.equal(['0: compacted']);
   });
 
   it('responds to a retry with the first response', () => {
     const one = withApp().log('x', 1);
     respond(one, 0, 'first');
-    expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: first at 0']);
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: first at 0']);
   });
 
   it('keeps the first response if the application responds twice', () => {
     const one = withApp().log('x', 1);
     respond(one, 0, 'first');
     respond(one, 0, 'the second is longer');
-    expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: first at 0']);
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: first at 0']);
     expect(one.state.clients.answers.given.size).to.equal(1);
   });
 
   it('returns answer-too-large for an oversized response and for its retry', () => {
     const one = withApp().log('x', 1);
-    expect(respond(one, 0, undefined).told()).to.deep.equal(['1: answer-too-large']);
-    expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: answer-too-large']);
+    expect(respond(one, 0, undefined).replyTexts()).to.deep.equal(['1: answer-too-large']);
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: answer-too-large']);
   });
 
   it('returns answer-forgotten if the response was evicted from the cache', () => {
     const one = withApp().log('x', 1).log('y', 2);
     respond(one, 0, 'a'.repeat(RETAINED_ANSWER_LENGTH / 2));
     respond(one, 1, 'b'.repeat(RETAINED_ANSWER_LENGTH / 2));
-    expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: answer-forgotten']);
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: answer-forgotten']);
     expect(one.replies()[0]).to.have.property('entry', 0);
   });
 
   it("returns answer-forgotten for requests below the application's first entry", () => {
     const one = new OneAgent(0, 3, { has_app: true }).lead().log('x', 1).log('y', 2);
     one.step(attached(1));
-    expect(one.told(), 'the application never receives this entry').to.deep.equal(['1: answer-forgotten']);
+    expect(one.replyTexts(), 'the application never receives this entry').to.deep.equal([
+      '1: answer-forgotten',
+    ]);
     expect(one.replies()[0]).to.have.property('entry', 0);
-    expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: answer-forgotten']);
-    expect(respond(one, 1, 'Y').told()).to.deep.equal(['2: Y at 1']);
-    expect(one.log('z', 3).told()).to.be.empty;
-    expect(respond(one, 2, 'Z').told()).to.deep.equal(['3: Z at 2']);
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: answer-forgotten']);
+    expect(respond(one, 1, 'Y').replyTexts()).to.deep.equal(['2: Y at 1']);
+    expect(one.log('z', 3).replyTexts()).to.be.empty;
+    expect(respond(one, 2, 'Z').replyTexts()).to.deep.equal(['3: Z at 2']);
   });
 
   it("returns answer-forgotten for requests that are chosen later, but below the application's first entry", () => {
     const one = new OneAgent(0, 3, { has_app: true }).lead().step(attached(2));
-    expect(one.log('x', 1).told()).to.deep.equal(['1: answer-forgotten']);
-    expect(one.log('y', 2).told()).to.deep.equal(['2: answer-forgotten']);
-    expect(one.log('z', 3).told()).to.be.empty;
-    expect(respond(one, 2, 'Z').told()).to.deep.equal(['3: Z at 2']);
+    expect(one.log('x', 1).replyTexts()).to.deep.equal(['1: answer-forgotten']);
+    expect(one.log('y', 2).replyTexts()).to.deep.equal(['2: answer-forgotten']);
+    expect(one.log('z', 3).replyTexts()).to.be.empty;
+    expect(respond(one, 2, 'Z').replyTexts()).to.deep.equal(['3: Z at 2']);
   });
 
   it('gets a missing response from a restarted application that replays the entry', () => {
     const one = new OneAgent(0, 3, { has_app: true }).lead().log('x', 1).step(attached(1));
     one.step({ type: 'app-detached', expected: true }).step(attached());
-    expect(one.client(1, ask(1, 'x')).told()).to.be.empty;
-    expect(respond(one, 0, 'X').told()).to.deep.equal(['1: X at 0']);
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.be.empty;
+    expect(respond(one, 0, 'X').replyTexts()).to.deep.equal(['1: X at 0']);
   });
 
   it('bounds the cache even if the responses are empty', () => {
@@ -125,26 +127,29 @@ describe('core, application responses (spec.md, "Responses")', () => {
     respond(one, 0, 'X');
     respond(one, 1, 'a'.repeat(RETAINED_ANSWER_LENGTH - ANSWER_OVERHEAD_LENGTH));
     one.step({ type: 'app-detached', expected: true });
-    expect(one.client(1, ask(2, 'y')).told()).to.have.length(1);
-    expect(one.client(1, ask(1, 'x')).told(), 'the retry waits for the restarting application').to.be.empty;
+    expect(one.client(1, ask(2, 'y')).replyTexts()).to.have.length(1);
+    expect(one.client(1, ask(1, 'x')).replyTexts(), 'the retry waits for the restarting application').to.be
+      .empty;
     one.step(attached());
-    expect(respond(one, 0, 'X').told()).to.deep.equal(['1: X at 0']);
+    expect(respond(one, 0, 'X').replyTexts()).to.deep.equal(['1: X at 0']);
   });
 
   it('caches responses on a follower and uses them after it becomes leader', () => {
     const one = new OneAgent(0, 3, { has_app: true }).step(attached());
     one.message(1, acceptRequest(0, 1, decree('x'))).message(1, heartbeat(1, 1, 1));
     respond(one, 0, 'X').lead().client(1, hello(65537));
-    expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: X at 0']);
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: X at 0']);
   });
 
   it('fails pending requests with app-left when the application disconnects permanently', () => {
     const one = new OneAgent().lead().step(attached()).log('x', 1);
     one.client(1, ask(2, 'y'));
     one.step({ type: 'app-detached', expected: false });
-    expect(one.told()).to.deep.equal(['1: app-left']);
+    expect(one.replyTexts()).to.deep.equal(['1: app-left']);
     one.accept(1, 'y', 1, 2);
-    expect(one.told(), 'without an application, the response is the value').to.deep.equal(['2: y at 1']);
+    expect(one.replyTexts(), 'without an application, the response is the value').to.deep.equal([
+      '2: y at 1',
+    ]);
   });
 
   it('keeps cached responses after the application disconnects permanently', () => {
@@ -152,52 +157,54 @@ describe('core, application responses (spec.md, "Responses")', () => {
     respond(one, 0, 'a'.repeat(RETAINED_ANSWER_LENGTH));
     respond(one, 1, 'Y');
     one.step({ type: 'app-detached', expected: false });
-    expect(one.client(1, ask(2, 'y')).told()).to.deep.equal(['2: Y at 1']);
-    expect(one.client(1, ask(1, 'x')).told(), 'an evicted response').to.deep.equal(['1: answer-forgotten']);
-    expect(one.log('z', 3).told()).to.deep.equal(['3: z at 2']);
+    expect(one.client(1, ask(2, 'y')).replyTexts()).to.deep.equal(['2: Y at 1']);
+    expect(one.client(1, ask(1, 'x')).replyTexts(), 'an evicted response').to.deep.equal([
+      '1: answer-forgotten',
+    ]);
+    expect(one.log('z', 3).replyTexts()).to.deep.equal(['3: z at 2']);
     one.step(attached());
     expect(
-      one.client(1, ask(2, 'y')).told(),
+      one.client(1, ask(2, 'y')).replyTexts(),
       'a new application does not replace the response',
     ).to.deep.equal(['2: Y at 1']);
-    expect(respond(one, 1, 'Z').client(1, ask(2, 'y')).told()).to.deep.equal(['2: Y at 1']);
+    expect(respond(one, 1, 'Z').client(1, ask(2, 'y')).replyTexts()).to.deep.equal(['2: Y at 1']);
   });
 
   it('ignores a response when no application is attached', () => {
     const one = new OneAgent().lead().log('x', 1);
     respond(one, 0, 'forged');
     expect(one.effects).to.be.empty;
-    expect(one.client(1, ask(1, 'x')).told()).to.deep.equal(['1: x at 0']);
+    expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: x at 0']);
   });
 
   it('returns leadership-lost if the term ends before the application responds (faults 64)', () => {
     const one = withApp().log('x', 1);
     one.message(1, nack(0, 4));
-    expect(one.told()).to.deep.equal(['1: leadership-lost']);
-    expect(respond(one, 0, 'late').told()).to.be.empty;
+    expect(one.replyTexts()).to.deep.equal(['1: leadership-lost']);
+    expect(respond(one, 0, 'late').replyTexts()).to.be.empty;
   });
 
   it('responds with the executed entry when a later entry duplicates the request', () => {
     const one = new OneAgent(1);
-    one.stand();
+    one.campaign();
     // An earlier leader proposed the same request in two terms, so it has two entries.
     const twice = decree('x', 1, 1);
     one.message(0, promiseWith(one, twice, 0)).message(0, promiseWith(one, twice, 1));
     expect(one.state.proposer.reign?.inherited).to.deep.equal([twice, twice]);
     one.client(5, hello(1)).client(5, ask(1, 'x'));
     one.message(0, accepted(0, 1, twice));
-    expect(one.told(5)).to.deep.equal(['1: x at 0']);
+    expect(one.replyTexts(5)).to.deep.equal(['1: x at 0']);
     one.message(0, accepted(1, 1, twice));
     expect(one.committed).to.equal(2);
-    expect(one.told(5)).to.be.empty;
-    expect(one.client(5, ask(1, 'x')).told(5)).to.deep.equal(['1: x at 0']);
+    expect(one.replyTexts(5)).to.be.empty;
+    expect(one.client(5, ask(1, 'x')).replyTexts(5)).to.deep.equal(['1: x at 0']);
   });
 
   it('returns session-expired if the session is evicted while the request is in flight', () => {
     const one = new OneAgent().lead().client(1, hello()).client(1, ask(1, 'x'));
     one.state.learner.sessions.floor = MAX_SESSIONS;
     one.accept(0, 'x', 1, 1);
-    expect(one.told()).to.deep.equal(['1: session-expired']);
+    expect(one.replyTexts()).to.deep.equal(['1: session-expired']);
   });
 });
 

@@ -52,11 +52,11 @@ describe('core, skipped entries', () => {
   it('returns skipped for the request and its retries, and responds to later entries', () => {
     const one = leaderWithPendingEntries().step({ type: 'app-detached', expected: true });
     expect(log(one, skipping(1, 1))).to.equal(true);
-    expect(one.told()).to.deep.equal(['2: skipped']);
+    expect(one.replyTexts()).to.deep.equal(['2: skipped']);
     expect(wasExecuted(one.state.learner, entry(1))).to.equal(false);
-    expect(answered(attached(one), 2).told()).to.deep.equal(['3: answer 2 at 2']);
-    expect(one.client(1, ask(2, 'deadly')).told()).to.deep.equal(['2: skipped']);
-    expect(one.client(1, ask(2, 'another')).told(), 'the number cannot be reused').to.deep.equal([
+    expect(answered(attached(one), 2).replyTexts()).to.deep.equal(['3: answer 2 at 2']);
+    expect(one.client(1, ask(2, 'deadly')).replyTexts()).to.deep.equal(['2: skipped']);
+    expect(one.client(1, ask(2, 'another')).replyTexts(), 'the number cannot be reused').to.deep.equal([
       '2: skipped',
     ]);
   });
@@ -67,7 +67,7 @@ describe('core, skipped entries', () => {
     const other = new OneAgent(1, 3, APP).step({ type: 'installed', snapshot: saved(one) });
     expect(other.state.learner.skips).to.deep.equal([{ entry: 1, at: 3 }]);
     attached(other.lead(), 4);
-    expect(other.client(1, hello(one.session)).client(1, ask(2, 'deadly')).told()).to.deep.equal([
+    expect(other.client(1, hello(one.session)).client(1, ask(2, 'deadly')).replyTexts()).to.deep.equal([
       '2: skipped',
     ]);
   });

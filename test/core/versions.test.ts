@@ -85,7 +85,7 @@ describe('core, application versions', () => {
     expect(one.state.clients.answers.app).to.equal('expected');
     one.step({ type: 'hand-over', successor: agent(1) });
     expect(one.of('send').some(({ message }) => 'successor' in message)).to.equal(true);
-    expect(one.message(1, heartbeat(1, 4)).told(), 'the queued request is redirected').to.deep.equal([
+    expect(one.message(1, heartbeat(1, 4)).replyTexts(), 'the queued request is redirected').to.deep.equal([
       'redirected to 7002',
     ]);
   });
@@ -109,7 +109,7 @@ describe('core, application versions', () => {
       .message(1, heartbeat(1, 4))
       .step({ type: 'app-version', version: 'new' });
     const read = { ...ask(1, 'x'), read: true };
-    expect(one.client(2, read).told(2)).to.deep.equal(['redirected to 7002']);
+    expect(one.client(2, read).replyTexts(2)).to.deep.equal(['redirected to 7002']);
   });
 
   /** Whether the core uses an application that attaches with the given state, when `new` is active from entry 1. */
@@ -182,7 +182,7 @@ describe('core, application versions', () => {
    * Returns the AcceptRequests sent by a new leader that runs `old` and has inherited an entry that activates `new`.
    */
   function proposedUnread(): number {
-    const one = new OneAgent(0, 3, APP).step({ type: 'app-version', version: 'old' }).stand();
+    const one = new OneAgent(0, 3, APP).step({ type: 'app-version', version: 'old' }).campaign();
     const { round } = one.state.proposer.candidate!;
     const roundvalue = accepted_at(0, decreeOfConfiguration(activation(1, 'new')));
     one.message(1, promise(0, round, { roundvalue, length: 1 }));

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { createProgram } from '../../src/cli/program.js';
 import { commandsVia } from '../../src/cluster/members/commands.js';
 import { filesBelow } from '../codebase/source-files.js';
-import { faultOf } from '../support/command-lines.js';
+import { usageErrorOf } from '../support/command-lines.js';
 import { codeBlocks, codeSpans, markdownFiles, readText, withoutCodeBlocks } from './markdown.js';
 
 /** Sample values for template placeholders. */
@@ -47,7 +47,7 @@ function fillings(line: string): string[] {
 }
 
 async function faults(lines: readonly string[], isComplete: boolean): Promise<string[]> {
-  const found = await Promise.all([...new Set(lines)].map((line) => faultOf(line, isComplete)));
+  const found = await Promise.all([...new Set(lines)].map((line) => usageErrorOf(line, isComplete)));
   return found.filter((fault) => fault !== undefined);
 }
 

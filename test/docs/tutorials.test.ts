@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { BUILD_TIMEOUT_MS, GO, RUST } from '../clients/native.js';
-import { itIfEvery, some } from '../faults/support/mode.js';
+import { itSlow, some } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { registryEnvironment } from '../support/environment.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
@@ -95,7 +95,7 @@ describe('the tutorials', function () {
   }
 
   describeWithMinio('with a bucket', () => {
-    itIfEvery('docs/tutorials/backup.md', async () => {
+    itSlow('docs/tutorials/backup.md', async () => {
       const minio = await Minio.start();
       const page = readText('docs/tutorials/backup.md');
       await read(page, S3_ENV, [['s3://acme/notes', `'${minio.url('notes')}'`]]).finally(() => minio.stop());

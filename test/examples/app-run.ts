@@ -1,6 +1,6 @@
 import { FakeNode, type FakeConnection } from '../clients/fake-node.js';
 import { RunningProgram } from '../clients/programs.js';
-import { PATIENCE_MS } from '../support/process.js';
+import { WAIT_TIMEOUT_MS } from '../support/process.js';
 
 /** The session of all requests that the mock node delivers. */
 const SESSION = 65537;
@@ -58,11 +58,14 @@ export class AppRun {
     const address = { PAXOS_ADDR: '127.0.0.1', PAXOS_PORT: String(node.port) };
     const python = { PYTHONPATH: 'clients/python', PYTHONDONTWRITEBYTECODE: '1' };
     const program = new RunningProgram(language, 'driver', [], { ...address, ...python });
-    const connection = await Promise.race([node.accept(PATIENCE_MS), program.hasEnded.then(() => undefined)]);
+    const connection = await Promise.race([
+      node.accept(WAIT_TIMEOUT_MS),
+      program.hasEnded.then(() => undefined),
+    ]);
     if (connection === undefined)
       throw new Error(`the application exited before connecting: ${program.stderr}`);
-    await connection.receive(PATIENCE_MS);
-    return new AppRun(program, connection, (await connection.receive(PATIENCE_MS)) as Hello);
+    await connection.receive(WAIT_TIMEOUT_MS);
+    return new AppRun(program, connection, (await connection.receive(WAIT_TIMEOUT_MS)) as Hello);
   }
 
   /** The current log time. */
@@ -77,7 +80,7 @@ export class AppRun {
         value = '',
         later = [],
         call = [],
-      } = (await this.#connection.receive(PATIENCE_MS)) as AppResponse;
+      } = (await this.#connection.receive(WAIT_TIMEOUT_MS)) as AppResponse;
       for (const { value: again, at_ms } of later) {
         this.#open = this.#open.filter((action) => action.value !== again || action.called !== undefined);
         if (at_ms !== undefined) this.#open.push({ value: again, at_ms });

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { freePorts } from '../support/cluster-ports.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 import { useRuns } from './app-run.js';
@@ -63,7 +63,7 @@ describe('examples: the HTTP adapter', function () {
     expect(death).to.match(/the service (did not respond|exited with 3)/);
   });
 
-  itIfEvery('includes the service state and the cached responses in a snapshot', async () => {
+  itSlow('includes the service state and the cached responses in a snapshot', async () => {
     const args = ['examples/http/adapter.js', '--state', '/', 'node', 'examples/http/likes.js'];
     const [one, other] = await Promise.all([start('node', ...args), start('node', ...args)]);
     const like = { method: 'POST', path: '/cats', headers: { 'idempotency-key': 'a' } };
@@ -80,7 +80,7 @@ describe('examples: the HTTP adapter', function () {
 
   const cluster = useClusters();
 
-  itIfEvery('executes each request exactly once across a leader failure', async () => {
+  itSlow('executes each request exactly once across a leader failure', async () => {
     const example = await Example.start('http', cluster);
     const [port = 0] = await freePorts(1);
     const front = example.run(`node examples/http/front.js ${port} 7101,7102,7103`);

@@ -2,7 +2,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually, type Program } from '../support/process.js';
 import { useRuns, type AppRun } from './app-run.js';
@@ -134,7 +134,7 @@ describe('examples: the job queue', function () {
 
   const cluster = useClusters();
 
-  itIfEvery('completes every job despite the failure of the leader and a worker', async () => {
+  itSlow('completes every job despite the failure of the leader and a worker', async () => {
     const example = await Example.start('jobs', cluster);
     await example.type();
     const client = example.all.client();

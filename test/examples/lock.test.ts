@@ -2,7 +2,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { useRuns, type AppRun } from './app-run.js';
 import { Example } from './readme.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
@@ -103,7 +103,7 @@ describe('examples: locks', function () {
 
   const cluster = useClusters();
 
-  itIfEvery(
+  itSlow(
     'stay with their holder across a leader failure, and pass to the next waiter when lost',
     async () => {
       const example = await Example.start('lock', cluster);

@@ -27,8 +27,8 @@ export class Example {
     const [, directory = '', app = ''] = start ?? expect.fail('the README starts no cluster');
     const all = await cluster({ nodes: 3, starting: [], app, env: ENV });
     // The README's commands run in this directory.
-    for (const dir of ['examples', 'clients']) await symlink(join(PROJECT, dir), join(all.folder, dir));
-    await mkdir(join(all.folder, directory));
+    for (const dir of ['examples', 'clients']) await symlink(join(PROJECT, dir), join(all.directory, dir));
+    await mkdir(join(all.directory, directory));
     await all.start();
     return new Example(all, `${PROJECT}examples/${name}`, readme);
   }
@@ -40,13 +40,13 @@ export class Example {
 
   /** Runs a command in the cluster's directory. */
   run(line: string): ReturnType<Cluster['run']> {
-    return this.all.run(line, ['bash', '-c', `exec ${this.#localize(line)}`], ENV, this.all.folder);
+    return this.all.run(line, ['bash', '-c', `exec ${this.#localize(line)}`], ENV, this.all.directory);
   }
 
   /** Runs the JavaScript program in the README. */
   async program(): Promise<void> {
     const [source = ''] = codeBlocks(this.#readme, 'js');
-    const file = join(this.all.folder, 'program.mjs');
+    const file = join(this.all.directory, 'program.mjs');
     const client = `${PROJECT}dist/clients/typescript/index.js`;
     const imports = this.#localize(source)
       .replace('paxosd/client', client)
@@ -63,7 +63,7 @@ export class Example {
     const script = commands.map((line) => more(this.#localize(line.slice(2)))).join('\n');
     const { stdout, stderr } = await runToEnd(['bash', '-c', `exec 2>&1\n${script}`], {
       env: ENV,
-      cwd: this.all.folder,
+      cwd: this.all.directory,
     });
     expect(stderr + stdout).to.equal(text.replaceAll(/^\$ .*\n/gm, ''));
   }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
-import { EVERY, itIfEvery } from '../faults/support/mode.js';
+import { EVERY, itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { PROJECT } from '../support/process.js';
 import { useRuns, type AppRun } from './app-run.js';
@@ -145,7 +145,7 @@ const IS_NEW_PYTHON = spawnSync('python3', ['-c', 'from sqlite3 import SQLITE_TO
 
   const cluster = useClusters();
 
-  itIfEvery('applies each write exactly once across a leader failure', async () => {
+  itSlow('applies each write exactly once across a leader failure', async () => {
     const example = await Example.start('sqlite', cluster);
     await example.type();
     const client = example.all.client();

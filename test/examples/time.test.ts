@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import type { Client } from '../../clients/typescript/index.js';
 import { codeBlocks, readText } from '../docs/markdown.js';
-import { inside } from '../faults/support/inside.js';
-import { EVERY, itIfEvery } from '../faults/support/mode.js';
+import { preloadEnvironment } from '../faults/support/preload-environment.js';
+import { EVERY, itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster } from '../support/cluster.js';
 import { itWith } from '../support/it-with.js';
@@ -93,7 +93,10 @@ describe('examples: applications that use log time (docs/how-to/write-an-applica
       writeFileSync(join(directory, 'program.py'), program);
       const note = `cat >$0-$PAXOS_CALL; ! grep -qx fails $0-$PAXOS_CALL`;
       const calls = names.flatMap((name) => ['--call', `${name}=sh -c '${note}' ${join(directory, name)}`]);
-      const env = { ...inside({ FAULT_AHEAD: ahead }), PYTHONPATH: `${directory}:${PROJECT}clients/python` };
+      const env = {
+        ...preloadEnvironment({ FAULT_AHEAD: ahead }),
+        PYTHONPATH: `${directory}:${PROJECT}clients/python`,
+      };
       // No file determines the application version, so only the calls need a cluster id.
       const app = program.startsWith('#!') ? `bash ${directory}/program.py` : 'python3 -B -m program';
       return cluster({ nodes: 3, app, env, flags: ['--app-on', 'all', ...calls] });
@@ -133,7 +136,7 @@ describe('examples: applications that use log time (docs/how-to/write-an-applica
         expectLockSurvivesFailover(locks.jq),
       );
 
-    itIfEvery("a mail is sent once a day, at three o'clock", async () => {
+    itSlow("a mail is sent once a day, at three o'clock", async () => {
       const all = await start(programWith('python', 'def three'), ['mail']);
       const client = all.client();
       await client.request('look at the backup');
@@ -150,7 +153,7 @@ describe('examples: applications that use log time (docs/how-to/write-an-applica
       expect(mails.sort()).to.deep.equal(['day 1', 'day 2', 'look at the backup']);
     });
 
-    itIfEvery('an order is paid, or refunded after 15 minutes', async () => {
+    itSlow('an order is paid, or refunded after 15 minutes', async () => {
       const all = await start(programWith('python', '"refund"'), ['pay', 'refund']);
       const client = all.client();
       expect((await client.request('pay fails')).value).to.equal('being paid');

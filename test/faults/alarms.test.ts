@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { ALARM_APP, HeardAlarms } from '../support/alarms.js';
+import { ALARM_APP, FiredAlarms } from '../support/alarms.js';
 import type { Cluster } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
-import { deep, FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 
 /** Leaders that are killed while alarms are due. */
 const KILLS = deep(4, 100);
@@ -26,11 +26,11 @@ describe('faults: alarms', function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery(`row 86: ${KILLS} leaders die while 1,000 alarms are due, and each is heard once`, async () => {
+  itSlow(`row 86: ${KILLS} leaders die while 1,000 alarms are due, and each is heard once`, async () => {
     const flags = ['--app-on', 'all', '--snapshot-log-bytes', SNAPSHOT_LOG_BYTES];
     const all = await cluster({ nodes: 3, app: ALARM_APP, flags });
     const client = all.client();
-    const heard = new HeardAlarms(client);
+    const heard = new FiredAlarms(client);
     for (let kill = 0; kill < KILLS; kill++) {
       const before = heard.late_ms.size;
       const wishes = Array.from({ length: ANSWERS }, (_, i) => `in 500 ${kill}.${i} ${AT_ONCE}`);
@@ -45,10 +45,10 @@ describe('faults: alarms', function () {
     expect(heard.late_ms.size).to.equal(KILLS * ANSWERS * AT_ONCE);
   });
 
-  itIfEvery('row 86: an alarm that ends the application everywhere is passed over', async () => {
+  itSlow('row 86: an alarm that ends the application everywhere is passed over', async () => {
     const all = await cluster({ nodes: 3, app: ALARM_APP, flags: ['--app-on', 'all'] });
     const client = all.client();
-    const heard = new HeardAlarms(client);
+    const heard = new FiredAlarms(client);
     await client.request('in 10 deadly');
     let said = '';
     // The lead goes round first, and each leader finds out for itself.
@@ -70,7 +70,7 @@ describe('faults: alarms', function () {
     expect([...heard.late_ms.keys()]).to.deep.equal(['harmless']);
   });
 
-  itIfEvery(
+  itSlow(
     'rows 84 and 86: alarms outlive a version of the application, and ring after an outage',
     async () => {
       const all = await cluster({
@@ -79,7 +79,7 @@ describe('faults: alarms', function () {
         flags: ['--app-on', 'all', '--app-version', 'old'],
       });
       const client = all.client();
-      const heard = new HeardAlarms(client);
+      const heard = new FiredAlarms(client);
       await client.request('in 9000000 far 10');
       await client.request('in 9000000 over 10');
       const deciding = (version: string): Promise<true> =>

@@ -4,7 +4,7 @@ import { eventually } from '../support/process.js';
 import { firing, promtoolTitle, samplesOf, withPromtool, type Samples } from '../monitoring/promtool.js';
 import type { Cluster } from '../support/cluster.js';
 import { load } from './support/load.js';
-import { alike, FAULTS_TIMEOUT_MS } from './support/mode.js';
+import { slowRows, FAULTS_TIMEOUT_MS } from './support/mode.js';
 import { moveToSmallDisk, whyNoMounts } from './support/small-disk.js';
 import { STRACE, tamper, tracedTitle } from './support/strace.js';
 
@@ -30,7 +30,7 @@ function once(all: Cluster, name: string, test: (value: number) => boolean): Pro
 }
 
 /** The quick ones, a node that is down and no leader, are in test/monitoring. */
-const CASES: Readonly<Record<string, (cluster: ReturnType<typeof useClusters>) => Promise<void>>> = alike({
+const CASES: Readonly<Record<string, (cluster: ReturnType<typeof useClusters>) => Promise<void>>> = slowRows({
   'a slow disk': async (cluster) => {
     const all = await cluster({ nodes: 3, default_times: true });
     const { followers } = await all.roles();

@@ -6,10 +6,10 @@ import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually, gone, PROJECT, type Program } from '../support/process.js';
 import { errorCode, type RawClient } from '../support/process-wire.js';
-import { chance, SEED } from './support/chance.js';
+import { seededRandom, SEED } from './support/random.js';
 import { checkedTitle } from './support/porcupine.js';
-import { expectSound, halfPatient, load } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { expectConsistent, mixedTimeouts, load } from './support/load.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;
@@ -109,7 +109,7 @@ describe(checkedTitle('faults: applications'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery(`row 62: kill -9 of the leader's application under load, ${APP_KILLS} times`, async () => {
+  itSlow(`row 62: kill -9 of the leader's application under load, ${APP_KILLS} times`, async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp' });
     const work = load(all);
     const killed = new Set<number>();
@@ -120,10 +120,10 @@ describe(checkedTitle('faults: applications'), function () {
       killed.add(pid);
     }
     await work.more(BETWEEN);
-    await expectSound(all, work);
+    await expectConsistent(all, work);
   });
 
-  itIfEvery(`row 62: an application that hangs until its clients ask again, ${HANGS} times`, async () => {
+  itSlow(`row 62: an application that hangs until its clients ask again, ${HANGS} times`, async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp', flags: HASTY });
     const work = load(all);
     for (let hangs = 0; hangs < HANGS;) {
@@ -138,15 +138,15 @@ describe(checkedTitle('faults: applications'), function () {
       if (told() > before) hangs++;
     }
     await work.more(BETWEEN);
-    await expectSound(all, work);
+    await expectConsistent(all, work);
   });
 
-  itIfEvery(
+  itSlow(
     'row 62: an application that answers twice, out of order, for nothing, for others, and garbage',
     async () => {
       const app = [...ODD_KVAPP, String(SEED), 'lives', 'well'].map((word) => `'${word}'`).join(' ');
       const all = await cluster({ nodes: 3, app });
-      chance(all);
+      seededRandom(all);
       const work = load(all);
       const killed = new Set<number>();
       // Each life answers the whole log once more, in large pieces, and at another leader.
@@ -164,16 +164,18 @@ describe(checkedTitle('faults: applications'), function () {
       await work.more(BETWEEN);
       for (const oddity of ODDITIES) {
         await eventually(`a node that says ${oddity}`, () =>
-          all.nodes.some(({ lives }) => lives.some((life) => life.log(oddity).length > 0)) ? true : undefined,
+          all.nodes.some(({ incarnations: lives }) => lives.some((life) => life.log(oddity).length > 0))
+            ? true
+            : undefined,
         );
       }
       // Then every answer comes, and all keys can be read.
-      await writeFile(join(all.folder, 'well'), '');
-      await expectSound(all, work);
+      await writeFile(join(all.directory, 'well'), '');
+      await expectConsistent(all, work);
     },
   );
 
-  itIfEvery(
+  itSlow(
     'row 62: two applications register at each node: one answers, and does so too where the next leader is',
     async () => {
       const all = await cluster({ nodes: 3 });
@@ -192,11 +194,11 @@ describe(checkedTitle('faults: applications'), function () {
       // What only listens may leave.
       for (const second of seconds) await second.end();
       await work.more(BETWEEN);
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 
-  itIfEvery(
+  itSlow(
     `row 63: ${FORGERIES} forged answers of those who only follow the log, and of those who don't, are refused`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
@@ -214,11 +216,11 @@ describe(checkedTitle('faults: applications'), function () {
         await work.more(1);
       }
       for (const forger of forgers) await forger.expectRefused();
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 
-  itIfEvery(
+  itSlow(
     `row 63: Done from a client ends the leader under load, ${DONES} times: in good order, and another leads`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
@@ -234,16 +236,16 @@ describe(checkedTitle('faults: applications'), function () {
         await leader.start();
       }
       await work.more(BETWEEN);
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 
-  itIfEvery(
+  itSlow(
     `row 64: a leader is deposed while its application works, ${LOSSES} times: what waited is answered once`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       // Only what is logged is counted as unanswered: clients that all wait for reads would wait for ever.
-      const work = load(all, { ...halfPatient(all), put_share: 1 });
+      const work = load(all, { ...mixedTimeouts(all), put_share: 1 });
       for (let losses = 0; losses < LOSSES;) {
         await work.more(BETWEEN);
         const one = await working(all);
@@ -263,7 +265,7 @@ describe(checkedTitle('faults: applications'), function () {
         if (atWork) losses++;
       }
       await work.more(BETWEEN);
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 });

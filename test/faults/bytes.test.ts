@@ -6,11 +6,11 @@ import { useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';
 import { errorCode, RawUdp, type Place, type RawClient } from '../support/process-wire.js';
-import { expectSameReign, PATIENT } from './network/support.js';
+import { expectSameTerm, STABLE_LEADER_FLAGS } from './network/support.js';
 import { examples, manyOf, type Rename } from './support/corpus.js';
 import { checkedTitle } from './support/porcupine.js';
-import { expectSound, load } from './support/load.js';
-import { deep, EVERY, FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { expectConsistent, load } from './support/load.js';
+import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 import { descriptors, residentBytes } from './support/watch.js';
 
 /** The corpus has about 22,000 cases; then it begins again, with other bits. */
@@ -106,19 +106,19 @@ describe(checkedTitle('faults: bytes'), function () {
     nodes: number,
     flags: readonly string[] = [],
   ): Promise<{ all: Cluster; work: ReturnType<typeof load> }> {
-    const all = await cluster({ nodes, app: 'kvapp', flags: [...PATIENT, ...flags] });
+    const all = await cluster({ nodes, app: 'kvapp', flags: [...STABLE_LEADER_FLAGS, ...flags] });
     const work = load(all);
     await work.more(100);
     await all.leader();
     return { all, work };
   }
 
-  itIfEvery(`rows 65 to 72 and 79: ${CASES} broken lines of clients, at every node`, async () => {
+  itSlow(`rows 65 to 72 and 79: ${CASES} broken lines of clients, at every node`, async () => {
     const { all, work } = await busy(3);
     const leader = await all.leader();
     let before: Held[] = [];
     let [said, refused] = [0, 0];
-    await expectSameReign(leader, async () => {
+    await expectSameTerm(leader, async () => {
       let lines: Uint8Array[] = [];
       let batch = 0;
       const flush = async (): Promise<void> => {
@@ -142,7 +142,7 @@ describe(checkedTitle('faults: bytes'), function () {
     expect(refused, 'what each line was answered with').to.be.at.least(said);
     await expectFlat(all.nodes, before);
     expectPlainLogs(all.nodes);
-    await expectSound(all, work);
+    await expectConsistent(all, work);
   });
 
   it(`rows 65 to 73, 77 and 79: ${CASES} broken datagrams of a peer, at the three others`, async () => {
@@ -157,7 +157,7 @@ describe(checkedTitle('faults: bytes'), function () {
     const names = inTheNameOf([peer!, leader, { address: LOOPBACK, port: String(victim.port) }]);
     let before: Held[] = [];
     let sent = 0;
-    await expectSameReign(leader, async () => {
+    await expectSameTerm(leader, async () => {
       for (const bytes of manyOf(CASES, SEED, names)) {
         if (bytes.length > MAX_DATAGRAM_BYTES) continue;
         const doubled = sent % 50 === 0 && 2 * bytes.length < MAX_DATAGRAM_BYTES;
@@ -191,10 +191,10 @@ describe(checkedTitle('faults: bytes'), function () {
     expect(victim.received, 'nothing is sent to an address that was only named').to.eql([]);
     await Promise.all([played.close(), victim.close()]);
     await peer!.start();
-    await expectSound(all, work);
+    await expectConsistent(all, work);
   });
 
-  itIfEvery('row 74: requests split at every byte, and a thousand in a segment', async () => {
+  itSlow('row 74: requests split at every byte, and a thousand in a segment', async () => {
     const { all, work } = await busy(3);
     const leader = await all.leader();
     const put = encodeKvRequest({ op: 'put', key: 'ß😀', value: 'split' });
@@ -221,7 +221,7 @@ describe(checkedTitle('faults: bytes'), function () {
     await work.stop();
   });
 
-  itIfEvery(
+  itSlow(
     `row 75: ${SLOW_CONNECTIONS} connections that say a byte now and then, and others that come and go`,
     async () => {
       const { all, work } = await busy(3, LIMITS);
@@ -243,7 +243,7 @@ describe(checkedTitle('faults: bytes'), function () {
       for (let i = 0; i < 10 * SLOW_CONNECTIONS; i++) (await all.connect(leader)).write('{').close();
       await work.more(50);
       await expectFlat([leader], before);
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 });

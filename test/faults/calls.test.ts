@@ -3,8 +3,8 @@ import { Charges, type Moment } from '../support/charges.js';
 import type { TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually, PROJECT } from '../support/process.js';
-import { RESTLESS } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { SHORT_TIMEOUTS } from './support/load.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 
 /** Leaders that are killed in the middle of a call. */
 const KILLS = deep(6, 500);
@@ -40,43 +40,40 @@ describe('faults: calls', function () {
     await leader.start();
   }
 
-  itIfEvery(
-    `row 85: ${KILLS} leaders die in the middle of a call, and each order is charged once`,
-    async () => {
-      const all = await cluster({
-        nodes: 3,
-        app: APP,
-        flags: [
-          ...['--call', `pay=${charges.url}`, '--snapshot-log-bytes', String(SNAPSHOT_LOG_BYTES)],
-          // That a leader was killed is seen by its port. On a busy machine others have to stay.
-          ...['--leader-timeout-ms', '2000'],
-        ],
-      });
-      const client = all.client(RESTLESS);
-      const orders: string[] = [];
-      for (let kill = 0; kill < KILLS; kill++) {
-        const killed = killAt(await all.leader(), kill % 2 === 0 ? 'before' : 'after');
-        const wanted = Array.from({ length: BETWEEN }, (_, i) => `order ${kill}.${i}`);
-        await Promise.all(wanted.map((order) => client.request(order, { timeout_ms: PATIENCE_MS })));
-        orders.push(...wanted);
-        await killed;
-      }
-      for (const order of orders)
-        await eventually(
-          `the end of ${order}`,
-          async () => ((await client.read(order)).value === `done charged ${order}` ? true : undefined),
-          { timeout_ms: PATIENCE_MS },
-        );
-      expect([...charges.charged.values()].sort()).to.eql([...orders].sort());
-      const again = [...charges.tries.values()].filter((tries) => tries > 1);
-      expect(again.length, 'calls that were made again').to.be.at.least(KILLS / 2);
-    },
-  );
+  itSlow(`row 85: ${KILLS} leaders die in the middle of a call, and each order is charged once`, async () => {
+    const all = await cluster({
+      nodes: 3,
+      app: APP,
+      flags: [
+        ...['--call', `pay=${charges.url}`, '--snapshot-log-bytes', String(SNAPSHOT_LOG_BYTES)],
+        // That a leader was killed is seen by its port. On a busy machine others have to stay.
+        ...['--leader-timeout-ms', '2000'],
+      ],
+    });
+    const client = all.client(SHORT_TIMEOUTS);
+    const orders: string[] = [];
+    for (let kill = 0; kill < KILLS; kill++) {
+      const killed = killAt(await all.leader(), kill % 2 === 0 ? 'before' : 'after');
+      const wanted = Array.from({ length: BETWEEN }, (_, i) => `order ${kill}.${i}`);
+      await Promise.all(wanted.map((order) => client.request(order, { timeout_ms: PATIENCE_MS })));
+      orders.push(...wanted);
+      await killed;
+    }
+    for (const order of orders)
+      await eventually(
+        `the end of ${order}`,
+        async () => ((await client.read(order)).value === `done charged ${order}` ? true : undefined),
+        { timeout_ms: PATIENCE_MS },
+      );
+    expect([...charges.charged.values()].sort()).to.eql([...orders].sort());
+    const again = [...charges.tries.values()].filter((tries) => tries > 1);
+    expect(again.length, 'calls that were made again').to.be.at.least(KILLS / 2);
+  });
 
-  itIfEvery('rows 84 and 85: nobody is called for requests that another version has answered', async () => {
+  itSlow('rows 84 and 85: nobody is called for requests that another version has answered', async () => {
     const flags = ['--app-on', 'all', '--call', `pay=${charges.url}`];
     const all = await cluster({ nodes: 3, app: `${APP} free`, flags });
-    const client = all.client(RESTLESS);
+    const client = all.client(SHORT_TIMEOUTS);
     expect((await client.request('old')).value).to.equal('sent');
     await eventually('the log to name the version', async () => {
       const found = await Promise.all(all.nodes.map((node) => node.status()));

@@ -3,9 +3,9 @@ import { rm } from 'node:fs/promises';
 import type { TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { checkedTitle } from './support/porcupine.js';
-import { expectSound, load } from './support/load.js';
-import { done, memberList, prepared } from './support/member-commands.js';
-import { deep, FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { expectConsistent, load } from './support/load.js';
+import { runCommand, memberList, initFromOutput } from './support/member-commands.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;
@@ -17,7 +17,7 @@ describe(checkedTitle('faults: members that come and go'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery(
+  itSlow(
     `row 80: ${FIRES} machines burn down and are replaced, while the leader and the new one die, too`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
@@ -30,37 +30,37 @@ describe(checkedTitle('faults: members that come and go'), function () {
         await rm(lost.directory, { recursive: true });
         const id = (await memberList(all, leader)).find(({ address }) => address === lost.name)!.id;
         const next = await all.another();
-        const told = await done(all, 'replace', String(id), next.name, '--ask', other.name);
+        const told = await runCommand(all, 'replace', String(id), next.name, '--ask', other.name);
         // What is to come stands in the log, so that whoever leads next goes on with it.
         await leader.kill();
         await leader.start();
-        await prepared(all, next, told);
+        await initFromOutput(all, next, told);
         await next.start();
         await next.kill();
         await next.start();
-        await done(all, 'members', '--wait', other.name, '--timeout-ms', '20000');
+        await runCommand(all, 'members', '--wait', other.name, '--timeout-ms', '20000');
         const voters = (await memberList(all, other)).map(({ address, role }) => `${address} ${role}`);
         expect(voters).to.have.members([leader, other, next].map(({ name }) => `${name} voter`));
       }
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 
-  itIfEvery('row 80: the leader is removed, and whoever is added takes its place', async () => {
+  itSlow('row 80: the leader is removed, and whoever is added takes its place', async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp' });
     const work = load(all);
     await work.more(BETWEEN);
     const { leader, follower } = await all.roles();
-    await done(all, 'remove', leader.name, '--ask', follower.name);
+    await runCommand(all, 'remove', leader.name, '--ask', follower.name);
     expect((await leader.process.over('the end of a removed member')).code).to.equal(3);
     await work.more(BETWEEN);
     expect(await leader.refusal()).to.deep.include({ code: 3 });
     const next = await all.another();
-    await prepared(all, next, await done(all, 'add', next.name, '--ask', follower.name));
+    await initFromOutput(all, next, await runCommand(all, 'add', next.name, '--ask', follower.name));
     await next.start();
-    await done(all, 'members', '--wait', next.name);
+    await runCommand(all, 'members', '--wait', next.name);
     expect((await memberList(all, next)).map(({ id }) => id)).to.include(4);
     await work.more(BETWEEN);
-    await expectSound(all, work);
+    await expectConsistent(all, work);
   });
 });

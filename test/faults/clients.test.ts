@@ -8,22 +8,22 @@ import { encodeKvRequest, type Answer } from '../../clients/typescript/index.js'
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
-import { showing, showingFirst } from '../support/keyed.js';
+import { withToken, withTokenInFirst } from '../support/keyed.js';
 import { eventually, gone, isOnPath, PROJECT, type Program } from '../support/process.js';
 import { errorCode } from '../support/process-wire.js';
-import { PATIENT } from './network/support.js';
+import { STABLE_LEADER_FLAGS } from './network/support.js';
 import { History } from './support/history.js';
 import { checkedTitle } from './support/porcupine.js';
 import {
   executedIn,
   expectInLog,
-  expectSound,
+  expectConsistent,
   load,
-  RESTLESS,
+  SHORT_TIMEOUTS,
   sameLog,
   type Acknowledged,
 } from './support/load.js';
-import { deep, EVERY, FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 import { descriptors, residentBytes } from './support/watch.js';
 
 const BASH = isOnPath('bash');
@@ -74,7 +74,7 @@ function slowReader(all: Cluster, { address, port }: TestNode, opening: readonly
   const script = 'exec 3<>"/dev/tcp/$1/$2"; printf "%s\\n" "$3" >&3; while sleep 1; do read -rN1 -u3 _; done';
   return all.run('slow reader', [
     ...['bash', '-c', script, 'slow-reader', address, port],
-    showingFirst(opening)
+    withTokenInFirst(opening)
       .map((message) => JSON.stringify(message))
       .join('\n'),
   ]);
@@ -131,7 +131,7 @@ describe(
     slowIfEvery(
       'row 27: a client and a follower that read a byte a second: their buffers are bounded',
       async () => {
-        const flags = [...PATIENT, '--max-buffered-bytes', String(MAX_BUFFERED_BYTES)];
+        const flags = [...STABLE_LEADER_FLAGS, '--max-buffered-bytes', String(MAX_BUFFERED_BYTES)];
         const all = await cluster({ nodes: 3, app: 'kvapp', flags });
         const work = load(all);
         const leader = await all.leader();
@@ -154,7 +154,7 @@ describe(
         }
         await work.more(100);
         expect(residentBytes(leader) - before, 'growth in bytes').to.be.below(MAX_GROWTH_BYTES);
-        await expectSound(all, work);
+        await expectConsistent(all, work);
       },
     );
 
@@ -164,7 +164,7 @@ describe(
         const { command, quick } = await slowApp(folder);
         await writeFile(quick, '');
         // A node stops an application that has not responded within the request timeout.
-        const flags = [...PATIENT, '--request-timeout-ms', String(FAULTS_TIMEOUT_MS)];
+        const flags = [...STABLE_LEADER_FLAGS, '--request-timeout-ms', String(FAULTS_TIMEOUT_MS)];
         const all = await cluster({ nodes: 3, app: command, flags });
         const work = load(all);
         await work.more(50);
@@ -214,14 +214,14 @@ describe(
           }
         }
         expect(answered, 'answers that are kept').to.be.at.least(Math.min(asked, KEPT_ANSWERS));
-        const log = await expectSound(all, work);
+        const log = await expectConsistent(all, work);
         expect([...executedIn(log).values()].filter(({ value }) => value.includes('xxx'))).to.have.length(
           asked,
         );
       },
     );
 
-    itIfEvery(
+    itSlow(
       `row 28: ${BREAKS} connections reset, closed or half closed in the middle of a request`,
       async () => {
         const all = await cluster({ nodes: 3, app: 'kvapp' });
@@ -232,7 +232,7 @@ describe(
         let answered = 0;
         for (let i = 0; i < BREAKS; i++) {
           const lines = [
-            showing('{"type":11}'),
+            withToken('{"type":11}'),
             JSON.stringify({ type: 7, request: { no: 1, value: put('broken', `${i}`) } }),
           ];
           const text = lines.join('\n');
@@ -252,7 +252,7 @@ describe(
         expect(answered).to.be.above(0);
         await leader.until('them gone', () => descriptors(leader) <= open + MAX_MORE_DESCRIPTORS);
         await work.more(50);
-        await expectSound(all, work);
+        await expectConsistent(all, work);
       },
     );
 
@@ -262,7 +262,7 @@ describe(
       const acknowledged: Acknowledged[] = [];
       let going = true;
       const ask = async (number: number): Promise<void> => {
-        const client = all.client(RESTLESS);
+        const client = all.client(SHORT_TIMEOUTS);
         for (let i = 0; going; i++) {
           const [value, call] = [put(`${number}`, `${number}.${i}`), history.now()];
           const answer: Answer = await client.request(value, { timeout_ms: FAULTS_TIMEOUT_MS });
@@ -292,22 +292,22 @@ describe(
       expectInLog(await sameLog(all), acknowledged);
     });
 
-    itIfEvery('row 61: redirects in a circle, and to the dead', async () => {
+    itSlow('row 61: redirects in a circle, and to the dead', async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       const work = load(all);
       const [one, two] = await freePorts(2);
       const circle = [await redirector(one!, two!), await redirector(two!, one!)];
       try {
         const { leader, follower } = await all.roles();
-        const lost = all.client({ ...RESTLESS, servers: [`${LOOPBACK}:${one!}`, follower.name] });
+        const lost = all.client({ ...SHORT_TIMEOUTS, servers: [`${LOOPBACK}:${one!}`, follower.name] });
         await lost.request(put('asked in a circle', 'once'));
         // Its servers are one that leads into the circle, and one that names the dead at first.
         await leader.kill();
-        const led = all.client({ ...RESTLESS, servers: [`${LOOPBACK}:${two!}`, follower.name] });
+        const led = all.client({ ...SHORT_TIMEOUTS, servers: [`${LOOPBACK}:${two!}`, follower.name] });
         await led.request(put('asked of the dead', 'once'));
         await leader.start();
         await work.more(50);
-        await expectSound(all, work);
+        await expectConsistent(all, work);
       } finally {
         for (const server of circle) server.close();
       }

@@ -11,7 +11,7 @@ import {
   expectAlive,
   expectDurableFirst,
   expectInLog,
-  expectSound,
+  expectConsistent,
   load,
   sameLog,
   type Load,
@@ -115,7 +115,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
           if (who === 'a follower') expect(leader.process.log('abdicated')).to.eql([]);
           await Promise.all(tampering.map((strace) => strace.end('SIGTERM')));
           await work.more(BETWEEN);
-          await expectSound(all, work);
+          await expectConsistent(all, work);
         },
       );
     }
@@ -155,7 +155,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
     node: TestNode,
     ask: () => Promise<unknown>,
   ): Promise<number[]> {
-    const file = join(all.folder, 'writes');
+    const file = join(all.directory, 'writes');
     const words = ['-f', '-o', file, '-e', 'trace=pwrite64', '-p', String(node.process.pid)];
     const strace = all.run('strace', ['strace', ...words]);
     await strace.until('its hold of the node', () => /attached/.test(strace.stderr) || undefined);

@@ -83,7 +83,7 @@ describe(tracedTitle('faults: death at every call'), function () {
 
   /** How often a node makes each call from its start to the first requests. */
   async function callsOf(all: Cluster, node: TestNode, work: Load): Promise<Map<string, number>> {
-    const file = join(all.folder, 'calls');
+    const file = join(all.directory, 'calls');
     node.launchUnder(recording([...DISK_CALLS, ...WIRE_CALLS].join(','), file));
     expect(await live(node, work)).to.equal('outlived');
     return countCalls(file);

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { TestNode } from '../support/cluster.js';
-import { PATIENCE_MS } from '../support/process.js';
+import { WAIT_TIMEOUT_MS } from '../support/process.js';
 import { RawUdp } from '../support/process-wire.js';
-import { expectSameReign, PATIENT } from './network/support.js';
+import { expectSameTerm, STABLE_LEADER_FLAGS } from './network/support.js';
 import { checkedTitle } from './support/porcupine.js';
-import { expectSound, load } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { expectConsistent, load } from './support/load.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 import { descriptors, residentBytes } from './support/watch.js';
 
 /** Many times what the receive buffer of a socket holds. */
@@ -39,10 +39,10 @@ describe(checkedTitle('faults: floods of datagrams'), function () {
   this.timeout(Math.max(FAULTS_TIMEOUT_MS, TEST_TIMEOUT_MS));
   const cluster = useClusters();
 
-  itIfEvery(
+  itSlow(
     `row 24: ${BURST} datagrams of a peer meet a node that is stopped: it goes on, and elects nobody`,
     async () => {
-      const all = await cluster({ nodes: 5, app: 'kvapp', flags: PATIENT });
+      const all = await cluster({ nodes: 5, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
       const work = load(all);
       await work.more(50);
       // A round above 0, so that what is sent at round 0 is over.
@@ -55,7 +55,7 @@ describe(checkedTitle('faults: floods of datagrams'), function () {
       await peer!.kill();
       const played = await RawUdp.bind(peer!);
       const messages = staleMessages(peer!);
-      await expectSameReign(leader, async () => {
+      await expectSameTerm(leader, async () => {
         stopped!.process.signal('SIGSTOP');
         for (let i = 0; i < BURST; i++) await played.send(stopped!, messages[i % messages.length]!);
         await work.more(100);
@@ -67,14 +67,14 @@ describe(checkedTitle('faults: floods of datagrams'), function () {
       await played.close();
       await peer!.start();
       await work.more(50);
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 
-  itIfEvery(
+  itSlow(
     `row 76: ${FLOOD} datagrams of strangers, garbage and valid Prepares: nobody is elected, nothing is kept`,
     async () => {
-      const all = await cluster({ nodes: 3, app: 'kvapp', flags: PATIENT });
+      const all = await cluster({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
       const work = load(all);
       await work.more(200);
       const { leader, followers } = await all.roles();
@@ -85,7 +85,7 @@ describe(checkedTitle('faults: floods of datagrams'), function () {
         ...{ type: 1, fromaddress: address, fromport: port, request: {}, round: 1_000_000 + i },
       }));
       const flood = [...forged, ...prepares, '{', 'null', '', '\u0000'.repeat(1_000), 'x'.repeat(60_000)];
-      await expectSameReign(leader, async () => {
+      await expectSameTerm(leader, async () => {
         for (let i = 0; i < FLOOD; i++) {
           await stranger.send(all.nodes[i % 3]!, flood[i % flood.length]!);
         }
@@ -96,11 +96,15 @@ describe(checkedTitle('faults: floods of datagrams'), function () {
         expect(descriptors(node) - before[i]!.open, 'more descriptors').to.be.below(MAX_MORE_DESCRIPTORS);
         // With a key nobody reads who a datagram says it comes from.
         const codes = ['datagram-stranger', 'datagram-unsealed'];
-        await node.until('them counted', ({ refused }) => codes.some((code) => code in refused), PATIENCE_MS);
+        await node.until(
+          'them counted',
+          ({ refused }) => codes.some((code) => code in refused),
+          WAIT_TIMEOUT_MS,
+        );
       }
       expect(stranger.received, 'nothing is ever sent to a stranger').to.eql([]);
       await stranger.close();
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 });

@@ -20,7 +20,7 @@ import { CHECKSUM_BYTES, GROUP_HEADER_BYTES, SECTOR_BYTES } from '../../src/jour
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters, useSharedCluster } from '../support/cluster-hooks.js';
 import { endOf, lastSegment, overwrite, segments } from '../support/journal-files.js';
-import { deep, FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 import { agentsOf, fill, onCopy, recoverOn } from './support/real-journal.js';
 import { moveToSmallDisk, whyNoMounts } from './support/small-disk.js';
 import { spread } from './support/strace.js';
@@ -169,7 +169,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       expect(node.process.log('journal-torn')).to.have.length(1);
     });
 
-    itIfEvery(
+    itSlow(
       'row 36: a bit is flipped at any byte of the last record: refused, with file and offset',
       async () => {
         const bytes = await readFile(file);
@@ -186,7 +186,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       },
     );
 
-    itIfEvery(
+    itSlow(
       'row 36: the last sector is zeroed: refused, or what a crash can leave is cut, and the others remember more',
       async () => {
         const sector = Math.floor((last.end - 1) / SECTOR_BYTES) * SECTOR_BYTES;
@@ -219,14 +219,14 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       await expectRefused(file, 'offset');
     });
 
-    itIfEvery("row 38: another node's whole directory is refused while that one runs", async () => {
+    itSlow("row 38: another node's whole directory is refused while that one runs", async () => {
       const [other] = cluster().running;
       await rm(node.directory, { recursive: true });
       await cp(other!.directory, node.directory, { recursive: true });
       await expectRefused(other!.name);
     });
 
-    itIfEvery("row 38: another node's journal under its own identity is refused", async () => {
+    itSlow("row 38: another node's journal under its own identity is refused", async () => {
       const [other] = cluster().running;
       await rm(join(node.directory, 'journal'), { recursive: true });
       await cp(join(other!.directory, 'journal'), join(node.directory, 'journal'), { recursive: true });
@@ -240,7 +240,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       expect(await isLeftOut()).to.equal(true);
     });
 
-    itIfEvery('row 38: emptied files of its journal are refused', async () => {
+    itSlow('row 38: emptied files of its journal are refused', async () => {
       for (const path of await segments(node)) await truncate(path, 0);
       await expectRefused(join(node.directory, 'journal'));
     });
@@ -253,7 +253,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       expect(await readdir(node.directory)).to.not.contain('identity.json');
     });
 
-    itIfEvery(
+    itSlow(
       'row 40: zeros behind its end, however many, are taken; a file of NULs alone is refused',
       async () => {
         await writeFile(file, new Uint8Array(SEGMENT_BYTES));
@@ -266,24 +266,21 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       },
     );
 
-    itIfEvery(
-      'row 40: much garbage behind its end is refused with the offset, in bounded memory',
-      async () => {
-        const chunk = Buffer.alloc(GARBAGE_CHUNK_BYTES, 'garbage ');
-        const handle = await open(file, 'r+');
-        for (let at = 0; at < GARBAGE_BYTES; at += chunk.length) {
-          await handle.write(chunk, 0, chunk.length, last.end + at);
-        }
-        await handle.close();
-        const program = node.launchUnder(['env', `NODE_OPTIONS=--max-old-space-size=64`]);
-        expect((await program.over('its refusal', RECOVERY_TIMEOUT_MS)).code, program.stderr).to.equal(1);
-        expect(program.stderr)
-          .to.contain(file)
-          .and.match(/offset \d+/);
-      },
-    );
+    itSlow('row 40: much garbage behind its end is refused with the offset, in bounded memory', async () => {
+      const chunk = Buffer.alloc(GARBAGE_CHUNK_BYTES, 'garbage ');
+      const handle = await open(file, 'r+');
+      for (let at = 0; at < GARBAGE_BYTES; at += chunk.length) {
+        await handle.write(chunk, 0, chunk.length, last.end + at);
+      }
+      await handle.close();
+      const program = node.launchUnder(['env', `NODE_OPTIONS=--max-old-space-size=64`]);
+      expect((await program.over('its refusal', RECOVERY_TIMEOUT_MS)).code, program.stderr).to.equal(1);
+      expect(program.stderr)
+        .to.contain(file)
+        .and.match(/offset \d+/);
+    });
 
-    itIfEvery(
+    itSlow(
       'row 41: directories, FIFOs and links in the place of the journal and of its files are refused',
       async () => {
         const journal = join(node.directory, 'journal');
@@ -337,7 +334,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       },
     );
 
-    itIfEvery(`row 40: ${MANY_RECORDS} entries are recovered in bounded memory`, async () => {
+    itSlow(`row 40: ${MANY_RECORDS} entries are recovered in bounded memory`, async () => {
       const all = await cluster({ nodes: 1, starting: [] });
       const [node] = all.nodes as [TestNode];
       await fill(all, node, MANY_RECORDS);

@@ -4,8 +4,8 @@ import { initialise } from '../../src/index.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { checkedTitle } from './support/porcupine.js';
-import { expectSound, load, RESTLESS, type Load } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { expectConsistent, load, SHORT_TIMEOUTS, type Load } from './support/load.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;
@@ -26,14 +26,14 @@ async function believing(node: TestNode, agents: readonly TestNode[]): Promise<v
 /** Load on these nodes alone. */
 function loadOn(all: Cluster, nodes: readonly TestNode[]): Load {
   const servers = nodes.map(({ name }) => name);
-  return load(all, { client: () => all.client({ ...RESTLESS, servers }) });
+  return load(all, { client: () => all.client({ ...SHORT_TIMEOUTS, servers }) });
 }
 
 describe(checkedTitle('faults: lists of members that differ'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery(
+  itSlow(
     `row 55: one that takes itself for a member, while members die ${DEATHS} times: nobody hears it`,
     async () => {
       const all = await cluster({ nodes: 4, app: 'kvapp', starting: [] });
@@ -60,14 +60,14 @@ describe(checkedTitle('faults: lists of members that differ'), function () {
         await work.more(BETWEEN);
         await leader.start();
       }
-      await expectSound(all, work, members);
+      await expectConsistent(all, work, members);
       const { role, entries } = await stranger.until('its status', () => true);
       expect(role).to.not.equal('leader');
       expect(entries.chosen).to.equal(0);
     },
   );
 
-  itIfEvery(
+  itSlow(
     `row 55: a member that knows of two more, and dies ${DEATHS} times: it takes no part, and says why`,
     async () => {
       const all = await cluster({ nodes: 5, app: 'kvapp', starting: [] });
@@ -84,7 +84,7 @@ describe(checkedTitle('faults: lists of members that differ'), function () {
         await mistaken.start();
       }
       await work.more(BETWEEN);
-      await expectSound(all, work, members.slice(0, 2));
+      await expectConsistent(all, work, members.slice(0, 2));
       const [fourth, fifth] = all.nodes.slice(3);
       const missing = `${fourth!.name} and ${fifth!.name} are missing at`;
       const { entries } = await mistaken.until(

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { useClusters } from '../support/cluster-hooks.js';
-import { inside } from './support/inside.js';
+import { preloadEnvironment } from './support/preload-environment.js';
 import { expectLinearizable } from './support/history.js';
 import { checkedTitle, porcupineMissing } from './support/porcupine.js';
 import { expectDurableFirst, expectInLog, load, sameLog } from './support/load.js';
-import { FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 import { STRACE, tamper, tracedTitle } from './support/strace.js';
 
 const BETWEEN = 40;
@@ -23,13 +23,13 @@ describe(tracedTitle(checkedTitle('faults: deliberate mistakes at real nodes')),
   const cluster = useClusters();
   const traced = STRACE ? it : it.skip;
 
-  itIfEvery(
+  itSlow(
     'half of the agents for a quorum: each half acknowledges by itself, and the checks refuse it',
     async () => {
       const all = await cluster({
         nodes: 4,
         app: 'kvapp',
-        env: inside({ FAULT_MUTANTS: 'quorum_one_short' }),
+        env: preloadEnvironment({ FAULT_MUTANTS: 'quorum_one_short' }),
       });
       const work = load(all, { put_share: 1 });
       await work.more(BETWEEN);
@@ -56,7 +56,7 @@ describe(tracedTitle(checkedTitle('faults: deliberate mistakes at real nodes')),
       const all = await cluster({
         nodes: 3,
         default_times: true,
-        env: inside({ FAULT_MUTANTS: 'acceptance_not_durable' }),
+        env: preloadEnvironment({ FAULT_MUTANTS: 'acceptance_not_durable' }),
       });
       const work = load(all, { echo: true });
       await work.more(BETWEEN);

@@ -2,11 +2,18 @@ import { expect } from 'chai';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ExecutedError } from '../../clients/typescript/index.js';
 import { TEST_APP, useClusters } from '../support/cluster-hooks.js';
-import { chance } from './support/chance.js';
-import { inside } from './support/inside.js';
+import { seededRandom } from './support/random.js';
+import { preloadEnvironment } from './support/preload-environment.js';
 import { checkedTitle } from './support/porcupine.js';
-import { executedIn, expectSound, halfPatient, load, RESTLESS, sameLog } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itIfEvery, some } from './support/mode.js';
+import {
+  executedIn,
+  expectConsistent,
+  mixedTimeouts,
+  load,
+  SHORT_TIMEOUTS,
+  sameLog,
+} from './support/load.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow, some } from './support/mode.js';
 import { ONE_DISK_THREAD, STRACE, tamper, tracedTitle } from './support/strace.js';
 
 /** Acknowledged requests between two faults. */
@@ -30,9 +37,9 @@ describe(tracedTitle(checkedTitle('faults: processes that stand still')), functi
   const traced = STRACE ? it : it.skip;
 
   for (const pause_ms of PAUSES_MS) {
-    itIfEvery(`row 5: SIGSTOP of the leader for ${pause_ms} ms, then SIGCONT: no stale answer`, async () => {
+    itSlow(`row 5: SIGSTOP of the leader for ${pause_ms} ms, then SIGCONT: no stale answer`, async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
-      const work = load(all, halfPatient(all));
+      const work = load(all, mixedTimeouts(all));
       for (let i = 0; i < deep(pause_ms < 2_000 ? 2 : 1, 5); i++) {
         await work.more(BETWEEN);
         const leader = await all.leader();
@@ -46,11 +53,11 @@ describe(tracedTitle(checkedTitle('faults: processes that stand still')), functi
         await all.leader();
       }
       await work.more(BETWEEN);
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     });
   }
 
-  itIfEvery(
+  itSlow(
     'row 6: SIGSTOP of a follower while heartbeats and requests queue: it elects nobody when it goes on',
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp', default_times: true });
@@ -69,7 +76,7 @@ describe(tracedTitle(checkedTitle('faults: processes that stand still')), functi
         const { entries } = (await leader.status())!;
         await follower.until('what it missed', ({ entries: own }) => own.chosen >= entries.chosen);
       }
-      await expectSound(all, work);
+      await expectConsistent(all, work);
       for (const node of all.nodes) expect((await node.status())!.promised_round).to.equal(promised_round);
       expect(followers.map((follower) => follower.process.log('standing').length)).to.eql(stood);
     },
@@ -84,7 +91,7 @@ describe(tracedTitle(checkedTitle('faults: processes that stand still')), functi
       `row 7: a leader stopped ${where}, and deposed meanwhile, acknowledges nothing wrong`,
       async () => {
         const all = await cluster({ nodes: 3, app: 'kvapp', env: ONE_DISK_THREAD });
-        const work = load(all, halfPatient(all));
+        const work = load(all, mixedTimeouts(all));
         await work.more(BETWEEN);
         const leader = await all.leader();
         const strace = await tamper(all, leader, calls, `signal=STOP:when=${n}`);
@@ -97,16 +104,16 @@ describe(tracedTitle(checkedTitle('faults: processes that stand still')), functi
         await leader.process.logged('abdicated');
         await all.leader();
         await work.more(BETWEEN);
-        await expectSound(all, work);
+        await expectConsistent(all, work);
       },
     );
   }
 
-  itIfEvery(`row 8: any of them stopped and continued at random, ${TOGGLES} times`, async () => {
+  itSlow(`row 8: any of them stopped and continued at random, ${TOGGLES} times`, async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp' });
-    const work = load(all, halfPatient(all));
+    const work = load(all, mixedTimeouts(all));
     await work.more(BETWEEN);
-    const random = chance(all);
+    const random = seededRandom(all);
     const stopped = new Set<number>();
     for (let i = 0; i < TOGGLES; i++) {
       const index = random.below(all.nodes.length);
@@ -116,13 +123,17 @@ describe(tracedTitle(checkedTitle('faults: processes that stand still')), functi
     }
     for (const node of all.nodes) node.process.signal('SIGCONT');
     await work.more(BETWEEN);
-    await expectSound(all, work);
+    await expectConsistent(all, work);
   });
 
-  itIfEvery('row 9: the event loop of a leader stalls for a short and for a long time', async () => {
+  itSlow('row 9: the event loop of a leader stalls for a short and for a long time', async () => {
     const stall_ms = 2_000;
-    const all = await cluster({ nodes: 3, app: 'kvapp', env: inside({ FAULT_STALL: String(stall_ms) }) });
-    const work = load(all, halfPatient(all));
+    const all = await cluster({
+      nodes: 3,
+      app: 'kvapp',
+      env: preloadEnvironment({ FAULT_STALL: String(stall_ms) }),
+    });
+    const work = load(all, mixedTimeouts(all));
     for (let i = 1; i <= deep(3, 30); i++) {
       await work.more(BETWEEN);
       const leader = await all.leader();
@@ -133,10 +144,10 @@ describe(tracedTitle(checkedTitle('faults: processes that stand still')), functi
       await all.leader();
     }
     await work.more(BETWEEN);
-    await expectSound(all, work);
+    await expectConsistent(all, work);
   });
 
-  itIfEvery(
+  itSlow(
     'row 9: many of the largest values and answers at once, and an answer beyond every limit',
     async () => {
       const all = await cluster({ nodes: 3, app: TEST_APP });
@@ -144,7 +155,7 @@ describe(tracedTitle(checkedTitle('faults: processes that stand still')), functi
       await client.request('first');
       const values = Array.from({ length: LARGE_AT_ONCE }, (_, i) => `${i}${'x'.repeat(60_000)}`);
       const echoed = values.map((value) => client.request(value));
-      const answers = Array.from({ length: LARGE_AT_ONCE }, () => all.client(RESTLESS).request(LARGE));
+      const answers = Array.from({ length: LARGE_AT_ONCE }, () => all.client(SHORT_TIMEOUTS).request(LARGE));
       const beyond = client.request(TOO_LARGE).then(
         () => undefined,
         (error: unknown) => error,

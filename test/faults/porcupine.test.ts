@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { History, verdictOf, expectLinearizable, type Operation } from './support/history.js';
-import { askPorcupine, porcupineMissing } from './support/porcupine.js';
+import { runPorcupine, porcupineMissing } from './support/porcupine.js';
 
 const MISSING = porcupineMissing();
 
@@ -123,7 +123,7 @@ describe(`faults: the checker of histories${MISSING === undefined ? '' : ` (skip
 
   checked('says that it does not know when it has no time, and that counts as a failure', async () => {
     const lines = tell(GOOD['one after the other']!).map((operation) => JSON.stringify(operation));
-    expect(await askPorcupine(lines, 0)).to.deep.include({ verdict: 'unknown', unknown: ['k'], illegal: [] });
+    expect(await runPorcupine(lines, 0)).to.deep.include({ verdict: 'unknown', unknown: ['k'], illegal: [] });
   });
 
   checked('refuses what is no history', async () => {
@@ -133,7 +133,7 @@ describe(`faults: the checker of histories${MISSING === undefined ? '' : ` (skip
       'x',
       '{"op":"get","call":2,"return":1}',
     ]) {
-      const error = await askPorcupine([line]).then(
+      const error = await runPorcupine([line]).then(
         () => undefined,
         (reason: unknown) => String(reason),
       );

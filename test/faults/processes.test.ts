@@ -6,10 +6,10 @@ import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { endOf, lastSegment } from '../support/journal-files.js';
 import { eventually, paxosd, type Program } from '../support/process.js';
-import { insideOnce } from './support/inside.js';
+import { preloadPrefix } from './support/preload-environment.js';
 import { checkedTitle } from './support/porcupine.js';
-import { executedIn, expectAlive, expectInLog, expectSound, load, sameLog } from './support/load.js';
-import { deep, EVERY, FAULTS_TIMEOUT_MS, itIfEvery, some } from './support/mode.js';
+import { executedIn, expectAlive, expectInLog, expectConsistent, load, sameLog } from './support/load.js';
+import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow, some } from './support/mode.js';
 import { spread, STRACE, tracedTitle, under } from './support/strace.js';
 
 /** Kills of a leader, one after the other. */
@@ -47,7 +47,7 @@ async function startedOrDead(program: Program): Promise<void> {
 describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
-  const tracedIfEvery = STRACE ? itIfEvery : it.skip;
+  const tracedIfEvery = STRACE ? itSlow : it.skip;
 
   it(`row 1: kill -9 of the leader under load, ${KILLS} times`, async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp' });
@@ -60,11 +60,11 @@ describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
       await leader.start();
     }
     await work.more(BETWEEN);
-    const log = await expectSound(all, work);
+    const log = await expectConsistent(all, work);
     expect(executedIn(log).size).to.be.above(BETWEEN * KILLS);
   });
 
-  itIfEvery(
+  itSlow(
     'row 3: a follower, two of three, and all are killed under load, and restarted in one order and another',
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
@@ -83,7 +83,7 @@ describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
         }
       }
       await work.more(BETWEEN);
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 
@@ -113,7 +113,7 @@ describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
   }
 
   // Where a node can be stopped at any call, the next test tries the same, and more.
-  (STRACE ? itIfEvery : it)(
+  (STRACE ? itSlow : it)(
     `row 4: killed ${RECOVERIES} times in a row at any time of its recovery from a torn write`,
     async () => {
       const { victim, finish } = await torn();
@@ -160,45 +160,40 @@ describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
     ['in the midst of sending', 'send:40'],
     ['in a timer', 'timer:8'],
   ] as const)) {
-    itIfEvery(
-      `row 12: an error thrown ${where} ends the process, once, and nothing is half done`,
-      async () => {
-        const all = await cluster({ nodes: 3 });
-        const leader = await all.leader();
-        const work = load(all, { echo: true });
-        await work.more(4);
-        await leader.kill();
-        // The restarted one takes part, and is made the leader by the death of the one that leads meanwhile.
-        const program = leader.launchUnder(
-          insideOnce({ FAULT_THROW: at, FAULT_ONCE: join(all.folder, 'thrown') }),
-        );
-        // Datagrams reach it a moment before it says that it has started: it may be dead by then.
-        await startedOrDead(program);
-        await eventually('its death', async () => {
-          if (!program.running) return true;
-          const leading = all.running.find(
-            (node) => node !== leader && node.process.log('leading').length > 0,
-          );
-          const status = await leading?.status();
-          if (status?.role !== 'leader') return undefined;
-          await leading!.kill();
-          await leading!.start();
-          return undefined;
-        });
-        expect(await program.ended).to.eql({ code: 1, signal: null });
-        expect([...program.log('uncaught'), ...program.log('failed')]).to.have.length(1);
-        expect(program.stderr).to.contain('thrown on purpose');
-        await leader.start();
-        await work.more(BETWEEN);
-        await expectAlive(all);
-        await work.stop();
-        expectInLog(await sameLog(all), work.acknowledged, work.refused);
-        expect(leader.process.log('uncaught')).to.eql([]);
-      },
-    );
+    itSlow(`row 12: an error thrown ${where} ends the process, once, and nothing is half done`, async () => {
+      const all = await cluster({ nodes: 3 });
+      const leader = await all.leader();
+      const work = load(all, { echo: true });
+      await work.more(4);
+      await leader.kill();
+      // The restarted one takes part, and is made the leader by the death of the one that leads meanwhile.
+      const program = leader.launchUnder(
+        preloadPrefix({ FAULT_THROW: at, FAULT_ONCE: join(all.directory, 'thrown') }),
+      );
+      // Datagrams reach it a moment before it says that it has started: it may be dead by then.
+      await startedOrDead(program);
+      await eventually('its death', async () => {
+        if (!program.running) return true;
+        const leading = all.running.find((node) => node !== leader && node.process.log('leading').length > 0);
+        const status = await leading?.status();
+        if (status?.role !== 'leader') return undefined;
+        await leading!.kill();
+        await leading!.start();
+        return undefined;
+      });
+      expect(await program.ended).to.eql({ code: 1, signal: null });
+      expect([...program.log('uncaught'), ...program.log('failed')]).to.have.length(1);
+      expect(program.stderr).to.contain('thrown on purpose');
+      await leader.start();
+      await work.more(BETWEEN);
+      await expectAlive(all);
+      await work.stop();
+      expectInLog(await sameLog(all), work.acknowledged, work.refused);
+      expect(leader.process.log('uncaught')).to.eql([]);
+    });
   }
 
-  itIfEvery(
+  itSlow(
     `row 14: of ${RIVALS} processes started at once on one directory one runs, and the others say why not`,
     async () => {
       const all = await cluster({ nodes: 1 });

@@ -26,7 +26,7 @@ import {
   succeed,
 } from '../support/restoring.js';
 import { Notes, primaryAmong } from './releases/notes.js';
-import { FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 
 /** Small segments and incompressible notes make the nodes take snapshots and compact their logs during a test. */
 const SEGMENT_BYTES = 128 * 1024;
@@ -101,7 +101,7 @@ describeWithReleases('faults: clusters restored by earlier releases (needs the G
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery(
+  itSlow(
     'report a voter of 0.3.0 that cannot vote, and elect a leader again once it is upgraded',
     async () => {
       const all = await cluster({ nodes: 0, app: 'kvapp' });
@@ -121,7 +121,7 @@ describeWithReleases('faults: clusters restored by earlier releases (needs the G
   );
 
   for (const release of ['0.2.0', '0.3.0'] as const) {
-    itIfEvery(`grow after an upgrade from ${release} with a voter that could not vote`, async () => {
+    itSlow(`grow after an upgrade from ${release} with a voter that could not vote`, async () => {
       const all = await cluster({ nodes: 0, app: 'kvapp' });
       const first = await restoredBy(all, release);
       const second = await addStuckVoter(all, first);
@@ -133,7 +133,7 @@ describeWithReleases('faults: clusters restored by earlier releases (needs the G
     });
   }
 
-  itIfEvery('keep their voters in an upgrade from 0.2.0', async () => {
+  itSlow('keep their voters in an upgrade from 0.2.0', async () => {
     const all = await cluster({ nodes: 0, app: 'kvapp' });
     const first = await restoredBy(all, '0.2.0');
     const nodes = [first, await addVoter(all, first), await addVoter(all, first)] as const;
@@ -145,7 +145,7 @@ describeWithReleases('faults: clusters restored by earlier releases (needs the G
     await expectFaultTolerance(all, nodes, 'original');
   });
 
-  itIfEvery('do not promote a member of 0.3.0 until it is upgraded', async () => {
+  itSlow('do not promote a member of 0.3.0 until it is upgraded', async () => {
     const all = await cluster({ nodes: 0, app: 'kvapp' });
     const first = await restoredBy(all, '0.3.0');
     await upgrade(first);
@@ -164,7 +164,7 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery('preserves the state of an application under leaders of both releases', async () => {
+  itSlow('preserves the state of an application under leaders of both releases', async () => {
     const all = await cluster({ nodes: 0, app: 'kvapp', flags: ['--app-on', 'all'] });
     const nodes = await initialized(all, '0.3.0');
     await all.start();
@@ -300,7 +300,7 @@ describeWithReleases(
       await upgradeDirectoryCluster(await cluster({ nodes: 0, flags: STABLE_PRIMARY_FLAGS, env }));
     });
 
-    itIfEvery(
+    itSlow(
       'continues the timeline of a continuous backup, with log compaction and a rollback journal',
       async () => {
         const flags = ['--backup-to', 'store', '--snapshot-log-bytes', '500000', ...STABLE_PRIMARY_FLAGS];
@@ -310,7 +310,7 @@ describeWithReleases(
         const { timeline } = await caughtUp(leader);
         // A leader uploads the rest of its log when it stops.
         await leader.process.end('SIGTERM');
-        const [store, target] = [join(all.folder, 'store'), join(all.folder, 'restored')];
+        const [store, target] = [join(all.directory, 'store'), join(all.directory, 'restored')];
         expect(readdirSync(store).filter((name) => name !== 'write-test')).to.deep.equal([timeline]);
         await succeed(leader, 'restore', store, '--directory', target);
         for (const [name, digest] of Object.entries(acknowledged)) {

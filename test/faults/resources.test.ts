@@ -6,10 +6,10 @@ import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually, isOnPath } from '../support/process.js';
 import { RawClient } from '../support/process-wire.js';
-import { inside } from './support/inside.js';
+import { preloadEnvironment } from './support/preload-environment.js';
 import { checkedTitle } from './support/porcupine.js';
-import { expectAlive, expectInLog, expectSound, load, sameLog } from './support/load.js';
-import { deep, EVERY, FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { expectAlive, expectInLog, expectConsistent, load, sameLog } from './support/load.js';
+import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 
 const BETWEEN = 30;
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -43,19 +43,19 @@ describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery('row 10: the wall clocks of all jump by a day, back and forth: nothing happens', async () => {
+  itSlow('row 10: the wall clocks of all jump by a day, back and forth: nothing happens', async () => {
     const all = await cluster({
       nodes: 3,
       app: 'kvapp',
       // Nobody else leads on a busy machine either.
       flags: ['--heartbeat-ms', '100', '--leader-timeout-ms', '1000'],
-      env: inside({ FAULT_CLOCK: String(DAY_MS) }),
+      env: preloadEnvironment({ FAULT_CLOCK: String(DAY_MS) }),
     });
     const leader = await all.leader();
     const { promised_round } = (await leader.status())!;
     const work = load(all);
     await work.more(deep(400, 10_000), FAULTS_TIMEOUT_MS);
-    await expectSound(all, work);
+    await expectConsistent(all, work);
     for (const node of all.nodes) {
       const times = node.process.log().map(({ time }) => Number(time));
       for (const time of times) expect(Math.abs(time - Date.now()), 'the clock').to.be.above(0.9 * DAY_MS);
@@ -88,7 +88,7 @@ describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
     for (const raw of connections) raw.close();
   }
 
-  itIfEvery(
+  itSlow(
     `row 11: nodes with a heap of ${HEAP_MIB} MiB are flooded: memory stays bounded, or they end and come back`,
     async () => {
       const all = await cluster({
@@ -120,7 +120,7 @@ describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
         };
         await eventually('answers after the flood', answered, { timeout_ms: REVIVAL_MS });
       }
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 

@@ -13,12 +13,19 @@ import { useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 import { errorCode, type Raw } from '../support/process-wire.js';
 import type { SeededRandom } from '../support/random.js';
-import { PATIENT } from './network/support.js';
-import { chance } from './support/chance.js';
+import { STABLE_LEADER_FLAGS } from './network/support.js';
+import { seededRandom } from './support/random.js';
 import { checkedTitle } from './support/porcupine.js';
-import { executedIn, expectSound, load, RESTLESS, type Acknowledged, type Load } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
-import { abandonedSession, EXPIRED, NumberedRequests, Remembered, REUSED } from './support/numbers.js';
+import {
+  executedIn,
+  expectConsistent,
+  load,
+  SHORT_TIMEOUTS,
+  type Acknowledged,
+  type Load,
+} from './support/load.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { abandonedSession, EXPIRED, NumberedRequests, SessionModel, REUSED } from './support/numbers.js';
 
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;
@@ -109,7 +116,7 @@ describe(checkedTitle('faults: sessions'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery(
+  itSlow(
     `row 56: requests that a leader holds while it stands still, asked of its successor, ${STANDSTILLS} times`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
@@ -129,8 +136,8 @@ describe(checkedTitle('faults: sessions'), function () {
         await all.leader(others);
         // It goes on while its successor is asked.
         const servers = others.map(({ name }) => name);
-        const client = all.client({ ...RESTLESS, servers, session: { id, no: 1 } });
-        const answers = numbers.map((no) => asked.insist(client, no, request(no)));
+        const client = all.client({ ...SHORT_TIMEOUTS, servers, session: { id, no: 1 } });
+        const answers = numbers.map((no) => asked.submitUntilAnswered(client, no, request(no)));
         await Promise.any(answers);
         leader.process.signal('SIGCONT');
         await Promise.all(answers);
@@ -143,14 +150,14 @@ describe(checkedTitle('faults: sessions'), function () {
         client.close();
       }
       await work.more(BETWEEN);
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 
-  itIfEvery(
+  itSlow(
     `row 56: what only a dead leader has comes back behind what was asked again, ${COMEBACKS} times`,
     async () => {
-      const all = await cluster({ nodes: 3, app: 'kvapp', flags: PATIENT });
+      const all = await cluster({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
       const work = load(all);
       await work.more(BETWEEN);
       // With it the log would grow beyond what is to come back.
@@ -176,17 +183,18 @@ describe(checkedTitle('faults: sessions'), function () {
         await Promise.all(all.nodes.map((node) => node.kill()));
         raw.close();
         await all.start(followers);
-        const client = all.client({ ...RESTLESS, session: { id, no: 1 } });
-        for (const no of numbers.slice(-ASKED_BETWEEN)) await asked.insist(client, no, request(no));
+        const client = all.client({ ...SHORT_TIMEOUTS, session: { id, no: 1 } });
+        for (const no of numbers.slice(-ASKED_BETWEEN))
+          await asked.submitUntilAnswered(client, no, request(no));
         // The other two are a quorum with what comes back.
         await (await all.leader(followers)).kill();
         await leader.start();
-        for (const no of numbers) await asked.insist(client, no, request(no));
+        for (const no of numbers) await asked.submitUntilAnswered(client, no, request(no));
         client.close();
         await all.start();
         if (isKept(last)) twice.push(asked);
       }
-      const log = await expectSound(all, work);
+      const log = await expectConsistent(all, work);
       for (const { id } of twice) {
         const executed = log.filter((one) => one.id === id && one.no === IN_A_TAIL);
         expect(executed, `the last request of session ${id} in the log`).to.have.length.above(1);
@@ -194,7 +202,7 @@ describe(checkedTitle('faults: sessions'), function () {
     },
   );
 
-  itIfEvery(
+  itSlow(
     `row 57: ${FIGHTERS.length} clients fight for one id while leaders die, ${FIGHTS} times: each number happens once`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
@@ -210,8 +218,8 @@ describe(checkedTitle('faults: sessions'), function () {
         const asked = new NumberedRequests(work, id);
         let fighting = FIGHTERS.length;
         const fighters = FIGHTERS.map(async (name) => {
-          const client = all.client({ ...RESTLESS, session: { id, no: 1 } });
-          for (const no of numbers) await asked.ask(client, no, request(fight, no, name));
+          const client = all.client({ ...SHORT_TIMEOUTS, session: { id, no: 1 } });
+          for (const no of numbers) await asked.submit(client, no, request(fight, no, name));
           client.close();
           fighting--;
         });
@@ -223,22 +231,22 @@ describe(checkedTitle('faults: sessions'), function () {
         await Promise.all(fighters);
         await leader.start();
         // Who comes last learns what all of them got, and executes what nobody did.
-        const last = all.client({ ...RESTLESS, session: { id, no: 1 } });
-        for (const no of numbers) await asked.insist(last, no, request(fight, no, 'last'));
+        const last = all.client({ ...SHORT_TIMEOUTS, session: { id, no: 1 } });
+        for (const no of numbers) await asked.submitUntilAnswered(last, no, request(fight, no, 'last'));
         last.close();
       }
       await work.more(BETWEEN);
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 
-  itIfEvery(
+  itSlow(
     `row 57: somebody goes on with the sessions of clients at work, ${TAKEOVERS} times, while leaders die: old numbers keep their answers`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
-      const work = load(all, { client: () => inquiring(all.client(RESTLESS)) });
-      const random = chance(all);
-      const taker = all.client(RESTLESS);
+      const work = load(all, { client: () => inquiring(all.client(SHORT_TIMEOUTS)) });
+      const random = seededRandom(all);
+      const taker = all.client(SHORT_TIMEOUTS);
       await work.more(BETWEEN);
       for (let taken = 0; taken < TAKEOVERS;) {
         const { answer, value } = recent(work, random);
@@ -262,20 +270,20 @@ describe(checkedTitle('faults: sessions'), function () {
         await work.more(BETWEEN);
         await leader.start();
       }
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 
-  itIfEvery(
+  itSlow(
     `row 58: ${STEPS} numbers with gaps, old ones, old ones with another value, and forgotten ones, while leaders die`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       const work = load(all);
-      const random = chance(all);
+      const random = seededRandom(all);
       await work.more(BETWEEN);
       const asked = new NumberedRequests(work, await abandonedSession(all));
-      const remembered = new Remembered();
-      const client = all.client({ ...RESTLESS, session: { id: asked.id, no: 1 } });
+      const remembered = new SessionModel();
+      const client = all.client({ ...SHORT_TIMEOUTS, session: { id: asked.id, no: 1 } });
       let highest = 0;
       const request = (no: number, times: number): KvRequest => {
         const key = `numbers ${no % 40}`;
@@ -284,14 +292,14 @@ describe(checkedTitle('faults: sessions'), function () {
       const fresh = (): number => (highest += 1 + random.below(MAX_GAP));
       for (let i = 0; i < HEAD_START; i += AT_ONCE) {
         const numbers = Array.from({ length: AT_ONCE }, fresh);
-        await Promise.all(numbers.map((no) => asked.insist(client, no, request(no, 0))));
+        await Promise.all(numbers.map((no) => asked.submitUntilAnswered(client, no, request(no, 0))));
         for (const no of numbers) remembered.execute(no);
       }
       const seen = { fresh: 0, again: 0, gap: 0, expired: 0 };
       for (let step = 1; step <= STEPS; step++) {
         // Mostly old ones and gaps: what has been asked for below the highest, and what hasn't.
         const no = random.chance(0.2) ? fresh() : 1 + random.below(highest);
-        const fate = remembered.fate(no, highest);
+        const fate = remembered.classify(no, highest);
         // It would be forgotten as soon as it is executed: nobody could be told a second time.
         if (fate === 'fleeting') continue;
         seen[fate]++;
@@ -310,16 +318,16 @@ describe(checkedTitle('faults: sessions'), function () {
         await dying?.start();
       }
       for (const [kind, count] of Object.entries(seen)) expect(count, kind).to.be.above(0);
-      await expectSound(all, work);
+      await expectConsistent(all, work);
     },
   );
 
-  itIfEvery(
+  itSlow(
     `row 59: ${INTRUSIONS} requests with the id of somebody else, of a dead connection, of nobody are executed nowhere`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       const work = load(all);
-      const random = chance(all);
+      const random = seededRandom(all);
       await work.more(BETWEEN);
       const dead = new NumberedRequests(work, await abandonedSession(all));
       for (let i = 0; i < INTRUSIONS; i++) {
@@ -339,9 +347,9 @@ describe(checkedTitle('faults: sessions'), function () {
       }
       await all.start();
       // Whose id it is goes on with it.
-      const back = all.client({ ...RESTLESS, session: { id: dead.id, no: 1 } });
-      await dead.insist(back, 1, put('back again', 'once'));
-      const log = await expectSound(all, work);
+      const back = all.client({ ...SHORT_TIMEOUTS, session: { id: dead.id, no: 1 } });
+      await dead.submitUntilAnswered(back, 1, put('back again', 'once'));
+      const log = await expectConsistent(all, work);
       expect([...executedIn(log).values()].filter(({ value }) => value.includes('intruded'))).to.eql([]);
     },
   );

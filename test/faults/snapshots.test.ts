@@ -20,7 +20,10 @@ const FLAGS = ['--app-on', 'all', '--snapshot-log-bytes', String(20 * 1024)];
 const SEGMENT_BYTES = 8 * 1024;
 
 const count = (nodes: readonly TestNode[], code: string): number =>
-  nodes.reduce((sum, node) => sum + node.lives.reduce((all, life) => all + life.log(code).length, 0), 0);
+  nodes.reduce(
+    (sum, node) => sum + node.incarnations.reduce((all, life) => all + life.log(code).length, 0),
+    0,
+  );
 
 describe(checkedTitle('faults: logs that end, and nodes that die'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually, PROJECT } from '../support/process.js';
-import { expectDecided, KeptLog, versionName } from './support/decided.js';
+import { expectResponsesMatchLog, LogCollector, versionName } from './support/expected-responses.js';
 import { expectLinearizable } from './support/history.js';
 import { expectAlive, expectInLog, load, type Load } from './support/load.js';
-import { FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+import { FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 import { checkedTitle } from './support/porcupine.js';
 
 /** Acknowledged requests between two faults. */
@@ -84,9 +84,9 @@ async function takeover(all: Cluster, version: number, step: Step): Promise<Test
   return leader;
 }
 
-const hold = (all: Cluster, step: Step): Promise<void> => writeFile(join(all.folder, `hold-${step}`), '');
+const hold = (all: Cluster, step: Step): Promise<void> => writeFile(join(all.directory, `hold-${step}`), '');
 const letGo = (all: Cluster, step: Step): Promise<void> =>
-  rm(join(all.folder, `hold-${step}`), { force: true });
+  rm(join(all.directory, `hold-${step}`), { force: true });
 
 /** Strikes while `version` takes over from the one before, and finishes the upgrade then. */
 async function round(all: Cluster, work: Load, version: number, [step, who, signal]: Strike): Promise<void> {
@@ -119,12 +119,12 @@ describe(checkedTitle('faults: versions of an application'), function () {
   this.timeout(4 * FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery(
+  itSlow(
     `row 84: nodes are killed and stopped at each step of a takeover, ${STRIKES.length} times, and no answer is contradicted`,
     async () => {
       const flags = ['--app-on', 'all', ...flagsOf(1)];
       const all = await cluster({ nodes: 3, flags });
-      const kept = new KeptLog(all);
+      const kept = new LogCollector(all);
       const work = load(all);
       await work.more(BETWEEN);
       for (const [i, strike] of STRIKES.entries()) await round(all, work, i + 2, strike);
@@ -133,9 +133,9 @@ describe(checkedTitle('faults: versions of an application'), function () {
       await expectAlive(all);
       await work.stop();
       await work.readAll();
-      const log = await kept.whole();
+      const log = await kept.finish();
       expectInLog(log, work.acknowledged, work.refused);
-      expect(expectDecided(log, work.acknowledged)).to.be.above(STRIKES.length + 1);
+      expect(expectResponsesMatchLog(log, work.acknowledged)).to.be.above(STRIKES.length + 1);
       await expectLinearizable(work.history);
     },
   );

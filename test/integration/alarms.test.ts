@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { ALARM_APP, HeardAlarms } from '../support/alarms.js';
+import { ALARM_APP, FiredAlarms } from '../support/alarms.js';
 import { useClusters, TEST_TIMEOUT_MS } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 
@@ -10,7 +10,7 @@ describe('alarms of an application (spec.md, "Alarms")', function () {
   it('ring once, and not early, also when the leader dies meanwhile', async () => {
     const all = await cluster({ nodes: 3, app: ALARM_APP, flags: ['--app-on', 'all'] });
     const client = all.client();
-    const heard = new HeardAlarms(client);
+    const heard = new FiredAlarms(client);
     await client.request('in 9000000 moved');
     await client.request('in 9000000 given-up');
     await Promise.all(

@@ -36,7 +36,7 @@ describe('integration: the applications of docs/how-to/write-an-application.md '
       env: { PYTHONPATH: `${PROJECT}clients/python` },
     });
     // All nodes run in this folder, so that each application finds what the one before it has left.
-    await writeFile(join(all.folder, 'bank.py'), program);
+    await writeFile(join(all.directory, 'bank.py'), program);
     await all.start();
     const client = all.client();
     const deposit = async (value: string): Promise<string> => (await client.request(value)).value;
@@ -62,7 +62,7 @@ describe('integration: the applications of docs/how-to/write-an-application.md '
       segment_bytes: 32 * 1024,
       flags: ['--app-on', 'all', '--snapshot-log-bytes', String(64 * 1024)],
     });
-    await writeFile(join(all.folder, 'tally.py'), program);
+    await writeFile(join(all.directory, 'tally.py'), program);
     await all.start();
     const client = all.client();
     const log = async (requests: number): Promise<void> => {

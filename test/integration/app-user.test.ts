@@ -20,7 +20,7 @@ describe('integration: an application of another user', function () {
     async () => {
       const all = await cluster({ nodes: 1, starting: [] });
       const [node] = all.nodes;
-      const key = join(all.folder, 'cluster.key');
+      const key = join(all.directory, 'cluster.key');
       await makeKeyFile(key);
       const start = async (): Promise<void> => {
         const umask = process.umask(0o077);

@@ -6,7 +6,7 @@ import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../sup
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, PROJECT } from '../support/process.js';
 import { errorCode } from '../support/process-wire.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 
 /** The pid of the application that runs at `node`, once it is connected. */
 async function appPid(node: TestNode): Promise<number> {
@@ -31,7 +31,7 @@ describe('integration: applications that fail', function () {
       const { leader } = await cluster().roles();
       const place = Number((await request('count')).split(':')[0]);
       for (const code of [0, 3]) {
-        const once = join(cluster().folder, `exited-${code}`);
+        const once = join(cluster().directory, `exited-${code}`);
         expect(await request(`exit ${code} ${once}`)).to.equal('survived');
       }
       expect(leader.process.log('app-exited').map(({ msg }) => msg)).to.satisfy((texts: string[]) =>
@@ -44,7 +44,7 @@ describe('integration: applications that fail', function () {
     it('row 62: kill -9 of the application while entries wait: it is restarted, and every answer comes', async () => {
       const { raw, leader } = await cluster().session();
       const pid = await appPid(leader);
-      const release = join(cluster().folder, 'killed');
+      const release = join(cluster().directory, 'killed');
       raw.request(1, `wait ${release}`).request(2, 'behind it').request(3, 'and behind that');
       await leader.until('three that wait', ({ app }) => 'unanswered' in app && app.unanswered === 3);
       process.kill(pid, 'SIGKILL');
@@ -57,7 +57,7 @@ describe('integration: applications that fail', function () {
 
     it('row 62: one that hangs is reported, clients are told unknown, its node gives way, and it answers later', async () => {
       const { raw, id, leader } = await cluster().session();
-      const release = join(cluster().folder, 'hung');
+      const release = join(cluster().directory, 'hung');
       raw.request(1, `wait ${release}`);
       expect(errorCode(await raw.next())).to.equal('timeout');
       expect((await leader.process.logged('app-hanging')).msg).to.contain('for 1500 ms');
@@ -128,7 +128,7 @@ describe('integration: applications that fail', function () {
     it('row 62: an entry that kills it again and again is named in status and log, and the node stays up', async () => {
       const all = await cluster({ nodes: 1, app: TEST_APP });
       const { raw, leader } = await all.session();
-      const cure = join(all.folder, 'cured');
+      const cure = join(all.directory, 'cured');
       raw.request(1, 'harmless').request(2, `die ${cure}`).request(3, 'behind it');
       expect((await raw.next()).value).to.equal('1:harmless');
       const { app } = await leader.until('a failing application', (status) => status.app.state === 'failing');
@@ -142,12 +142,12 @@ describe('integration: applications that fail', function () {
       await leader.until('a sound application', (status) => status.app.state === 'connected');
     });
 
-    itIfEvery(
+    itSlow(
       'a value that kills it on every node is passed over when an operator says so, for good',
       async () => {
         const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--app-on', 'all'] });
         const { raw, id } = await all.session();
-        const deadly = `die ${join(all.folder, 'no-cure')}`;
+        const deadly = `die ${join(all.directory, 'no-cure')}`;
         raw.request(1, 'harmless').request(2, deadly).request(3, 'behind it');
         expect((await raw.next()).value).to.equal('1:harmless');
         // The lead goes round once.
@@ -190,7 +190,7 @@ describe('integration: applications that fail', function () {
     it('a leader whose application is given the log again is not ready, and says how far that is', async () => {
       const all = await cluster({ nodes: 1, app: TEST_APP });
       const { raw, leader } = await all.session();
-      const release = join(all.folder, 'release');
+      const release = join(all.directory, 'release');
       await writeFile(release, '');
       const places: unknown[] = [];
       for (const [i, value] of ['first', `wait ${release}`, 'last'].entries()) {
@@ -214,7 +214,7 @@ describe('integration: applications that fail', function () {
     it('an --app that does not exist, may not be run, or is half a command is refused at the start', async () => {
       const all = await cluster({ nodes: 1, starting: [] });
       const node = all.nodes[0]!;
-      const plain = join(all.folder, 'plain-file');
+      const plain = join(all.directory, 'plain-file');
       await writeFile(plain, 'not to be run');
       for (const [app, complaint] of [
         ['no-such-program-anywhere', 'no such program'],
@@ -279,7 +279,7 @@ describe('integration: applications that fail', function () {
 
 /** An executable script in the cluster's folder, which its nodes run in. */
 async function shell(all: Cluster, name: string, line: string): Promise<void> {
-  const file = join(all.folder, name);
+  const file = join(all.directory, name);
   await writeFile(file, `#!/bin/sh\n${line}\n`);
   await chmod(file, 0o755);
 }

@@ -4,7 +4,7 @@ import { rename, rm, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { backupOf, caughtUp, succeed } from '../backup/continuous/support.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { TestNode } from '../support/cluster.js';
 import { gone } from '../support/process.js';
@@ -23,7 +23,7 @@ describe('the limits of a continuous backup', function () {
 
   async function backedUp(nodes: number, ...flags: readonly string[]) {
     const cluster = await clusters({ nodes, starting: [], app: 'kvapp', default_times: true });
-    const store = join(cluster.folder, 'store');
+    const store = join(cluster.directory, 'store');
     const start = (node: TestNode, ...more: readonly string[]): Promise<void> =>
       node.start('--backup-to', store, '--backup-every', '100ms', ...flags, ...more);
     /** Makes the store fail. Resolves to a function that repairs it. */
@@ -35,9 +35,9 @@ describe('the limits of a continuous backup', function () {
     return { cluster, node: cluster.nodes[0]!, store, start, fail };
   }
 
-  itIfEvery('retains 1 GiB of log for a failing store, then compacts and reports the gap', async () => {
+  itSlow('retains 1 GiB of log for a failing store, then compacts and reports the gap', async () => {
     const { cluster, node, store, start, fail } = await backedUp(1, '--snapshot-log-bytes', `${32 * MIB}`);
-    const { bavail, blocks, bsize } = await statfs(cluster.folder);
+    const { bavail, blocks, bsize } = await statfs(cluster.directory);
     expect((bavail - blocks / 10) * bsize, 'free bytes above a tenth of the disk').to.be.above(2048 * MIB);
     await start(node);
     const client = cluster.client();
@@ -62,7 +62,7 @@ describe('the limits of a continuous backup', function () {
     expect(await succeed('backup', '--check', store, '--app', 'kvapp')).to.include('is restorable');
   });
 
-  itIfEvery('replaces a hung uploader, and continues the timeline', async () => {
+  itSlow('replaces a hung uploader, and continues the timeline', async () => {
     const { cluster, node, start } = await backedUp(1);
     await start(node);
     const { timeline } = await caughtUp(node);
@@ -76,7 +76,7 @@ describe('the limits of a continuous backup', function () {
     expect(await caughtUp(node)).to.deep.include({ timeline, problems: [] });
   });
 
-  itIfEvery('holds watch updates with --backup-sync, and resumes when the store does', async () => {
+  itSlow('holds watch updates with --backup-sync, and resumes when the store does', async () => {
     const { cluster, node, start, fail } = await backedUp(1, '--backup-sync');
     await start(node);
     const client = cluster.client();
@@ -95,7 +95,7 @@ describe('the limits of a continuous backup', function () {
     await updates.return();
   });
 
-  itIfEvery('reports a member with other flags, and a store that was emptied during a restart', async () => {
+  itSlow('reports a member with other flags, and a store that was emptied during a restart', async () => {
     const { cluster, node, store, start } = await backedUp(2, '--leader-timeout-ms', '2000');
     const other = cluster.nodes[1]!;
     await Promise.all([start(node, '--backup-sync'), start(other)]);

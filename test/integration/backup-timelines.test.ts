@@ -5,7 +5,7 @@ import { join } from 'node:path';
 
 import { writeBackupNote } from '../../src/server/backup/note.js';
 import { backupOf, caughtUp, separator } from '../backup/continuous/support.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
 import { eventually, PAXOSD, runToEnd } from '../support/process.js';
@@ -60,20 +60,17 @@ describe('continuous backup across restores and stops', function () {
     expect(text).to.match(/is still running at|is still uploading/);
   });
 
-  itIfEvery(
-    'exits with 1 if the directory is missing at its stop, and does not create it again',
-    async () => {
-      const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
-      const node = await startContainer(all);
-      await caughtUp(node);
-      await rename(storeOf(all), join(all.folder, 'unmounted'));
-      await put(all, [node], 'one');
-      expect([await stop(node), node.process.log('backup-incomplete').length]).to.deep.equal([1, 1]);
-      expect(existsSync(storeOf(all))).to.equal(false);
-    },
-  );
+  itSlow('exits with 1 if the directory is missing at its stop, and does not create it again', async () => {
+    const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
+    const node = await startContainer(all);
+    await caughtUp(node);
+    await rename(storeOf(all), join(all.directory, 'unmounted'));
+    await put(all, [node], 'one');
+    expect([await stop(node), node.process.log('backup-incomplete').length]).to.deep.equal([1, 1]);
+    expect(existsSync(storeOf(all))).to.equal(false);
+  });
 
-  itIfEvery('restores a restored cluster that has grown, but not while one of its members runs', async () => {
+  itSlow('restores a restored cluster that has grown, but not while one of its members runs', async () => {
     const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
     const first = await startContainer(all);
     await put(all, [first], 'one');
@@ -96,53 +93,50 @@ describeWithReleases('continuous backup of release 0.4.0 (needs the Git history)
   this.timeout(2 * TEST_TIMEOUT_MS);
   const clusters = useClusters();
 
-  itIfEvery(
-    'continues during a rolling upgrade and after a restore, and keeps its earlier times',
-    async () => {
-      const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
-      const old = await releasedScript('0.4.0');
-      const nodes = [await all.another(), await all.another(), await all.another()];
-      for (const node of nodes) node.script = old;
-      await initializeWithRelease(nodes, 128 * 1024);
-      await Promise.all(nodes.map((node) => node.start(...flagsOf(all))));
-      const keys = ['old'];
-      await put(all, nodes, 'old');
-      const { timeline } = await caughtUp(await all.leader(nodes));
-      const at = await separator();
-      const writeThrough = async (leader: TestNode): Promise<void> => {
-        await eventually('a leadership transfer', async () => {
-          if ((await all.leader(nodes)) === leader) return true;
-          await all.command('transfer-leader', leader.name, '--ask', leader.name);
-          return undefined;
-        });
-        keys.push(`key-${keys.length}`);
-        await put(all, nodes, keys.at(-1)!);
-        expect(await caughtUp(leader)).to.include({ timeline });
-      };
-      // Each release continues the segments of the other.
-      for (const node of nodes) {
-        await writeThrough(node);
-        await stop(node);
-        node.script = PAXOSD;
-        await node.start(...flagsOf(all));
-        await node.until('readiness', ({ ready }) => ready);
-        await writeThrough(node);
-      }
-      for (const node of nodes) await node.kill();
-      const check = [process.execPath, old, 'backup', '--check', storeOf(all)];
-      expect((await runToEnd(check)).code).to.equal(0);
+  itSlow('continues during a rolling upgrade and after a restore, and keeps its earlier times', async () => {
+    const all = await clusters({ nodes: 0, app: 'kvapp', flags: STABLE_PRIMARY_FLAGS });
+    const old = await releasedScript('0.4.0');
+    const nodes = [await all.another(), await all.another(), await all.another()];
+    for (const node of nodes) node.script = old;
+    await initializeWithRelease(nodes, 128 * 1024);
+    await Promise.all(nodes.map((node) => node.start(...flagsOf(all))));
+    const keys = ['old'];
+    await put(all, nodes, 'old');
+    const { timeline } = await caughtUp(await all.leader(nodes));
+    const at = await separator();
+    const writeThrough = async (leader: TestNode): Promise<void> => {
+      await eventually('a leadership transfer', async () => {
+        if ((await all.leader(nodes)) === leader) return true;
+        await all.command('transfer-leader', leader.name, '--ask', leader.name);
+        return undefined;
+      });
+      keys.push(`key-${keys.length}`);
+      await put(all, nodes, keys.at(-1)!);
+      expect(await caughtUp(leader)).to.include({ timeline });
+    };
+    // Each release continues the segments of the other.
+    for (const node of nodes) {
+      await writeThrough(node);
+      await stop(node);
+      node.script = PAXOSD;
+      await node.start(...flagsOf(all));
+      await node.until('readiness', ({ ready }) => ready);
+      await writeThrough(node);
+    }
+    for (const node of nodes) await node.kill();
+    const check = [process.execPath, old, 'backup', '--check', storeOf(all)];
+    expect((await runToEnd(check)).code).to.equal(0);
 
-      const container = await startContainer(all);
-      await put(all, [container], 'restored');
-      expect(await caughtUp(container)).to.deep.include({ timeline, problems: [] });
-      await expectKeys(all, [container], ...keys);
-      expect((await runToEnd(check)).stderr).to.include('needs a newer release');
-      const past = await rebuildAt(await all.another(), 'restore', storeOf(all), '--at', at);
-      await expectKeys(all, [past], 'old');
-      const { value } = await all
-        .client({ servers: past.name })
-        .request(JSON.stringify({ op: 'get', key: 'key-1' }));
-      expect(value).to.not.include('key-1');
-    },
-  );
+    const container = await startContainer(all);
+    await put(all, [container], 'restored');
+    expect(await caughtUp(container)).to.deep.include({ timeline, problems: [] });
+    await expectKeys(all, [container], ...keys);
+    expect((await runToEnd(check)).stderr).to.include('needs a newer release');
+    const past = await rebuildAt(await all.another(), 'restore', storeOf(all), '--at', at);
+    await expectKeys(all, [past], 'old');
+    const { value } = await all
+      .client({ servers: past.name })
+      .request(JSON.stringify({ op: 'get', key: 'key-1' }));
+    expect(value).to.not.include('key-1');
+  });
 });

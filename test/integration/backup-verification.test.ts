@@ -11,7 +11,7 @@ import { replicaCommand } from '../../src/cli/arguments/keep-flags.js';
 import { describeError } from '../../src/common/errors.js';
 import { DAY_MS } from '../../src/server/backup/status.js';
 import { backupOf, installNotes, post } from '../backup/continuous/support.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 
@@ -25,11 +25,11 @@ describe('the daily verification of a backup', function () {
   const clusters = useClusters();
 
   for (const kind of ['database', 'directory'] as const)
-    itIfEvery(`compares a replayed ${kind} with the next snapshot`, async () => {
+    itSlow(`compares a replayed ${kind} with the next snapshot`, async () => {
       const env = { NODE_OPTIONS: '' };
       const cluster = await clusters({ nodes: 1, starting: [], env });
       const node = cluster.nodes[0]!;
-      const path = (name: string): string => join(cluster.folder, name);
+      const path = (name: string): string => join(cluster.directory, name);
       env.NODE_OPTIONS = `--require ${path('clock.cjs')}`;
       const notes = await installNotes(cluster, 'kept', kind);
       for (let day = 0; day < 3; day++) {

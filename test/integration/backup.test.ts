@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { readdir, rename, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RequestError } from '../../clients/typescript/index.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
 import { testToken } from '../support/keyed.js';
@@ -69,7 +69,7 @@ describe('integration: backups', function () {
     const load = (async () => {
       for (let i = 0; !over.signal.aborted; i++) await client.request(`during ${i}`);
     })();
-    const copy = join(all.folder, 'copy');
+    const copy = join(all.directory, 'copy');
     expect(await done(all, 'backup', copy, '--ask', follower.name)).to.match(
       / contains all entries below \d+, from /,
     );
@@ -78,7 +78,7 @@ describe('integration: backups', function () {
     expect(await done(all, 'backup', '--check', copy)).to.match(
       /^whole: all entries below \d+, of a cluster of 3\n$/,
     );
-    expect(await readdir(all.folder)).to.not.include('copy.part');
+    expect(await readdir(all.directory)).to.not.include('copy.part');
 
     const node = await rebuilt(all, 'restore', copy);
     expect((await values(all, node)).slice(0, answered.length)).to.eql(answered);
@@ -97,7 +97,7 @@ describe('integration: backups', function () {
 
     // Of the old cluster one member is left: whether it knows of all that was answered, nobody can say.
     for (const other of all.nodes) if (other !== follower) await other.kill();
-    const late = join(all.folder, 'late');
+    const late = join(all.directory, 'late');
     const words = ['backup', late, '--ask', follower.name, '--timeout-ms', '2000'];
     const refused = await all.command(...words);
     expect(refused).to.deep.include({ code: 1, stdout: '' });
@@ -113,12 +113,12 @@ describe('integration: backups', function () {
     const single = useSharedCluster(() => ({ nodes: 1 }));
     before(async () => {
       await single().client().request('before');
-      await done(single(), 'backup', join(single().folder, 'copy'), '--ask', single().servers);
+      await done(single(), 'backup', join(single().directory, 'copy'), '--ask', single().servers);
     });
 
-    itIfEvery('make another cluster each time, and these refuse each other and go on', async () => {
+    itSlow('make another cluster each time, and these refuse each other and go on', async () => {
       const all = single();
-      const copy = join(all.folder, 'copy');
+      const copy = join(all.directory, 'copy');
       const pair = [await rebuilt(all, 'restore', copy), await rebuilt(all, 'restore', copy)] as const;
       const [one, two] = pair;
       await done(all, 'add', two.name, '--learner', '--ask', one.name);
@@ -164,7 +164,7 @@ describe('integration: backups', function () {
 
     it('are no data directories, and say when they are damaged', async () => {
       const all = single();
-      const copy = join(all.folder, 'copy');
+      const copy = join(all.directory, 'copy');
       const refused = await all.command('start', '--data-dir', copy);
       expect(refused.code).to.equal(2);
       expect(refused.stderr).to.include('is a backup, not a data directory');
@@ -177,12 +177,12 @@ describe('integration: backups', function () {
     });
   });
 
-  itIfEvery(
+  itSlow(
     'make clusters whose members are never taken for each other, with the same ids and addresses',
     async () => {
       const all = await cluster({ nodes: 1 });
       await all.client().request('before');
-      const copy = join(all.folder, 'copy');
+      const copy = join(all.directory, 'copy');
       await done(all, 'backup', copy, '--ask', all.servers);
       const [node, next] = [await all.another(), await all.another()];
       const joined = async (): Promise<void> => {
@@ -212,7 +212,7 @@ describe('integration: backups', function () {
     },
   );
 
-  itIfEvery('begin with a snapshot where the log does', async () => {
+  itSlow('begin with a snapshot where the log does', async () => {
     const flags = ['--snapshot-log-bytes', '100000', '--app-on', 'all'];
     const all = await cluster({ nodes: 3, app: 'kvapp', flags, segment_bytes: 128 * 1024 });
     const { follower } = await all.roles();
@@ -224,7 +224,7 @@ describe('integration: backups', function () {
       const { log_from = 0 } = (await follower.status())?.snapshots ?? {};
       return log_from > 0 || undefined;
     });
-    const copy = join(all.folder, 'copy');
+    const copy = join(all.directory, 'copy');
     await done(all, 'backup', copy, '--ask', follower.name);
     const node = await rebuilt(all, 'restore', copy);
     const read = all.client({ servers: node.name });
@@ -248,7 +248,7 @@ describe('integration: recovery without a majority', function () {
     await Promise.all(all.nodes.map((node) => node.kill()));
     const [one, two] = followers as [TestNode, TestNode];
 
-    const target = join(all.folder, 'new');
+    const target = join(all.directory, 'new');
     const words = ['recover', one.directory, '--listen', '127.0.0.1:7001', '--data-dir', target];
     const refused = await all.command(...words);
     expect(refused).to.deep.include({ code: 1, stdout: '' });
@@ -257,7 +257,7 @@ describe('integration: recovery without a majority', function () {
     );
     const [, known = ''] = /--accept-loss (\d+)$/m.exec(refused.stderr) ?? [];
     expect((await all.command(...words, '--accept-loss', String(Number(known) + 1))).code).to.equal(1);
-    expect(await readdir(all.folder)).to.not.include('new');
+    expect(await readdir(all.directory)).to.not.include('new');
     await done(all, ...words, '--accept-loss', known);
     await rm(target, { recursive: true });
 
@@ -270,7 +270,7 @@ describe('integration: recovery without a majority', function () {
     expect((await node.status())?.role).to.equal('leader');
   });
 
-  itIfEvery('makes a cluster that old members refuse when they come back, and it refuses them', async () => {
+  itSlow('makes a cluster that old members refuse when they come back, and it refuses them', async () => {
     const all = await cluster({ nodes: 3 });
     const { leader, followers } = await all.roles();
     await all.client().request('before');

@@ -6,7 +6,7 @@ import { MAX_VALUE_COST } from '../../clients/typescript/index.js';
 import { MAX_VALUE_COST as SMALL_COST } from '../../src/core/types/limits.js';
 import { TEST_TIMEOUT_MS, useSharedCluster } from '../support/cluster-hooks.js';
 import type { TestNode } from '../support/cluster.js';
-import { showing } from '../support/keyed.js';
+import { withToken } from '../support/keyed.js';
 import { isOnPath, runToEnd } from '../support/process.js';
 import { errorCode, RawUdp, type RawClient } from '../support/process-wire.js';
 
@@ -113,7 +113,7 @@ describe('integration: input that nobody should send', function () {
 
   it('requests from a file that begins with a byte order mark are taken', async () => {
     const raw = await cluster().connect(await cluster().leader());
-    raw.write(showing('\ufeff{"type":11}\r\n{"type":7,"request":{"no":1,"value":"from a file"}}\r\n'));
+    raw.write(withToken('\ufeff{"type":11}\r\n{"type":7,"request":{"no":1,"value":"from a file"}}\r\n'));
     const [hello, answer] = await raw.take(2);
     expect([hello!.type, answer!.value]).to.eql([10, 'from a file']);
   });
@@ -184,7 +184,7 @@ describe('integration: input that nobody should send', function () {
   it('row 74: byte by byte, several on a line, with CRLF, blank lines and no newline at the end', async () => {
     const leader = await cluster().leader();
     const raw = await cluster().connect(leader);
-    for (const byte of showing('{"type":11}\r\n\r\n  \n{"type":7,"request":{"no":1,"value":"a"}}')) {
+    for (const byte of withToken('{"type":11}\r\n\r\n  \n{"type":7,"request":{"no":1,"value":"a"}}')) {
       raw.write(byte);
       await new Promise((resolve) => setImmediate(resolve));
     }
@@ -206,7 +206,7 @@ describe('integration: input that nobody should send', function () {
     `Visher: printf … | nc is a client, answered to the end of its half-closed connection${NC ? '' : ' (skipped: no nc -N)'}`,
     async () => {
       const { address, port } = await cluster().leader();
-      const lines = showing('{"type":11}\\n{"type":7,"request":{"no":1,"value":"by hand"}}\\n');
+      const lines = withToken('{"type":11}\\n{"type":7,"request":{"no":1,"value":"by hand"}}\\n');
       const { stdout } = await runToEnd(['sh', '-c', `printf '${lines}' | nc -N ${address} ${port}`]);
       const answers = stdout.trim().split('\n');
       expect(answers).to.have.length(2);

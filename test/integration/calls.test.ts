@@ -7,7 +7,7 @@ import type { TestNode } from '../support/cluster.js';
 import { describeWithReleases, releasedScript } from '../support/releases.js';
 import { scrape } from '../monitoring/promtool.js';
 import { codeSpans, readText, section, tableRows } from '../docs/markdown.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
 import type { Client } from '../../clients/typescript/index.js';
 
@@ -111,7 +111,7 @@ describe('integration: calls', function () {
     expect([...charges.tries.values()]).to.eql([1, 1]);
   });
 
-  itIfEvery('completes a running --call-once call before a leadership transfer', async () => {
+  itSlow('completes a running --call-once call before a leadership transfer', async () => {
     const all = await cluster({ nodes: 3, app: APP, flags: ['--call-once', `pay=${charges.url}`] });
     const [{ leader, follower }, client] = [await all.roles(), all.client()];
     await orderDuring(leader, client, '17', async () => {
@@ -122,7 +122,7 @@ describe('integration: calls', function () {
     await untilIs(client, '17', 'done charged 17');
   });
 
-  itIfEvery('completes a running --call-once call before a new application version takes over', async () => {
+  itSlow('completes a running --call-once call before a new application version takes over', async () => {
     const flags = ['--app-on', 'all', '--call-once', `pay=${charges.url}`];
     const all = await cluster({ nodes: 3, app: APP, flags, starting: [] });
     await Promise.all(all.nodes.map((node) => node.start('--app-version', '1')));
@@ -140,7 +140,7 @@ describe('integration: calls', function () {
   });
 
   describeWithReleases('with 0.3.0', () => {
-    itIfEvery('makes each call once while leadership moves between the releases', async () => {
+    itSlow('makes each call once while leadership moves between the releases', async () => {
       const flags = [
         '--app-on',
         'all',
@@ -172,26 +172,23 @@ describe('integration: calls', function () {
     });
   });
 
-  itIfEvery(
-    'repeats no call under a new key after a different replay, even without the digests',
-    async () => {
-      const all = await cluster({ nodes: 1, app: `${APP} traced`, flags: ['--call', `pay=${charges.url}`] });
-      const [node, client] = [await all.leader(), all.client()];
-      // The service has the call, and its outcome is never logged.
-      const killed = new Promise((resolve, reject) => {
-        charges.onMoment = async (moment) => {
-          if (moment === 'after') await node.kill().then(resolve, reject);
-        };
-      });
-      await client.request('17');
-      await killed;
-      charges.onMoment = () => undefined;
-      await rm(join(node.directory, 'answers'), { force: true });
-      await node.start();
-      await eventually('the outcome', () => (node.output.includes('call-unknown') ? true : undefined));
-      await client.request('18');
-      await eventually('the next order', () => (charges.charged.size > 1 ? true : undefined));
-      expect([...charges.charged.values()].map((value) => value.split(' ')[0])).to.eql(['17', '18']);
-    },
-  );
+  itSlow('repeats no call under a new key after a different replay, even without the digests', async () => {
+    const all = await cluster({ nodes: 1, app: `${APP} traced`, flags: ['--call', `pay=${charges.url}`] });
+    const [node, client] = [await all.leader(), all.client()];
+    // The service has the call, and its outcome is never logged.
+    const killed = new Promise((resolve, reject) => {
+      charges.onMoment = async (moment) => {
+        if (moment === 'after') await node.kill().then(resolve, reject);
+      };
+    });
+    await client.request('17');
+    await killed;
+    charges.onMoment = () => undefined;
+    await rm(join(node.directory, 'answers'), { force: true });
+    await node.start();
+    await eventually('the outcome', () => (node.output.includes('call-unknown') ? true : undefined));
+    await client.request('18');
+    await eventually('the next order', () => (charges.charged.size > 1 ? true : undefined));
+    expect([...charges.charged.values()].map((value) => value.split(' ')[0])).to.eql(['17', '18']);
+  });
 });

@@ -16,7 +16,7 @@ import {
   separator,
   succeed,
 } from '../backup/continuous/support.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { LOOPBACK } from '../support/cluster-ports.js';
 import type { TestNode } from '../support/cluster.js';
@@ -38,7 +38,7 @@ describeWithMinio('continuous backup of running nodes', function () {
     const url = minio.url('notes', proxy);
     const cluster = await clusters({ nodes: 1, starting: [], env: S3_ENV });
     const node = cluster.nodes[0]!;
-    const key = ['--backup-key', join(cluster.folder, 'backup.key')];
+    const key = ['--backup-key', join(cluster.directory, 'backup.key')];
     await writeFile(key[1]!, 'a-made-up-key-of-sufficient-length');
     const notes = await installNotes(cluster, 'one');
     const flags = [...notes.flags, '--backup-to', url, ...key, '--backup-every', '1h'];
@@ -55,7 +55,7 @@ describeWithMinio('continuous backup of running nodes', function () {
     node.process.signal('SIGTERM');
     await node.process.over('the last upload');
     const { PAXOSD_S3_SECRET_ACCESS_KEY: secret } = S3_ENV;
-    expect((await readFile(join(cluster.folder, 'environment'), 'utf8')) + node.output).to.not.include(
+    expect((await readFile(join(cluster.directory, 'environment'), 'utf8')) + node.output).to.not.include(
       secret,
     );
 
@@ -69,27 +69,27 @@ describeWithMinio('continuous backup of running nodes', function () {
       undefined,
     ] as const;
     proxy.fault = () => faults[count++];
-    const file = join(cluster.folder, 'past.db');
+    const file = join(cluster.directory, 'past.db');
     expect(await succeed('restore', url, ...key, '--at', at, '--database', file)).to.include(
       at.slice(11, -1),
     );
     expect(await notesIn(file)).to.deep.equal(['before']);
 
-    for (const name of await readdir(cluster.folder))
+    for (const name of await readdir(cluster.directory))
       if (name === '0' || name.startsWith('one.db'))
-        await rm(join(cluster.folder, name), { recursive: true });
+        await rm(join(cluster.directory, name), { recursive: true });
     await node.start(...flags, '--restore-if-empty', '--listen', node.name);
     await eventually('a write', () => post(notes.url, 'restored'));
     expect(await (await fetch(notes.url)).text()).to.match(/restored.*after.*before/s);
   });
 
-  itIfEvery('backs up and verifies a directory, and restores it as files and as a cluster', async () => {
+  itSlow('backs up and verifies a directory, and restores it as files and as a cluster', async () => {
     const url = minio.url('directory');
     const cluster = await clusters({ nodes: 1, starting: [], env: S3_ENV });
     const node = cluster.nodes[0]!;
     const notes = await installNotes(cluster, 'tree', 'directory');
     const upload = randomBytes(3 << 20);
-    await writeFile(join(cluster.folder, 'tree/upload'), upload);
+    await writeFile(join(cluster.directory, 'tree/upload'), upload);
     const flags = [...notes.flags, '--snapshot-log-bytes', '20000'];
     await node.start(...flags);
     await eventually('a write', () => post(notes.url, 'one'));
@@ -106,21 +106,21 @@ describeWithMinio('continuous backup of running nodes', function () {
     await caughtUp(node);
     await node.kill();
     expect(await succeed('backup', '--check', url)).to.include('1 of 1 databases passed');
-    const target = join(cluster.folder, 'restored');
+    const target = join(cluster.directory, 'restored');
     await succeed('restore', url, '--directory', target);
     expect(await notesIn(join(target, 'data.db'))).to.deep.equal(['one', 'two']);
 
-    for (const name of await readdir(cluster.folder))
-      if (/^(0|tree|tree\.paxosd)$/.test(name)) await rm(join(cluster.folder, name), { recursive: true });
-    await mkdir(join(cluster.folder, 'tree'));
+    for (const name of await readdir(cluster.directory))
+      if (/^(0|tree|tree\.paxosd)$/.test(name)) await rm(join(cluster.directory, name), { recursive: true });
+    await mkdir(join(cluster.directory, 'tree'));
     await node.start(...flags, '--backup-to', url, '--restore-if-empty', '--listen', node.name);
     await eventually('a write', () => post(notes.url, 'three'));
     expect(await (await fetch(notes.url)).text()).to.match(/three.*two.*one/s);
-    for (const directory of [target, join(cluster.folder, 'tree')])
+    for (const directory of [target, join(cluster.directory, 'tree')])
       expect((await readFile(join(directory, 'upload'))).equals(upload)).to.equal(true);
   });
 
-  itIfEvery('verifies a program by replaying it, reports its health, and checks it on request', async () => {
+  itSlow('verifies a program by replaying it, reports its health, and checks it on request', async () => {
     const monitor = createServer((_request, response) => response.end());
     const pinged = once(monitor.listen(0, LOOPBACK).unref(), 'request');
     await once(monitor, 'listening');
@@ -152,7 +152,7 @@ describeWithMinio('continuous backup of running nodes', function () {
     );
     expect(await succeed('backup', '--list', url)).to.match(/restorable from .*\n {2}verified 2/);
     expect(await succeed('backup', '--check', url)).to.include('1 of 1 databases passed');
-    const copy = join(cluster.folder, 'copy');
+    const copy = join(cluster.directory, 'copy');
     await succeed('backup', copy, '--ask', node.name);
     await succeed('restore', copy, '--database', `${copy}.db`);
     expect(await notesIn(`${copy}.db`)).to.have.length(40);
@@ -165,7 +165,7 @@ describeWithMinio('continuous backup of running nodes', function () {
     expect(refused.problems[0]?.text).to.include('contains the backup of another cluster');
   });
 
-  itIfEvery('serves and retains its log on every node while the store fails, then catches up', async () => {
+  itSlow('serves and retains its log on every node while the store fails, then catches up', async () => {
     const proxy = await minio.proxy();
     const url = minio.url('outage', proxy);
     const flags = [
@@ -211,7 +211,7 @@ describeWithMinio('continuous backup of running nodes', function () {
     await follower.until('compaction', (status) => (status.snapshots?.log_from ?? 0) > uploaded);
   });
 
-  itIfEvery(
+  itSlow(
     `restores exactly the acknowledged writes at random times, after ${KILLS} leader kills`,
     async function (this: Mocha.Context) {
       this.timeout(TEST_TIMEOUT_MS + KILLS * 30_000);
@@ -257,7 +257,7 @@ describeWithMinio('continuous backup of running nodes', function () {
       expect((await succeed('backup', '--list', minio.url('kills'))).match(/^Timeline/gm)).to.have.length(1);
       for (let i = 0; i <= Math.max(4, KILLS / 2); i++) {
         const at_ms = i === 0 ? last_ms + 1 : first_ms + random.below(last_ms - first_ms);
-        const file = join(cluster.folder, `restored-${i}.db`);
+        const file = join(cluster.directory, `restored-${i}.db`);
         await succeed(
           'restore',
           minio.url('kills'),

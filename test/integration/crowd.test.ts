@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 
 const CLIENTS = 300;
@@ -9,7 +9,7 @@ describe('integration: a crowd of clients', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery(
+  itSlow(
     `row 75: ${CLIENTS} connections at once, ${REQUESTS_EACH} requests each: all answered, each executed once`,
     async () => {
       const all = await cluster({ nodes: 3, app: TEST_APP });

@@ -19,13 +19,13 @@ describe('integration: data directories', function () {
 
     it('row 14: a second node on the same port refuses, and names the port; so with the port for HTTP', async () => {
       const node = cluster().nodes[0]!;
-      const directory = join(cluster().folder, 'same-port');
+      const directory = join(cluster().directory, 'same-port');
       await initialise(directory, { self: node, agents: [node] });
       const second = await cluster().command('start', '--data-dir', directory);
       expect(second.code).to.equal(1);
       expect(second.stderr).to.contain(node.name);
 
-      const other = join(cluster().folder, 'same-http');
+      const other = join(cluster().directory, 'same-http');
       const self = { address: '127.0.0.2', port: node.port };
       await initialise(other, { self, agents: [self] });
       const http = `${node.address}:${node.http_port}`;

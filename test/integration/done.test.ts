@@ -51,7 +51,7 @@ describe('integration: Done', function () {
     it('a client whose request is open when the node is told Done hears that it may ask elsewhere', async () => {
       const all = shared();
       const { raw, id, leader } = await all.session();
-      const release = join(all.folder, 'release');
+      const release = join(all.directory, 'release');
       raw.request(1, `wait ${release}`);
       await leader.until('the request in the log', ({ app }) => 'unanswered' in app && app.unanswered > 0);
       (await all.connect(leader)).send(DONE);

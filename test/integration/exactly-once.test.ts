@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Client, RequestError, UnknownOutcomeError } from '../../clients/typescript/index.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
-import { errorCode, said } from '../support/process-wire.js';
+import { errorCode, withDefaults } from '../support/process-wire.js';
 
 describe('integration: exactly once', function () {
   this.timeout(TEST_TIMEOUT_MS);
@@ -14,7 +14,7 @@ describe('integration: exactly once', function () {
     it('row 60: a time-out, then the commit, then asking again; "did it happen?" has an answer', async () => {
       const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--request-timeout-ms', '500'] });
       await all.leader();
-      const release = join(all.folder, 'release');
+      const release = join(all.directory, 'release');
       const client = all.client();
       const lost = await client.request(`wait ${release}`, { timeout_ms: 1_200 }).then(
         () => undefined,
@@ -142,7 +142,7 @@ describe('integration: exactly once', function () {
       const all = cluster();
       const first = await all.session();
       first.raw.request(1, 'a').request(1, 'a');
-      const answers = (await first.raw.take(2)).map(said);
+      const answers = (await first.raw.take(2)).map(withDefaults);
       const [answer] = answers;
       const place = Number(/^(\d+):a$/.exec(answer?.value ?? '')?.[1]);
       expect(place).to.be.above(0);
@@ -154,7 +154,7 @@ describe('integration: exactly once', function () {
         const again = await all.session(first.id);
         expect(again.id).to.equal(first.id);
         again.raw.request(1, 'a');
-        expect(said(await again.raw.next())).to.eql(answer);
+        expect(withDefaults(await again.raw.next())).to.eql(answer);
         await leader.start();
         leader = again.leader;
       }
@@ -166,7 +166,7 @@ describe('integration: exactly once', function () {
     it('row 56: after a commit without a reply the request is asked again elsewhere, and was executed once', async () => {
       const all = cluster();
       const { raw, id, leader } = await all.session();
-      const release = join(all.folder, 'release');
+      const release = join(all.directory, 'release');
       raw.request(1, 'first').request(2, `wait ${release}`).request(3, 'third');
       const place = Number((await raw.next()).value?.replace(':first', ''));
       // Chosen, and no answer has left: the application hangs.

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 
@@ -72,7 +72,7 @@ describe('integration: nodes that die and come back', function () {
     for (const node of all.nodes) expect(await valuesAt(all, node, values.length)).to.eql(values);
   });
 
-  itIfEvery(
+  itSlow(
     'Nappo: a minority of five fails and rejoins on the same ports; what was kept while the leader was down is there',
     async () => {
       const all = await cluster({ nodes: 5, app: 'kvapp' });

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { spawnSync } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { paxosd, type Program } from '../support/process.js';
@@ -88,12 +88,12 @@ describe(`integration: disks and peers at fault${STRACE ? '' : ' (partly skipped
     await expectOnce(all, values);
   });
 
-  itIfEvery(
+  itSlow(
     'row 64: leadership lost while the application works: unknown, and asked again it is answered once',
     async () => {
       const all = await cluster({ nodes: 3, app: TEST_APP });
       const { raw, id, leader } = await all.session();
-      const release = join(all.folder, 'released');
+      const release = join(all.directory, 'released');
       raw.request(1, 'counted').request(2, `wait ${release}`);
       expect((await raw.next()).value).to.equal('1:counted');
       await leader.until('the application at work', ({ app }) => 'unanswered' in app && app.unanswered > 0);

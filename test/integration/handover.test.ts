@@ -33,7 +33,10 @@ function load(all: Cluster, clients: number): { done: () => number; stop: () => 
 /** How often nodes stood, and how often because their leader had called them. */
 function elections(nodes: readonly TestNode[]): { standing: number; called: number } {
   const count = (code: string): number =>
-    nodes.reduce((sum, { lives }) => sum + lives.reduce((of, life) => of + life.log(code).length, 0), 0);
+    nodes.reduce(
+      (sum, { incarnations: lives }) => sum + lives.reduce((of, life) => of + life.log(code).length, 0),
+      0,
+    );
   return { standing: count('standing'), called: count('called') };
 }
 

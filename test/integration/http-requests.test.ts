@@ -68,7 +68,7 @@ describe('integration: requests over HTTP', function () {
 
   it('asks a cluster with a key by a client file of its own, and only for who may', async () => {
     const all = await cluster({ nodes: 1, starting: [] });
-    const keys = join(all.folder, 'cluster.key');
+    const keys = join(all.directory, 'cluster.key');
     await all.command('key', 'new', keys);
     const tokenFor = async (role: string): Promise<string> => {
       const { stdout } = await all.command('key', 'client', role, '--role', role, '--key', keys);

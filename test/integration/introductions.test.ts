@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { cp, rm } from 'node:fs/promises';
 import { initialise } from '../../src/index.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { testToken } from '../support/keyed.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
@@ -52,7 +52,7 @@ describe('integration: members who introduce themselves (spec.md, "Greetings")',
     expect(first?.value).to.equal('invoice 17');
   });
 
-  itIfEvery('a member whose disk was put back from an older copy does not vote', async () => {
+  itSlow('a member whose disk was put back from an older copy does not vote', async () => {
     const cluster = await clusters({ nodes: 3 });
     await cluster.client().request('before the copy');
     const { follower, followers } = await cluster.roles();
@@ -73,7 +73,7 @@ describe('integration: members who introduce themselves (spec.md, "Greetings")',
     expect(values.map(({ value }) => value)).to.deep.equal(['before the copy', 'paid 100']);
   });
 
-  itIfEvery('one that was made without the others steps aside, and names who is missing where', async () => {
+  itSlow('one that was made without the others steps aside, and names who is missing where', async () => {
     const cluster = await clusters({ nodes: 3, starting: [] });
     const [alone, ...others] = cluster.nodes;
     await replaceDisk(cluster, alone!, [alone!]);

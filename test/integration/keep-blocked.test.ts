@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { MAX_FILE_BYTES } from '../../src/keep/store/records.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS } from '../support/cluster.js';
 import { byRole, FilesMachine } from '../support/files-service.js';
@@ -27,7 +27,7 @@ describe('integration: a blocked capture of --keep DIR', function () {
 
   for (const [test, cause, create, reason] of [
     [it, 'a file above the size limit', createHugeFile, 'it is larger than 8 TiB'],
-    [itIfEvery, 'a path longer than PATH_MAX', createDeepTree, 'ENAMETOOLONG'],
+    [itSlow, 'a path longer than PATH_MAX', createDeepTree, 'ENAMETOOLONG'],
   ] as const) {
     test(`fails over because of ${cause}, which the former primary sets aside`, async () => {
       const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
@@ -55,7 +55,7 @@ describe('integration: a blocked capture of --keep DIR', function () {
     });
   }
 
-  itIfEvery('names the file in /readyz of a single node, and serves again once it is gone', async () => {
+  itSlow('names the file in /readyz of a single node, and serves again once it is gone', async () => {
     const all = await cluster({ nodes: 1, starting: [] });
     const [machine] = await FilesMachine.on(all);
     await machine.node.start(...machine.flags(`${machine.path}/`));

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { byRole, FilesMachine, progress, underLoad, type Listing } from '../support/files-service.js';
 import { eventually, PAXOSD } from '../support/process.js';
@@ -65,7 +65,7 @@ describe('integration: --keep DIR', function () {
     for (const { path } of machines) expect(readdirSync(`${path}.paxosd`)).to.not.include('before-1');
   });
 
-  itIfEvery('adopts a directory while its old process serves, and never guesses between two', async () => {
+  itSlow('adopts a directory while its old process serves, and never guesses between two', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await FilesMachine.on(all);
     const [owner, other] = machines;
@@ -93,7 +93,7 @@ describe('integration: --keep DIR', function () {
     expect(readFileSync(`${other.path}.paxosd/before-1/stranded`, 'utf8')).to.equal('upload');
   });
 
-  itIfEvery('grows from one node, repairs a damaged replica, and is restored from a backup', async () => {
+  itSlow('grows from one node, repairs a damaged replica, and is restored from a backup', async () => {
     const all = await cluster({ nodes: 1, starting: [], flags: SNAPSHOTS });
     const machines = await FilesMachine.on(all, [all.nodes[0]!, await all.another(), await all.another()]);
     const [first, second, third] = machines;
@@ -122,7 +122,7 @@ describe('integration: --keep DIR', function () {
     );
     await expectAll(second, acknowledged);
 
-    const backup = join(all.folder, 'backup');
+    const backup = join(all.directory, 'backup');
     await succeed(second.node, 'backup', backup, '--ask', second.node.name);
     await succeed(second.node, 'backup', '--check', backup);
     const later = {};
@@ -139,7 +139,7 @@ describe('integration: --keep DIR', function () {
     ).to.equal(true);
   });
 
-  itIfEvery('never promotes a damaged replica of --keep FILE', async () => {
+  itSlow('never promotes a damaged replica of --keep FILE', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await FilesMachine.on(all);
     await Promise.all(machines.map((one) => one.node.start(...one.flags(join(one.path, 'data.db')))));
@@ -165,7 +165,7 @@ describe('integration: --keep DIR', function () {
     expect((await replicas[0].list()).uploads).to.include.keys(name);
   });
 
-  itIfEvery('admits clients at once after a migration that keeps the primary', async () => {
+  itSlow('admits clients at once after a migration that keeps the primary', async () => {
     // No test waits as long as this stop timeout.
     const all = await cluster({ nodes: 1, starting: [], flags: ['--stop-timeout-ms', '600000'] });
     const [machine] = await FilesMachine.on(all);
@@ -179,7 +179,7 @@ describe('integration: --keep DIR', function () {
   });
 
   describeWithReleases('from 0.3.0', () => {
-    itIfEvery('migrates a cluster of --keep FILE under load, and then excludes that release', async () => {
+    itSlow('migrates a cluster of --keep FILE under load, and then excludes that release', async () => {
       const all = await cluster({ nodes: 3, starting: [] });
       const machines = await FilesMachine.on(all);
       const script = await releasedScript('0.3.0');

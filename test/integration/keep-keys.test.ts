@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import type { Cluster } from '../support/cluster.js';
 import { byRole, FilesMachine, progress, underLoad } from '../support/files-service.js';
@@ -10,7 +10,7 @@ import { eventually } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 
 function newKeyFile(all: Cluster): string {
-  const file = join(all.folder, 'cluster.key');
+  const file = join(all.directory, 'cluster.key');
   writeFileSync(file, `${newKeyLine()}\n`, { mode: 0o600 });
   return file;
 }
@@ -20,7 +20,7 @@ describe('integration: --run with a cluster key', function () {
   this.timeout(180_000);
   const cluster = useClusters();
 
-  itIfEvery('replicates, and restarts, after the HTTP credentials of its nodes are revoked', async () => {
+  itSlow('replicates, and restarts, after the HTTP credentials of its nodes are revoked', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await FilesMachine.on(all);
     const key = newKeyFile(all);

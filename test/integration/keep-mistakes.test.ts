@@ -9,7 +9,7 @@ import { freePorts } from '../support/cluster-ports.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
 import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
 import { needsPython } from '../support/python.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 
 const HAS_IPV6 = Object.values(networkInterfaces()).some((all) =>
   all?.some(({ address }) => address === '::1'),
@@ -90,19 +90,17 @@ describe('integration: --keep with mistakes', function () {
     const all = await cluster({ nodes, starting: [] });
     const ports = await freePorts(2 * nodes);
     const list = all.nodes.map(
-      (node, i) => new Machine(node, join(all.folder, `m${i}`), ports[2 * i]!, ports[2 * i + 1]!),
+      (node, i) => new Machine(node, join(all.directory, `m${i}`), ports[2 * i]!, ports[2 * i + 1]!),
     );
     return { all, list: list as [Machine, ...Machine[]] };
   }
 
-  itIfEvery(
-    'survives a long first migration, cp over the database, and edits while it is stopped',
-    async () => {
-      const {
-        all,
-        list: [one],
-      } = await machines(1);
-      one.onStartup(`
+  itSlow('survives a long first migration, cp over the database, and edits while it is stopped', async () => {
+    const {
+      all,
+      list: [one],
+    } = await machines(1);
+    one.onStartup(`
 import pathlib, time
 pathlib.Path(options['path']).touch()
 options['host'] = '${HAS_IPV6 ? '::1' : '127.0.0.1'}'
@@ -112,35 +110,34 @@ if not db.execute('select 1 from sqlite_master').fetchall():
     time.sleep(1)
     db.execute('commit')
 db.close()`);
-      await one.node.start(...one.flags());
-      await one.sql("insert into t values ('monday')");
-      expect(one.node.process.log('keep-restarts')).to.have.length(1);
-      const backup = join(all.folder, 'monday.db');
-      expect(await all.command('copy', one.path, backup)).to.include({ code: 0, stderr: '' });
-      await one.sql("insert into t values ('tuesday')");
-      await eventually('the idle checkpoint', () => readFileSync(one.path).includes('tuesday') || undefined);
+    await one.node.start(...one.flags());
+    await one.sql("insert into t values ('monday')");
+    expect(one.node.process.log('keep-restarts')).to.have.length(1);
+    const backup = join(all.directory, 'monday.db');
+    expect(await all.command('copy', one.path, backup)).to.include({ code: 0, stderr: '' });
+    await one.sql("insert into t values ('tuesday')");
+    await eventually('the idle checkpoint', () => readFileSync(one.path).includes('tuesday') || undefined);
 
-      copyFileSync(backup, one.path);
-      expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
-      expect(one.node.process.log('keep-lost')[0]?.msg).to.include('overwritten directly');
-      expect(readFileSync(`${one.path}.before-1`).equals(readFileSync(backup))).to.equal(true);
+    copyFileSync(backup, one.path);
+    expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
+    expect(one.node.process.log('keep-lost')[0]?.msg).to.include('overwritten directly');
+    expect(readFileSync(`${one.path}.before-1`).equals(readFileSync(backup))).to.equal(true);
 
-      await one.node.process.end('SIGTERM');
-      expect((await one.node.refusal()).text).to.include('Start it with --run, --keep and --front');
-      expect((await one.node.refusal(...one.flags(`${one.path}2`))).text).to.include('--keep-renamed');
-      editByHand(one.path, "insert into t values ('offline')");
-      expect((await one.node.refusal(...one.flags())).text).to.include(
-        'was modified while the node was stopped',
-      );
-      execFileSync('mv', [one.path, `${one.path}.edited`]);
-      await one.node.start(...one.flags());
-      expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
-      const restore =
-        'import sqlite3, sys\nsqlite3.connect(sys.argv[1] + ".edited").backup(sqlite3.connect(sys.argv[1]))';
-      execFileSync('python3', ['-c', restore, one.path]);
-      expect(await one.rows()).to.deep.equal(['monday', 'tuesday', 'offline']);
-    },
-  );
+    await one.node.process.end('SIGTERM');
+    expect((await one.node.refusal()).text).to.include('Start it with --run, --keep and --front');
+    expect((await one.node.refusal(...one.flags(`${one.path}2`))).text).to.include('--keep-renamed');
+    editByHand(one.path, "insert into t values ('offline')");
+    expect((await one.node.refusal(...one.flags())).text).to.include(
+      'was modified while the node was stopped',
+    );
+    execFileSync('mv', [one.path, `${one.path}.edited`]);
+    await one.node.start(...one.flags());
+    expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
+    const restore =
+      'import sqlite3, sys\nsqlite3.connect(sys.argv[1] + ".edited").backup(sqlite3.connect(sys.argv[1]))';
+    execFileSync('python3', ['-c', restore, one.path]);
+    expect(await one.rows()).to.deep.equal(['monday', 'tuesday', 'offline']);
+  });
 
   it('fails at the first start, with advice, if the program cannot work in WAL mode', async () => {
     const {
@@ -198,7 +195,7 @@ db.close()`);
     expect(msg).to.match(/writes to .*data\.db, which is not replicated/);
   });
 
-  itIfEvery('does not take the backup of a pre-start command for a wrong path', async () => {
+  itSlow('does not take the backup of a pre-start command for a wrong path', async () => {
     const {
       list: [one],
     } = await machines(1);
@@ -249,7 +246,7 @@ db.close()`);
     expect((await one.node.process.logged('keep-lost')).msg).to.match(/writes to .*data\.db, which is not/);
   });
 
-  itIfEvery('does not take the backup of paxosd exec for a wrong path', async () => {
+  itSlow('does not take the backup of paxosd exec for a wrong path', async () => {
     const {
       list: [one],
     } = await machines(1);
@@ -262,10 +259,10 @@ db.close()`);
     expect(one.node.process.log('keep-lost')).to.deep.equal([]);
   });
 
-  itIfEvery('starts the program on a primary without the key under a leader that has it', async () => {
+  itSlow('starts the program on a primary without the key under a leader that has it', async () => {
     const { all, list } = await machines(3);
-    const go = join(all.folder, 'go');
-    const key = join(all.folder, 'cluster.key');
+    const go = join(all.directory, 'go');
+    const key = join(all.directory, 'cluster.key');
     const flagsOf = (one: Machine): string[] => [...one.flags(), ...STABLE_PRIMARY_FLAGS];
     await Promise.all(list.map((one) => one.node.start(...flagsOf(one))));
     await list[0].rows();
@@ -333,7 +330,7 @@ def connect():
       all,
       list: [one],
     } = await machines(1);
-    const older = join(all.folder, 'older');
+    const older = join(all.directory, 'older');
     await one.node.start(...one.flags());
     await one.rows();
     await one.node.process.end('SIGTERM');
@@ -348,7 +345,7 @@ def connect():
     expect(readFileSync(`${one.path}.before-1`).includes('newer')).to.equal(true);
   });
 
-  itIfEvery('finishes a large migration while a second database is not attached yet', async () => {
+  itSlow('finishes a large migration while a second database is not attached yet', async () => {
     const {
       list: [one],
     } = await machines(1);
@@ -365,7 +362,7 @@ if not os.path.exists('${second}'):
     expect(await one.sql('select count(*) from t')).to.deep.equal([3]);
   });
 
-  itIfEvery('bounds the WAL of a program that writes continuously without responding', async () => {
+  itSlow('bounds the WAL of a program that writes continuously without responding', async () => {
     const {
       list: [one],
     } = await machines(1);
@@ -389,7 +386,7 @@ threading.Thread(target=work, daemon=True).start()`);
     expect(statSync(`${one.path}-wal`).size, 'of 240 MB written').to.be.below(4 * WAL_LIMIT_BYTES);
   });
 
-  itIfEvery('avoids members that cannot serve, and counts only the others as spares', async () => {
+  itSlow('avoids members that cannot serve, and counts only the others as spares', async () => {
     const { all, list } = await machines(3);
     await Promise.all(list.map((one) => one.node.start(...one.flags())));
     const [first, silent, misplaced] = await byRole(list);
@@ -431,7 +428,7 @@ threading.Thread(target=work, daemon=True).start()`);
     expect(await all.command('move-program', misplaced.node.name)).to.include({ code: 0 });
     expect(await first.rows()).to.deep.equal(['acknowledged', 'later']);
     expect(() => editByHand(first.path, 'delete from t')).to.throw(/not a database/);
-    const copied = await all.command('copy', first.path, join(all.folder, 'stale.db'));
+    const copied = await all.command('copy', first.path, join(all.directory, 'stale.db'));
     expect([copied.code, copied.stderr.includes('is a replica')]).to.deep.equal([1, true]);
   });
 });

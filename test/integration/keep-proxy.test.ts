@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { errorCode } from '../../src/common/errors.js';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { balancedRequest, requestAt, type Backend } from '../keep/proxy/balancer.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { freePorts } from '../support/cluster-ports.js';
@@ -25,7 +25,7 @@ async function startMachines(all: Cluster, ...flags: readonly string[]): Promise
   const machines = await Promise.all(
     all.nodes.map(async (node, i) => {
       const [port = 0, own] = ports.slice(2 * i);
-      const database = join(all.folder, `machine-${i}`, 'data.db');
+      const database = join(all.directory, `machine-${i}`, 'data.db');
       mkdirSync(join(database, '..'));
       const run = `python3 -S ${join(PROJECT, 'test/keep/proxy/program.py')} ${database} ${own}`;
       await node.start(
@@ -64,7 +64,7 @@ function roles(machines: readonly Machine[]): Promise<[Machine, Machine, ...Mach
 
 /** Sends a request on which the program waits. Resolves once the program has it. */
 async function blocked(all: Cluster, { port }: Machine, method: string, name: string) {
-  const file = join(all.folder, name);
+  const file = join(all.directory, name);
   const result = requestAt(port, { method, path: `/${name}`, headers: { 'X-Wait-For': file } });
   await eventually('the program to receive the request', () => existsSync(`${file}.waiting`) || undefined);
   return { result, unblock: () => writeFileSync(file, '') };
@@ -72,7 +72,7 @@ async function blocked(all: Cluster, { port }: Machine, method: string, name: st
 
 function keyFlags(all: Cluster): string[] {
   if (testKey().key !== undefined) return [];
-  const file = join(all.folder, 'cluster.key');
+  const file = join(all.directory, 'cluster.key');
   writeFileSync(file, `${newKeyLine()}\n`, { mode: 0o600 });
   return ['--key', file];
 }
@@ -116,7 +116,7 @@ describe('integration: the proxy in HTTP mode', function () {
     expect(all.output).not.to.match(/keep-proxy-/);
   });
 
-  itIfEvery(
+  itSlow(
     'retries a GET after a crash of the primary, and reports an unknown outcome for a POST',
     async () => {
       const all = await cluster({ nodes: 3, starting: [] });
@@ -134,7 +134,7 @@ describe('integration: the proxy in HTTP mode', function () {
     },
   );
 
-  itIfEvery('resets a response without a length when the program is killed or moved', async () => {
+  itSlow('resets a response without a length when the program is killed or moved', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await startMachines(all, '--front-drain-ms', '100');
     const endings = async (interrupt: (pid: number) => unknown): Promise<string[]> => {
@@ -159,7 +159,7 @@ describe('integration: the proxy in HTTP mode', function () {
     expect([...killed, ...moved]).to.deep.equal(Array(6).fill('ECONNRESET'));
   });
 
-  itIfEvery('resets a response without a length whose client reads it only after a restart', async () => {
+  itSlow('resets a response without a length whose client reads it only after a restart', async () => {
     const all = await cluster({ nodes: 1, starting: [] });
     const [{ port }] = await roles(await startMachines(all));
     const request = httpGet({ host: '127.0.0.1', port, path: '/crash', agent: false });
@@ -172,7 +172,7 @@ describe('integration: the proxy in HTTP mode', function () {
     expect(await ending).to.equal('ECONNRESET');
   });
 
-  itIfEvery('fails no request when the primary is removed, or the node of a client', async () => {
+  itSlow('fails no request when the primary is removed, or the node of a client', async () => {
     const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
     const machines = await startMachines(all);
     const [first, entry] = await roles(machines);
@@ -197,7 +197,7 @@ describe('integration: the proxy in HTTP mode', function () {
     expect(all.output).not.to.match(/keep-proxy-|keep-lost/);
   });
 
-  itIfEvery('stays ready while it holds requests during move-program', async () => {
+  itSlow('stays ready while it holds requests during move-program', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await startMachines(all);
     const [primary, target] = await roles(machines);
@@ -212,10 +212,10 @@ describe('integration: the proxy in HTTP mode', function () {
   });
 
   for (const has_key of [true, false])
-    itIfEvery(`forwards requests ${has_key ? 'encrypted with' : 'in plain text without'} a key`, async () => {
+    itSlow(`forwards requests ${has_key ? 'encrypted with' : 'in plain text without'} a key`, async () => {
       const all = await cluster({ nodes: 3, starting: [] });
       const [, replica] = await roles(await startMachines(all, ...(has_key ? keyFlags(all) : [])));
-      const trace = join(all.folder, 'trace');
+      const trace = join(all.directory, 'trace');
       const pid = String(replica.node.process.pid);
       const strace = new Program('strace', [
         'strace',

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS } from '../support/cluster.js';
 import { byRole, FilesMachine } from '../support/files-service.js';
@@ -69,7 +69,7 @@ describeWithReleases('integration: the upgrade of --keep DIR from 0.4.0', functi
     expect(await request(replicas[0])).to.equal('new');
   });
 
-  itIfEvery('sets the former primary’s files aside if they have changed since it stopped', async () => {
+  itSlow('sets the former primary’s files aside if they have changed since it stopped', async () => {
     const [primary, ...replicas] = await stoppedAfterMissedWrite();
     rmSync(join(primary.path, 'other'));
     await start(primary, '--keep-adopt');

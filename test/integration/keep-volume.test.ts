@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { whyNoMounts } from '../faults/support/small-disk.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
@@ -75,13 +75,13 @@ describe('integration: the volume and the readiness of a replicated program', fu
 
   for (const [declare, title, keep, role, { mount, damage, repair, cause }] of [
     [it, 'has no inodes', 'DIR', 'primary', NO_INODES],
-    [itIfEvery, 'has no inodes', 'FILE', 'primary', NO_INODES],
-    [itIfEvery, 'is frozen', 'DIR', 'primary', FROZEN],
-    [itIfEvery, 'is frozen', 'FILE', 'primary', FROZEN],
-    [itIfEvery, 'is frozen', 'DIR', 'replica', FROZEN],
-    [itIfEvery, 'is frozen', 'FILE', 'replica', FROZEN],
-    [itIfEvery, 'has failed', 'DIR', 'primary', FAILED],
-    [itIfEvery, 'has failed', 'FILE', 'primary', FAILED],
+    [itSlow, 'has no inodes', 'FILE', 'primary', NO_INODES],
+    [itSlow, 'is frozen', 'DIR', 'primary', FROZEN],
+    [itSlow, 'is frozen', 'FILE', 'primary', FROZEN],
+    [itSlow, 'is frozen', 'DIR', 'replica', FROZEN],
+    [itSlow, 'is frozen', 'FILE', 'replica', FROZEN],
+    [itSlow, 'has failed', 'DIR', 'primary', FAILED],
+    [itSlow, 'has failed', 'FILE', 'primary', FAILED],
   ] as const)
     (can_mount ? declare : it.skip)(
       `serves elsewhere if the volume of a ${role} ${title} (--keep ${keep}; needs root)`,

@@ -12,7 +12,7 @@ import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cl
 import { eventually, PROJECT } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { moveToSmallDisk, whyNoMounts } from '../faults/support/small-disk.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 
 const TEST_TIMEOUT_MS = 120_000;
 
@@ -32,7 +32,7 @@ interface Machine {
 async function machinesOf(all: Cluster): Promise<Machine[]> {
   const ports = await freePorts(2 * all.nodes.length);
   return all.nodes.map((node, i) => {
-    const folder = join(all.folder, `machine-${i}`);
+    const folder = join(all.directory, `machine-${i}`);
     mkdirSync(folder);
     copyFileSync(join(PROJECT, 'examples/notes/notes.py'), join(folder, 'notes.py'));
     const [port, front] = [ports[2 * i], ports[2 * i + 1]];
@@ -139,7 +139,7 @@ const PLENTY_KIB = 128 * 1024;
 const LITTLE_KIB = 4 * 1024;
 
 const NO_MOUNTS = whyNoMounts();
-const itIfMounts = NO_MOUNTS === undefined ? itIfEvery : it.skip;
+const itIfMounts = NO_MOUNTS === undefined ? itSlow : it.skip;
 
 describe('integration: a program that is kept', function () {
   needsPython();
@@ -176,7 +176,7 @@ describe('integration: a program that is kept', function () {
     }
   });
 
-  itIfEvery('keeps every write when the primary moves to another address', async () => {
+  itSlow('keeps every write when the primary moves to another address', async () => {
     // Rare heartbeats delay the new leader's quorum check, during which it must keep the leadership.
     const flags = [...STABLE_PRIMARY_FLAGS, '--heartbeat-ms', '500'];
     const all = await cluster({ nodes: 3, starting: [], flags });
@@ -224,7 +224,7 @@ describe('integration: a program that is kept', function () {
     expect(small.node.process.stderr).to.include('"keep-full"');
   });
 
-  itIfEvery(
+  itSlow(
     'begins with the database that one machine has, or with that of a backup, and moves others aside',
     async () => {
       const all = await cluster({ nodes: 3, starting: [] });
@@ -247,7 +247,7 @@ describe('integration: a program that is kept', function () {
       const next = await holder(others);
       expect(readdirSync(next.folder)).to.include('data.db.before-1');
 
-      const backup = join(all.folder, 'backup');
+      const backup = join(all.directory, 'backup');
       expect(await all.command('backup', backup, '--ask', next.node.name)).to.include({ code: 0 });
       await write(next, 'after the backup');
       for (const { node } of others) await node.kill();

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { copyFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expectInLog, expectSound, load, sameLog, type Load } from '../faults/support/load.js';
+import { expectInLog, expectConsistent, load, sameLog, type Load } from '../faults/support/load.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
@@ -20,7 +20,7 @@ async function key(all: Cluster, ...words: readonly string[]): Promise<string> {
 }
 
 async function clientFile(all: Cluster, name: string, keys: string): Promise<string> {
-  const path = join(all.folder, `${name}.client`);
+  const path = join(all.directory, `${name}.client`);
   await writeFile(path, await key(all, 'client', name, '--role', 'operate', '--key', keys), { mode: 0o600 });
   return path;
 }
@@ -45,7 +45,7 @@ describe('integration: a cluster that gets a key', function () {
 
   it('is secured in two rolling restarts, and its key exchanged without one, while clients go on', async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp' });
-    const keys = join(all.folder, 'cluster.key');
+    const keys = join(all.directory, 'cluster.key');
     await key(all, 'new', keys);
     const copyOf = (node: TestNode): string => `${node.directory}.key`;
     const copy = (): Promise<unknown> => Promise.all(all.nodes.map((node) => copyFile(keys, copyOf(node))));
@@ -54,7 +54,7 @@ describe('integration: a cluster that gets a key', function () {
     const open = load(all, { client: () => all.client({ credentials: '' }), pace_ms: PACE_MS });
     await open.more(50);
     await roll(all, open, (node) => ['--key', copyOf(node), '--plain', 'all', '--anonymous', 'write']);
-    const { length: first } = await expectSound(all, open);
+    const { length: first } = await expectConsistent(all, open);
 
     const old = await clientFile(all, 'old', keys);
     process.env['PAXOSD_CLIENT'] = old;

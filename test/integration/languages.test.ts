@@ -9,7 +9,7 @@ import { Driver } from '../clients/programs.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually, PROJECT } from '../support/process.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 
 const TIMEOUT_MS = 120_000;
 
@@ -96,7 +96,7 @@ describe(`integration: every language${note}`, function () {
   /** A cluster with a key that takes plain text, too, and the file of a client. */
   async function openCluster(): Promise<{ all: Cluster; credentials: string; start: Start }> {
     const all = await cluster({ nodes: 3, starting: [] });
-    const [key, credentials] = [join(all.folder, 'cluster.key'), join(all.folder, 'tests.client')];
+    const [key, credentials] = [join(all.directory, 'cluster.key'), join(all.directory, 'tests.client')];
     await all.command('key', 'new', key);
     const { stdout } = await all.command('key', 'client', 'tests', '--role', 'operate', '--key', key);
     await writeFile(credentials, stdout, { mode: 0o600 });
@@ -111,7 +111,7 @@ describe(`integration: every language${note}`, function () {
     return { all, credentials, start };
   }
 
-  itIfEvery(
+  itSlow(
     'has its requests logged once while leaders are killed, with a key and without, and answers alike',
     async () => {
       const { all, credentials, start } = await openCluster();
@@ -142,7 +142,7 @@ describe(`integration: every language${note}`, function () {
     },
   );
 
-  itIfEvery('takes over, as a new version of the application, from each other language', async () => {
+  itSlow('takes over, as a new version of the application, from each other language', async () => {
     const [first, ...others] = here;
     const versionOf = (language: Language): string[] => [
       ...['--app', kvappOf(language)],

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { DefiniteError, MAX_VALUE_COST } from '../../clients/typescript/index.js';
 import { MAX_VALUE_COST as SMALL_COST } from '../../src/core/types/limits.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { PROJECT } from '../support/process.js';
 
@@ -45,21 +45,18 @@ describe('integration: values of 1 MiB', function () {
     ).to.have.length(5);
   });
 
-  itIfEvery(
-    'reach an application, and come back in its answers, also to who asks again elsewhere',
-    async () => {
-      const all = await cluster({ nodes: 3, app: TEST_APP });
-      const client = all.client({ timeout_ms: 30_000 });
-      const value = 'x'.repeat(MAX_VALUE_COST - 100);
-      const answer = await client.request(value);
-      expect(answer.value.endsWith(value) && answer.value.length > value.length).to.equal(true);
-      const leader = await all.leader();
-      await leader.kill();
-      const asked = { id: answer.id, no: answer.no, value, entry: undefined };
-      const again = await all.client({ timeout_ms: 30_000 }).askAgain(asked);
-      expect(again.value === answer.value && again.entry === answer.entry).to.equal(true);
-    },
-  );
+  itSlow('reach an application, and come back in its answers, also to who asks again elsewhere', async () => {
+    const all = await cluster({ nodes: 3, app: TEST_APP });
+    const client = all.client({ timeout_ms: 30_000 });
+    const value = 'x'.repeat(MAX_VALUE_COST - 100);
+    const answer = await client.request(value);
+    expect(answer.value.endsWith(value) && answer.value.length > value.length).to.equal(true);
+    const leader = await all.leader();
+    await leader.kill();
+    const asked = { id: answer.id, no: answer.no, value, entry: undefined };
+    const again = await all.client({ timeout_ms: 30_000 }).askAgain(asked);
+    expect(again.value === answer.value && again.entry === answer.entry).to.equal(true);
+  });
 
   it('are refused while a member does not say that it can take them', async () => {
     const all = await cluster({ nodes: 3, starting: [0, 1] });

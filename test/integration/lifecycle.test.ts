@@ -82,7 +82,7 @@ describe('integration: clusters of real processes', function () {
     });
     expect(debug).to.not.be.empty;
 
-    const directory = `${one.folder}/by-hand`;
+    const directory = `${one.directory}/by-hand`;
     const init = await one.command('init', '--listen', '127.0.0.1:45999', '--data-dir', directory);
     expect(init).to.deep.include({ code: 0, stderr: '' });
     expect(init.stdout).to.contain(`--data-dir ${directory}`);

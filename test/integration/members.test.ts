@@ -4,7 +4,7 @@ import type { MemberList } from '../../src/cluster/members/member-list.js';
 import type { Cluster } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually, paxosd, Program } from '../support/process.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 
 /** Messages name the command as it can be typed here. */
 function plainly(text: string): string {
@@ -27,7 +27,7 @@ describe('integration: members that come and go', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery('refuses what would stop the cluster or can’t be meant, and says what to do', async () => {
+  itSlow('refuses what would stop the cluster or can’t be meant, and says what to do', async () => {
     const all = await cluster({ nodes: 3 });
     await all.another();
     const { leader, followers } = await all.roles();
@@ -43,7 +43,7 @@ describe('integration: members that come and go', function () {
     );
     await refused(
       all,
-      `init --listen @4 --join @${first} --data-dir ${all.folder}/x`,
+      `init --listen @4 --join @${first} --data-dir ${all.directory}/x`,
       `change-refused: no member has been added at @4; run "paxosd add @4 ${ask}" on a member's machine first`,
     );
 
@@ -90,7 +90,7 @@ describe('integration: members that come and go', function () {
     expect(told).to.include('paxosd.js recover --help');
   });
 
-  itIfEvery(
+  itSlow(
     'asked for two at once, gives each an id of its own, or says that the other came first',
     async () => {
       const all = await cluster({ nodes: 1 });
@@ -111,7 +111,7 @@ describe('integration: members that come and go', function () {
     },
   );
 
-  itIfEvery('one that has only followed gets its vote when it is added again', async () => {
+  itSlow('one that has only followed gets its vote when it is added again', async () => {
     const all = await cluster({ nodes: 1 });
     const first = all.nodes[0]!;
     const next = await all.another();

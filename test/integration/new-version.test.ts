@@ -3,7 +3,7 @@ import { samplesOf } from '../monitoring/promtool.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, PROJECT } from '../support/process.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 
 /** An application whose accounts hold so much at most. */
 const withLimit = (limit: number, states = ''): string =>
@@ -102,7 +102,7 @@ describe('integration: another version of an application', function () {
     expect(await deposits(all, 'ann 0', 'cora 1001')).to.deep.equal(['ann has 1500', 'cora has 1008']);
   });
 
-  itIfEvery('goes on where all nodes were stopped at once, with what was saved then', async () => {
+  itSlow('goes on where all nodes were stopped at once, with what was saved then', async () => {
     const all = await cluster({ nodes: 3, app: withLimit(9999, 'saves'), flags: ['--app-on', 'all'] });
     expect(await deposits(all, 'ann 900', 'ann 600')).to.deep.equal(['ann has 900', 'ann has 1500']);
     await deciding(all);
@@ -112,7 +112,7 @@ describe('integration: another version of an application', function () {
     expect((await all.client().read('ann')).value).to.equal('ann has 1500');
   });
 
-  itIfEvery(
+  itSlow(
     'answers nobody where it would have to take back what it can’t go on from, until one has the old one again',
     async () => {
       const all = await cluster({ nodes: 3, app: withLimit(9999), flags: ['--app-on', 'all'] });

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Answer, Client, ReadOptions } from '../../clients/typescript/index.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 
@@ -57,7 +57,7 @@ describe('integration: reads off the log', function () {
     );
   });
 
-  itIfEvery(
+  itSlow(
     'never go back while one leader after the other is killed, nor do those that are watched',
     async () => {
       const all = await cluster(EVERYWHERE);

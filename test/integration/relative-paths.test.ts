@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { expect } from 'chai';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually, paxosd, runToEnd } from '../support/process.js';
 import { urlOf } from '../support/project.js';
@@ -21,11 +21,11 @@ describe('integration: an application that changes its working directory', funct
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery('saves and loads snapshots although the node and rehearse are given relative paths', async () => {
+  itSlow('saves and loads snapshots although the node and rehearse are given relative paths', async () => {
     const app = 'node counter.mjs';
     const flags = ['--snapshot-log-bytes', '100000'];
     const all = await cluster({ nodes: 1, starting: [], app, flags, segment_bytes: 128 * 1024 });
-    await writeFile(join(all.folder, 'counter.mjs'), COUNTER);
+    await writeFile(join(all.directory, 'counter.mjs'), COUNTER);
     const node = all.nodes[0]!;
     const relative = ['--data-dir', basename(node.directory)];
     await node.start(...relative);
@@ -42,7 +42,7 @@ describe('integration: an application that changes its working directory', funct
 
     const backup = basename(await backUp(all, node));
     const command = paxosd('rehearse', backup, '--app', app, '--against', app);
-    const { code, stderr } = await runToEnd(command, { cwd: all.folder, env: { TMPDIR: '.' } });
+    const { code, stderr } = await runToEnd(command, { cwd: all.directory, env: { TMPDIR: '.' } });
     expect(code, stderr).to.equal(0);
   });
 });

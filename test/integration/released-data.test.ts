@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { readIdentity } from '../../src/journal/identity.js';
 import { Notes } from '../faults/releases/notes.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { describeRows } from '../faults/support/rows.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
@@ -19,9 +19,9 @@ const STORED_NOTES = Array.from({ length: 659 }, (_, i) => `note ${i}`);
 
 /** Unpacks an archive, and returns a node that has its data directory. */
 async function unpack(all: Cluster, name: string): Promise<TestNode> {
-  extract(name, all.folder);
+  extract(name, all.directory);
   const node = await all.another();
-  await rename(join(all.folder, 'data'), node.directory);
+  await rename(join(all.directory, 'data'), node.directory);
   return node;
 }
 
@@ -56,18 +56,18 @@ describe('integration: data written by release 0.3.0 (test/journal/released/READ
       const all = await cluster({ nodes: 0 });
       const node = await unpack(all, '0.3.0-sqlite.tar.gz');
       // The marker identifies the working file by device and inode, which unpacking has changed.
-      const database = join(all.folder, 'program/data.db');
+      const database = join(all.directory, 'program/data.db');
       const { dev, ino } = await stat(database);
       await writeFile(`${database}.held`, `${dev} ${ino}\n`);
-      const notes = await Notes.install(join(all.folder, 'program'));
+      const notes = await Notes.install(join(all.directory, 'program'));
       await start(node, ...notes.flags);
       await expectNotes(node, notes);
     });
 
-    itIfEvery('is recovered on a new machine from its snapshot and log', async () => {
+    itSlow('is recovered on a new machine from its snapshot and log', async () => {
       const all = await cluster({ nodes: 0 });
       const { directory } = await unpack(all, '0.3.0-sqlite.tar.gz');
-      const notes = await Notes.install(join(all.folder, 'new-machine'));
+      const notes = await Notes.install(join(all.directory, 'new-machine'));
       const node = await all.another();
       await succeed(node, 'recover', directory, '--listen', node.name, '--data-dir', node.directory);
       await node.start(...notes.flags);
@@ -78,7 +78,7 @@ describe('integration: data written by release 0.3.0 (test/journal/released/READ
 
 /** Expects the contents of `0.4.0-directory.tar.gz`, and that the program can add to them. */
 async function expectDirectory(all: Cluster, machine: FilesMachine): Promise<void> {
-  const expected = JSON.parse(readFileSync(join(all.folder, 'expected.json'), 'utf8')) as Listing;
+  const expected = JSON.parse(readFileSync(join(all.directory, 'expected.json'), 'utf8')) as Listing;
   const at = (name: string): string => join(machine.path, name);
   expect(await machine.list()).to.deep.equal(expected);
   expect(readlinkSync(at('symlink'))).to.equal('secret');
@@ -100,7 +100,7 @@ describe('integration: a directory replicated by release 0.4.0 (test/journal/rel
     expect(await readIdentity(node.directory)).to.include({ format: 4 });
     const [machine] = await FilesMachine.on(all);
     for (const suffix of ['', '.paxosd'])
-      await rename(join(all.folder, `files${suffix}`), machine.path + suffix);
+      await rename(join(all.directory, `files${suffix}`), machine.path + suffix);
     await start(node, ...machine.flags());
     await expectDirectory(all, machine);
     expect(existsSync(`${machine.path}.paxosd/before-1`), 'files moved aside').to.equal(false);
@@ -112,7 +112,7 @@ describe('integration: a directory replicated by release 0.4.0 (test/journal/rel
     expect(await machine.list()).to.deep.equal(listing);
   });
 
-  itIfEvery('is checked out from its replica', async () => {
+  itSlow('is checked out from its replica', async () => {
     const all = await cluster({ nodes: 0 });
     const node = await unpack(all, '0.4.0-directory.tar.gz');
     const [machine] = await FilesMachine.on(all);

@@ -30,9 +30,9 @@ describe('integration: the backup of a directory with restrictive modes', functi
     const all = await cluster({ nodes: 1, starting: [] });
     const [machine] = await FilesMachine.on(all);
     const [store, scratch, volume] = [
-      join(all.folder, 'store'),
-      join(all.folder, 'tmp'),
-      join(all.folder, 'volume'),
+      join(all.directory, 'store'),
+      join(all.directory, 'tmp'),
+      join(all.directory, 'volume'),
     ];
     const archive = join(machine.path, 'archive');
     for (const path of [archive, store, scratch, join(volume, 'lost+found')])

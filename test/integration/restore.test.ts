@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Notes, primaryAmong } from '../faults/releases/notes.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
 import type { Cluster, ClusterOptions, TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';
@@ -51,7 +51,7 @@ describe('integration: a rebuilt cluster grows to three voters, and survives a l
     await expectGrowth(all, await restored(all, all.nodes[0]!), 'original');
   });
 
-  itIfEvery('after restore from a snapshot', async () => {
+  itSlow('after restore from a snapshot', async () => {
     const flags = ['--snapshot-log-bytes', '100000'];
     const all = await cluster({ ...SINGLE, flags, segment_bytes: 128 * 1024 });
     const source = all.nodes[0]!;
@@ -65,7 +65,7 @@ describe('integration: a rebuilt cluster grows to three voters, and survives a l
     await expectGrowth(all, await restored(all, source), 'original');
   });
 
-  itIfEvery('after restore from a restored cluster that had added a member', async () => {
+  itSlow('after restore from a restored cluster that had added a member', async () => {
     const all = await cluster(SINGLE);
     await put(all, all.nodes, 'original');
     const first = await restored(all, all.nodes[0]!);
@@ -74,7 +74,7 @@ describe('integration: a rebuilt cluster grows to three voters, and survives a l
     await expectGrowth(all, await restored(all, added), 'original', 'restored once');
   });
 
-  itIfEvery('after recover from a cluster that had added a member', async () => {
+  itSlow('after recover from a cluster that had added a member', async () => {
     const all = await cluster(SINGLE);
     const old = [all.nodes[0]!, await addVoter(all, all.nodes[0]!)];
     await put(all, old, 'original');
@@ -86,7 +86,7 @@ describe('integration: a rebuilt cluster grows to three voters, and survives a l
   describe('with a replicated SQLite database', () => {
     needsPython();
 
-    itIfEvery('after restore', async () => {
+    itSlow('after restore', async () => {
       const all = await cluster({ nodes: 1, starting: [] });
       const source = all.nodes[0]!;
       const nodes = [await all.another(), await all.another(), await all.another()] as const;
@@ -117,10 +117,10 @@ describe('integration: a rebuilt cluster grows to three voters, and survives a l
     });
   });
 
-  itIfEvery('after restore with a cluster key', async () => {
+  itSlow('after restore with a cluster key', async () => {
     const all = await cluster({ ...SINGLE, starting: [] });
     const source = all.nodes[0]!;
-    const [key, client] = [join(all.folder, 'cluster.key'), join(all.folder, 'tests.client')];
+    const [key, client] = [join(all.directory, 'cluster.key'), join(all.directory, 'tests.client')];
     await succeed(source, 'key', 'new', key);
     const credentials = await succeed(source, 'key', 'client', 'tests', '--role', 'operate', '--key', key);
     await writeFile(client, credentials, { mode: 0o600 });
@@ -137,7 +137,7 @@ describe('integration: rebuilding while the original cluster runs', function () 
   const shared = useSharedCluster(() => ({ nodes: 3 }));
   let backup: string;
   let lost: TestNode;
-  const target = (name: string): string => join(shared().folder, name);
+  const target = (name: string): string => join(shared().directory, name);
 
   before(async () => {
     const { leader, follower } = await shared().roles();
@@ -173,7 +173,7 @@ describe('integration: rebuilding while the original cluster runs', function () 
     await succeed(lost, 'restore', backup, '--listen', name, '--data-dir', target('copy'));
   });
 
-  itIfEvery('is allowed at the address of a member that was removed', async () => {
+  itSlow('is allowed at the address of a member that was removed', async () => {
     await succeed(lost, 'remove', lost.name, '--ask', (await shared().leader()).name);
     await shared().settled();
     await succeed(lost, 'restore', backup, '--listen', lost.name, '--data-dir', target('reused'));
@@ -184,10 +184,10 @@ describe('integration: rebuilding while the original cluster runs with a key', f
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery('is refused with that key, another key or none, until the original stops', async () => {
+  itSlow('is refused with that key, another key or none, until the original stops', async () => {
     const all = await cluster({ nodes: 2, starting: [] });
     const [running, lost] = all.nodes as [TestNode, TestNode];
-    const [key, other] = [join(all.folder, 'cluster.key'), join(all.folder, 'other.key')];
+    const [key, other] = [join(all.directory, 'cluster.key'), join(all.directory, 'other.key')];
     for (const file of [key, other]) await succeed(lost, 'key', 'new', file);
     await running.start('--key', key);
     const words = [
@@ -198,7 +198,7 @@ describe('integration: rebuilding while the original cluster runs with a key', f
       '--listen',
       lost.name,
       '--data-dir',
-      join(all.folder, 'new'),
+      join(all.directory, 'new'),
     ];
     for (const flags of [['--key', key], ['--key', other], []]) {
       const { code, stderr } = await all.command(...words, ...flags);

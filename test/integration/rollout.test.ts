@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
@@ -116,7 +116,7 @@ describe('integration: rollouts that go wrong', function () {
       expect(await ask(all)).to.equal('place 3');
     });
 
-    itIfEvery('warn in recover if the other directory predates the upgrade', async () => {
+    itSlow('warn in recover if the other directory predates the upgrade', async () => {
       const all = await start(1, app('seat', 'state'));
       const old = all.nodes[0]!;
       const backup = await backUp(all, old);
@@ -132,7 +132,7 @@ describe('integration: rollouts that go wrong', function () {
       expect(ended.stderr).to.include('snapshot');
     });
 
-    itIfEvery('recover with the snapshot of another directory', async () => {
+    itSlow('recover with the snapshot of another directory', async () => {
       const { all, backup } = await upgradeAndBackUp();
       const old = all.nodes[0]!;
       rmSync(join(old.directory, 'snapshots'), { recursive: true });
@@ -151,9 +151,9 @@ describe('integration: rollouts that go wrong', function () {
       expect(await ask(all)).to.equal('place 3');
     });
 
-    itIfEvery('report a continuous backup without the snapshot', async () => {
+    itSlow('report a continuous backup without the snapshot', async () => {
       const all = await start(1, app('seat', 'state'));
-      const [node, store] = [all.nodes[0]!, join(all.folder, 'store')];
+      const [node, store] = [all.nodes[0]!, join(all.directory, 'store')];
       const manifests = (): string[] =>
         (existsSync(store) ? readdirSync(store, { recursive: true, encoding: 'utf8' }) : [])
           .filter((name) => /\/snapshots\/\d[^/]*$/.test(name))
@@ -173,7 +173,7 @@ describe('integration: rollouts that go wrong', function () {
       await restored.until('the cause', ({ reason }) => reason?.includes('needs a snapshot') === true);
     });
 
-    itIfEvery('report a backup without the snapshot, and replay it on request', async () => {
+    itSlow('report a backup without the snapshot, and replay it on request', async () => {
       const { all, backup } = await upgradeAndBackUp();
       rmSync(join(backup, 'snapshots'), { recursive: true, force: true });
       expect((await all.command('backup', '--check', backup)).stderr).to.include('needs a snapshot');
@@ -186,7 +186,7 @@ describe('integration: rollouts that go wrong', function () {
     });
   });
 
-  itIfEvery('show a failed cutover in /readyz, the log and the member list', async () => {
+  itSlow('show a failed cutover in /readyz, the log and the member list', async () => {
     const all = await start(3, app('seat', 'state,cannot-save'));
     const { leader, followers } = await all.roles();
     for (const node of followers) await restart(node, app('place', 'state'));
@@ -201,7 +201,7 @@ describe('integration: rollouts that go wrong', function () {
     expect(await ask(all)).to.equal('seat 2');
   });
 
-  itIfEvery('remember a crash of the standby after the next snapshot', async () => {
+  itSlow('remember a crash of the standby after the next snapshot', async () => {
     const all = await start(3, app('seat', 'state'), '--snapshot-log-bytes', '65536');
     const { follower } = await all.roles();
     await restart(follower, app('seat', 'state,crashes'));
@@ -216,7 +216,7 @@ describe('integration: rollouts that go wrong', function () {
     expect(follower.process.stderr).not.to.include('paxosd skip');
   });
 
-  itIfEvery('treat different responses under the same name as a new version', async () => {
+  itSlow('treat different responses under the same name as a new version', async () => {
     const all = await start(3, app('seat', 'state'), '--app-version', 'one');
     const { leader, followers } = await all.roles();
     for (const node of followers) await restart(node, app('place', 'state'));
@@ -230,7 +230,7 @@ describe('integration: rollouts that go wrong', function () {
     expect(await ask(all)).to.match(/^place /);
   });
 
-  itIfEvery('replay a log with an oversized response and lost digests', async () => {
+  itSlow('replay a log with an oversized response and lost digests', async () => {
     const all = await start(3, app('seat'));
     const client = all.client();
     expect(await client.request('export').catch((error: unknown) => error)).to.include({
@@ -250,7 +250,7 @@ describe('integration: rollouts that go wrong', function () {
     expect(await ask(all)).to.equal('seat 403');
   });
 
-  itIfEvery('block a replay that could change reads, unless the version is declared equal', async () => {
+  itSlow('block a replay that could change reads, unless the version is declared equal', async () => {
     const all = await start(3, app('seat', 'reads'));
     const { follower } = await all.roles();
     await restart(follower, app('seat', 'reads,state'));

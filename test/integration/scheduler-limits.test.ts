@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { scrape } from '../monitoring/promtool.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { TestNode } from '../support/cluster.js';
@@ -47,7 +47,7 @@ describe('integration: limits of alarms and of the log time', function () {
     expect((await node.status())?.alarms).to.include({ open: 19 });
   });
 
-  itIfEvery('reports a log time that is ahead of the clocks', async () => {
+  itSlow('reports a log time that is ahead of the clocks', async () => {
     const all = await cluster({ nodes: 1, app: APP, starting: [] });
     const [node = expect.fail('no node')] = all.nodes;
     const preload = join(node.directory, '..', 'clock.cjs');

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { objectsPath } from '../../src/snapshots/files.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
 import { PROJECT } from '../support/process.js';
@@ -114,7 +114,7 @@ describe('integration: snapshots with objects', function () {
     expect(stderr).to.contain(`${damaged} has the wrong checksum`);
   });
 
-  itIfEvery("are replaced by a peer's snapshot if no peer has the damaged object", async () => {
+  itSlow("are replaced by a peer's snapshot if no peer has the damaged object", async () => {
     const all = await cluster(OPTIONS);
     const { follower } = await all.roles();
     await request(all, 'put 1 5 5000');
@@ -137,7 +137,7 @@ describe('integration: snapshots with objects', function () {
     expect(countOf(follower, 'app-damaged')).to.equal(1);
   });
 
-  itIfEvery('are resumed after the receiver is killed, and support recover and rehearse', async () => {
+  itSlow('are resumed after the receiver is killed, and support recover and rehearse', async () => {
     const all = await cluster(OPTIONS);
     const { leader, follower } = await all.roles();
     await request(all, 'put 0 1 10');
@@ -158,7 +158,7 @@ describe('integration: snapshots with objects', function () {
     expect(statSync(first).ino).to.equal(ino);
     const digest = await request(all, 'digest');
 
-    const app = objectsApp(all.folder);
+    const app = objectsApp(all.directory);
     await succeed(leader, 'rehearse', await backUp(all, follower), '--app', app, '--against', app);
     await Promise.all(all.nodes.map((node) => node.kill()));
     const recovered = await rebuildAt(await all.another(), 'recover', leader.directory, follower.directory);

@@ -25,7 +25,7 @@ describe('integration: a sparse file under --keep DIR', function () {
       await machine.upload({}, MIB / 2);
       return node.process.log('snapshot').length > 1 || undefined;
     });
-    const [backup, restored] = [join(all.folder, 'backup'), join(all.folder, 'restored')];
+    const [backup, restored] = [join(all.directory, 'backup'), join(all.directory, 'restored')];
     await expectFewReads(
       () => succeed(node, 'backup', backup, '--ask', node.name),
       64 * MIB,

@@ -4,7 +4,7 @@ import { expect } from 'chai';
 import { join as shellJoin } from 'shlex';
 import { taggedFor } from '../../src/process/process-tags.js';
 import { isStopped, processInfo } from '../../src/process/processes.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { programCommand } from '../operations/harness/services.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { freePorts } from '../support/cluster-ports.js';
@@ -40,7 +40,7 @@ async function startAll(
   return Promise.all(
     all.nodes.map(async (node, i) => {
       const [port, front] = [ports[2 * i], ports[2 * i + 1]];
-      const folder = join(all.folder, `machine-${i}`);
+      const folder = join(all.directory, `machine-${i}`);
       mkdirSync(folder);
       const machine = { node, folder, database: join(folder, 'data.db'), url: `http://127.0.0.1:${front}/` };
       const run = wrap(shellJoin(programCommand(machine.database, 'serve', String(port))));
@@ -155,7 +155,7 @@ describe('integration: supervision and administration', function () {
     expect(await rows(next)).to.deep.equal(['by exec']);
   });
 
-  itIfEvery(
+  itSlow(
     'pauses a command without a quorum, withholds its exit code, and kills it at a failover',
     async () => {
       const all = await cluster({ nodes: 3, starting: [] });
@@ -185,7 +185,7 @@ describe('integration: supervision and administration', function () {
 
       await rows(first);
       const second = await primaryOf(machines);
-      const waiting = await startWaiting(all, { ...second, folder: all.folder });
+      const waiting = await startWaiting(all, { ...second, folder: all.directory });
       second.node.process.signal('SIGSTOP');
       const third = await primaryOf(othersThan(machines, second));
       second.node.process.signal('SIGCONT');
@@ -193,7 +193,7 @@ describe('integration: supervision and administration', function () {
       expect(waiting.client.stderr).to.include('no longer the primary');
       await gone(waiting.pid);
 
-      const orphan = await startWaiting(all, { ...third, folder: all.folder });
+      const orphan = await startWaiting(all, { ...third, folder: all.directory });
       expect(await runToEnd(exec(third, ...insert(third, 'before the crash')))).to.include({ code: 0 });
       await third.node.kill();
       expect((await orphan.client.over('the abort')).code).to.equal(255);
@@ -202,7 +202,7 @@ describe('integration: supervision and administration', function () {
     },
   );
 
-  itIfEvery('aborts a command that keeps writing, so that a switchover completes', async () => {
+  itSlow('aborts a command that keeps writing, so that a switchover completes', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await startAll(all);
     const first = await firstPrimary(machines);
@@ -218,7 +218,7 @@ while True: db.execute('update counter set n = n + 1')`;
     expect((await client.over('the abort')).code).to.equal(255);
   });
 
-  itIfEvery('passes input, output, signals, terminals and exit codes', async () => {
+  itSlow('passes input, output, signals, terminals and exit codes', async () => {
     const all = await cluster({ nodes: 1, starting: [] });
     const machines = await startAll(all);
     const machine = await firstPrimary(machines);
@@ -259,7 +259,7 @@ while True: db.execute('update counter set n = n + 1')`;
     expect((await shell(line('true'))).stderr).to.include('no node is running a program');
   });
 
-  itIfEvery(
+  itSlow(
     'migrates with the pre-start command, avoids a node where it fails, and switches over for exec',
     async () => {
       const all = await cluster({ nodes: 3, starting: [] });
@@ -289,33 +289,30 @@ while True: db.execute('update counter set n = n + 1')`;
     },
   );
 
-  itIfEvery(
-    'is not ready until the health command passes, and restarts a daemon that has exited',
-    async () => {
-      const all = await cluster({ nodes: 1, starting: [] });
-      const flags = ({ folder }: Machine): string[] => [
-        '--health-command',
-        `ls ${folder}/healthy`,
-        '--health-interval-ms',
-        '100',
-      ];
-      const machines = await startAll(all, flags, (run) => `sh -c "sleep 600 & setsid ${run} &"`);
-      const { node, folder } = machines[0]!;
-      await eventually(
-        'the reason',
-        async () =>
-          /health check fails: ls .*No such file/.test((await node.status())?.reason ?? '') || undefined,
-      );
-      expect((await node.get('/readyz')).status).to.equal(503);
-      writeFileSync(join(folder, 'healthy'), '');
-      expect(await rows(machines[0]!)).to.deep.equal([]);
-      const before = await primaryOf(machines);
-      const helpers = taggedFor(before.database).filter((pid) => processInfo(pid)?.command === 'sleep');
-      expect(helpers).to.have.length(1);
-      process.kill(before.pid, 'SIGKILL');
-      await gone(helpers[0]!);
-      await primaryOf(machines, before.pid);
-      expect(await rows(before)).to.deep.equal([]);
-    },
-  );
+  itSlow('is not ready until the health command passes, and restarts a daemon that has exited', async () => {
+    const all = await cluster({ nodes: 1, starting: [] });
+    const flags = ({ folder }: Machine): string[] => [
+      '--health-command',
+      `ls ${folder}/healthy`,
+      '--health-interval-ms',
+      '100',
+    ];
+    const machines = await startAll(all, flags, (run) => `sh -c "sleep 600 & setsid ${run} &"`);
+    const { node, folder } = machines[0]!;
+    await eventually(
+      'the reason',
+      async () =>
+        /health check fails: ls .*No such file/.test((await node.status())?.reason ?? '') || undefined,
+    );
+    expect((await node.get('/readyz')).status).to.equal(503);
+    writeFileSync(join(folder, 'healthy'), '');
+    expect(await rows(machines[0]!)).to.deep.equal([]);
+    const before = await primaryOf(machines);
+    const helpers = taggedFor(before.database).filter((pid) => processInfo(pid)?.command === 'sleep');
+    expect(helpers).to.have.length(1);
+    process.kill(before.pid, 'SIGKILL');
+    await gone(helpers[0]!);
+    await primaryOf(machines, before.pid);
+    expect(await rows(before)).to.deep.equal([]);
+  });
 });

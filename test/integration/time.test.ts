@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { useClusters, TEST_TIMEOUT_MS } from '../support/cluster-hooks.js';
 import { eventually, PROJECT } from '../support/process.js';
-import { insideOnce } from '../faults/support/inside.js';
+import { preloadPrefix } from '../faults/support/preload-environment.js';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 
@@ -19,7 +19,7 @@ describe('an application that is told the time (spec.md, "Time")', function () {
     // Until all have said that they know the time, the log has none.
     const { reason } = await first!.until('what it waits for', (status) => /time/.test(status.reason ?? ''));
     expect(reason).to.contain(`${odd!.name} has not confirmed that it supports this operation`);
-    await odd!.launchUnder(insideOnce({ FAULT_CLOCK: String(DAY_MS) })).logged('started');
+    await odd!.launchUnder(preloadPrefix({ FAULT_CLOCK: String(DAY_MS) })).logged('started');
     const client = all.client();
     let before = 0;
     const ask = async (): Promise<void> => {

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { paxosd, PROJECT, type Program } from '../support/process.js';
 
@@ -42,7 +42,7 @@ async function untilCome(node: TestNode, bytes: number): Promise<number> {
 
 /** An application that takes its time to load is shown on a terminal, below all else that is written there, and by status. */
 async function expectShown(all: Cluster, node: TestNode, text: string, launch: () => Program): Promise<void> {
-  const slow = join(all.folder, 'wait-to-load');
+  const slow = join(all.directory, 'wait-to-load');
   await writeFile(slow, '');
   const terminal = launch();
   await terminal.until(
@@ -64,7 +64,7 @@ describe('integration: snapshots on their way to a node that was away', function
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itIfEvery(
+  itSlow(
     'row 82: go on where they were, after death of the receiver and of the sender, and votes go on all the time',
     async () => {
       const all = await cluster({
@@ -116,7 +116,7 @@ describe('integration: snapshots on their way to a node that was away', function
     },
   );
 
-  itIfEvery('are left alone where any node still has the log', async () => {
+  itSlow('are left alone where any node still has the log', async () => {
     const flags = ['--app-on', 'all'];
     const all = await cluster({ nodes: 3, app: SAVING_APP, segment_bytes: 32 * 1024, flags, starting: [] });
     const [keeps, cuts, away] = all.nodes as [TestNode, TestNode, TestNode];
@@ -136,7 +136,7 @@ describe('integration: snapshots on their way to a node that was away', function
     expect(countOf(away, 'snapshot-coming')).to.equal(0);
   });
 
-  itIfEvery(
+  itSlow(
     'row 83: are not for earlier releases, and an application that can load no state heals when it is put back',
     async () => {
       const all = await cluster({
@@ -157,7 +157,7 @@ describe('integration: snapshots on their way to a node that was away', function
       expect(refusal.entry).to.equal((await node.status())!.snapshots!.log_from);
 
       await node.kill();
-      const broken = join(all.folder, 'cant-load');
+      const broken = join(all.directory, 'cant-load');
       await writeFile(broken, '');
       await node.start();
       // Three times the newest state, then the one before.
@@ -175,11 +175,18 @@ describe('integration: snapshots on their way to a node that was away', function
       await node.kill();
       await expectShown(all, node, 'loading the application snapshot', () => node.launchUnder(ON_TERMINAL));
       // The same node, as `paxosd cluster` finds it.
-      await rename(node.directory, join(all.folder, `node-${node.port}`));
-      const places = ['--base-port', node.port, '--http-base-port', node.http_port, '--data-dir', all.folder];
+      await rename(node.directory, join(all.directory, `node-${node.port}`));
+      const places = [
+        '--base-port',
+        node.port,
+        '--http-base-port',
+        node.http_port,
+        '--data-dir',
+        all.directory,
+      ];
       const command = paxosd('cluster', '--nodes', '1', ...places, '--app', SAVING_APP);
       await expectShown(all, node, `${node.port} | loading the application snapshot`, () =>
-        all.run('cluster', [...ON_TERMINAL, ...command], {}, all.folder),
+        all.run('cluster', [...ON_TERMINAL, ...command], {}, all.directory),
       );
     },
   );

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { openStore } from '../../src/backup/store/open-store.js';
 import { readIdentity } from '../../src/journal/identity.js';
 import type { MemberList, PairStatus } from '../../src/cluster/members/member-list.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
@@ -102,13 +102,13 @@ describeWithMinio('two machines and a bucket', function () {
         '--listen',
         node.name,
         '--data-dir',
-        join(all.folder, `new-${node.port}`),
+        join(all.directory, `new-${node.port}`),
       );
     expect((await recover(b)).stderr).to.include('acknowledged requests may be lost');
     expect((await recover(a)).code).to.equal(0);
   });
 
-  itIfEvery('replace an emptied bucket and move to another one', async () => {
+  itSlow('replace an emptied bucket and move to another one', async () => {
     const [old_url, new_url] = [(await store()).url('old'), (await store()).url('new')];
     const { all, a, b } = await protectedPair(...flagsFor(old_url));
     const old_store = openStore(old_url, S3_ENV);
@@ -130,7 +130,7 @@ describeWithMinio('two machines and a bucket', function () {
     await untilPair(a, 'alone');
   });
 
-  itIfEvery('refuse an unusable bucket at the first start, and only report it later', async () => {
+  itSlow('refuse an unusable bucket at the first start, and only report it later', async () => {
     const proxy = await (await store()).proxy();
     const flags = flagsFor((await store()).url('denied', proxy));
     const fresh = await cluster({ nodes: 1, starting: [], env: S3_ENV });
@@ -150,7 +150,7 @@ describeWithMinio('two machines and a bucket', function () {
     await untilPair(a, 'protected');
   });
 
-  itIfEvery('acknowledge a write of a lone node with --backup-sync only once the backup has it', async () => {
+  itSlow('acknowledge a write of a lone node with --backup-sync only once the backup has it', async () => {
     const proxy = await (await store()).proxy();
     const backup = [
       '--backup-to',
@@ -181,7 +181,7 @@ describeWithMinio('two machines and a bucket', function () {
   });
 
   if (HAS_RELEASES)
-    itIfEvery('log nothing new until the member of release 0.3.0 is upgraded', async () => {
+    itSlow('log nothing new until the member of release 0.3.0 is upgraded', async () => {
       const flags = flagsFor((await store()).url('upgrade'));
       const all = await cluster({ nodes: 2, starting: [], env: S3_ENV, default_times: true });
       const [current, old] = all.nodes as [TestNode, TestNode];

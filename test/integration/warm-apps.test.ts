@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
 import type { TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';
@@ -63,12 +63,12 @@ describe('integration: applications on every node', function () {
       await readyApp(leader);
     });
 
-    itIfEvery(
+    itSlow(
       'row 62: a value that ends every application changes the leader once on each node at most',
       async () => {
         const all = shared();
         const before = all.nodes.map(gaveWay);
-        const cure = join(all.folder, 'cured');
+        const cure = join(all.directory, 'cured');
         const answer = all.client().request(`die ${cure}`);
         const named = all.nodes.map((node) => node.until('its name', ({ app }) => app.state === 'failing'));
         await Promise.all(named);

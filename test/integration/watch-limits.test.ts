@@ -3,7 +3,7 @@ import { get, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { createInterface } from 'node:readline';
 import { expect } from 'chai';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';
@@ -72,7 +72,7 @@ describe('integration: the limits of watches', function () {
     await untilWatches(node, 0);
   });
 
-  itIfEvery('ends an event stream when its node loses the cluster', async () => {
+  itSlow('ends an event stream when its node loses the cluster', async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp', flags: ['--app-on', 'all', '--http-requests'] });
     const { follower } = await all.roles();
     await all.client().request(put('v'));

@@ -8,7 +8,7 @@ import { LogClient } from '../../src/keep/primary/log-client.js';
 import { MAX_CHUNKS_IN_FLIGHT } from '../../src/keep/common/log-entries.js';
 import { beginRotation, finishRotation, makeKeyFile } from '../../src/keys/key-file.js';
 import type { ReplicationPeers } from '../../src/cluster/members/replication-peers.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually } from '../support/process.js';
 
@@ -136,7 +136,7 @@ describe('keep, the log client of a node with a cluster key', () => {
   });
 
   // A node rereads its key file every ten seconds.
-  itIfEvery('reconnects after a key rotation', async () => {
+  itSlow('reconnects after a key rotation', async () => {
     const path = await peersOf(agent).credentials();
     const hasEnded = (): Promise<true | undefined> => {
       const client = new Client({

@@ -1,4 +1,4 @@
-import { altered, type Change } from '../support/altered.js';
+import { buildMutant, type SourcePatch } from '../support/build-mutant.js';
 
 /** The files that are combined into one module for mutation. */
 const FILES = [
@@ -22,8 +22,8 @@ export type Keys = typeof import('../../src/keys/certificate.js') &
   typeof import('../../src/keys/token.js');
 
 /** Returns the module `src/keys` with these changes applied. */
-export function keysWith(...changes: readonly Change[]): Promise<Keys> {
-  return altered(
+export function keysWith(...changes: readonly SourcePatch[]): Promise<Keys> {
+  return buildMutant(
     FILES.map((file) => `keys/${file}`),
     changes,
   );

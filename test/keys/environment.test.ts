@@ -7,19 +7,19 @@ import { ClientFile } from '../../clients/typescript/credentials.js';
 import { readCredentials } from '../../src/keys/credentials.js';
 import { dial } from '../../src/net/common/dial.js';
 import { LOOPBACK } from '../support/cluster-ports.js';
-import { Lock } from '../support/lock.js';
+import { TestCredentials } from '../support/credentials.js';
 import { withoutTlsVerification } from './guards.js';
 
 /* guards.ts covers connections between agents. There is no other TLS client. */
 describe('keys, with NODE_TLS_REJECT_UNAUTHORIZED=0', () => {
-  const [ours, theirs] = [new Lock(), new Lock()];
+  const [ours, theirs] = [new TestCredentials(), new TestCredentials()];
   const servers: Server[] = [];
   after(() => {
     for (const server of servers) server.close();
     for (const lock of [ours, theirs]) lock.remove();
   });
 
-  async function portOf(lock: Lock): Promise<number> {
+  async function portOf(lock: TestCredentials): Promise<number> {
     const server = lock.server((socket) => socket.on('error', () => undefined).end('{}\n'));
     servers.push(server.listen(0, LOOPBACK));
     await once(server, 'listening');

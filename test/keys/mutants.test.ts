@@ -1,15 +1,15 @@
 import { expect } from 'chai';
 import { authorityCertificate } from '../../src/keys/certificate.js';
-import { expectInTable, type Change } from '../support/altered.js';
+import { expectInTable, type SourcePatch } from '../support/build-mutant.js';
 import { keysWith, type Keys } from './altered.js';
 import * as guards from './guards.js';
 import { usePipes } from './support.js';
 
 interface Mutant {
   readonly guard: (keys: Keys, pipe: guards.Pipe) => void | Promise<void>;
-  readonly changes: readonly Change[];
+  readonly changes: readonly SourcePatch[];
   /** Changes that disable a redundant check, so that the mutated one is tested alone. */
-  readonly alone?: readonly Change[];
+  readonly alone?: readonly SourcePatch[];
 }
 
 const SERVER = '...OPTIONS,\n      handshakeTimeout: timeout_ms,';

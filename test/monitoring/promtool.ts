@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Cluster, TestNode } from '../support/cluster.js';
-import { showingToken } from '../support/keyed.js';
+import { authorizationHeader } from '../support/keyed.js';
 import { findOnPath, PROJECT, runToEnd } from '../support/process.js';
 
 const PROMTOOL = findOnPath('promtool');
@@ -41,7 +41,7 @@ export async function promtool(args: readonly string[], input = ''): Promise<{ o
 export async function scrape(node: TestNode): Promise<string | undefined> {
   try {
     const url = `http://${node.address}:${node.http_port}/metrics`;
-    const response = await fetch(url, { headers: { connection: 'close', ...showingToken() } });
+    const response = await fetch(url, { headers: { connection: 'close', ...authorizationHeader() } });
     return response.status === 200 ? await response.text() : undefined;
   } catch {
     return undefined;

@@ -4,7 +4,7 @@ import { mutants, namesOf, withMutant, withMutantAsync, type Mutant } from '../.
 import { PROTOCOL_MUTANTS } from '../../tools/mutants/table.js';
 import type { Plan } from '../simulator/world/plan.js';
 import { simulate } from '../simulator/simulation.js';
-import { Bag, USUAL } from '../support/bag.js';
+import { RandomNetwork, DEFAULT_ODDS } from '../support/random-network.js';
 import { SeededRandom } from '../support/random.js';
 import { Scenario } from '../../tools/lab/scenario.js';
 import { urlOf } from '../support/project.js';
@@ -222,8 +222,8 @@ async function deadlyPlan(mutant: Mutant, breaks: string): Promise<Plan | undefi
 
 /** A bag of messages among agents that come and go. */
 function draw(seed: number): void {
-  const odds = { ...USUAL, members: 0.02, crash: 0.003, fresh: 0.7, compact: 0.02 };
-  new Bag(new SeededRandom(seed), 1 + (seed % 5), odds).run(4_000);
+  const odds = { ...DEFAULT_ODDS, members: 0.02, crash: 0.003, fresh: 0.7, compact: 0.02 };
+  new RandomNetwork(new SeededRandom(seed), 1 + (seed % 5), odds).run(4_000);
 }
 
 /** The seed of the first bag that breaks with the mistake, of as many as a plan has candidates. */

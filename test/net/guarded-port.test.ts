@@ -10,7 +10,7 @@ import { authorityCertificate, nodeCertificate } from '../../src/keys/certificat
 import { credentialsFile } from '../../src/keys/credentials-file.js';
 import { CustomCertificate } from '../../src/keys/custom-certificate.js';
 import { openClientListener } from '../../src/net/clients/client-listener.js';
-import { altered, expectInTable, type Change } from '../support/altered.js';
+import { buildMutant, expectInTable, type SourcePatch } from '../support/build-mutant.js';
 import { newKey, newKeyring } from '../keys/support.js';
 import { isOnPath } from '../support/process.js';
 import { fakeRemoteAddress, lineClient, testGuard, tokenFor, useCallers } from './guarded-port.js';
@@ -373,7 +373,7 @@ describe('a port with a cluster key', () => {
 
 interface Mutant {
   readonly guard: guards.PortGuard;
-  readonly changes: readonly Change[];
+  readonly changes: readonly SourcePatch[];
 }
 
 /** Each mutant removes one check of the port. tools/mutants/README.md lists them. */
@@ -405,7 +405,7 @@ describe('a port with a cluster key, mutants', () => {
   for (const [name, { guard, changes }] of Object.entries(MUTANTS)) {
     it(`detects ${name}`, async () => {
       type Listening = typeof import('../../src/net/clients/client-listener.js');
-      const mutated = await altered<Listening>(['net/clients/client-listener'], changes);
+      const mutated = await buildMutant<Listening>(['net/clients/client-listener'], changes);
       const error: unknown = await guard(portBy(mutated.openClientListener), call).catch(
         (reason: unknown) => reason,
       );

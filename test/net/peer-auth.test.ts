@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { agentIndex } from '../../src/core/types/ids.js';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
 import { parseKeyring, withNewKey } from '../../src/keys/keyring.js';
-import { altered, expectInTable, type Change } from '../support/altered.js';
+import { buildMutant, expectInTable, type SourcePatch } from '../support/build-mutant.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually } from '../support/process.js';
 import { unknownKey } from '../../src/net/agents/peer-auth.js';
@@ -130,7 +130,9 @@ describe('authentication between agents', () => {
 });
 
 /** Each mutant removes one way to reconnect. tools/mutants/README.md lists them. */
-const MUTANTS: Readonly<Record<string, { readonly guard: Detector; readonly changes: readonly Change[] }>> = {
+const MUTANTS: Readonly<
+  Record<string, { readonly guard: Detector; readonly changes: readonly SourcePatch[] }>
+> = {
   never_reconnects: {
     guard: reconnectsOnUnknownSeal,
     changes: [['peer.knocked_ms = now_ms;\n      this.#call(from);', 'peer.knocked_ms = now_ms;']],
@@ -144,7 +146,7 @@ describe('authentication between agents, mutants', () => {
   for (const [name, { guard, changes }] of Object.entries(MUTANTS)) {
     it(`detects ${name}`, async () => {
       type Trusting = typeof import('../../src/net/agents/peer-auth.js');
-      const { PeerAuth } = await altered<Trusting>(['net/agents/peer-auth'], changes);
+      const { PeerAuth } = await buildMutant<Trusting>(['net/agents/peer-auth'], changes);
       const mutated: Start = (number, options) => start(number, { ...options, kind: PeerAuth });
       const error: unknown = await guard(mutated).catch((reason: unknown) => reason);
       expect(error).to.be.instanceOf(Error).with.property('name', 'AssertionError');

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { tmpdir } from 'node:os';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { MINIO } from '../support/minio.js';
 import type { Program } from '../support/process.js';
 import { needsPython } from '../support/python.js';
@@ -50,7 +50,7 @@ describe('operations: reported status matches behavior', function () {
 
   for (const one of [...SEEDS, ...SLOW_SEEDS, ...PAIR_SEEDS]) {
     const { seed, steps = [] } = one;
-    (SEEDS.includes(one) ? it : itIfEvery)(`seed ${seed}: ${steps.join(', ')}`, async () => {
+    (SEEDS.includes(one) ? it : itSlow)(`seed ${seed}: ${steps.join(', ')}`, async () => {
       const options = { seed, steps, length: steps.length, has_releases: false };
       const { passed, report } = await launchSeed(options, cleanup.signal);
       if (!passed) expect.fail(report);

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
 
 /** Tests the package as users install it: packed, then unpacked into an empty project. */
@@ -145,7 +145,7 @@ describe('the package', () => {
     expect(runtime.filter((path) => !installed(path))).to.eql([]);
   });
 
-  itIfEvery('installs offline, with an empty npm cache', async () => {
+  itSlow('installs offline, with an empty npm cache', async () => {
     const [prefix, cache] = [join(directory, 'prefix'), join(directory, 'cache')];
     await run('npm', ['install', '--global', '--offline', '--prefix', prefix, '--cache', cache, tarball]);
     const paxosd = join(prefix, 'bin', 'paxosd');

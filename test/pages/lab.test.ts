@@ -5,7 +5,7 @@ import { newAgent } from '../../src/core/agent.js';
 import { config } from '../../tools/lab/make.js';
 import { StepRecorder } from '../../tools/replay/step-recorder.js';
 import { RecordingWriter } from '../../src/recording/text.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { browserTitle, describePages, startBrowser } from '../support/browser.js';
 
 /** The subset of the DOM that the evaluated functions use. */
@@ -142,7 +142,7 @@ describePages(browserTitle('pages: laboratory'), function () {
       return { turns, verdicts, is_over: false };
     }, MAX_STEPS);
 
-  itIfEvery('lets every lesson be completed, and loses a value in each mutant lesson', async () => {
+  itSlow('lets every lesson be completed, and loses a value in each mutant lesson', async () => {
     const lessons = page.getByLabel('Lesson');
     const names = await lessons.locator('optgroup:not(:last-child) option').allInnerTexts();
     const losing = await lessons.locator('optgroup:nth-child(2) option').allInnerTexts();

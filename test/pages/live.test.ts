@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import type { ClusterView, KeptView } from '../../src/server/monitoring/cluster-view.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { browserTitle, describePages, startBrowser } from '../support/browser.js';
 import { Cluster, type TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';
@@ -109,7 +109,7 @@ describePages(browserTitle('pages: live'), () => {
     expect([...hosts]).to.eql([`${node.address}:${node.http_port}`]);
   });
 
-  itIfEvery('fits a phone screen, and reports when its node stops responding', async () => {
+  itSlow('fits a phone screen, and reports when its node stops responding', async () => {
     const { follower } = await cluster.roles();
     const page = await open(follower, PHONE);
     await page.getByRole('heading', { name: 'Nodes' }).waitFor();
@@ -129,7 +129,7 @@ describePages(browserTitle('pages: live'), () => {
   it('prompts for a token on a cluster with a key, and shows the command that creates one', async () => {
     const keyed = await Cluster.create({ nodes: 2, flags: LONG_TIMEOUT });
     try {
-      const keys = join(keyed.folder, 'cluster.key');
+      const keys = join(keyed.directory, 'cluster.key');
       await keyed.command('key', 'new', keys);
       const { stdout: client } = await keyed.command(
         'key',

@@ -51,7 +51,7 @@ class LogCounter {
   count(nodes: readonly TestNode[], code: string): number {
     const mark = `"code":"${code}"`;
     let found = 0;
-    for (const life of nodes.flatMap(({ lives }) => lives)) {
+    for (const life of nodes.flatMap(({ incarnations: lives }) => lives)) {
       const text = life.stderr;
       for (let at = text.indexOf(mark, this.#read.get(life) ?? 0); at >= 0; at = text.indexOf(mark, at + 1)) {
         found++;

@@ -115,7 +115,7 @@ export class World {
   /** Throws a Violation if a life has ended that nobody ended. */
   expectNoDeaths(): void {
     for (const node of this.nodes) {
-      const death = node.lives.find((life) => !life.running && !this.#ended_by_us.has(life));
+      const death = node.incarnations.find((life) => !life.running && !this.#ended_by_us.has(life));
       if (death === undefined) continue;
       throw new Violation(`${node.name} (pid ${death.pid}) ended by itself: ${death.stderr.slice(-1_000)}`);
     }

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { checkedTitle } from '../faults/support/porcupine.js';
-import { itIfEvery } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import type { Cluster, LogEntry } from '../support/cluster.js';
 import { Audit, expectOnce, expectOrder } from './audit.js';
 import { porcupine } from './histories.js';
@@ -107,7 +107,7 @@ describe('soak: the audit', () => {
 describe(`soak: a small one${WITHOUT_STRACE}`, function () {
   this.timeout(TEST_TIMEOUT_MS);
 
-  itIfEvery(checkedTitle('leaves a cluster well'), async () => {
+  itSlow(checkedTitle('leaves a cluster well'), async () => {
     const said: string[] = [];
     const totals = await soak(small({ say: (line) => said.push(line) }));
     expect(totals.periods).to.have.length(1);

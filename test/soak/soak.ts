@@ -230,7 +230,7 @@ export async function soak(options: SoakOptions): Promise<Totals> {
   } catch (error) {
     run.close();
     await keepEvidence(cluster, error);
-    options.say(`FAILED with seed ${options.seed}; the nodes' files and logs are in ${cluster.folder}`);
+    options.say(`FAILED with seed ${options.seed}; the nodes' files and logs are in ${cluster.directory}`);
     throw error;
   } finally {
     process.removeListener('exit', endAll);
@@ -242,6 +242,6 @@ async function keepEvidence(cluster: Cluster, error: unknown): Promise<void> {
   const { output } = cluster;
   await cluster.release({ keeping_files: true });
   const reason = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  await writeFile(join(cluster.folder, 'output.log'), output);
-  await writeFile(join(cluster.folder, 'failure.txt'), `${reason}\n`);
+  await writeFile(join(cluster.directory, 'output.log'), output);
+  await writeFile(join(cluster.directory, 'failure.txt'), `${reason}\n`);
 }

@@ -8,7 +8,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { createInterface } from 'node:readline';
 
-interface Said {
+interface Message {
   readonly type?: number;
   readonly request?: object;
   readonly entry?: number;
@@ -24,7 +24,7 @@ const { PAXOS_ADDR: host = '', PAXOS_PORT: port } = process.env;
 let due = new Map<string, number>();
 let heard: string[] = [];
 
-function answer({ value = '', later, time_ms = 0 }: Said): object {
+function answer({ value = '', later, time_ms = 0 }: Message): object {
   if (later === true) {
     if (value === 'deadly') process.exit(1);
     // NaN if nobody wanted to hear it.
@@ -46,7 +46,7 @@ function answer({ value = '', later, time_ms = 0 }: Said): object {
   return { value: String(at_ms), later: names.map((one) => ({ value: one, at_ms })) };
 }
 
-function useFile({ save, load }: Said): object {
+function useFile({ save, load }: Message): object {
   if (save !== undefined) writeFileSync(save, JSON.stringify([[...due], heard]));
   if (load !== undefined) {
     const state = JSON.parse(readFileSync(load, 'utf8')) as [[string, number][], string[]];
@@ -56,16 +56,16 @@ function useFile({ save, load }: Said): object {
   return { save, load };
 }
 
-function reply(said: Said): object {
-  if ((said.save ?? said.load) !== undefined) return useFile(said);
-  return { read: said.read, ...answer(said) };
+function reply(message: Message): object {
+  if ((message.save ?? message.load) !== undefined) return useFile(message);
+  return { read: message.read, ...answer(message) };
 }
 
 const socket = connect(Number(port), host);
 socket.write('{"type":11}\n{"type":13,"later":true,"reads":true,"saves":true}\n');
 createInterface({ input: socket }).on('line', (line) => {
-  const said = JSON.parse(line) as Said;
-  const { type, request, entry } = said;
-  if (type === 12) socket.write(`${JSON.stringify({ type: 14, request, entry, ...reply(said) })}\n`);
+  const message = JSON.parse(line) as Message;
+  const { type, request, entry } = message;
+  if (type === 12) socket.write(`${JSON.stringify({ type: 14, request, entry, ...reply(message) })}\n`);
 });
 socket.on('close', () => process.exit());

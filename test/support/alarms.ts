@@ -6,14 +6,14 @@ import { eventually, PROJECT } from './process.js';
 export const ALARM_APP = `'${process.execPath}' '${PROJECT}dist/test/support/alarm-app.js'`;
 
 /** What the application of `alarm-app.ts` has heard, as somebody judges who has asked for it. */
-export class HeardAlarms {
+export class FiredAlarms {
   /** How long after its time each was heard, in the order in which they were. */
   readonly late_ms = new Map<string, number>();
 
   constructor(private readonly client: Client) {}
 
   /** Takes what is new. Each alarm is heard once, and none before its time. */
-  async look(): Promise<number> {
+  async poll(): Promise<number> {
     const { value } = await this.client.read(`heard ${this.late_ms.size}`);
     for (const text of JSON.parse(value) as string[]) {
       const [name = '', late_ms] = text.split(' ');
@@ -26,7 +26,7 @@ export class HeardAlarms {
 
   /** Resolves when so many have been heard. */
   async until(count: number): Promise<void> {
-    const look = async (): Promise<true | undefined> => ((await this.look()) >= count ? true : undefined);
-    await eventually(`${count} alarms`, look, { timeout_ms: 60_000, seen: () => this.late_ms.size });
+    const poll = async (): Promise<true | undefined> => ((await this.poll()) >= count ? true : undefined);
+    await eventually(`${count} alarms`, poll, { timeout_ms: 60_000, seen: () => this.late_ms.size });
   }
 }

@@ -7,7 +7,7 @@ import { connect } from 'node:net';
 import { readAppAddress } from '../../clients/typescript/app.js';
 
 /** How often one that waits for a file looks for it. */
-const LOOK_MS = 10;
+const POLL_MS = 10;
 
 interface Value {
   readonly entry: number;
@@ -27,12 +27,12 @@ let busy = false;
 /** An answer that waits to be overtaken by the next one. */
 let held: { entry: number; value: string } | undefined;
 
-function say(message: object): void {
+function send(message: object): void {
   socket.write(`${JSON.stringify(message)}\n`);
 }
 
 function answer(entry: number, value: string): void {
-  say({ type: 14, request: {}, entry, value });
+  send({ type: 14, request: {}, entry, value });
 }
 
 /** Creates a file the first time; returns whether it was there. */
@@ -44,11 +44,11 @@ function seenBefore(file: string): boolean {
 
 function appears(file: string): Promise<void> {
   return new Promise((resolve) => {
-    const look = (): void => {
+    const poll = (): void => {
       if (existsSync(file)) resolve();
-      else setTimeout(look, LOOK_MS);
+      else setTimeout(poll, POLL_MS);
     };
-    look();
+    poll();
   });
 }
 
@@ -120,5 +120,5 @@ socket.setEncoding('utf8').on('data', (chunk: unknown) => {
   }
   void work();
 });
-say({ type: 11 });
-say({ type: 13 });
+send({ type: 11 });
+send({ type: 13 });

@@ -32,7 +32,7 @@ const promised = new Map<number, number>();
 const accepted = new Map<number, Acceptance>();
 const socket = createSocket('udp4');
 
-function say(line: string): void {
+function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
@@ -59,7 +59,7 @@ function onPrepare(message: Received): void {
   const roundvalue = accepted.get(entry) ?? { round: -1, value: '' };
   if (round < known) return reply(message, { type: NACK, request, entry, round, roundvalue });
   promised.set(entry, round);
-  say(`promised ${entry} ${round}`);
+  print(`promised ${entry} ${round}`);
   reply(message, { type: PROMISE, request, entry, round, roundvalue });
 }
 
@@ -71,7 +71,7 @@ function onAcceptRequest(message: Received): void {
   }
   promised.set(entry, round);
   accepted.set(entry, { round, value });
-  say(`accepted ${entry} ${round} ${JSON.stringify(value)}`);
+  print(`accepted ${entry} ${round} ${JSON.stringify(value)}`);
   reply(message, { type: ACCEPTED, request, entry, round, value });
 }
 
@@ -80,11 +80,11 @@ socket.on('message', (bytes) => {
   try {
     message = JSON.parse(bytes.toString()) as Received;
   } catch {
-    say('unreadable');
+    print('unreadable');
     return;
   }
   if (message.type === PREPARE) onPrepare(message);
   else if (message.type === ACCEPT_REQUEST) onAcceptRequest(message);
-  else if (message.type === HEARTBEAT) say('heartbeat');
+  else if (message.type === HEARTBEAT) print('heartbeat');
 });
-socket.bind(Number(fromport), fromaddress, () => say('listens'));
+socket.bind(Number(fromport), fromaddress, () => print('listens'));

@@ -5,8 +5,17 @@ import { Client, type ClientOptions } from '../../clients/typescript/index.js';
 import { initialise } from '../../src/index.js';
 import type { AgentStatus } from '../../src/server/monitoring/status.js';
 import { freePorts, LOOPBACK } from './cluster-ports.js';
-import { eventually, paxosd, PAXOSD, PATIENCE_MS, Program, PROJECT, runToEnd, type End } from './process.js';
-import { plainFlags, showingToken } from './keyed.js';
+import {
+  eventually,
+  paxosd,
+  PAXOSD,
+  WAIT_TIMEOUT_MS,
+  Program,
+  PROJECT,
+  runToEnd,
+  type End,
+} from './process.js';
+import { plainFlags, authorizationHeader } from './keyed.js';
 import { RawClient, type Place, type Raw } from './process-wire.js';
 
 /**
@@ -76,7 +85,7 @@ export class TestNode implements Place {
   readonly #flags: readonly string[];
   readonly #env: NodeJS.ProcessEnv;
   readonly #cwd: string;
-  readonly #lives: Program[] = [];
+  readonly #incarnations: Program[] = [];
 
   constructor(options: {
     host: Host;
@@ -103,24 +112,24 @@ export class TestNode implements Place {
   }
 
   /** The processes of all its lives, the latest last. */
-  get lives(): readonly Program[] {
-    return this.#lives;
+  get incarnations(): readonly Program[] {
+    return this.#incarnations;
   }
 
   /** The process of its latest life. */
   get process(): Program {
-    const latest = this.#lives.at(-1);
+    const latest = this.#incarnations.at(-1);
     if (latest === undefined) throw new Error(`${this.name} was never started`);
     return latest;
   }
 
   get running(): boolean {
-    return this.#lives.at(-1)?.running === true;
+    return this.#incarnations.at(-1)?.running === true;
   }
 
   /** What its lives wrote, for a test that failed. */
   get output(): string {
-    return this.#lives
+    return this.#incarnations
       .map(({ pid, stderr, stdout }) => `--- ${this.name}, pid ${pid}\n${stdout}${stderr}`)
       .join('');
   }
@@ -145,7 +154,7 @@ export class TestNode implements Place {
     ];
     const command = [...this.within, ...prefix, ...start];
     const program = new Program(this.name, command, { env: this.#env, cwd: this.#cwd });
-    this.#lives.push(program);
+    this.#incarnations.push(program);
     return program;
   }
 
@@ -176,7 +185,10 @@ export class TestNode implements Place {
     try {
       const url = `http://${this.address}:${this.http_port}${path}`;
       const signal = AbortSignal.timeout(HTTP_TIMEOUT_MS);
-      const response = await fetch(url, { signal, headers: { connection: 'close', ...showingToken() } });
+      const response = await fetch(url, {
+        signal,
+        headers: { connection: 'close', ...authorizationHeader() },
+      });
       return { status: response.status, body: (await response.json()) as Record<string, unknown> };
     } catch {
       return { status: 0, body: {} };
@@ -187,20 +199,20 @@ export class TestNode implements Place {
   async until(
     what: string,
     test: (status: AgentStatus) => boolean,
-    timeout_ms = PATIENCE_MS,
+    timeout_ms = WAIT_TIMEOUT_MS,
   ): Promise<AgentStatus> {
     let last: AgentStatus | undefined;
-    const look = async (): Promise<AgentStatus | undefined> => {
+    const poll = async (): Promise<AgentStatus | undefined> => {
       last = await this.status();
       return last !== undefined && test(last) ? last : undefined;
     };
-    return eventually(`${what} at ${this.name}`, look, { timeout_ms, seen: () => last });
+    return eventually(`${what} at ${this.name}`, poll, { timeout_ms, seen: () => last });
   }
 }
 
 /** Several nodes with everything that is connected to them. `release` ends all of it. */
 export class Cluster {
-  readonly folder: string;
+  readonly directory: string;
   /** All that there ever were. */
   readonly nodes: TestNode[] = [];
   readonly #clients: Client[] = [];
@@ -210,8 +222,8 @@ export class Cluster {
 
   readonly #make: (port: number, http_port: number, host?: Host) => TestNode;
 
-  private constructor(folder: string, ports: readonly number[], options: ClusterOptions) {
-    this.folder = folder;
+  private constructor(directory: string, ports: readonly number[], options: ClusterOptions) {
+    this.directory = directory;
     const flags = [
       ...(options.default_times === true ? [] : QUICK_FLAGS),
       ...(options.hosts === undefined ? [] : plainFlags()),
@@ -220,15 +232,15 @@ export class Cluster {
       ...(options.flags ?? []),
     ];
     this.#make = (port, http_port, host = { address: LOOPBACK, within: [] }) => {
-      const directory = join(folder, String(this.nodes.length));
+      const data_dir = join(directory, String(this.nodes.length));
       const node = new TestNode({
         host,
         port,
         http_port,
-        directory,
+        directory: data_dir,
         flags,
         env: options.env ?? {},
-        cwd: folder,
+        cwd: directory,
       });
       this.nodes.push(node);
       return node;
@@ -239,10 +251,10 @@ export class Cluster {
 
   /** A cluster whose data directories have been made; nothing runs yet. */
   static async create(options: ClusterOptions): Promise<Cluster> {
-    const folder = await mkdtemp(join(tmpdir(), 'paxosd-'));
+    const directory = await mkdtemp(join(tmpdir(), 'paxosd-'));
     const ports = await freePorts(2 * options.nodes);
     const { segment_bytes = SEGMENT_BYTES } = options;
-    const cluster = new Cluster(folder, ports, options);
+    const cluster = new Cluster(directory, ports, options);
     const agents = cluster.nodes.map(({ address, port }) => ({ address, port }));
     for (const [i, self] of agents.entries()) {
       await initialise(cluster.nodes[i]!.directory, { self, agents, segment_bytes });
@@ -343,7 +355,7 @@ export class Cluster {
   }
 
   client(options: Partial<ClientOptions> = {}): Client {
-    const client = new Client({ servers: this.servers, timeout_ms: PATIENCE_MS, ...options });
+    const client = new Client({ servers: this.servers, timeout_ms: WAIT_TIMEOUT_MS, ...options });
     this.#clients.push(client);
     return client;
   }
@@ -413,7 +425,7 @@ export class Cluster {
     const running = [...this.running.map((node) => node.process), ...this.#others];
     await Promise.all(running.map((program) => program.end('SIGKILL').catch(() => undefined)));
     // A program outlives its killed node briefly, and may still create files.
-    if (!keeping_files) await rm(this.folder, { recursive: true, force: true, maxRetries: 5 });
+    if (!keeping_files) await rm(this.directory, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 

@@ -18,7 +18,7 @@ const LACKING: ReadonlySet<string> = new Set([
 const SHELL = /\s(?:[|>;&#)]|2>).*$/s;
 
 /** Why `paxosd` doesn't take this line, which begins with it; undefined: it does. Nothing is done. */
-export async function faultOf(line: string, isWhole: boolean): Promise<string | undefined> {
+export async function usageErrorOf(line: string, isComplete: boolean): Promise<string | undefined> {
   const program = createProgram();
   for (const command of program.commands) [command, ...command.commands].forEach(disarm);
   disarm(program);
@@ -30,7 +30,7 @@ export async function faultOf(line: string, isWhole: boolean): Promise<string | 
     // Configuration files are read while the command line is parsed.
     .map((word, i, all) => (all[i - 1] === '--config' ? 'test/support/minimal-config.yaml' : word))
     .filter((word) => word !== '');
-  const isFragment = !isWhole || line.includes('…');
+  const isFragment = !isComplete || line.includes('…');
   try {
     await program.parseAsync(words, { from: 'user' });
     return undefined;

@@ -6,7 +6,7 @@ import { SHIPPED } from '../simulator/model-checker/protocol.js';
 type Agents = readonly AgentState[];
 
 /** A landmark on the way to a mistake that lies deep. */
-export type Wanted = (agents: Agents) => boolean;
+export type Waypoint = (agents: Agents) => boolean;
 
 /** More than any mistake needs to show behind its landmarks. */
 const MAX_STATES = 50_000;
@@ -18,9 +18,9 @@ export function preset(name: string): Bounds {
 }
 
 /** What the explorer finds behind these landmarks, each on a shortest way from the one before. */
-export function foundBehind(bounds: Bounds, landmarks: readonly Wanted[], protocol = SHIPPED): Result {
+export function exploreAfter(bounds: Bounds, waypoints: readonly Waypoint[], protocol = SHIPPED): Result {
   const explorer = new ModelChecker(bounds, 'full', protocol);
-  for (const wanted of landmarks) explorer.goTo(wanted);
+  for (const wanted of waypoints) explorer.goTo(wanted);
   return explorer.run({ max_states: MAX_STATES });
 }
 

@@ -32,7 +32,7 @@ export class FilesMachine {
     const ports = await freePorts(2 * nodes.length);
     const machines = nodes.map(
       (node, i) =>
-        new FilesMachine(node, join(all.folder, `machine-${node.port}`), ports[2 * i]!, ports[2 * i + 1]!),
+        new FilesMachine(node, join(all.directory, `machine-${node.port}`), ports[2 * i]!, ports[2 * i + 1]!),
     );
     return machines as [FilesMachine, FilesMachine, FilesMachine];
   }

@@ -4,8 +4,8 @@ import type { TestNode } from './cluster.js';
 
 /** The files of a node's journal, in order. */
 export async function segments(node: TestNode): Promise<string[]> {
-  const folder = join(node.directory, 'journal');
-  return (await readdir(folder)).sort().map((name) => join(folder, name));
+  const directory = join(node.directory, 'journal');
+  return (await readdir(directory)).sort().map((name) => join(directory, name));
 }
 
 /** The offset behind the last byte that was written. */

@@ -11,13 +11,13 @@ export function testToken(): string | undefined {
 }
 
 /** A text that begins with a hello by hand, which shows the token. */
-export function showing(text: string): string {
+export function withToken(text: string): string {
   const token = testToken();
   return token === undefined ? text : text.replace('{"type":11}', JSON.stringify({ type: 11, token }));
 }
 
 /** Messages of which the first shows the token. */
-export function showingFirst(messages: readonly object[]): object[] {
+export function withTokenInFirst(messages: readonly object[]): object[] {
   const [first, ...others] = messages;
   const token = testToken();
   return first === undefined || token === undefined ? [...messages] : [{ ...first, token }, ...others];
@@ -35,7 +35,7 @@ export function plainFlags(): string[] {
 }
 
 /** What a request over HTTP has in its head. */
-export function showingToken(): { authorization?: string } {
+export function authorizationHeader(): { authorization?: string } {
   const token = testToken();
   return token === undefined ? {} : { authorization: `Bearer ${token}` };
 }

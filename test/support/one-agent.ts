@@ -61,13 +61,13 @@ export class OneAgent {
   }
 
   /** Lets its leader timer and its random wait run out: it stands. */
-  stand(): this {
+  campaign(): this {
     return this.timer('leader').timer('election');
   }
 
   /** Makes it the leader, with one peer that reports an empty log, at the round that it chose. */
   lead(from = (this.state.config.self + 1) % 3): this {
-    this.stand();
+    this.campaign();
     const { round } = this.state.proposer.candidate!;
     return this.message(
       from,
@@ -76,7 +76,7 @@ export class OneAgent {
   }
 
   /** As leader of three: member 3 has no vote any more, and its next round begins as soon as its promise is durable. */
-  passOver(): this {
+  removeThirdVoter(): this {
     const { next: e, round } = this.state.proposer.reign!;
     const { next, members, no } = this.state.learner.membership;
     const list = {
@@ -131,7 +131,7 @@ export class OneAgent {
   }
 
   /** Each reply to a client as a short text. */
-  told(n = 1): string[] {
+  replyTexts(n = 1): string[] {
     return this.replies(n).map((reply) => {
       switch (reply.type) {
         case MessageType.ClientConn:

@@ -1,6 +1,6 @@
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { connect, type Socket } from 'node:net';
-import { PATIENCE_MS, Watchers } from './process.js';
+import { WAIT_TIMEOUT_MS, Watchers } from './process.js';
 import { testToken } from './keyed.js';
 
 /** A received object, as it came: what isn't there is undefined. */
@@ -104,7 +104,7 @@ export class RawClient {
   }
 
   /** Resolves when `done()` holds, looked at whenever something comes. Rejects when nothing more can come. */
-  async until(what: string, done: () => boolean, timeout_ms = PATIENCE_MS): Promise<void> {
+  async until(what: string, done: () => boolean, timeout_ms = WAIT_TIMEOUT_MS): Promise<void> {
     const end_ms = performance.now() + timeout_ms;
     while (!done()) {
       const left_ms = end_ms - performance.now();
@@ -116,7 +116,7 @@ export class RawClient {
   }
 
   /** Resolves when the other side has ended the connection. */
-  async ended(what = 'the end of the connection', timeout_ms = PATIENCE_MS): Promise<void> {
+  async ended(what = 'the end of the connection', timeout_ms = WAIT_TIMEOUT_MS): Promise<void> {
     const end_ms = performance.now() + timeout_ms;
     while (this.#over === undefined) {
       const left_ms = end_ms - performance.now();
@@ -148,7 +148,7 @@ export function errorCode(message: Raw): string | undefined {
 }
 
 /** What an answer says, with the zero values that were left out. */
-export function said({ type = 0, entry = 0, value = '' }: Raw): {
+export function withDefaults({ type = 0, entry = 0, value = '' }: Raw): {
   type: number;
   entry: number;
   value: string;

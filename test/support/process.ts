@@ -10,7 +10,7 @@ export { PROJECT };
 export const PAXOSD = `${PROJECT}dist/src/cli/paxosd.js`;
 
 /** Longer than anything here takes on a busy machine, shorter than the patience with tests of real nodes. Only what fails waits so long. */
-export const PATIENCE_MS = 60_000;
+export const WAIT_TIMEOUT_MS = 60_000;
 
 /** How often what can't be waited for as an event is looked at. */
 const POLL_MS = 20;
@@ -28,17 +28,17 @@ export interface LogLine {
 /** Looks again and again until `look` finds something; the error says what was waited for, and what was seen last. */
 export async function eventually<T>(
   what: string,
-  look: () => T | undefined | Promise<T | undefined>,
-  { timeout_ms = PATIENCE_MS, poll_ms = POLL_MS, seen = (): unknown => undefined } = {},
+  poll: () => T | undefined | Promise<T | undefined>,
+  { timeout_ms = WAIT_TIMEOUT_MS, poll_ms = POLL_MS, seen = (): unknown => undefined } = {},
 ): Promise<T> {
   const end_ms = performance.now() + timeout_ms;
   for (;;) {
-    const found = await look();
+    const found = await poll();
     if (found !== undefined) return found;
     if (performance.now() > end_ms) {
       const last = seen();
-      const told = last === undefined ? '' : `; last seen: ${JSON.stringify(last)}`;
-      throw new Error(`waited ${timeout_ms} ms for ${what}${told}`);
+      const suffix = last === undefined ? '' : `; last seen: ${JSON.stringify(last)}`;
+      throw new Error(`waited ${timeout_ms} ms for ${what}${suffix}`);
     }
     await new Promise((resolve) => setTimeout(resolve, poll_ms));
   }
@@ -155,10 +155,10 @@ export class Program {
   }
 
   /** Resolves when `look` finds something in what the process has put out. Rejects if it ends without. */
-  async until<T>(what: string, look: () => T | undefined, timeout_ms = PATIENCE_MS): Promise<T> {
+  async until<T>(what: string, poll: () => T | undefined, timeout_ms = WAIT_TIMEOUT_MS): Promise<T> {
     const end_ms = performance.now() + timeout_ms;
     for (;;) {
-      const found = look();
+      const found = poll();
       if (found !== undefined) return found;
       const left_ms = end_ms - performance.now();
       if (this.#end !== undefined) throw new Error(`${this.name} ended before ${what}: ${this.#stderr}`);
@@ -178,7 +178,7 @@ export class Program {
   }
 
   /** Resolves when it has ended by itself. */
-  async over(what: string, timeout_ms = PATIENCE_MS): Promise<End> {
+  async over(what: string, timeout_ms = WAIT_TIMEOUT_MS): Promise<End> {
     const end_ms = performance.now() + timeout_ms;
     while (this.#end === undefined) {
       const left_ms = end_ms - performance.now();
@@ -216,7 +216,7 @@ export async function runToEnd(
   command: readonly string[],
   options: { env?: NodeJS.ProcessEnv; cwd?: string; timeout_ms?: number } = {},
 ): Promise<End & { readonly stdout: string; readonly stderr: string }> {
-  const { timeout_ms = PATIENCE_MS } = options;
+  const { timeout_ms = WAIT_TIMEOUT_MS } = options;
   const program = new Program(command.join(' '), command, options);
   const end = await program
     .over(`the end of ${command.join(' ')}`, timeout_ms)
@@ -230,7 +230,7 @@ export async function runToEnd(
 
 /** Where the program of this name lies; undefined: there is none. */
 export function findOnPath(name: string): string | undefined {
-  const places = (process.env['PATH'] ?? '').split(':').map((folder) => `${folder}/${name}`);
+  const places = (process.env['PATH'] ?? '').split(':').map((directory) => `${directory}/${name}`);
   return places.find((place) => {
     try {
       accessSync(place, constants.X_OK);

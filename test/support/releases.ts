@@ -44,20 +44,20 @@ export function describeWithReleases(title: string, body: (this: Mocha.Suite) =>
 export async function releaseDirectory(release: Release): Promise<string> {
   // Release 0.1.0 needs packages that the project no longer has.
   const [cache, buildInto] = release === '0.1.0' ? [CHECKOUT_CACHE, installAndBuild] : [CACHE, transpile];
-  const folder = join(cache, RELEASES[release]);
-  if (existsSync(folder)) return folder;
+  const directory = join(cache, RELEASES[release]);
+  if (existsSync(directory)) return directory;
   await mkdir(cache, { recursive: true });
-  const staging = await mkdtemp(`${folder}-`);
+  const staging = await mkdtemp(`${directory}-`);
   try {
     await buildInto(staging, release);
-    await rename(staging, folder);
+    await rename(staging, directory);
   } catch (error) {
     // A parallel test may have finished the same build first.
-    if (!existsSync(folder)) throw error;
+    if (!existsSync(directory)) throw error;
   } finally {
     await rm(staging, { recursive: true, force: true });
   }
-  return folder;
+  return directory;
 }
 
 /** Returns the path of a release's `paxosd` script. */

@@ -17,7 +17,7 @@ export async function membersAt(node: TestNode): Promise<MemberList> {
 
 /** Takes a backup from `node`, and returns its path. */
 export async function backUp(all: Cluster, node: TestNode): Promise<string> {
-  const path = join(all.folder, `backup-${node.port}`);
+  const path = join(all.directory, `backup-${node.port}`);
   await succeed(node, 'backup', path, '--ask', node.name, '--timeout-ms', '30000');
   return path;
 }

@@ -8,7 +8,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { runApp } from '../../clients/typescript/app.js';
 
 /** How often one that waits for a file to go looks for it. */
-const LOOK_MS = 10;
+const POLL_MS = 10;
 
 /** In front of the filler: the count, and a checksum of all behind it. */
 const HEAD_BYTES = 8 + 32;
@@ -31,7 +31,7 @@ function save(path: string): void {
 }
 
 async function load(path: string): Promise<void> {
-  while (existsSync('wait-to-load')) await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+  while (existsSync('wait-to-load')) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   if (existsSync('cant-load')) process.exit(1);
   const state = readFileSync(path);
   count = state.readDoubleLE();

@@ -61,7 +61,7 @@ describe("a node's index of unanswered entries", () => {
     one.step({ type: 'app-attached', first: entry(0) });
     one.step({ type: 'app-response', entry: entry(0), value: 'x' });
     unanswered.handled();
-    one.passOver();
+    one.removeThirdVoter();
     expect([one.state.proposer.reign, unanswered.from]).to.deep.equal([undefined, 1]);
   });
 

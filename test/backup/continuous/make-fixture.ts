@@ -23,7 +23,7 @@ try {
   for (const text of earlier) await eventually('a write', () => post(url, text));
   await node.until('a snapshot', ({ snapshots }) => snapshots?.kept[0] !== undefined);
   await node.process.end('SIGTERM');
-  await writeFile(join(cluster.folder, 'key'), 'a-made-up-key-for-the-backup-fixtures\n');
+  await writeFile(join(cluster.directory, 'key'), 'a-made-up-key-for-the-backup-fixtures\n');
   await node.start(...flags, '--backup-to', 'store', '--backup-key', 'key');
   await eventually('a write', () => post(url, 'before'));
   await caughtUp(node);
@@ -31,12 +31,12 @@ try {
   await eventually('a write', () => post(url, 'after'));
   await node.process.end('SIGTERM');
   await writeFile(
-    join(cluster.folder, 'expected.json'),
+    join(cluster.directory, 'expected.json'),
     JSON.stringify({ at, notes: [...earlier, 'before'] }),
   );
   await mkdir(join(archive, '..'), { recursive: true });
   await runToEnd(['tar', '-czf', archive, '--owner=0', '--group=0', 'store', 'key', 'expected.json'], {
-    cwd: cluster.folder,
+    cwd: cluster.directory,
   });
 } finally {
   await cluster.release();

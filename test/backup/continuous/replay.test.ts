@@ -11,7 +11,7 @@ import { describeError } from '../../../src/common/errors.js';
 import { formatChunk, formatHold } from '../../../src/keep/common/log-entries.js';
 import { replicaPath } from '../../../src/keep/replica/replica.js';
 import { encodeChangeset } from '../../../src/keep/sqlite/changeset.js';
-import { itIfEvery } from '../../faults/support/mode.js';
+import { itSlow } from '../../faults/support/mode.js';
 import { FakeNode, MemoryStore } from './fake-node.js';
 
 const PAGE_BYTES = 512;
@@ -48,7 +48,7 @@ describe("the replay of a program's backup", function () {
     expect(await replay(replicaCommand(), ...first, ...second)).to.equal('one six');
   });
 
-  itIfEvery('waits for a replica that starts more slowly than an application may', async () => {
+  itSlow('waits for a replica that starts more slowly than an application may', async () => {
     const slow = `/bin/sh -c 'sleep 11; exec "$@"' sh ${replicaCommand()}`;
     expect(await replay(slow, hold(1), change(1, 1, undefined, 'one'))).to.equal('one');
   });

@@ -47,10 +47,10 @@ export async function installNotes(
 ): Promise<{ flags: string[]; url: string }> {
   const [front, port] = await freePorts(2);
   const [kept, file] = kind === 'database' ? [`${name}.db`, `${name}.db`] : [name, `${name}/data.db`];
-  if (kind === 'directory') await mkdir(join(cluster.folder, name));
+  if (kind === 'directory') await mkdir(join(cluster.directory, name));
   const notes = NOTES.replace('.with_name("data.db")', `.parent / "${file}"`);
   await writeFile(
-    join(cluster.folder, `${name}.py`),
+    join(cluster.directory, `${name}.py`),
     `import os\nopen("environment", "w").write(str(os.environ))\n${notes}`,
   );
   const flags = ['--keep', kept, '--front', `${front}=${port}`, '--run', `python3 ${name}.py ${port}`];

@@ -91,7 +91,7 @@ describe('membership changes', () => {
 
   it('wait until a new leader has committed the entries that it inherited', async () => {
     const inherited = decree('x');
-    const one = new OneAgent(0, 3).stand();
+    const one = new OneAgent(0, 3).campaign();
     one.message(1, promise(0, 0, { length: 1, roundvalue: accepted_at(0, inherited) }));
     one.state.learner.configuration = { cluster: 'c', format: 2 };
     const committed_at_proposal: number[] = [];

@@ -1,10 +1,10 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
-import { SEED } from '../support/chance.js';
-import { Kept, Visitor, type KeepingMachine } from '../support/kept.js';
+import { SEED } from '../support/random.js';
+import { ProgramCluster, HttpClient, type KeepingMachine } from '../support/program-cluster.js';
 import type { Load } from '../support/load.js';
-import { alike, deep, EVERY } from '../support/mode.js';
+import { slowRows, deep, EVERY } from '../support/mode.js';
 import type { Network } from '../support/namespaces.js';
 import type { Rows, World } from '../support/rows.js';
 
@@ -25,7 +25,7 @@ const MIN_LARGE_BYTES = 6_000_000;
 const MAX_LARGE_BYTES = 12_000_000;
 
 interface Scene {
-  readonly kept: Kept;
+  readonly kept: ProgramCluster;
   readonly network: Network;
   readonly work: Load;
   readonly random: SeededRandom;
@@ -39,7 +39,7 @@ async function endNode(
   machine: KeepingMachine,
   signal: NodeJS.Signals,
 ): Promise<void> {
-  const is_holder = machine === (await kept.holder());
+  const is_holder = machine === (await kept.primary());
   await machine.node.process.end(signal);
   if (is_holder) await kept.successor(machine);
   await work.more(BETWEEN);
@@ -47,14 +47,15 @@ async function endNode(
 }
 
 const SINGLE_FAULTS = {
-  'kill -9 of the node that runs it': async (scene) => endNode(scene, await scene.kept.holder(), 'SIGKILL'),
+  'kill -9 of the node that runs it': async (scene) => endNode(scene, await scene.kept.primary(), 'SIGKILL'),
   'kill -9 of another node': async (scene) => {
-    const [other] = scene.kept.others(await scene.kept.holder());
+    const [other] = scene.kept.others(await scene.kept.primary());
     if (other !== undefined) await endNode(scene, other, 'SIGKILL');
   },
-  'a node that is stopped and started': async (scene) => endNode(scene, await scene.kept.holder(), 'SIGTERM'),
+  'a node that is stopped and started': async (scene) =>
+    endNode(scene, await scene.kept.primary(), 'SIGTERM'),
   'a node that stands still while its program goes on': async (scene) => {
-    const machine = await scene.kept.holder();
+    const machine = await scene.kept.primary();
     const { node } = machine;
     node.process.signal('SIGSTOP');
     await scene.kept.successor(machine);
@@ -62,7 +63,7 @@ const SINGLE_FAULTS = {
     node.process.signal('SIGCONT');
   },
   'a machine that stands still': async (scene) => {
-    const machine = await scene.kept.holder();
+    const machine = await scene.kept.primary();
     const pids = [machine.node.process.pid, machine.pidOf('program'), machine.pidOf('copy')];
     for (const pid of pids) if (pid !== undefined) process.kill(pid, 'SIGSTOP');
     await scene.kept.successor(machine);
@@ -70,14 +71,14 @@ const SINGLE_FAULTS = {
     for (const pid of pids.toReversed()) if (pid !== undefined) process.kill(pid, 'SIGCONT');
   },
   'a program that stands still': async ({ kept, random }) => {
-    const pid = (await kept.holder()).pidOf('program');
+    const pid = (await kept.primary()).pidOf('program');
     if (pid === undefined) return;
     process.kill(pid, 'SIGSTOP');
     await pause(random.next() * MAX_PAUSE_MS);
     process.kill(pid, 'SIGCONT');
   },
   'a machine that is cut off': async ({ kept, network, work }) => {
-    const machine = await kept.holder();
+    const machine = await kept.primary();
     const indices = kept.machines.map((_, i) => i);
     const cut = kept.machines.indexOf(machine);
     await network.partition([cut], [...indices.filter((i) => i !== cut)]);
@@ -86,7 +87,7 @@ const SINGLE_FAULTS = {
     await network.heal();
   },
   'kill -9 of the program alone': async ({ kept }) => {
-    const pid = (await kept.holder()).pidOf('program');
+    const pid = (await kept.primary()).pidOf('program');
     if (pid !== undefined) process.kill(pid, 'SIGKILL');
   },
   'kill -9 of a copy': ({ kept, random }) => {
@@ -99,10 +100,10 @@ const SINGLE_FAULTS = {
 /** Has one of the other faults come while the parts of a large transaction are on their way. */
 async function withinLargeTransaction(scene: Scene): Promise<void> {
   const { kept, random } = scene;
-  const holder = await kept.holder();
+  const holder = await kept.primary();
   const bytes = MIN_LARGE_BYTES + random.below(MAX_LARGE_BYTES - MIN_LARGE_BYTES);
   let is_over = false;
-  const filled = new Visitor([holder.address], 1)
+  const filled = new HttpClient([holder.address], 1)
     .request(JSON.stringify({ op: 'fill', bytes }))
     .catch(() => undefined)
     .finally(() => (is_over = true));
@@ -116,7 +117,7 @@ const FAULTS = { ...SINGLE_FAULTS, 'a fault within a large transaction': withinL
 
 async function run({ start }: World, faults: readonly Fault[], times: number): Promise<void> {
   const { all, network } = await start({ nodes: 3, starting: [] });
-  const kept = await Kept.start(all);
+  const kept = await ProgramCluster.start(all);
   const work = kept.load();
   const random = new SeededRandom(SEED);
   await work.more(BETWEEN);
@@ -125,7 +126,7 @@ async function run({ start }: World, faults: readonly Fault[], times: number): P
     await fault?.({ kept, network, work, random });
     await work.more(BETWEEN);
   }
-  await kept.expectSound(work);
+  await kept.expectConsistent(work);
 }
 
 const [first, ...more] = Object.entries<Fault>(FAULTS).map(
@@ -134,7 +135,7 @@ const [first, ...more] = Object.entries<Fault>(FAULTS).map(
 
 export const rows: Rows = {
   ...Object.fromEntries(first === undefined ? [] : [first]),
-  ...alike({
+  ...slowRows({
     ...Object.fromEntries(more),
     [`${MIXED} faults of all kinds`]: (world) => run(world, Object.values(FAULTS), MIXED),
   }),

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
-import { expectSound, load } from '../support/load.js';
-import { done, memberList, prepared } from '../support/member-commands.js';
-import { alike, deep } from '../support/mode.js';
+import { expectConsistent, load } from '../support/load.js';
+import { runCommand, memberList, initFromOutput } from '../support/member-commands.js';
+import { slowRows, deep } from '../support/mode.js';
 import type { Rows } from '../support/rows.js';
 import { indicesOf, others } from './support.js';
 
@@ -13,7 +13,7 @@ const CUT_MS = deep(1_000, 10_000);
 /** Machines that burn down, one after the other. */
 const FIRES = deep(1, 10);
 
-export const rows: Rows = alike<Rows>({
+export const rows: Rows = slowRows<Rows>({
   'row 81: a machine is replaced, while the new one, the leader and all of them are cut off': async ({
     start,
   }) => {
@@ -30,7 +30,11 @@ export const rows: Rows = alike<Rows>({
       const next = await all.another({ address: lost.address, within: lost.within });
       const [there] = indicesOf(all, [lost]) as [number];
       const here = indicesOf(all, [leader, other]);
-      await prepared(all, next, await done(all, 'replace', lost.name, next.name, '--ask', other.name));
+      await initFromOutput(
+        all,
+        next,
+        await runCommand(all, 'replace', lost.name, next.name, '--ask', other.name),
+      );
 
       await network.partition([there], here);
       await next.start();
@@ -43,7 +47,7 @@ export const rows: Rows = alike<Rows>({
       await network.partition([here[0]!], [here[1]!], [there]);
       await pause(CUT_MS);
       await network.heal();
-      await done(all, 'members', '--wait', other.name, '--timeout-ms', '20000');
+      await runCommand(all, 'members', '--wait', other.name, '--timeout-ms', '20000');
       const voters = (await memberList(all, other)).map(({ address, role }) => `${address} ${role}`);
       expect(voters).to.have.members([leader, other, next].map(({ name }) => `${name} voter`));
 
@@ -54,6 +58,6 @@ export const rows: Rows = alike<Rows>({
       await network.heal();
       await all.leader(others(all, lost));
     }
-    await expectSound(all, work);
+    await expectConsistent(all, work);
   },
 });

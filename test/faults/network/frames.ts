@@ -3,7 +3,7 @@ import { MAX_VALUE_COST } from '../../../src/core/types/limits.js';
 import type { Client } from '../../../clients/typescript/index.js';
 import { sameLog } from '../support/load.js';
 import type { Rows } from '../support/rows.js';
-import { others, PATIENT } from './support.js';
+import { others, STABLE_LEADER_FLAGS } from './support.js';
 
 /** Around a frame's length, which Ethernet has at 1,500 bytes, and from there on to the largest value there is. */
 const LENGTHS = [
@@ -24,7 +24,7 @@ async function askAll(client: Client, mark: string): Promise<void> {
 export const rows: Rows = {
   'row 26: frames of 1,500 bytes, and no fragment arrives: values of every size are answered, through a failover':
     async ({ start }) => {
-      const { all, network } = await start({ nodes: 3, flags: PATIENT });
+      const { all, network } = await start({ nodes: 3, flags: STABLE_LEADER_FLAGS });
       await network.loseFragments();
       const leader = await all.leader();
       const client = all.client();

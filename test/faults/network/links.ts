@@ -3,11 +3,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { encodeKvRequest } from '../../../clients/typescript/index.js';
 import type { TestNode } from '../../support/cluster.js';
 import { PAXOSD, Program } from '../../support/process.js';
-import { chance } from '../support/chance.js';
-import { expectSound, load, sameLog } from '../support/load.js';
-import { alike, deep } from '../support/mode.js';
+import { seededRandom } from '../support/random.js';
+import { expectConsistent, load, sameLog } from '../support/load.js';
+import { slowRows, deep } from '../support/mode.js';
 import type { Rows } from '../support/rows.js';
-import { indicesOf, others, PATIENT } from './support.js';
+import { indicesOf, others, STABLE_LEADER_FLAGS } from './support.js';
 
 const FLAPPING_MS = deep(5_000, 120_000);
 
@@ -32,7 +32,7 @@ async function round(node: TestNode): Promise<number> {
   return (await node.until('its status', () => true)).promised_round;
 }
 
-export const rows: Rows = alike<Rows>({
+export const rows: Rows = slowRows<Rows>({
   'row 20: the leader’s cable flaps every 150 to 450 ms: rounds grow slowly': async ({ start }) => {
     const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: HASTY });
     const work = load(all);
@@ -41,7 +41,7 @@ export const rows: Rows = alike<Rows>({
     const [watched] = others(all, all.nodes[host!]!);
     const before = await round(watched!);
     const end_ms = performance.now() + FLAPPING_MS;
-    const random = chance(all);
+    const random = seededRandom(all);
     let flaps = 0;
     for (; performance.now() < end_ms; flaps++) {
       await network.plug(host!, flaps % 2 === 0 ? 'down' : 'up');
@@ -53,11 +53,11 @@ export const rows: Rows = alike<Rows>({
     // A node's next round is as many higher as there are nodes: on average less than one election for each flap.
     expect(grown).to.be.within(0, flaps * all.nodes.length);
     await work.more(50);
-    await expectSound(all, work);
+    await expectConsistent(all, work);
   },
 
   'row 26: no fragment arrives, much is asked, and the leader dies': async ({ start }) => {
-    const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: PATIENT });
+    const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
     const leader = await all.leader();
     await network.loseFragments();
     const addresses = all.nodes.map(({ name }) => name);
@@ -79,7 +79,7 @@ export const rows: Rows = alike<Rows>({
   'row 26: interfaces that carry no more than 576 bytes at a time, and values of 60,000': async ({
     start,
   }) => {
-    const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: PATIENT });
+    const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
     for (const host of all.nodes.keys()) await network.setMtu(host, SMALL_MTU_BYTES, { both: true });
     const work = load(all);
     await work.more(100);
@@ -90,13 +90,13 @@ export const rows: Rows = alike<Rows>({
       expect((await client.query(entry)).value).to.contain(value);
     }
     await work.more(100);
-    await expectSound(all, work);
+    await expectConsistent(all, work);
   },
 
   'row 26: longer packets than 576 bytes vanish on their way to the one follower that is left': async ({
     start,
   }) => {
-    const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: PATIENT });
+    const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
     const work = load(all);
     await work.more(50);
     const { followers } = await all.roles();
@@ -109,6 +109,6 @@ export const rows: Rows = alike<Rows>({
     const large = encodeKvRequest({ op: 'put', key: 'large', value: 'x'.repeat(LARGE_LENGTH) });
     await all.client().request(large);
     // The two others choose it, and the third fetches it.
-    await expectSound(all, work);
+    await expectConsistent(all, work);
   },
 });

@@ -3,11 +3,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { encodeKvRequest } from '../../../clients/typescript/index.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { errorCode, type Raw } from '../../support/process-wire.js';
-import { executedIn, expectSound, load } from '../support/load.js';
-import { alike, deep } from '../support/mode.js';
+import { executedIn, expectConsistent, load } from '../support/load.js';
+import { slowRows, deep } from '../support/mode.js';
 import type { Network } from '../support/namespaces.js';
 import type { Rows, World } from '../support/rows.js';
-import { expectCalm, expectSameReign, indicesOf, others, PATIENT } from './support.js';
+import { expectStableLeader, expectSameTerm, indicesOf, others, STABLE_LEADER_FLAGS } from './support.js';
 
 /** How long a partition lasts, beyond the time that the majority needs to go on. */
 const CUT_MS = deep(1_000, 60_000);
@@ -29,7 +29,7 @@ function expectNoAnswers(answers: readonly Raw[]): void {
 
 /** Cuts the leader off with `companions` followers, asks it for something, and heals after a while. */
 async function cutLeaderOff({ start }: World, companions: number): Promise<void> {
-  const { all, network } = await start({ nodes: 5, app: 'kvapp', flags: PATIENT });
+  const { all, network } = await start({ nodes: 5, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
   const work = load(all);
   await work.more(100);
   const { raw, id, leader } = await all.session();
@@ -54,18 +54,18 @@ async function cutLeaderOff({ start }: World, companions: number): Promise<void>
   again.raw.request(2, request);
   expect((await again.raw.next()).type).to.equal(8);
   await work.more(100);
-  const log = await expectSound(all, work);
+  const log = await expectConsistent(all, work);
   expect([...executedIn(log).values()].filter(({ value }) => value === request)).to.have.length(1);
 }
 
 /** A follower whose sends, or whose ears, are cut: the leader stays, in the round that it has. */
 async function cutFollower({ start }: World, can: 'hear' | 'speak'): Promise<void> {
-  const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: PATIENT });
+  const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
   const work = load(all);
   await work.more(50);
   const { leader, follower } = await all.roles();
   const [half, rest] = [indicesOf(all, [follower]), indicesOf(all, others(all, follower))];
-  await expectSameReign(leader, async () => {
+  await expectSameTerm(leader, async () => {
     if (can === 'hear') {
       await network.cut(half, rest);
       await leader.until('its silence', ({ peers }) =>
@@ -86,7 +86,7 @@ async function cutFollower({ start }: World, can: 'hear' | 'speak'): Promise<voi
     await follower.until('its leader again', (status) => status.leader === leader.name && status.ready);
     await work.more(50);
   });
-  await expectSound(all, work);
+  await expectConsistent(all, work);
 }
 
 /** A leader whose sends, or whose ears, are cut: another one leads, and stays. */
@@ -100,14 +100,14 @@ async function cutLeader({ start }: World, can: 'hear' | 'speak'): Promise<void>
   await (can === 'hear' ? network.cut(half, sound) : network.cut(sound, half));
   await all.leader(rest);
   await work.more(100);
-  await expectCalm(rest, work);
+  await expectStableLeader(rest, work);
   if (can === 'hear') {
     await leader.until('its successor', (status) => status.role === 'follower' && status.leader !== null);
   }
   await network.heal();
   await all.leader();
-  await expectCalm(all.nodes, work);
-  await expectSound(all, work);
+  await expectStableLeader(all.nodes, work);
+  await expectConsistent(all, work);
 }
 
 /** Leaves only these links between nodes, both ways. */
@@ -135,16 +135,16 @@ async function cutPartly(
   await cut(all, network, await all.leader());
   await work.more(100);
   await pause(CUT_MS);
-  await expectCalm(all.nodes, work);
+  await expectStableLeader(all.nodes, work);
   await network.heal();
   await all.leader();
   await work.more(50);
-  await expectSound(all, work);
+  await expectConsistent(all, work);
 }
 
 /** Cuts the way between clients and the leader, whoever it is, in one direction: nothing is acknowledged meanwhile. */
 async function cutClientsOff({ start }: World, lost: 'answers' | 'requests'): Promise<void> {
-  const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: PATIENT });
+  const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
   const work = load(all);
   for (let i = 0; i < LOST_ANSWERS; i++) {
     await work.more(50);
@@ -157,14 +157,14 @@ async function cutClientsOff({ start }: World, lost: 'answers' | 'requests'): Pr
     await network.heal();
   }
   await work.more(50);
-  await expectSound(all, work);
+  await expectConsistent(all, work);
 }
 
 export const rows: Rows = {
   'row 17: a leader cut off alone acknowledges nothing, the four others go on, and healed they are one': (
     world,
   ) => cutLeaderOff(world, 0),
-  ...alike({
+  ...slowRows({
     'row 18: a leader that hears and cannot speak gives way for good': (world) => cutLeader(world, 'hear'),
     'rows 56 and 60: the leader hears its clients, and its answers are lost; they ask again': (world) =>
       cutClientsOff(world, 'answers'),

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Cluster, TestNode } from '../../support/cluster.js';
-import { expectSound, load } from '../support/load.js';
-import { alike, deep } from '../support/mode.js';
+import { expectConsistent, load } from '../support/load.js';
+import { slowRows, deep } from '../support/mode.js';
 import type { Rows } from '../support/rows.js';
 import { residentBytes } from '../support/watch.js';
-import { expectCalm, indicesOf, others } from './support.js';
+import { expectStableLeader, indicesOf, others } from './support.js';
 
 /** How long a node's sends fail. */
 const FAILING_MS = deep(2_000, 20_000);
@@ -35,7 +35,7 @@ async function expectUnsent(node: TestNode): Promise<void> {
   });
 }
 
-export const rows: Rows = alike<Rows>({
+export const rows: Rows = slowRows<Rows>({
   'row 25: whatever a follower and then the leader sends is refused with ENOBUFS': async ({ start }) => {
     const { all } = await start({ nodes: 3, app: 'kvapp' });
     const work = load(all);
@@ -45,8 +45,8 @@ export const rows: Rows = alike<Rows>({
     await work.more(50);
     await refuseSends(all, leader, 'ENOBUFS');
     // The datagrams that wait for room are sent later, or dropped when they are too many.
-    await expectCalm(all.nodes, work);
-    await expectSound(all, work);
+    await expectStableLeader(all.nodes, work);
+    await expectConsistent(all, work);
     expect(all.running).to.have.length(3);
   },
 
@@ -64,8 +64,8 @@ export const rows: Rows = alike<Rows>({
     expect(residentBytes(leader) - before, 'growth in bytes').to.be.below(MAX_GROWTH_BYTES);
     await network.setInterface(host!, 'up');
     await expectUnsent(leader);
-    await expectCalm(all.nodes, work);
-    await expectSound(all, work);
+    await expectStableLeader(all.nodes, work);
+    await expectConsistent(all, work);
     expect(all.running).to.have.length(3);
   },
 
@@ -77,8 +77,8 @@ export const rows: Rows = alike<Rows>({
     await refuseSends(all, leader, 'ECONNREFUSED:when=1+2');
     await expectUnsent(leader);
     await work.more(50);
-    await expectCalm(all.nodes, work);
-    await expectSound(all, work);
+    await expectStableLeader(all.nodes, work);
+    await expectConsistent(all, work);
     expect(all.running).to.have.length(3);
   },
 });

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { expectSound, load } from '../support/load.js';
-import { alike, deep } from '../support/mode.js';
+import { expectConsistent, load } from '../support/load.js';
+import { slowRows, deep } from '../support/mode.js';
 import type { WireFaults } from '../support/namespaces.js';
 import type { Rows, World } from '../support/rows.js';
-import { expectCalm, expectSameReign, PATIENT } from './support.js';
+import { expectStableLeader, expectSameTerm, STABLE_LEADER_FLAGS } from './support.js';
 
 /** One heartbeat in so long is lost. */
 const LOSS_INTERVAL_MS = 1_000;
@@ -22,21 +22,21 @@ const UNHURRIED = { silence_ms: 10_000, greeting_ms: 10_000 };
 
 /** Requests are answered over a wire like this, and everything holds. */
 async function answersOver({ start }: World, faults: readonly WireFaults[]): Promise<void> {
-  const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: PATIENT });
+  const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
   await all.leader();
   const work = load(all, { client: () => all.client(UNHURRIED), clients: 30 });
   for (const kind of faults) {
-    await network.carryBadly(kind);
+    await network.useFaultyRelay(kind);
     await work.more(REQUESTS, PROGRESS_MS);
   }
-  await network.carryBadly({});
-  await expectSound(all, work);
+  await network.useFaultyRelay({});
+  await expectConsistent(all, work);
 }
 
 /** Reigns whose datagrams come again in later ones. */
 const REIGNS = deep(2, 60);
 
-export const rows: Rows = alike<Rows>({
+export const rows: Rows = slowRows<Rows>({
   'row 15: a quarter and more than half of everything between nodes is lost': (world) =>
     answersOver(world, [{ loss: 0.25 }, { loss: 0.6 }]),
 
@@ -45,9 +45,9 @@ export const rows: Rows = alike<Rows>({
     start,
   }) => {
     const { all, network } = await start({ nodes: 3, app: 'kvapp', default_times: true });
-    const wire = await network.carryBadly({ lost_heartbeat_ms: LOSS_INTERVAL_MS });
+    const wire = await network.useFaultyRelay({ lost_heartbeat_ms: LOSS_INTERVAL_MS });
     const leader = await all.leader();
-    await expectSameReign(leader, async () => {
+    await expectSameTerm(leader, async () => {
       const lost = (): number => wire.stdout.split('heartbeat lost').length - 1;
       await wire.until(
         'lost heartbeats',
@@ -57,7 +57,7 @@ export const rows: Rows = alike<Rows>({
     });
     const work = load(all);
     await work.more(REQUESTS, PROGRESS_MS);
-    const log = await expectSound(all, work);
+    const log = await expectConsistent(all, work);
     const writes = work.acknowledged.filter(({ read }) => read !== true);
     expect(writes).not.to.be.empty;
     expect(log.length).to.be.at.least(writes.length);
@@ -65,7 +65,7 @@ export const rows: Rows = alike<Rows>({
 
   'rows 21 to 23: half as many datagrams again are old ones, of any time and reign': async ({ start }) => {
     const { all, network } = await start({ nodes: 3, app: 'kvapp' });
-    await network.carryBadly({ replaying: 0.5, delay_ms: 2 });
+    await network.useFaultyRelay({ replaying: 0.5, delay_ms: 2 });
     const work = load(all);
     for (let reign = 0; reign < REIGNS; reign++) {
       const leader = await all.leader();
@@ -74,8 +74,8 @@ export const rows: Rows = alike<Rows>({
       await work.more(1);
       await leader.start();
     }
-    await expectCalm(all.nodes, work);
-    await expectSound(all, work);
+    await expectStableLeader(all.nodes, work);
+    await expectConsistent(all, work);
   },
   'row 15: half of everything comes twice, and overtakes': (world) =>
     answersOver(world, [

@@ -11,11 +11,11 @@ import type { FaultProxy } from '../../support/fault-proxy.js';
 import { BUCKET, Minio, S3_ENV } from '../../support/minio.js';
 import { Program, PROJECT } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
-import { SEED } from '../support/chance.js';
+import { SEED } from '../support/random.js';
 import { expectLinearizable } from '../support/history.js';
-import { Kept } from '../support/kept.js';
+import { ProgramCluster } from '../support/program-cluster.js';
 import { load, type Load } from '../support/load.js';
-import { alike, deep } from '../support/mode.js';
+import { slowRows, deep } from '../support/mode.js';
 import type { Network } from '../support/namespaces.js';
 import type { Rows, World } from '../support/rows.js';
 
@@ -137,7 +137,7 @@ const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
 /** Connects the store port in a node's namespace to a new proxy. The row's end stops the relay. */
 async function connectStore(all: Cluster, node: TestNode, minio: Minio): Promise<FaultProxy> {
   const proxy = await minio.proxy();
-  const path = join(all.folder, `store-${all.nodes.indexOf(node)}`);
+  const path = join(all.directory, `store-${all.nodes.indexOf(node)}`);
   const port = Number(new URL(proxy.endpoint).port);
   const server = createServer((relay) => pipeline(relay, connect(port, LOOPBACK), relay, () => undefined));
   await once(server.listen(path).unref(), 'listening');
@@ -172,7 +172,7 @@ async function run(
   const minio = await Minio.start();
   try {
     const stores = await Promise.all(nodes.map((node) => connectStore(all, node, minio)));
-    const kept = mode === 'keep' ? await Kept.start(all) : undefined;
+    const kept = mode === 'keep' ? await ProgramCluster.start(all) : undefined;
     const start = async (node: TestNode): Promise<void> =>
       (kept?.machines[nodes.indexOf(node)] ?? node).start();
     const storeOf = (node: TestNode): FaultProxy => stores[nodes.indexOf(node)]!;
@@ -215,7 +215,7 @@ async function run(
   }
 }
 
-export const rows: Rows = alike<Rows>({
+export const rows: Rows = slowRows<Rows>({
   'a partition and a stale node with --app': (world) =>
     run(world, 'app', ['partition', 'a stale node returns alone'], 0),
   'all kinds of faults with --app': (world) => run(world, 'app', Object.keys(FAULTS), COUNT),

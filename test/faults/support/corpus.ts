@@ -86,8 +86,8 @@ export type Rename = (text: string) => string;
 /** The schemas' examples of this kind, of all types. */
 export function examples(kind: 'valid' | 'invalid'): string[] {
   return readdirSync(EXAMPLES).flatMap((type) => {
-    const folder = new URL(`${type}/${kind}/`, EXAMPLES);
-    return readdirSync(folder).map((file) => readFileSync(new URL(file, folder), 'utf8').trim());
+    const directory = new URL(`${type}/${kind}/`, EXAMPLES);
+    return readdirSync(directory).map((file) => readFileSync(new URL(file, directory), 'utf8').trim());
   });
 }
 

@@ -1,4 +1,4 @@
-import { askPorcupine, porcupineMissing, type Verdict } from './porcupine.js';
+import { runPorcupine, porcupineMissing, type Verdict } from './porcupine.js';
 
 /** How many operations of a key that is to blame are shown. */
 const MAX_SHOWN = 60;
@@ -18,7 +18,7 @@ export interface Operation {
 }
 
 /** An operation that has begun. One of these is called once; until then the operation is open. */
-export interface Begun {
+export interface PendingOperation {
   /** It happened; `found` is what a get found. */
   returned(found?: string): void;
   /** It certainly didn't happen, and never will: the history goes on as if nobody had asked. */
@@ -39,11 +39,11 @@ export class History {
     return [...this.#operations];
   }
 
-  put(client: number, key: string, value: string): Begun {
+  put(client: number, key: string, value: string): PendingOperation {
     return this.#begin({ client, op: 'put', key, value, found: false, call: this.now() });
   }
 
-  get(client: number, key: string): Begun {
+  get(client: number, key: string): PendingOperation {
     return this.#begin({ client, op: 'get', key, value: '', found: false, call: this.now() });
   }
 
@@ -53,7 +53,7 @@ export class History {
     return this;
   }
 
-  #begin(open: Operation): Begun {
+  #begin(open: Operation): PendingOperation {
     this.#operations.add(open);
     return {
       returned: (found) => {
@@ -68,7 +68,7 @@ export class History {
 
 /** Porcupine's verdict on a history. */
 export function verdictOf(history: History): Promise<Verdict> {
-  return askPorcupine(history.operations.map((operation) => JSON.stringify(operation)));
+  return runPorcupine(history.operations.map((operation) => JSON.stringify(operation)));
 }
 
 /**

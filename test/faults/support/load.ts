@@ -9,10 +9,10 @@ import {
   type KvRequest,
 } from '../../../clients/typescript/index.js';
 import type { Cluster, LogEntry, TestNode } from '../../support/cluster.js';
-import { eventually, PATIENCE_MS } from '../../support/process.js';
+import { eventually, WAIT_TIMEOUT_MS } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
-import { SEED, tellSeed } from './chance.js';
-import { expectLinearizable, History, type Begun } from './history.js';
+import { SEED, reportSeed } from './random.js';
+import { expectLinearizable, History, type PendingOperation } from './history.js';
 
 /** Longer than a cluster takes to recover from anything here: hardly any operation stays open. */
 const OPERATION_TIMEOUT_MS = 30_000;
@@ -30,10 +30,10 @@ const DEFAULT_KEYS = 3;
 const DEFAULT_PUT_SHARE = 0.5;
 
 /** Quick to leave a node that says nothing: it may be stopped, or cut off. */
-export const RESTLESS = { silence_ms: 500, greeting_ms: 500 } as const;
+export const SHORT_TIMEOUTS = { silence_ms: 500, greeting_ms: 500 } as const;
 
 /** Longer than any operation may take. */
-const PATIENT_SILENCE_MS = 40_000;
+const LONG_TIMEOUT_MS = 40_000;
 
 /** A request that was answered, and where it was in time. */
 export interface Acknowledged {
@@ -99,7 +99,7 @@ export class Load {
   }
 
   /** Resolves when so many more operations have been acknowledged. */
-  async more(count: number, timeout_ms = PATIENCE_MS): Promise<void> {
+  async more(count: number, timeout_ms = WAIT_TIMEOUT_MS): Promise<void> {
     const goal = this.acknowledged.length + count;
     const look = (): true | undefined => {
       if (this.#failure !== undefined) throw this.#failure;
@@ -150,7 +150,7 @@ export class Load {
     return `${generation}.${random.below(this.#options.keys)}`;
   }
 
-  async #ask(client: Asking, begun: Begun, request: KvRequest): Promise<void> {
+  async #ask(client: Asking, begun: PendingOperation, request: KvRequest): Promise<void> {
     const value = encodeKvRequest(request);
     const call = this.history.now();
     try {
@@ -165,7 +165,7 @@ export class Load {
         read: reading !== undefined,
       });
       if (this.#options.echo) expect(answer.value, 'the answer of no application').to.equal(value);
-      begun.returned(this.#options.echo ? undefined : told(request, answer));
+      begun.returned(this.#options.echo ? undefined : checkedValue(request, answer));
     } catch (error) {
       if (!(error instanceof RequestError)) throw error;
       // The test is over, and has closed its clients.
@@ -181,7 +181,7 @@ export class Load {
 }
 
 /** What a get found; throws if the answer isn't one to this request. */
-export function told(request: KvRequest, { value }: Pick<Answer, 'value'>): string | undefined {
+export function checkedValue(request: KvRequest, { value }: Pick<Answer, 'value'>): string | undefined {
   const answer = decodeKvAnswer(value);
   const asked = JSON.stringify(request);
   if (answer?.ok !== true) {
@@ -195,13 +195,15 @@ export function told(request: KvRequest, { value }: Pick<Answer, 'value'>): stri
 
 /** Load on a cluster through the product's own clients. */
 export function load(all: Cluster, options: Partial<LoadOptions> = {}): Load {
-  tellSeed(all);
-  return new Load({ client: () => all.client(RESTLESS), ...options });
+  reportSeed(all);
+  return new Load({ client: () => all.client(SHORT_TIMEOUTS), ...options });
 }
 
 /** Half of the clients wait for a silent node: what they asked is still in its sockets when it goes on. */
-export function halfPatient(all: Cluster): Partial<LoadOptions> {
-  return { client: (number) => all.client(number % 2 === 0 ? RESTLESS : { silence_ms: PATIENT_SILENCE_MS }) };
+export function mixedTimeouts(all: Cluster): Partial<LoadOptions> {
+  return {
+    client: (number) => all.client(number % 2 === 0 ? SHORT_TIMEOUTS : { silence_ms: LONG_TIMEOUT_MS }),
+  };
 }
 
 /** The entries at which requests were executed, by `id:no`: repetitions and no-ops have no effect. */
@@ -268,7 +270,7 @@ export async function sameLog(all: Cluster, among: readonly TestNode[] = all.run
  * Ends the load and checks what must hold after any fault: a new request is answered within a bounded time, all running
  * nodes have the same log, what was acknowledged is in it once, and the history is linearizable.
  */
-export async function expectSound(
+export async function expectConsistent(
   all: Cluster,
   work: Load,
   among: readonly TestNode[] = all.running,
@@ -293,7 +295,7 @@ export function expectDurableFirst(work: Load, begun: number, ended: number, flu
 
 /** A client that nobody knows yet is answered. */
 export async function expectAlive(all: Cluster): Promise<void> {
-  const client = all.client(RESTLESS);
+  const client = all.client(SHORT_TIMEOUTS);
   const request = encodeKvRequest({ op: 'get', key: 'is anybody there?' });
   expect((await client.request(request)).value).to.not.equal('');
   client.close();

@@ -2,17 +2,17 @@ import { expect } from 'chai';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 
 /** `paxosd` with these words on a member's machine; it has to succeed. */
-export async function done(all: Cluster, ...words: readonly string[]): Promise<string> {
+export async function runCommand(all: Cluster, ...words: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await all.command(...words);
   expect({ code, stderr }, words.join(' ')).to.eql({ code: 0, stderr: '' });
   return stdout;
 }
 
 /** A new machine, prepared by what `paxosd replace` or `add` has printed. */
-export async function prepared(all: Cluster, node: TestNode, told: string): Promise<void> {
-  const [, member = '', listen] = / start --join (\S+) --listen (\S+) /.exec(told) ?? [];
-  expect(listen, told).to.equal(node.name);
-  await done(
+export async function initFromOutput(all: Cluster, node: TestNode, output: string): Promise<void> {
+  const [, member = '', listen] = / start --join (\S+) --listen (\S+) /.exec(output) ?? [];
+  expect(listen, output).to.equal(node.name);
+  await runCommand(
     all,
     'init',
     '--listen',
@@ -30,7 +30,7 @@ export async function memberList(
   all: Cluster,
   at: TestNode,
 ): Promise<{ id: number; address: string; role: string }[]> {
-  const { members } = JSON.parse(await done(all, 'members', at.name, '--json')) as {
+  const { members } = JSON.parse(await runCommand(all, 'members', at.name, '--json')) as {
     members: { id: number; address: string; role: string }[];
   };
   return members;

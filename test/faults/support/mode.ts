@@ -27,11 +27,11 @@ export function some<T>(count: number, cases: readonly T[]): readonly T[] {
 }
 
 /** `it`, for what is long and much like other tests, or a quick one elsewhere: left out where not every test is taken. */
-export function itIfEvery(title: string, body: Mocha.AsyncFunc): void {
+export function itSlow(title: string, body: Mocha.AsyncFunc): void {
   if (EVERY) it(title, body);
 }
 
 /** Rows that are much like others, and left out where not every test is taken. */
-export function alike<T extends object>(rows: T): T | Record<string, never> {
+export function slowRows<T extends object>(rows: T): T | Record<string, never> {
   return EVERY ? rows : {};
 }

@@ -19,7 +19,7 @@ const WIRE = `${PROJECT}test/faults/support/wire.py`;
 const IP_TIMEOUT_MS = 10_000;
 
 /** What puts a program into a network and a process tree of its own, which all end with it. */
-const ALONE = ['--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
+const UNSHARE_FLAGS = ['--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
 /** What this machine must be able to do, in the order of need; the same commands as below. */
 const PROBE = [
@@ -31,15 +31,15 @@ const PROBE = [
 ].join(' && ');
 
 /** `unshare` with what this user needs to be root in there; the program's words follow. */
-export function aloneCommand(): [program: string, ...words: string[]] {
-  return ['unshare', ...(process.getuid?.() === 0 ? [] : ['--map-root-user']), ...ALONE];
+export function unshareCommand(): [program: string, ...words: string[]] {
+  return ['unshare', ...(process.getuid?.() === 0 ? [] : ['--map-root-user']), ...UNSHARE_FLAGS];
 }
 
 /** Why there can be no network of namespaces here, in a few words; undefined: there can. */
 export function whyNoNamespaces(): string | undefined {
   const missing = ['unshare', 'nsenter', 'ip', 'tc'].find((program) => !isOnPath(program));
   if (missing !== undefined) return `no ${missing}`;
-  const [file, ...args] = aloneCommand();
+  const [file, ...args] = unshareCommand();
   const { status, stderr } = spawnSync(file, [...args, 'sh', '-c', PROBE], {
     encoding: 'utf8',
     timeout: IP_TIMEOUT_MS,
@@ -70,15 +70,15 @@ export type End = number | 'outside';
  */
 export class Network {
   readonly hosts: readonly Host[];
-  readonly #holders: readonly Program[];
+  readonly #processes: readonly Program[];
   readonly #losses = new Map<string, number>();
   #wire: Program | undefined;
 
-  private constructor(holders: readonly Program[]) {
-    this.#holders = holders;
-    this.hosts = holders.map((holder, i) => ({
+  private constructor(processes: readonly Program[]) {
+    this.#processes = processes;
+    this.hosts = processes.map((namespaceProcess, i) => ({
       address: addressOf(i),
-      within: ['nsenter', `--net=/proc/${holder.pid}/ns/net`, '--'],
+      within: ['nsenter', `--net=/proc/${namespaceProcess.pid}/ns/net`, '--'],
     }));
   }
 
@@ -86,7 +86,7 @@ export class Network {
     await ip('link set lo up', `link add ${BRIDGE} type bridge`, `link set ${BRIDGE} up`);
     await ip(`addr add ${OUTSIDE_ADDRESS}/24 dev ${BRIDGE}`);
     const indices = Array.from({ length: count }, (_, i) => i);
-    const network = new Network(await Promise.all(indices.map((i) => holder(i))));
+    const network = new Network(await Promise.all(indices.map((i) => namespaceProcess(i))));
     for (const i of indices) await network.#join(i);
     return network;
   }
@@ -131,7 +131,7 @@ export class Network {
   }
 
   /** A host forgets the others' hardware addresses, as it does by itself half a minute after they were heard last. */
-  async forgetNeighbours(host: number): Promise<void> {
+  async flushArpCache(host: number): Promise<void> {
     await this.#within(host, 'neigh flush dev eth0');
   }
 
@@ -147,7 +147,7 @@ export class Network {
   }
 
   /** Carries everything by a program instead of the bridge from now on, badly. Its output tells of lost heartbeats. */
-  async carryBadly(faults: WireFaults): Promise<Program> {
+  async useFaultyRelay(faults: WireFaults): Promise<Program> {
     if (this.#wire === undefined) {
       await ip(`link add ${OUTSIDE_PORT} type veth peer name ${OUTSIDE_PORT}-bridge`);
       await ip(`link set ${OUTSIDE_PORT}-bridge master ${BRIDGE} up`, `link set ${OUTSIDE_PORT} up`);
@@ -163,7 +163,7 @@ export class Network {
 
   async #join(host: number): Promise<void> {
     const port = portOf(host);
-    await ip(`link add ${port} type veth peer name eth0 netns ${this.#holders[host]!.pid}`);
+    await ip(`link add ${port} type veth peer name eth0 netns ${this.#processes[host]!.pid}`);
     await ip(`link set ${port} master ${BRIDGE} up`);
     await this.#within(host, 'link set lo up');
     await this.#within(host, `addr add ${addressOf(host)}/24 dev eth0`);
@@ -209,7 +209,7 @@ function portOf(host: number): string {
 }
 
 /** A process that does nothing but keep a namespace. */
-async function holder(host: number): Promise<Program> {
+async function namespaceProcess(host: number): Promise<Program> {
   const program = new Program(`namespace ${host}`, [
     'unshare',
     '--net',
@@ -225,7 +225,7 @@ async function ip(...commands: readonly string[]): Promise<void> {
   for (const command of commands) await run('ip', command.split(' '), { timeout: IP_TIMEOUT_MS });
 }
 
-async function filter(port: string, way: 'ingress' | 'egress', program: string): Promise<void> {
-  const words = ['filter', 'replace', 'dev', port, way, 'pref', '1', 'handle', '1'];
+async function filter(port: string, direction: 'ingress' | 'egress', program: string): Promise<void> {
+  const words = ['filter', 'replace', 'dev', port, direction, 'pref', '1', 'handle', '1'];
   await run('tc', [...words, 'bpf', 'da', 'bytecode', program], { timeout: IP_TIMEOUT_MS });
 }

@@ -9,14 +9,14 @@ import {
 import { MAX_NUMBERS_PER_SESSION } from '../../../src/core/types/limits.js';
 import type { Cluster } from '../../support/cluster.js';
 import { eventually } from '../../support/process.js';
-import type { Begun } from './history.js';
-import { told, type Load } from './load.js';
+import type { PendingOperation } from './history.js';
+import { checkedValue, type Load } from './load.js';
 
 /** For one request: longer than a cluster takes to recover from anything here. */
-const ASK_TIMEOUT_MS = 30_000;
+const REQUEST_TIMEOUT_MS = 30_000;
 
 /** For one that is asked until it is answered, whoever else asks in its session. */
-const INSIST_TIMEOUT_MS = 60_000;
+const RETRY_TIMEOUT_MS = 60_000;
 
 /** What is said of a number that is too old. */
 export const EXPIRED = 'session-expired';
@@ -32,7 +32,7 @@ interface Attempt {
   readonly request: KvRequest;
   readonly value: string;
   readonly call: number;
-  readonly begun: Begun;
+  readonly operation: PendingOperation;
 }
 
 /** What came of asking: an answer, or the code of an error after which the outcome is unknown. */
@@ -78,9 +78,9 @@ export class NumberedRequests {
     if (attempts.some((attempt) => attempt.value === value)) return value;
     const { op, key } = request;
     const call = history.now();
-    const begun =
+    const operation =
       op === 'put' ? history.put(this.#client, key, request.value) : history.get(this.#client, key);
-    attempts.push({ request, value, call, begun });
+    attempts.push({ request, value, call, operation });
     return value;
   }
 
@@ -96,7 +96,7 @@ export class NumberedRequests {
     const executed = attempts.length === 1 ? attempts[0] : attempts.find((one) => isAnswerTo(value, one));
     if (executed === undefined) throw new Error(`nobody asked number ${no} for what got ${value}`);
     this.#answers.set(no, answer);
-    executed.begun.returned(told(executed.request, answer));
+    executed.operation.returned(checkedValue(executed.request, answer));
     this.#work.acknowledged.push({
       value: executed.value,
       answer,
@@ -105,17 +105,17 @@ export class NumberedRequests {
     });
     for (const other of attempts) {
       if (other === executed) continue;
-      other.begun.refused();
+      other.operation.refused();
       this.#superseded(no, other.value);
     }
     return answer;
   }
 
   /** Asks for a number once; the client asks again by itself as long as it doesn't lose the session. */
-  async ask(client: Client, no: number, request: KvRequest): Promise<Outcome> {
+  async submit(client: Client, no: number, request: KvRequest): Promise<Outcome> {
     const value = this.begin(no, request);
     try {
-      const answer = await client.askAgain({ id: this.id, no, value }, { timeout_ms: ASK_TIMEOUT_MS });
+      const answer = await client.askAgain({ id: this.id, no, value }, { timeout_ms: REQUEST_TIMEOUT_MS });
       expect({ id: answer.id, no: answer.no }).to.eql({ id: this.id, no });
       return { answer: this.end(no, answer) };
     } catch (error) {
@@ -130,18 +130,18 @@ export class NumberedRequests {
   /** Asks for a number until it is answered, or refused for being too old, or used for something else. */
   async settle(client: Client, no: number, request: KvRequest): Promise<Outcome> {
     let last: Outcome | undefined;
-    const look = async (): Promise<Outcome | undefined> => {
-      last = await this.ask(client, no, request);
+    const poll = async (): Promise<Outcome | undefined> => {
+      last = await this.submit(client, no, request);
       return 'answer' in last || last.code === EXPIRED || last.code === REUSED ? last : undefined;
     };
-    return eventually(`the fate of number ${no}`, look, { timeout_ms: INSIST_TIMEOUT_MS, seen: () => last });
+    return eventually(`the fate of number ${no}`, poll, { timeout_ms: RETRY_TIMEOUT_MS, seen: () => last });
   }
 
   /** Asks for a number, which can't be too old, until it is answered: if it is used, for what others have asked. */
-  async insist(client: Client, no: number, request: KvRequest): Promise<Answer> {
+  async submitUntilAnswered(client: Client, no: number, request: KvRequest): Promise<Answer> {
     const codes = new Set<string>();
-    for (const asked of [request, ...(this.#attempts.get(no) ?? []).map((attempt) => attempt.request)]) {
-      const outcome = await this.settle(client, no, asked);
+    for (const candidate of [request, ...(this.#attempts.get(no) ?? []).map((attempt) => attempt.request)]) {
+      const outcome = await this.settle(client, no, candidate);
       if ('answer' in outcome) return outcome.answer;
       codes.add(outcome.code);
     }
@@ -151,8 +151,8 @@ export class NumberedRequests {
   /** Notes that a number was refused for being too old, and never executed. */
   expired(no: number): void {
     if (this.#answers.has(no)) return;
-    for (const { begun, request, value } of this.#attempts.get(no) ?? []) {
-      begun.refused();
+    for (const { operation, request, value } of this.#attempts.get(no) ?? []) {
+      operation.refused();
       if (request.op === 'put') this.#work.refused.push(value);
     }
     this.#attempts.delete(no);
@@ -164,7 +164,7 @@ export class NumberedRequests {
     const attempts = this.#attempts.get(no) ?? [];
     const attempt = attempts.find((one) => one.value === value);
     if (executed || attempt === undefined) return;
-    attempt.begun.refused();
+    attempt.operation.refused();
     this.#attempts.set(
       no,
       attempts.filter((one) => one !== attempt),
@@ -195,7 +195,7 @@ export async function abandonedSession(all: Cluster): Promise<number> {
 }
 
 /** Which numbers of a session are remembered, by the rule of spec.md, section 11. */
-export class Remembered {
+export class SessionModel {
   #floor = -1;
   readonly #numbers = new Set<number>();
 
@@ -203,7 +203,7 @@ export class Remembered {
    * What asking for a number comes to, where `highest` is the highest so far: an answer that was given before, an
    * execution, or a refusal. `fleeting`: it is executed, and forgotten at once.
    */
-  fate(no: number, highest: number): 'again' | 'expired' | 'fresh' | 'gap' | 'fleeting' {
+  classify(no: number, highest: number): 'again' | 'expired' | 'fresh' | 'gap' | 'fleeting' {
     if (this.#numbers.has(no)) return 'again';
     if (no <= this.#floor) return 'expired';
     if (this.#numbers.size >= MAX_NUMBERS_PER_SESSION && no < Math.min(...this.#numbers)) return 'fleeting';

@@ -31,9 +31,9 @@ interface Sent {
   readonly request?: { readonly id?: number; readonly no?: number; readonly noset?: boolean };
 }
 
-const [seed = '0', lives = '', well = ''] = process.argv.slice(2);
-appendFileSync(lives, '.');
-const random = new SeededRandom(Number(seed) + statSync(lives).size);
+const [seed = '0', runs_file = '', healthy_file = ''] = process.argv.slice(2);
+appendFileSync(runs_file, '.');
+const random = new SeededRandom(Number(seed) + statSync(runs_file).size);
 const { host, port } = readAppAddress(process.argv.slice(2), process.env);
 const socket = connect({ host, port, noDelay: true });
 socket.on('error', () => undefined);
@@ -41,13 +41,13 @@ socket.on('close', () => process.exit(0));
 const store = new KvStore();
 let rest = '';
 
-function say(message: object): void {
+function send(message: object): void {
   socket.write(`${JSON.stringify(message)}\n`);
 }
 
 /** Answers; if it may be odd, in another order, and with something odd before or behind what is right. */
 function answer(due: { sent: Sent; value: string }[]): void {
-  const mayBeOdd = !existsSync(well);
+  const mayBeOdd = !existsSync(healthy_file);
   // Only what has come together can change places: nothing may wait for what may never come.
   for (let i = 1; mayBeOdd && i < due.length; i++) {
     if (random.chance(OVERTAKEN_SHARE)) due.splice(i - 1, 2, due[i]!, due[i - 1]!);
@@ -56,11 +56,11 @@ function answer(due: { sent: Sent; value: string }[]): void {
     const { entry = 0, request = {} } = sent;
     const right = { type: 14, request: { id: request.id, no: request.no }, entry, value };
     const odd = mayBeOdd && random.chance(ODD_SHARE) ? random.below(4) : undefined;
-    if (odd === 0) say({ ...right, request: { id: request.id, no: (request.no ?? 0) + 1 }, value: FORGED });
-    if (odd === 1) say({ ...right, request: {}, entry: entry + 1_000_000, value: FORGED });
+    if (odd === 0) send({ ...right, request: { id: request.id, no: (request.no ?? 0) + 1 }, value: FORGED });
+    if (odd === 1) send({ ...right, request: {}, entry: entry + 1_000_000, value: FORGED });
     if (odd === 2) socket.write(random.pick(GARBAGE));
-    say(right);
-    if (odd === 3) say({ ...right, value: FORGED });
+    send(right);
+    if (odd === 3) send({ ...right, value: FORGED });
   }
 }
 
@@ -74,5 +74,5 @@ socket.setEncoding('utf8').on('data', (chunk: unknown) => {
     .filter(({ sent }) => sent.request?.noset !== true);
   answer(due);
 });
-say({ type: 11 });
-say({ type: 13 });
+send({ type: 11 });
+send({ type: 13 });

@@ -28,15 +28,15 @@ export interface Verdict {
 type Porcupine = { readonly path: string } | { readonly missing: string };
 
 /** By this a process that runs a part of the tests is told what the process that started it has found. */
-const TOLD = 'PAXOSD_TEST_PORCUPINE';
+const BUILD_VARIABLE = 'PAXOSD_TEST_PORCUPINE';
 
 let built: Porcupine | undefined;
 
-function go(folder: string, ...words: readonly string[]): { status: number | null; text: string } {
+function go(directory: string, ...words: readonly string[]): { status: number | null; text: string } {
   // Without cgo no compiler of C is needed; without VCS stamping it doesn't matter who owns the checkout.
   const env = { ...process.env, CGO_ENABLED: '0', GOFLAGS: '-buildvcs=false -mod=readonly' };
   const { status, stderr, error } = spawnSync('go', words, {
-    cwd: folder,
+    cwd: directory,
     env,
     encoding: 'utf8',
     timeout: BUILD_TIMEOUT_MS,
@@ -50,17 +50,17 @@ function go(folder: string, ...words: readonly string[]): { status: number | nul
  */
 function porcupine(): Porcupine {
   if (built !== undefined) return built;
-  const told = process.env[TOLD];
-  if (told !== undefined) return (built = JSON.parse(told) as Porcupine);
+  const inherited = process.env[BUILD_VARIABLE];
+  if (inherited !== undefined) return (built = JSON.parse(inherited) as Porcupine);
   if (!isOnPath('go')) return (built = { missing: 'no go' });
   const fetched = go(SOURCE, 'mod', 'download');
   if (fetched.status !== 0) {
     process.stderr.write(`Porcupine can't be fetched: ${fetched.text}\n`);
     return (built = { missing: "Porcupine can't be fetched" });
   }
-  const folder = mkdtempSync(join(tmpdir(), 'paxosd-porcupine-'));
-  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
-  const path = join(folder, 'porcupine');
+  const directory = mkdtempSync(join(tmpdir(), 'paxosd-porcupine-'));
+  process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
+  const path = join(directory, 'porcupine');
   const { status, text } = go(SOURCE, 'build', '-o', path, '.');
   if (status !== 0) throw new Error(`Porcupine can't be built: ${text}`);
   return (built = { path });
@@ -74,7 +74,7 @@ export function porcupineMissing(): string | undefined {
 
 /** What to add to the environment of a process that runs a part of the tests, so that it builds nothing itself. */
 export function porcupineEnvironment(): NodeJS.ProcessEnv {
-  return { [TOLD]: JSON.stringify(porcupine()) };
+  return { [BUILD_VARIABLE]: JSON.stringify(porcupine()) };
 }
 
 /** `title`, saying that histories aren't checked where that is so. */
@@ -84,7 +84,7 @@ export function checkedTitle(title: string): string {
 }
 
 /** Has lines of a history checked. Rejects if it isn't readable, or if there is no checker. */
-export async function askPorcupine(
+export async function runPorcupine(
   lines: readonly string[],
   timeout_ms = CHECK_TIMEOUT_MS,
 ): Promise<Verdict> {

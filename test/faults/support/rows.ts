@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { Cluster, type ClusterOptions } from '../../support/cluster.js';
 import { checkedTitle, porcupineEnvironment } from './porcupine.js';
 import { DEEP, FAULTS_TIMEOUT_MS } from './mode.js';
-import { aloneCommand, Network, whyNoNamespaces } from './namespaces.js';
+import { unshareCommand, Network, whyNoNamespaces } from './namespaces.js';
 
 /** What a row is given: clusters whose nodes have a network namespace each. */
 export interface World {
@@ -26,7 +26,7 @@ const RUNNER = fileURLToPath(new URL(import.meta.resolve('./row-runner.js')));
 const HOOK_TIMEOUT_MS = 20_000;
 
 /** A row that takes too long ends so much before its test does: time to say what its nodes wrote. */
-const LAST_WORDS_MS = 10_000;
+const REPORT_MARGIN_MS = 10_000;
 
 /**
  * A suite of the rows that the module at this URL exports as `rows`. The test process can't enter a namespace by
@@ -39,21 +39,21 @@ export function describeRows(name: string, url: string, rows: Rows, whyNot?: str
   describe(title, function () {
     this.timeout(FAULTS_TIMEOUT_MS);
     let runner: ChildProcess | undefined;
-    let folder: string | undefined;
+    let directory: string | undefined;
 
     afterEach(async function () {
       this.timeout(HOOK_TIMEOUT_MS);
       // Whatever the row has started is in its tree of processes and ends with it.
       if (runner !== undefined) await ended(runner);
       // The kernel kills those processes shortly after the runner has exited, so they can still create a file.
-      if (folder !== undefined) await rm(folder, { recursive: true, force: true, maxRetries: 5 });
-      runner = folder = undefined;
+      if (directory !== undefined) await rm(directory, { recursive: true, force: true, maxRetries: 5 });
+      runner = directory = undefined;
     });
 
     for (const title of Object.keys(rows)) {
       (missing === undefined ? it : it.skip)(title, async () => {
-        folder = await mkdtemp(join(tmpdir(), 'paxosd-row-'));
-        const [execPath, ...words] = aloneCommand();
+        directory = await mkdtemp(join(tmpdir(), 'paxosd-row-'));
+        const [execPath, ...words] = unshareCommand();
         runner = fork(url, [], {
           execPath,
           execArgv: [...words, process.execPath, ...process.execArgv, RUNNER],
@@ -62,7 +62,7 @@ export function describeRows(name: string, url: string, rows: Rows, whyNot?: str
             ...porcupineEnvironment(),
             ...(DEEP && { FAULTS: 'deep' }),
             PAXOSD_ROW: title,
-            PAXOSD_ROW_FOLDER: folder,
+            PAXOSD_ROW_FOLDER: directory,
           },
           stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
         });
@@ -86,7 +86,10 @@ export async function runRow(rows: Rows, title: string): Promise<Outcome> {
   };
   let timer: NodeJS.Timeout | undefined;
   const tooLong = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error('the row takes too long')), FAULTS_TIMEOUT_MS - LAST_WORDS_MS);
+    timer = setTimeout(
+      () => reject(new Error('the row takes too long')),
+      FAULTS_TIMEOUT_MS - REPORT_MARGIN_MS,
+    );
   });
   try {
     await Promise.race([row({ start }), tooLong]);

@@ -3,7 +3,7 @@ import type { Cluster, TestNode } from '../../support/cluster.js';
 import { runToEnd } from '../../support/process.js';
 
 /** Longer than any test needs it; a disk whose test has died goes away by itself. */
-const MAX_LIFE_S = 7_200;
+const MAX_LIFETIME_S = 7_200;
 
 /** Why file systems can't be mounted here, to be named in titles; undefined if they can. */
 export function whyNoMounts(): string | undefined {
@@ -29,11 +29,11 @@ export async function moveToSmallDisk(
   const script =
     'mkdir "$2" && mount -t tmpfs -o "size=$3k" none "$2" && cp -a "$1/." "$2" && ' +
     'mount --bind "$2" "$1" && echo mounted && exec sleep "$4"';
-  const words = ['-c', script, 'sh', directory, aside, String(size_kib), String(MAX_LIFE_S)];
+  const words = ['-c', script, 'sh', directory, aside, String(size_kib), String(MAX_LIFETIME_S)];
   // A mount namespace of its own: nothing is left behind when this process ends, however it ends.
-  const holder = all.run('small disk', ['unshare', '--mount', 'sh', ...words]);
-  await holder.until('the small disk', () => (holder.stdout.includes('mounted') ? true : undefined));
-  const prefix = ['nsenter', '--mount', '--target', String(holder.pid)];
+  const mounter = all.run('small disk', ['unshare', '--mount', 'sh', ...words]);
+  await mounter.until('the small disk', () => (mounter.stdout.includes('mounted') ? true : undefined));
+  const prefix = ['nsenter', '--mount', '--target', String(mounter.pid)];
   return {
     prefix,
     remount: async (options) => {

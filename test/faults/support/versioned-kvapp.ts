@@ -9,7 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { decodeKvAnswer, encodeKvRequest, KvStore, runApp } from '../../../clients/typescript/index.js';
 
 /** How often one that waits for a file to go looks for it. */
-const LOOK_MS = 5;
+const POLL_MS = 5;
 
 /** Of a digest so many digits are enough. */
 const DIGITS = 16;
@@ -24,7 +24,7 @@ export function seenNext(seen: string, rule: string, value: string): string {
 
 async function pass(step: 'saves' | 'loads'): Promise<void> {
   process.stdout.write(`${step}\n`);
-  while (existsSync(`hold-${step}`)) await pause(LOOK_MS);
+  while (existsSync(`hold-${step}`)) await pause(POLL_MS);
 }
 
 async function run(rule: string): Promise<void> {

@@ -76,7 +76,7 @@ async function restart(node: TestNode, version: number): Promise<void> {
 
 function printSteps(all: Cluster, { from_ms, ms }: Wait): void {
   const lines = all.nodes.flatMap((node, i) =>
-    node.lives.flatMap((life) =>
+    node.incarnations.flatMap((life) =>
       life.log().map((line) => ({ ...line, node: i + 1, at: Number(line['time']) - from_ms })),
     ),
   );

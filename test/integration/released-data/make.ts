@@ -7,7 +7,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, linkSync, mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { openStore } from '../../../src/backup/store/open-store.js';
-import { aloneCommand } from '../../faults/support/namespaces.js';
+import { unshareCommand } from '../../faults/support/namespaces.js';
 import { Cluster, type TestNode } from '../../support/cluster.js';
 import { FilesMachine } from '../../support/files-service.js';
 import { Minio, S3_ENV } from '../../support/minio.js';
@@ -52,9 +52,10 @@ async function makeDirectory(all: Cluster): Promise<string[]> {
     await upload('rewritten', versions[i % 2]!);
   await upload('after-snapshot', randomBytes(100));
   await node.kill();
-  writeFileSync(join(all.folder, 'expected.json'), JSON.stringify(expected));
-  renameSync(node.directory, join(all.folder, 'data'));
-  for (const suffix of ['', '.paxosd']) renameSync(machine.path + suffix, join(all.folder, `files${suffix}`));
+  writeFileSync(join(all.directory, 'expected.json'), JSON.stringify(expected));
+  renameSync(node.directory, join(all.directory, 'data'));
+  for (const suffix of ['', '.paxosd'])
+    renameSync(machine.path + suffix, join(all.directory, `files${suffix}`));
   return ['data', 'files', 'files.paxosd', 'expected.json'];
 }
 
@@ -75,7 +76,7 @@ async function makePair(all: Cluster): Promise<string[]> {
     const store = openStore(bucketUrl(minio), S3_ENV);
     const objects: Record<string, string> = {};
     for (const { key } of (await store.list('')).objects) objects[key] = String(await store.get(key));
-    writeFileSync(join(all.folder, 'bucket.json'), JSON.stringify(objects));
+    writeFileSync(join(all.directory, 'bucket.json'), JSON.stringify(objects));
     return ['survivor', 'demoted', 'bucket.json'];
   } finally {
     await minio.stop();
@@ -97,7 +98,7 @@ async function makeArchive(): Promise<void> {
       '--group=0',
       '--warning=no-file-ignored',
     ];
-    execFileSync('tar', ['-czf', archive, ...options, ...files], { cwd: all.folder });
+    execFileSync('tar', ['-czf', archive, ...options, ...files], { cwd: all.directory });
   } finally {
     await all.release();
   }
@@ -109,6 +110,6 @@ if (process.argv.includes(ISOLATED)) {
   execFileSync('ip', ['link', 'set', 'lo', 'up']);
   await makeArchive();
 } else {
-  const [unshare, ...words] = aloneCommand();
+  const [unshare, ...words] = unshareCommand();
   execFileSync(unshare, [...words, ...process.argv, ISOLATED], { stdio: 'inherit' });
 }

@@ -22,10 +22,10 @@ export function pairIn(all: Cluster, minio: Minio): { survivor: TestNode; demote
       host: { address: LOOPBACK, within: [] },
       port,
       http_port: port + 1000,
-      directory: join(all.folder, name),
+      directory: join(all.directory, name),
       flags: ['--app', 'kvapp', '--app-version', 'v1', '--tiebreaker', bucketUrl(minio), '--readmit-ms', '1'],
       env: S3_ENV,
-      cwd: all.folder,
+      cwd: all.directory,
     });
   const pair = { survivor: nodeAt('survivor', 7001), demoted: nodeAt('demoted', 7002) };
   all.nodes.push(pair.survivor, pair.demoted);
@@ -41,8 +41,8 @@ export const rows: Rows = {
     start,
   }) => {
     const { all } = await start({ nodes: 0 });
-    extract('0.4.0-pair.tar.gz', all.folder);
-    const objects = JSON.parse(readFileSync(join(all.folder, 'bucket.json'), 'utf8')) as Record<
+    extract('0.4.0-pair.tar.gz', all.directory);
+    const objects = JSON.parse(readFileSync(join(all.directory, 'bucket.json'), 'utf8')) as Record<
       string,
       string
     >;

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
-import { itIfEvery } from '../../faults/support/mode.js';
-import { expectInTable } from '../../support/altered.js';
+import { itSlow } from '../../faults/support/mode.js';
+import { expectInTable } from '../../support/build-mutant.js';
 import { runToEnd } from '../../support/process.js';
 import { PROJECT } from '../../support/project.js';
 import { needsPython } from '../../support/python.js';
@@ -74,14 +74,14 @@ describe('the capture of a directory, checked at every response', function () {
     );
   }
 
-  itIfEvery('passes every pair of a state and a step', () => expectExit(0, ['--scenarios', 'pairs']));
-  itIfEvery('passes seeds 101-200', () => expectExit(0, ['--seeds', '101-200']));
+  itSlow('passes every pair of a state and a step', () => expectExit(0, ['--scenarios', 'pairs']));
+  itSlow('passes seeds 101-200', () => expectExit(0, ['--seeds', '101-200']));
 
   for (const [name, { scenario, file_system = fileSystemForMutants() }] of Object.entries(CAPTURE_MUTANTS)) {
     if (scenario !== undefined)
       itOn(file_system, `detects ${name}`, (args) => expectViolation(scenario, ['--mistake', name, ...args]));
     else
-      itIfEvery(`loses nothing with ${name}, which another check covers`, () =>
+      itSlow(`loses nothing with ${name}, which another check covers`, () =>
         expectExit(0, ['--mistake', name, '--scenarios', 'frame_completed_during_cut,wal_reset_during_cut']),
       );
   }

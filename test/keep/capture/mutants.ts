@@ -1,10 +1,10 @@
 /** The mutants in docs/reference/mutants.md, "Directory capture", as source patches. */
-import type { Change } from '../../support/altered.js';
+import type { SourcePatch } from '../../support/build-mutant.js';
 import type { FileSystem } from './file-systems.js';
 import type { ScenarioName } from './scenarios.js';
 
 interface CaptureMutant {
-  readonly patch: readonly Change[];
+  readonly patch: readonly SourcePatch[];
   /** The scenario that fails with it; undefined if another check covers the mutant. */
   readonly scenario: ScenarioName | undefined;
   readonly file_system?: FileSystem;
@@ -12,17 +12,17 @@ interface CaptureMutant {
 
 const FIND_SILENT = 'this.#findSilent(changed, others);';
 const READ_WALS = 'for (const database of wals) yield* this.#readWal(';
-const NO_MAPS: Change = [FIND_SILENT, ''];
+const NO_MAPS: SourcePatch = [FIND_SILENT, ''];
 
 const SAMPLE_INDEX = 'const [before, sample] = [this.#verified, this.#sample()];';
-const EARLY_SIZE: readonly Change[] = [
+const EARLY_SIZE: readonly SourcePatch[] = [
   [SAMPLE_INDEX, `const early = fstatSync(fd, { bigint: true }); ${SAMPLE_INDEX}`],
   [
     'const stats = fstatSync(fd, { bigint: true });\n    const size =',
     'const stats = early;\n    const size =',
   ],
 ];
-const NO_CHAIN: Change = [' || !chain.endsIn(sample.sums)', ''];
+const NO_CHAIN: SourcePatch = [' || !chain.endsIn(sample.sums)', ''];
 
 export const CAPTURE_MUTANTS: Readonly<Record<string, CaptureMutant>> = {
   events_only: {

@@ -3,7 +3,7 @@ import { pathToFileURL } from 'node:url';
 import type { formatChunk, formatHold } from '../../../src/keep/common/log-entries.js';
 import type { DirectoryService } from '../../../src/keep/replica/directory-service.js';
 import type { Replica } from '../../../src/keep/replica/replica.js';
-import type { Change } from '../../support/altered.js';
+import type { SourcePatch } from '../../support/build-mutant.js';
 import { PROJECT } from '../../support/project.js';
 import type { Release } from '../../support/releases.js';
 
@@ -21,8 +21,8 @@ const REPLICA_MODULES = ['keep/replica/replica', 'keep/replica/directory-service
 const MODULES = [...REPLICA_MODULES, 'common/linux'];
 
 /** Loads a release, the sources with a patch, or the current build. Only the first two need esbuild. */
-export async function loadSubject(release?: Release, patch?: readonly Change[]): Promise<Subject> {
-  if (patch !== undefined) return (await import('../../support/altered.js')).altered(MODULES, patch);
+export async function loadSubject(release?: Release, patch?: readonly SourcePatch[]): Promise<Subject> {
+  if (patch !== undefined) return (await import('../../support/build-mutant.js')).buildMutant(MODULES, patch);
   if (release === undefined) return importBuild(PROJECT, MODULES);
   const { releaseDirectory } = await import('../../support/releases.js');
   return importBuild(await releaseDirectory(release), REPLICA_MODULES);

@@ -5,7 +5,7 @@ import nodeFs, * as fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { itIfEvery } from '../../faults/support/mode.js';
+import { itSlow } from '../../faults/support/mode.js';
 import { needsPython } from '../../support/python.js';
 import { libc } from '../../../src/common/linux.js';
 import { IN } from '../../../src/keep/files/inotify.js';
@@ -286,7 +286,7 @@ db.executescript('pragma journal_mode=wal; create table t (n)')`);
     expect(query(await pair.exported(), 'select count(*) from t')).to.equal('ok 2');
   });
 
-  itIfEvery(
+  itSlow(
     'keeps rows and files in order while a program commits continuously and reopens its database',
     async () => {
       const [pair, program] = await started();

@@ -21,7 +21,7 @@ export async function machinesOf(cluster: Cluster, program: TriedProgram): Promi
   if (kept === undefined) throw new Error(`the module of ${program.name} has neither "directory" nor "file"`);
   return Promise.all(
     cluster.nodes.map(async (node, i) => {
-      const machine_dir = join(cluster.folder, `machine-${i}`);
+      const machine_dir = join(cluster.directory, `machine-${i}`);
       mkdirSync(join(machine_dir, directory ?? dirname(kept)), { recursive: true });
       const [port = 0, front = 0] = ports.slice(2 * i);
       await program.install?.(machine_dir, port, i === 0);

@@ -93,7 +93,7 @@ async function killAll(run: Run, options: Options): Promise<Kills> {
 /** Counts the lines of all nodes from this level, by log code. */
 function countLogCodes(cluster: Cluster, min_level = 0): Map<string, number> {
   const counts = new Map<string, number>();
-  for (const { level, code } of cluster.nodes.flatMap(({ lives }) =>
+  for (const { level, code } of cluster.nodes.flatMap(({ incarnations: lives }) =>
     lives.flatMap((incarnation) => incarnation.log()),
   ))
     if (Number(level) >= min_level) counts.set(code, (counts.get(code) ?? 0) + 1);
@@ -160,8 +160,8 @@ async function main(path: string, options: Options): Promise<void> {
     for (const node of cluster.running) node.process.signal('SIGKILL');
     if (options.log !== undefined) writeFileSync(options.log, cluster.output);
     if (has_passed) return;
-    writeFileSync(join(cluster.folder, 'nodes.log'), cluster.output);
-    print(`The files of the machines and nodes.log are in ${cluster.folder}`);
+    writeFileSync(join(cluster.directory, 'nodes.log'), cluster.output);
+    print(`The files of the machines and nodes.log are in ${cluster.directory}`);
   });
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
   try {

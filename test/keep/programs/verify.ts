@@ -90,7 +90,7 @@ export async function verify(run: Run): Promise<{ faults: string[]; files: numbe
   const { directory, file } = program;
   const texts = [...load.acknowledged.keys()];
   const faults: string[] = [];
-  const copy = join(cluster.folder, 'copy');
+  const copy = join(cluster.directory, 'copy');
   if (directory === undefined) await exportDatabase(run, join(copy, basename(file ?? '')));
   else await copyEqualDirectory(run, directory, copy);
   const { files, databases } = listDirectory(copy);

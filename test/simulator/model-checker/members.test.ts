@@ -8,7 +8,7 @@ import type { Bounds } from './bounds.js';
 import { ModelChecker } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED } from './protocol.js';
-import { foundBehind, leads, preset, type Wanted } from '../../support/explored.js';
+import { exploreAfter, leads, preset, type Waypoint } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 /** The decree that an agent has accepted at an entry, and its round. */
@@ -17,7 +17,7 @@ function held(agent: AgentState | undefined, e: number): { round: number; decree
 }
 
 /** Only agent 0 has accepted a membership entry, which follows another entry that only it has. */
-const holdsRival: Wanted = ([zero]) => {
+const holdsRival: Waypoint = ([zero]) => {
   const rival = held(zero, 1);
   return (
     rival?.round === 0 && configurationOf(rival.decree)?.list !== undefined && held(zero, 0)?.decree.no === 1
@@ -25,7 +25,7 @@ const holdsRival: Wanted = ([zero]) => {
 };
 
 /** Agent 1 gets a competing membership entry chosen, which removes agent 2. */
-const RIVALS: readonly Wanted[] = [
+const RIVALS: readonly Waypoint[] = [
   (agents) => leads(agents, 0),
   (agents) => holdsRival(agents) && leads(agents, 0) && agents[1]?.acceptor.length === 0,
   (agents) => holdsRival(agents) && leads(agents, 1) && agents[1]?.acceptor.length === 0,
@@ -68,10 +68,10 @@ describe('model checker: membership changes', function () {
       [0, 1],
     ],
   };
-  const PROMISED_AMONG_NEW: Wanted = ([zero]) => zero?.acceptor.fence === 1;
+  const PROMISED_AMONG_NEW: Waypoint = ([zero]) => zero?.acceptor.fence === 1;
   const OLDER = /round 3 is led among older voters than round 1/;
   const UNAGREED = /leads among voters that the log has not chosen/;
-  const MUTANTS: readonly [Mutant, Bounds, readonly Wanted[], RegExp][] = [
+  const MUTANTS: readonly [Mutant, Bounds, readonly Waypoint[], RegExp][] = [
     ['unfenced', removed, [PROMISED_AMONG_NEW], OLDER],
     ['fence_not_durable', removed, [PROMISED_AMONG_NEW], OLDER],
     ['two_voters_at_once', replaced, [], /round 0 has two leaders/],
@@ -82,7 +82,7 @@ describe('model checker: membership changes', function () {
   ];
   for (const [mutant, bounds, landmarks, expected] of MUTANTS) {
     itWithMutants(`detects ${mutant.replaceAll('_', ' ')}`, () => {
-      const found = withMutant(mutant, () => foundBehind(bounds, landmarks));
+      const found = withMutant(mutant, () => exploreAfter(bounds, landmarks));
       expect(found.violation?.reason).to.match(expected);
     });
   }

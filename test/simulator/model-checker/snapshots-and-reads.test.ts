@@ -5,40 +5,40 @@ import type { Bounds } from './bounds.js';
 import { ModelChecker } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED, type Protocol } from './protocol.js';
-import { foundBehind, knows, leads, preset, type Wanted } from '../../support/explored.js';
+import { exploreAfter, knows, leads, preset, type Waypoint } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
-const hasReadOnce: Wanted = (agents) => {
+const hasReadOnce: Waypoint = (agents) => {
   const reads = agents[0]?.clients.reads;
   return leads(agents, 0) && reads?.tickets === 1 && reads.probe === undefined;
 };
 
 /** Agent 0 leads and has committed an entry. */
-const CHOSEN: readonly Wanted[] = [(agents) => leads(agents, 0), (agents) => knows(agents, 0) === 1];
+const CHOSEN: readonly Waypoint[] = [(agents) => leads(agents, 0), (agents) => knows(agents, 0) === 1];
 /** Agent 1 is elected and commits an entry, while agent 0 still acts as the leader. */
-const TAKING_OVER: readonly Wanted[] = [
+const TAKING_OVER: readonly Waypoint[] = [
   (agents) => leads(agents, 0) && agents[1]?.proposer.candidate !== undefined,
   (agents) => leads(agents, 0) && leads(agents, 1),
   (agents) => leads(agents, 0) && knows(agents, 1) === 1,
 ];
 /** Before that, agent 0 has proposed a value that no other agent received. */
-const DEPOSED: readonly Wanted[] = [
+const DEPOSED: readonly Waypoint[] = [
   (agents) => leads(agents, 0) && agents[0]?.acceptor.length === 1,
   ...TAKING_OVER,
 ];
 /** Agent 4 is unaware of the new leader, and requests a read index from agent 0. */
-const READING_FROM_DEPOSED: readonly Wanted[] = [
+const READING_FROM_DEPOSED: readonly Waypoint[] = [
   ...TAKING_OVER,
   (agents) => leads(agents, 0) && agents[4]?.clients.reads.waiting.length === 1,
   (agents) => leads(agents, 0) && agents[4]?.clients.reads.question !== undefined,
 ];
 const isCompacted =
-  (i: number): Wanted =>
+  (i: number): Waypoint =>
   (agents) =>
     agents[i]?.learner.first === 1;
 
 /** Agent 0 has compacted an entry that agent 1, the next candidate, never received. */
-const hasCompactedAlone: Wanted = (agents) => isCompacted(0)(agents) && agents[1]?.acceptor.length === 0;
+const hasCompactedAlone: Waypoint = (agents) => isCompacted(0)(agents) && agents[1]?.acceptor.length === 0;
 
 describe('model checker: snapshots and reads', function () {
   this.timeout(60_000);
@@ -77,7 +77,7 @@ describe('model checker: snapshots and reads', function () {
   const UNTRUE = /a commit notification covers .*, which is not chosen/;
   const STALE_READ = /serves a read from a state with 0 entries, although 1 were chosen/;
   const five = { ...preset('reads-3-1-2'), agents: 5 };
-  const MUTANTS: readonly [Mutant, Bounds, readonly Wanted[], RegExp][] = [
+  const MUTANTS: readonly [Mutant, Bounds, readonly Waypoint[], RegExp][] = [
     ['notice_after_foreign_learn', preset('learners-3-1-2'), DEPOSED, UNTRUE],
     ['leader_installs', preset('snapshots-3-1-2'), [...DEPOSED, isCompacted(1)], UNTRUE],
     [
@@ -103,7 +103,7 @@ describe('model checker: snapshots and reads', function () {
   ];
   for (const [mutant, bounds, landmarks, expected] of MUTANTS) {
     itWithMutants(`detects ${mutant.replaceAll('_', ' ')}`, () => {
-      const found = withMutant(mutant, () => foundBehind(bounds, landmarks));
+      const found = withMutant(mutant, () => exploreAfter(bounds, landmarks));
       expect(found.violation?.reason).to.match(expected);
     });
   }
@@ -122,7 +122,7 @@ describe('model checker: snapshots and reads', function () {
         });
       },
     };
-    const result = foundBehind(
+    const result = exploreAfter(
       preset('snapshots-3-1-2'),
       [(agents) => leads(agents, 0), hasCompactedAlone],
       blank,

@@ -2,15 +2,15 @@ import { expect } from 'chai';
 import { withMutant, type Mutant } from '../../../tools/mutants/switches.js';
 import type { Bounds } from './bounds.js';
 import { ModelChecker } from './model-checker.js';
-import { foundBehind, preset, type Wanted } from '../../support/explored.js';
+import { exploreAfter, preset, type Waypoint } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
-const areArmed: Wanted = (agents) =>
+const areArmed: Waypoint = (agents) =>
   agents.every(({ learner }) => learner.membership.tiebreaker?.armed === true);
-const secondLeadsAlone: Wanted = (agents) => agents[1]?.proposer.reign?.electorate.is_claim === true;
+const secondLeadsAlone: Waypoint = (agents) => agents[1]?.proposer.reign?.electorate.is_claim === true;
 
 /** The bounds and the landmarks behind which each mutant violates safety. */
-const MUTANTS: readonly (readonly [Mutant, Bounds, ...Wanted[]])[] = [
+const MUTANTS: readonly (readonly [Mutant, Bounds, ...Waypoint[]])[] = [
   ['claims_unarmed', preset('rejoin-1-3-4')],
   ['armed_survives_change', { ...preset('rejoin-1-2-4'), armed: true }],
   ['armed_by_old_leader', preset('rejoin-1-3-4')],
@@ -36,7 +36,7 @@ describe('model checker: two voters with a tiebreaker', function () {
 
   for (const [mutant, bounds, ...landmarks] of MUTANTS)
     itWithMutants(`finds a violation with ${mutant}`, () => {
-      const { violation } = withMutant(mutant, () => foundBehind(bounds, landmarks));
+      const { violation } = withMutant(mutant, () => exploreAfter(bounds, landmarks));
       expect(violation?.reason).to.match(/is chosen|two values are chosen|among older voters/);
     });
 });

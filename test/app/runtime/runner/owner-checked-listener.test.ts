@@ -7,7 +7,7 @@ import type { AppListener } from '../../../../src/app/runtime/runner/app-run.js'
 import { openOwnerCheckedListener } from '../../../../src/app/runtime/runner/owner-checked-listener.js';
 import { ownerIn, ownerOf, userNumber } from '../../../../src/process/owner.js';
 import { Inbox } from '../../../net/support.js';
-import { altered, expectInTable, type Change } from '../../../support/altered.js';
+import { buildMutant, expectInTable, type SourcePatch } from '../../../support/build-mutant.js';
 
 const noop = (): void => undefined;
 
@@ -152,7 +152,9 @@ const closedImmediately: Detector = async (owning) => {
 };
 
 /** Each mutant removes one check of the application port. tools/mutants/README.md lists them. */
-const MUTANTS: Readonly<Record<string, { readonly guard: Detector; readonly changes: readonly Change[] }>> = {
+const MUTANTS: Readonly<
+  Record<string, { readonly guard: Detector; readonly changes: readonly SourcePatch[] }>
+> = {
   owner_unchecked: {
     guard: onlyOwnProcesses,
     changes: [['`the process belongs to user ${owner}`', 'undefined']],
@@ -163,7 +165,7 @@ const MUTANTS: Readonly<Record<string, { readonly guard: Detector; readonly chan
 describe('the owner of a loopback connection, mutants', () => {
   for (const [name, { guard, changes }] of Object.entries(MUTANTS)) {
     it(`detects ${name}`, async () => {
-      const mutated = await altered<Owning>(
+      const mutated = await buildMutant<Owning>(
         ['app/runtime/runner/owner-checked-listener', 'process/owner'],
         changes,
       );

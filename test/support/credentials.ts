@@ -9,14 +9,14 @@ import { parseKeyring, type Keyring } from '../../src/keys/keyring.js';
 import type { Role } from '../../src/keys/roles.js';
 
 /** The key of a cluster that tests play, and the files of its clients. */
-export class Lock {
+export class TestCredentials {
   readonly keyring: Keyring = parseKeyring(newKeyLine(), 'a key file');
-  readonly #folder = mkdtempSync(join(tmpdir(), 'paxosd-lock-'));
+  readonly #directory = mkdtempSync(join(tmpdir(), 'paxosd-lock-'));
   readonly #texts = new Map<string, string>();
 
   /** The path of a client file. */
   file(role: Role, name: string = role): string {
-    const path = join(this.#folder, `${name}.client`);
+    const path = join(this.#directory, `${name}.client`);
     const text = this.#texts.get(path) ?? credentialsFile(this.keyring, { name, role, ends_s: 0 });
     this.#texts.set(path, text);
     writeFileSync(path, text, { mode: 0o600 });
@@ -25,12 +25,12 @@ export class Lock {
 
   /** The token in that file. */
   token(name: string): string {
-    return /^token (.*)/.exec(this.#texts.get(join(this.#folder, `${name}.client`)) ?? '')![1]!;
+    return /^token (.*)/.exec(this.#texts.get(join(this.#directory, `${name}.client`)) ?? '')![1]!;
   }
 
   /** A place beside these files. */
   path(name: string): string {
-    return join(this.#folder, name);
+    return join(this.#directory, name);
   }
 
   /** A file there. */
@@ -59,6 +59,6 @@ export class Lock {
   }
 
   remove(): void {
-    rmSync(this.#folder, { recursive: true });
+    rmSync(this.#directory, { recursive: true });
   }
 }

@@ -25,17 +25,17 @@ export interface Odds {
   /** Members that come and go, where somebody leads. */
   readonly members?: number;
   /** Chance that another message for the same agent comes at once with one. */
-  readonly together: number;
+  readonly batch: number;
 }
 
-export const USUAL: Odds = {
+export const DEFAULT_ODDS: Odds = {
   timer: 0.1,
   flush: 0.3,
   crash: 0.001,
   request: 0.04,
   stream: 0.1,
   fresh: 0.5,
-  together: 0.3,
+  batch: 0.3,
 };
 
 /** Past this many of a type, the oldest is left to the bag alone: it is late until it turns up there. */
@@ -45,8 +45,8 @@ const MAX_FRESH_PER_AGENT = 10;
 const SLOW: ReadonlySet<TimerName> = new Set(['leader', 'election', 'try', 'progress']);
 
 /** Chance that a slow timer fires when it is its turn: calm, in which reigns last, up to turmoil. It changes at times. */
-const HASTES = [0.02, 0.1, 0.5] as const;
-const WEATHER_CHANGES = 0.002;
+const SLOW_TIMER_CHANCES = [0.02, 0.1, 0.5] as const;
+const TIMER_CHANCE_CHANGES = 0.002;
 
 /** Leaders take new requests up to this many entries in flight: reporting a long tail takes longer than a try has. */
 const MAX_IN_FLIGHT = 6;
@@ -61,7 +61,7 @@ const MAX_IDS = 40;
  * Messages by type, so that the many Promises of a long log don't crowd out the rest. `fresh` are those not yet
  * delivered, `all` every one ever sent.
  */
-class TypedBag {
+class MessagePool {
   readonly #all = new Map<MessageType, Sent[]>();
   readonly #fresh = new Map<MessageType, Sent[]>();
 
@@ -120,31 +120,31 @@ function listOf(lists: Map<MessageType, Sent[]>, type: MessageType): Sent[] {
  * Agents in a world without time. Every message ever sent stays in a bag and is delivered at random, any number of
  * times, in any order; what is not durable is lost in crashes; any timer may fire at any moment.
  */
-export class Bag {
+export class RandomNetwork {
   readonly watch: SafetyChecker;
   readonly nodes: CoreNode[];
-  readonly bag: TypedBag;
+  readonly pool: MessagePool;
   readonly counts = {
     deliveries: 0,
-    reigns: 0,
+    terms: 0,
     crashes: 0,
     records_lost: 0,
     old_values_again: 0,
     no_ops: 0,
     learnt: 0,
-    abdications: 0,
+    step_downs: 0,
     answers: 0,
-    at_once: 0,
+    batches: 0,
     compacted: 0,
     installed: 0,
     renewals: 0,
     added: 0,
   };
   /** What becomes of each message that leaves; a test may take them over. */
-  onSent: (sent: Sent) => void = (sent) => this.bag.put(sent);
+  onSent: (sent: Sent) => void = (sent) => this.pool.put(sent);
   /** Looks at an agent after each of its steps. */
   onStep: (node: CoreNode) => void = () => undefined;
-  #haste: number = HASTES[0];
+  #slow_timer_chance: number = SLOW_TIMER_CHANCES[0];
   /** How many there were in the beginning. */
   readonly #agents: number;
   /** What those who have been added, by their agents, were told of the members when their directories were made. */
@@ -159,12 +159,12 @@ export class Bag {
   ) {
     this.#agents = agents;
     this.watch = new SafetyChecker(agents);
-    this.bag = new TypedBag(random, MAX_FRESH_PER_AGENT * agents);
+    this.pool = new MessagePool(random, MAX_FRESH_PER_AGENT * agents);
     this.nodes = Array.from(
       { length: agents },
       (_unused, i) => new CoreNode(config(i, agents), this.watch, (sent) => this.onSent(sent)),
     );
-    for (const node of this.nodes) this.#look(node, node.step({ type: 'start' }));
+    for (const node of this.nodes) this.#observe(node, node.step({ type: 'start' }));
   }
 
   run(deliveries: number): void {
@@ -173,7 +173,7 @@ export class Bag {
 
   #next(): void {
     const { random, odds } = this;
-    if (random.chance(WEATHER_CHANGES)) this.#haste = random.pick(HASTES);
+    if (random.chance(TIMER_CHANCE_CHANGES)) this.#slow_timer_chance = random.pick(SLOW_TIMER_CHANCES);
     const node = random.pick(this.nodes);
     let dice = random.next();
     const happens = (odd: number): boolean => (dice -= odd) < 0;
@@ -188,16 +188,16 @@ export class Bag {
     this.#deliver();
   }
 
-  #look(node: CoreNode, effects: ReturnType<CoreNode['step']>): void {
+  #observe(node: CoreNode, effects: ReturnType<CoreNode['step']>): void {
     this.onStep(node);
     this.#invite(node.state.learner.membership);
     for (const effect of effects) {
-      if (effect.type === 'abdicate') this.counts.abdications++;
+      if (effect.type === 'abdicate') this.counts.step_downs++;
       if (effect.type === 'reply') this.counts.answers++;
       if (effect.type === 'persist' && effect.record.verdict === 'learnt') this.counts.learnt++;
       if (effect.type === 'note' && effect.text.includes('voters changed')) this.counts.renewals++;
       if (effect.type !== 'reign') continue;
-      this.counts.reigns++;
+      this.counts.terms++;
       for (const decree of node.state.proposer.reign?.inherited ?? []) {
         if (isNoOp(decree)) this.counts.no_ops++;
         else this.counts.old_values_again++;
@@ -211,7 +211,7 @@ export class Bag {
     if (proposer.reign === undefined || learner.membership.next > MAX_IDS) return;
     const list = anyChange(this.random, learner.membership, (id) => id <= this.nodes.length);
     const configuration = { no: learner.membership.no + 1, cluster: 'bag', format: 2, list };
-    this.#look(node, node.step({ type: 'configure', configuration }));
+    this.#observe(node, node.step({ type: 'configure', configuration }));
   }
 
   /** Those who have been added and haven't started yet may ask anybody how to begin, and ask again. */
@@ -219,8 +219,9 @@ export class Bag {
     for (let i = this.nodes.length; i < membership.next - 1; i++) {
       const agent = agentIndex(i);
       const isExpected = membership.members.some((member) => indexOf(member) === agent);
-      const told = this.#invited.get(agent);
-      if (told === undefined || (isExpected && told.no < membership.no)) this.#invited.set(agent, membership);
+      const known = this.#invited.get(agent);
+      if (known === undefined || (isExpected && known.no < membership.no))
+        this.#invited.set(agent, membership);
     }
   }
 
@@ -235,36 +236,37 @@ export class Bag {
     );
     this.nodes.push(node);
     this.counts.added++;
-    this.#look(node, node.step({ type: 'start' }));
+    this.#observe(node, node.step({ type: 'start' }));
   }
 
   #fire(node: CoreNode): void {
     if (node.timers.size === 0) return;
     const timer = this.random.pick([...node.timers.keys()]);
-    if (!SLOW.has(timer) || this.random.chance(this.#haste)) this.#look(node, node.fire(timer));
+    if (!SLOW.has(timer) || this.random.chance(this.#slow_timer_chance))
+      this.#observe(node, node.fire(timer));
   }
 
   #flush(node: CoreNode): void {
     if (node.pending === 0) return;
-    this.#look(node, node.flush(1 + this.random.below(node.pending)));
+    this.#observe(node, node.flush(1 + this.random.below(node.pending)));
   }
 
   #crash(node: CoreNode): void {
     this.counts.crashes++;
     this.counts.records_lost += node.crash();
-    this.#look(node, node.restart());
+    this.#observe(node, node.restart());
   }
 
   #request(node: CoreNode): void {
     const { reign } = node.state.proposer;
     if (reign === undefined || reign.in_flight.size >= MAX_IN_FLIGHT) return;
     const from = connection(++this.#connections);
-    this.#look(node, node.step({ type: 'client', connection: from, message: hello() }));
+    this.#observe(node, node.step({ type: 'client', connection: from, message: hello() }));
     for (let no = 1 + this.random.below(3); no > 0; no--) {
       const message = ask(no, `v${this.#values++}`);
-      this.#look(node, node.step({ type: 'client', connection: from, message }));
+      this.#observe(node, node.step({ type: 'client', connection: from, message }));
     }
-    this.#look(node, node.step({ type: 'client-closed', connection: from }));
+    this.#observe(node, node.step({ type: 'client-closed', connection: from }));
   }
 
   /** Catch-up: the source hands on the next entries that it knows chosen, one or some, or the stream breaks. */
@@ -273,7 +275,7 @@ export class Bag {
     if (source === undefined) return;
     const peer = this.nodes[source]!;
     if (this.random.chance(0.05)) {
-      this.#look(node, node.step({ type: 'fetch-ended', peer: source, reason: 'broken' }));
+      this.#observe(node, node.step({ type: 'fetch-ended', peer: source, reason: 'broken' }));
       return;
     }
     const wanted = entry(node.state.learner.committed);
@@ -286,30 +288,30 @@ export class Bag {
       decrees.push(decree);
     }
     if (decrees.length > 0)
-      this.#look(node, node.step({ type: 'fetched', peer: source, entry: wanted, decrees }));
+      this.#observe(node, node.step({ type: 'fetched', peer: source, entry: wanted, decrees }));
   }
 
   #compact(node: CoreNode): void {
     if (this.random.chance(0.5)) return void node.save();
     const effects = node.compact();
     if (node.state.learner.first > 0) this.counts.compacted++;
-    this.#look(node, effects);
+    this.#observe(node, effects);
   }
 
   /** Its peer has compacted what it lacks: it is told so, and then, perhaps, has the snapshot in place. */
   #transfer(node: CoreNode, peer: AgentIndex, snapshot: Snapshot | undefined): void {
     if (snapshot === undefined) throw new Error('what was compacted has left no snapshot');
     if (!node.state.catchup.installs) {
-      this.#look(node, node.step({ type: 'snapshot-offered', peer }));
+      this.#observe(node, node.step({ type: 'snapshot-offered', peer }));
       return;
     }
     this.counts.installed++;
-    this.#look(node, node.install(snapshot));
+    this.#observe(node, node.install(snapshot));
   }
 
   #deliver(): void {
-    const { bag, random } = this;
-    const sent = (random.chance(this.odds.fresh) ? bag.takeFresh() : undefined) ?? bag.any();
+    const { pool, random } = this;
+    const sent = (random.chance(this.odds.fresh) ? pool.takeFresh() : undefined) ?? pool.any();
     if (sent === undefined) return;
     const node = this.nodes[sent.to];
     // It has been added, and hasn't started.
@@ -318,9 +320,9 @@ export class Bag {
     for (let next: Sent | undefined = sent; next !== undefined;) {
       this.counts.deliveries++;
       events.push({ type: 'message', from: next.from, message: next.message });
-      next = random.chance(this.odds.together) ? bag.another(sent.to) : undefined;
+      next = random.chance(this.odds.batch) ? pool.another(sent.to) : undefined;
     }
-    if (events.length > 1) this.counts.at_once++;
-    this.#look(node, node.step(events.length === 1 ? events[0]! : { type: 'several', events }));
+    if (events.length > 1) this.counts.batches++;
+    this.#observe(node, node.step(events.length === 1 ? events[0]! : { type: 'several', events }));
   }
 }

@@ -9,7 +9,7 @@ import { REPLICA_FILES } from '../../../src/keep/replica/replica.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually, PROJECT } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
-import { SEED, tellSeed } from './chance.js';
+import { SEED, reportSeed } from './random.js';
 import { expectLinearizable } from './history.js';
 import { Load, type LoadOptions } from './load.js';
 
@@ -19,7 +19,7 @@ const PORT = 8000;
 
 /** After that a client leaves a machine that doesn't take its connection, or says nothing. */
 const CONNECT_MS = 500;
-const SILENCE_MS = 10_000;
+const IDLE_TIMEOUT_MS = 10_000;
 
 const CHECK =
   'import sqlite3, sys; print(sqlite3.connect(sys.argv[1]).execute("pragma integrity_check").fetchall())';
@@ -31,7 +31,7 @@ export class KeepingMachine {
 
   constructor(all: Cluster, node: TestNode) {
     this.node = node;
-    this.folder = join(all.folder, `machine-${all.nodes.indexOf(node)}`);
+    this.folder = join(all.directory, `machine-${all.nodes.indexOf(node)}`);
     mkdirSync(this.folder);
     copyFileSync(join(PROJECT, 'test/faults/support/registers.py'), this.#script);
   }
@@ -85,7 +85,7 @@ function wordsOf(pid: number): string[] {
 }
 
 /** Machines that keep one program. */
-export class Kept {
+export class ProgramCluster {
   readonly all: Cluster;
   readonly machines: readonly KeepingMachine[];
 
@@ -94,14 +94,14 @@ export class Kept {
     this.machines = all.nodes.map((node) => new KeepingMachine(all, node));
   }
 
-  static async start(all: Cluster): Promise<Kept> {
-    const kept = new Kept(all);
+  static async start(all: Cluster): Promise<ProgramCluster> {
+    const kept = new ProgramCluster(all);
     await Promise.all(kept.machines.map((machine) => machine.start()));
     return kept;
   }
 
   /** The machine whose program is heard. */
-  async holder(among: readonly KeepingMachine[] = this.machines): Promise<KeepingMachine> {
+  async primary(among: readonly KeepingMachine[] = this.machines): Promise<KeepingMachine> {
     return eventually('a machine that runs the program', async () => {
       await Promise.resolve();
       const [latest] = among
@@ -127,10 +127,10 @@ export class Kept {
 
   /** Clients that go to all fronts, half of them with a new connection for each request. */
   load(options: Partial<LoadOptions> = {}): Load {
-    tellSeed(this.all);
+    reportSeed(this.all);
     return new Load({
       client: (number) =>
-        new Visitor(
+        new HttpClient(
           this.machines.map(({ address }) => address),
           number,
         ),
@@ -139,7 +139,7 @@ export class Kept {
   }
 
   /** Nothing answered is lost, nothing seen was taken back, and all copies are one sound database. */
-  async expectSound(work: Load): Promise<void> {
+  async expectConsistent(work: Load): Promise<void> {
     await work.more(1);
     await work.stop();
     await work.readAll();
@@ -150,7 +150,7 @@ export class Kept {
       const copies = this.machines.map((machine) => machine.readCopy());
       return copies.every((copy) => copy.length > 0 && copy.equals(copies[0] ?? copy)) ? true : undefined;
     });
-    const path = join(this.all.folder, 'checked.db');
+    const path = join(this.all.directory, 'checked.db');
     copyFileSync(join(first?.node.directory ?? '', 'kept', 'data.db'), path);
     expect(execFileSync('python3', ['-c', CHECK, path], { encoding: 'utf8' })).to.equal("[('ok',)]\n");
   }
@@ -163,7 +163,7 @@ function lastEpoch({ process }: TestNode): number {
 }
 
 /** A client of the program, which speaks plain HTTP. It goes to another address after each failure. */
-export class Visitor {
+export class HttpClient {
   readonly #addresses: readonly string[];
   readonly #random: SeededRandom;
   readonly #agent: Agent;
@@ -209,7 +209,7 @@ export class Visitor {
         socket.once('connect', () => (is_connected = true));
         for (const over of ['connect', 'close']) socket.once(over, () => clearTimeout(timer));
       });
-      request.setTimeout(SILENCE_MS, () => request.destroy(new Error('silence')));
+      request.setTimeout(IDLE_TIMEOUT_MS, () => request.destroy(new Error('silence')));
       request.end(body);
     });
   }

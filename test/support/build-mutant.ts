@@ -7,15 +7,15 @@ import { PROJECT, urlOf } from './project.js';
 const HERE = urlOf('package.json').href;
 
 /** A piece of the sources that stands there once, and what stands there instead. */
-export type Change = readonly [right: string, wrong: string];
+export type SourcePatch = readonly [right: string, wrong: string];
 
 /**
  * Some files below `src` as one module, built from the sources with these changes. So what guards a cluster has no switch in it
  * by which it could be turned off.
  */
-export async function altered<Modules>(
+export async function buildMutant<Modules>(
   files: readonly string[],
-  changes: readonly Change[],
+  changes: readonly SourcePatch[],
 ): Promise<Modules> {
   const found = changes.map(() => 0);
   const { outputFiles } = await build({
@@ -39,9 +39,9 @@ export async function altered<Modules>(
         setup(building) {
           building.onLoad({ filter: /\/src\/[\w/-]+\.ts$/ }, async ({ path }) => {
             let contents = await readFile(path, 'utf8');
-            for (const [index, [right, wrong]] of changes.entries()) {
-              found[index]! += contents.split(right).length - 1;
-              contents = contents.replace(right, () => wrong);
+            for (const [index, [original, replacement]] of changes.entries()) {
+              found[index]! += contents.split(original).length - 1;
+              contents = contents.replace(original, () => replacement);
             }
             return { contents, loader: 'ts' };
           });
@@ -49,15 +49,15 @@ export async function altered<Modules>(
       },
     ],
   });
-  const lost = changes.filter((_, index) => found[index] !== 1).map(([right]) => right);
+  const lost = changes.filter((_, index) => found[index] !== 1).map(([original]) => original);
   if (lost.length > 0) throw new Error(`not once in these sources: ${lost.join('; ')}`);
   const text = Buffer.from(outputFiles[0]!.contents).toString('base64');
   return (await import(`data:text/javascript;base64,${text}`)) as Modules;
 }
 
 /** That tools/mutants/README.md has a row for each of these mistakes. */
-export function expectInTable(mistakes: readonly string[]): void {
+export function expectInTable(mutants: readonly string[]): void {
   const rows = readFileSync(urlOf('tools/mutants/README.md'), 'utf8').split('\n');
-  const lost = mistakes.filter((name) => !rows.some((row) => row.startsWith(`| \`${name}\` |`)));
+  const lost = mutants.filter((name) => !rows.some((row) => row.startsWith(`| \`${name}\` |`)));
   expect(lost).to.eql([]);
 }

@@ -1,7 +1,7 @@
 import { PROJECT } from '../../support/process.js';
 
 /** Environment variables that make `preload.ts` part of a node, and tell it what to do there. */
-export function inside(faults: Readonly<Record<string, string>>): Record<string, string> {
+export function preloadEnvironment(faults: Readonly<Record<string, string>>): Record<string, string> {
   const preload = 'test/faults/support/preload.js';
   const options =
     'FAULT_MUTANTS' in faults
@@ -11,6 +11,6 @@ export function inside(faults: Readonly<Record<string, string>>): Record<string,
 }
 
 /** The same as a command prefix, for a single life of a node. */
-export function insideOnce(faults: Readonly<Record<string, string>>): string[] {
-  return ['env', ...Object.entries(inside(faults)).map(([name, value]) => `${name}=${value}`)];
+export function preloadPrefix(faults: Readonly<Record<string, string>>): string[] {
+  return ['env', ...Object.entries(preloadEnvironment(faults)).map(([name, value]) => `${name}=${value}`)];
 }

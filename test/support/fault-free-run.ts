@@ -24,10 +24,10 @@ const IDLE_MS = 2_000;
  * A world that has become kind: time passes, every message arrives once and soon, disks flush, timers fire when they
  * are due, streams bring what was asked for. What ran before, in whatever state it left the agents, goes on from there.
  */
-export class HealedWorld {
+export class FaultFreeRun {
   now_ms = 0;
   /** Counts what has been done since the healing. */
-  readonly counts = { messages: 0, tries: 0, reigns: 0 };
+  readonly counts = { messages: 0, tries: 0, terms: 0 };
   #queue: Due[] = [];
   #order = 0;
   readonly #generation = new Map<string, number>();
@@ -44,7 +44,7 @@ export class HealedWorld {
     for (const node of this.nodes) {
       if (!node.up) continue;
       if (this.older !== undefined && node.self !== this.older)
-        this.did(node, node.step({ type: 'older', members: [this.older] }));
+        this.applyEffects(node, node.step({ type: 'older', members: [this.older] }));
       for (const timer of node.timers.keys()) this.#arm(node, timer);
       this.#flushSoon(node);
       if (node.state.catchup.source !== undefined) this.#streamSoon(node);
@@ -58,7 +58,7 @@ export class HealedWorld {
     this.#after(MESSAGE_MS, () => {
       if (to === this.older && isShortened(node, message)) return;
       this.counts.messages++;
-      this.did(node, node.step({ type: 'message', from, message }));
+      this.applyEffects(node, node.step({ type: 'message', from, message }));
     });
   }
 
@@ -74,24 +74,24 @@ export class HealedWorld {
   }
 
   /** Follows up the effects of a step that somebody else has made an agent take. */
-  did(node: CoreNode, effects: readonly Effect[]): void {
+  applyEffects(node: CoreNode, effects: readonly Effect[]): void {
     for (const effect of effects) {
       if (effect.type === 'set-timer') this.#arm(node, effect.timer);
       else if (effect.type === 'fetch') this.#streamSoon(node);
-      else if (effect.type === 'reign') this.counts.reigns++;
+      else if (effect.type === 'reign') this.counts.terms++;
       else if (effect.type === 'note' && effect.code === 'standing') this.counts.tries++;
       else if (effect.type === 'removed') node.crash();
     }
     if (!node.up) return;
-    if (mustGiveWay(node)) this.#after(MESSAGE_MS, () => this.#handOver(node));
+    if (mustTransferLeadership(node)) this.#after(MESSAGE_MS, () => this.#handOver(node));
     if (node.pending > 0) this.#flushSoon(node);
   }
 
   /** As the driver has it: who was removed while it led has one of the others lead. */
   #handOver(node: CoreNode): void {
-    if (!node.up || !mustGiveWay(node)) return;
+    if (!node.up || !mustTransferLeadership(node)) return;
     const successor = this.random.pick([...node.state.learner.membership.voters]);
-    this.did(node, node.step({ type: 'hand-over', successor }));
+    this.applyEffects(node, node.step({ type: 'hand-over', successor }));
   }
 
   #takeNext(end_ms: number): Due | undefined {
@@ -123,13 +123,13 @@ export class HealedWorld {
     this.#after(set.min_ms + this.random.next() * (set.max_ms - set.min_ms), () => {
       // Cleared or set anew meanwhile: this one is void.
       if (this.#generation.get(key) !== generation || node.timers.get(timer) !== set) return;
-      this.did(node, node.fire(timer));
+      this.applyEffects(node, node.fire(timer));
     });
   }
 
   #flushSoon(node: CoreNode): void {
     this.#after(FLUSH_MS, () => {
-      if (node.up && node.pending > 0) this.did(node, node.flush());
+      if (node.up && node.pending > 0) this.applyEffects(node, node.flush());
     });
   }
 
@@ -140,16 +140,25 @@ export class HealedWorld {
       if (source === undefined) return;
       const peer = this.nodes[source];
       if (peer?.up !== true) {
-        return this.did(node, node.step({ type: 'fetch-ended', peer: source, reason: 'it is down' }));
+        return this.applyEffects(
+          node,
+          node.step({ type: 'fetch-ended', peer: source, reason: 'it is down' }),
+        );
       }
       const wanted = entry(node.state.learner.committed);
       if (wanted < peer.state.learner.first) return this.#transfer(node, peer);
       const decree = peer.state.learner.chosen.get(wanted);
       if (wanted < peer.state.learner.committed && decree !== undefined) {
-        this.did(node, node.step({ type: 'fetched', peer: source, entry: wanted, decrees: [decree] }));
+        this.applyEffects(
+          node,
+          node.step({ type: 'fetched', peer: source, entry: wanted, decrees: [decree] }),
+        );
         since_ms = this.now_ms;
       } else if (this.now_ms - since_ms > IDLE_MS) {
-        return this.did(node, node.step({ type: 'fetch-ended', peer: source, reason: 'it is silent' }));
+        return this.applyEffects(
+          node,
+          node.step({ type: 'fetch-ended', peer: source, reason: 'it is silent' }),
+        );
       }
       if (node.state.catchup.source !== undefined) this.#streamSoon(node, since_ms);
     });
@@ -159,15 +168,18 @@ export class HealedWorld {
   #transfer(node: CoreNode, peer: CoreNode): void {
     const snapshot = peer.snapshots.at(-1);
     if (node.self === this.older || snapshot === undefined) {
-      return this.did(node, node.step({ type: 'fetch-ended', peer: peer.self, reason: 'it is compacted' }));
+      return this.applyEffects(
+        node,
+        node.step({ type: 'fetch-ended', peer: peer.self, reason: 'it is compacted' }),
+      );
     }
-    this.did(node, node.step({ type: 'snapshot-offered', peer: peer.self }));
-    this.did(node, node.install(snapshot));
+    this.applyEffects(node, node.step({ type: 'snapshot-offered', peer: peer.self }));
+    this.applyEffects(node, node.install(snapshot));
     if (node.state.catchup.source !== undefined) this.#streamSoon(node);
   }
 }
 
-function mustGiveWay({ self, state }: CoreNode): boolean {
+function mustTransferLeadership({ self, state }: CoreNode): boolean {
   const { proposer, learner, election } = state;
   const leads = proposer.reign !== undefined && election.handover === undefined;
   return leads && !learner.membership.voters.includes(self);

@@ -24,9 +24,9 @@ export function versionName(number: number, rule: string): string {
  * What the application has answered to each entry, as follows from the log alone: by the rule of the version that decides it, and from all
  * that was decided before.
  */
-export function decidedIn(log: readonly LogEntry[]): Map<number, string> {
+export function expectedResponses(log: readonly LogEntry[]): Map<number, string> {
   const executed = new Set(executedIn(log).values());
-  const decided = new Map<number, string>();
+  const responses = new Map<number, string>();
   /** Before each entry. */
   const before: string[] = [];
   let rule = '';
@@ -37,7 +37,7 @@ export function decidedIn(log: readonly LogEntry[]): Map<number, string> {
       const one = log[entry];
       if (one === undefined || !executed.has(one)) continue;
       seen = seenNext(seen, rule, one.value);
-      decided.set(entry, seen);
+      responses.set(entry, seen);
     }
     before[end] = seen;
   };
@@ -49,25 +49,28 @@ export function decidedIn(log: readonly LogEntry[]): Map<number, string> {
     }
     decide(entry, entry + 1);
   }
-  return decided;
+  return responses;
 }
 
 /** Whatever a client was told is what the log says. Returns how many versions have decided. */
-export function expectDecided(log: readonly LogEntry[], acknowledged: readonly Acknowledged[]): number {
-  const decided = decidedIn(log);
+export function expectResponsesMatchLog(
+  log: readonly LogEntry[],
+  acknowledged: readonly Acknowledged[],
+): number {
+  const responses = expectedResponses(log);
   for (const { answer, value, read } of acknowledged) {
     if (read === true) continue;
     const { seen } = JSON.parse(answer.value) as { seen?: string };
-    expect(seen, `the answer to ${value}, entry ${answer.entry}`).to.equal(decided.get(answer.entry));
+    expect(seen, `the answer to ${value}, entry ${answer.entry}`).to.equal(responses.get(answer.entry));
   }
   return log.filter((one) => namedIn(one) !== undefined).length;
 }
 
 /** How often nodes are asked for more of their log. */
-const ASK_MS = 200;
+const POLL_MS = 200;
 
 /** The log of a cluster from its beginning, which the nodes themselves don't keep. */
-export class KeptLog {
+export class LogCollector {
   readonly #log: LogEntry[] = [];
   readonly #all: Cluster;
   #going = true;
@@ -81,12 +84,12 @@ export class KeptLog {
   async #run(): Promise<void> {
     while (this.#going) {
       // Any of them may be stopped or dead by now; the others have the same log.
-      for (const node of this.#all.running) await this.#ask(node).catch(() => undefined);
-      await pause(ASK_MS);
+      for (const node of this.#all.running) await this.#fetch(node).catch(() => undefined);
+      await pause(POLL_MS);
     }
   }
 
-  async #ask(node: TestNode): Promise<void> {
+  async #fetch(node: TestNode): Promise<void> {
     const { entries, snapshots } = (await node.status()) ?? {};
     const { length } = this.#log;
     if (entries === undefined || entries.chosen <= length || (snapshots?.log_from ?? 0) > length) return;
@@ -97,11 +100,11 @@ export class KeptLog {
   }
 
   /** All of it, to be asked when no more requests are on their way. */
-  async whole(): Promise<readonly LogEntry[]> {
+  async finish(): Promise<readonly LogEntry[]> {
     const count = await this.#all.settled();
     this.#going = false;
     await this.#loop;
-    for (const node of this.#all.running) await this.#ask(node);
+    for (const node of this.#all.running) await this.#fetch(node);
     expect(this.#log.length, 'entries of the log').to.be.at.least(count);
     return this.#log;
   }
