@@ -9,17 +9,17 @@ import { needsPython } from '../support/python.js';
 
 const COMMITS = deep(1_000, 100_000);
 
-/** Each is another chain; in the deep form all of them take hours. */
+/** Each seed is another sequence of kills. With `--deep` they take hours. */
 const FIRST_SEED = Number(process.env['SEED'] ?? 1);
 const SEEDS = Array.from({ length: deep(1, 12) }, (_, i) => FIRST_SEED + i);
 
-describe('faults: a followed database', function () {
+describe('faults: WAL capture', function () {
   needsPython();
   this.timeout(FAULTS_TIMEOUT_MS);
   const sqlite = useSqlite();
 
   for (const seed of SEEDS) {
-    it(`has a copy with all that was answered, whoever is killed, seed ${seed}`, async () => {
+    it(`leaves every acknowledged commit in the replica when processes are killed, seed ${seed}`, async () => {
       const chain = await runChain(sqlite.program, sqlite.path(), { commits: COMMITS, seed });
       expect(chain.kills).to.be.at.least(1);
       expect(chain.equal).to.be.at.least(1);
@@ -28,7 +28,7 @@ describe('faults: a followed database', function () {
 });
 
 describeRows(
-  'faults: a program that is kept',
+  'faults: a replicated program keeps a linearizable history',
   import.meta.resolve('./keep/kills.js'),
   rows,
   isOnPath('python3') ? undefined : 'no python3',

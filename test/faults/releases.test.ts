@@ -5,8 +5,10 @@ import { expect } from 'chai';
 import { caughtUp } from '../backup/continuous/support.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
-import { byRole, FilesMachine, progress, underLoad, type Listing } from '../support/files-service.js';
+import { FilesMachine, progress, underLoad, type Listing } from '../support/files-service.js';
+import { NotesMachine } from '../support/notes-machine.js';
 import { eventually, PAXOSD } from '../support/process.js';
+import { byRole, primaryAmong, startAll } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import {
   describeWithReleases,
@@ -25,8 +27,7 @@ import {
   rebuildAt,
   succeed,
 } from '../support/restoring.js';
-import { Notes, primaryAmong } from './releases/notes.js';
-import { FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
+import { EVERY, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 
 /** Small segments and incompressible notes make the nodes take snapshots and compact their logs during a test. */
 const SEGMENT_BYTES = 128 * 1024;
@@ -187,16 +188,15 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
   describe('with a replicated SQLite database', () => {
     needsPython();
 
-    it('preserves all writes through failovers between the releases in both directions', async () => {
+    itSlow('preserves all writes through failovers between the releases in both directions', async () => {
       const all = await cluster({
         nodes: 0,
         flags: ['--snapshot-log-bytes', '100000', ...STABLE_PRIMARY_FLAGS],
         segment_bytes: SEGMENT_BYTES,
       });
       const nodes = await initialized(all, '0.3.0');
-      const programs = new Map<TestNode, Notes>();
-      for (const node of nodes) programs.set(node, await Notes.install(`${node.directory}-program`));
-      const flagsOf = (node: TestNode): readonly string[] => programs.get(node)!.flags;
+      const programs = new Map((await NotesMachine.on(all)).map((machine) => [machine.node, machine]));
+      const flagsOf = (node: TestNode): readonly string[] => programs.get(node)!.flags();
       const written: string[] = [];
       const writeThroughAll = async (): Promise<void> => {
         for (const node of all.running) {
@@ -231,8 +231,8 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
 });
 
 /**
- * Upgrades three nodes of 0.4.0 with `--keep DIR` under load. On the way, a primary of each release is killed
- * while both other nodes run the other release. Returns the acknowledged uploads.
+ * Upgrades three nodes of 0.4.0 with `--keep DIR` under load. With FAULTS=every, a primary of each release is
+ * also killed while both other nodes run the other release. Returns the acknowledged uploads.
  */
 async function upgradeDirectoryCluster(
   all: Cluster,
@@ -240,7 +240,7 @@ async function upgradeDirectoryCluster(
 ): Promise<Listing['uploads']> {
   await initialized(all, '0.4.0');
   const machines = await FilesMachine.on(all);
-  await Promise.all(machines.map((machine) => machine.node.start(...machine.flags())));
+  await startAll(machines);
   const { secret } = await machines[0].list();
   const acknowledged: Listing['uploads'] = {};
   const expectAcknowledged = async (machine: FilesMachine): Promise<void> => {
@@ -264,15 +264,15 @@ async function upgradeDirectoryCluster(
     await expectAcknowledged(from);
     await from.node.kill();
     await expectAcknowledged((await byRole(machines))[0]);
-    await from.node.start(...from.flags());
+    await from.start();
   };
   await underLoad(machines, acknowledged, async () => {
     await progress(acknowledged);
     const [last, first, second] = await byRole(machines);
     await upgradeMachine(first);
-    await failOver(first);
+    if (EVERY) await failOver(first);
     await upgradeMachine(second);
-    await failOver(last);
+    if (EVERY) await failOver(last);
     if (is_compacting)
       await last.node.until(
         'compaction at the old release',
@@ -295,7 +295,7 @@ describeWithReleases(
     needsPython();
     const cluster = useClusters();
 
-    it('preserves all writes through failovers between the releases in both directions', async () => {
+    it('preserves all writes that were acknowledged during the upgrade', async () => {
       const env = { WAL_BYTES: `${PREALLOCATED_WAL_BYTES}` };
       await upgradeDirectoryCluster(await cluster({ nodes: 0, flags: STABLE_PRIMARY_FLAGS, env }));
     });

@@ -6,8 +6,9 @@ import { MAX_FILE_BYTES } from '../../src/keep/store/records.js';
 import { itSlow } from '../faults/support/mode.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS } from '../support/cluster.js';
-import { byRole, FilesMachine } from '../support/files-service.js';
+import { FilesMachine } from '../support/files-service.js';
 import { eventually } from '../support/process.js';
+import { byRole, startAll } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 
 function createHugeFile(directory: string): void {
@@ -32,7 +33,7 @@ describe('integration: a blocked capture of --keep DIR', function () {
     test(`fails over because of ${cause}, which the former primary sets aside`, async () => {
       const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
       const machines = await FilesMachine.on(all);
-      await Promise.all(machines.map((machine) => machine.node.start(...machine.flags())));
+      await startAll(machines);
       await machines[0].list();
       const acknowledged = {};
       await machines[0].upload(acknowledged);

@@ -1,14 +1,15 @@
 import { expect } from 'chai';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { itSlow } from '../faults/support/mode.js';
+import { EVERY, itSlow } from '../faults/support/mode.js';
 import { useClusters } from '../support/cluster-hooks.js';
-import { byRole, FilesMachine, progress, underLoad, type Listing } from '../support/files-service.js';
+import { FilesMachine, progress, underLoad, type Listing } from '../support/files-service.js';
 import { eventually, PAXOSD } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 import { describeWithReleases, releasedScript } from '../support/releases.js';
 import { addMember, succeed } from '../support/restoring.js';
 import { STABLE_PRIMARY_FLAGS } from '../support/cluster.js';
+import { byRole, startAll } from '../support/program-machine.js';
 
 const MIB = 2 ** 20;
 const SNAPSHOTS = ['--snapshot-log-bytes', `${MIB}`];
@@ -38,18 +39,18 @@ describe('integration: --keep DIR', function () {
   it('replicates what the program creates at its first start, through failovers under load', async () => {
     const all = await cluster({ nodes: 3, starting: [], flags: [...SNAPSHOTS, ...STABLE_PRIMARY_FLAGS] });
     const machines = await FilesMachine.on(all);
-    await Promise.all(machines.map((machine) => machine.node.start(...machine.flags())));
+    await startAll(machines);
     const acknowledged = {};
     await eventually('the directory', async () => (await machines[0].node.status())?.kept?.directory);
     const { secret } = await machines[0].list();
     await machines[0].upload(acknowledged, 6 * MIB);
     await underLoad(machines, acknowledged, async () => {
-      for (let kills = 0; kills < 2; kills++) {
+      for (let kills = 0; kills < (EVERY ? 2 : 1); kills++) {
         await progress(acknowledged);
         const [primary] = await byRole(machines);
         await primary.node.kill();
         await progress(acknowledged);
-        await primary.node.start(...primary.flags());
+        await primary.start();
       }
     });
     const [primary, replica] = await byRole(machines);
@@ -79,10 +80,10 @@ describe('integration: --keep DIR', function () {
     );
     mkdirSync(other.path);
     writeFileSync(join(other.path, 'stranded'), 'upload');
-    await Promise.all(machines.map((machine) => machine.node.start(...machine.flags())));
+    await startAll(machines);
     await untilLogged(owner, 'keep-waits', 'with --keep-adopt');
     await owner.node.process.end('SIGTERM');
-    await owner.node.start(...owner.flags(), '--keep-adopt');
+    await owner.start('--keep-adopt');
     await untilLogged(owner, 'keep-waits', 'the files are copied, but');
     await owner.upload(acknowledged, 1_000, owner.port);
     await old.end('SIGTERM');
@@ -102,7 +103,7 @@ describe('integration: --keep DIR', function () {
     for (let i = 0; i < 6; i++) await first.upload(acknowledged, MIB);
     await eventually('a snapshot', () => first.logged('snapshot') !== '' || undefined);
     await first.node.process.end('SIGTERM');
-    await first.node.start(...first.flags());
+    await first.start();
     for (const { node, flags } of [second, third].map((one) => ({ node: one.node, flags: one.flags() }))) {
       await addMember(first.node, node, ...flags);
       await succeed(first.node, 'members', '--wait', first.node.name);

@@ -5,8 +5,9 @@ import { newKeyLine } from '../../src/keys/cluster-key.js';
 import { itSlow } from '../faults/support/mode.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import type { Cluster } from '../support/cluster.js';
-import { byRole, FilesMachine, progress, underLoad } from '../support/files-service.js';
+import { FilesMachine, progress, underLoad } from '../support/files-service.js';
 import { eventually } from '../support/process.js';
+import { byRole } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 
 function newKeyFile(all: Cluster): string {
@@ -24,8 +25,7 @@ describe('integration: --run with a cluster key', function () {
     const all = await cluster({ nodes: 3, starting: [] });
     const machines = await FilesMachine.on(all);
     const key = newKeyFile(all);
-    const start = (one: FilesMachine): Promise<unknown> =>
-      one.node.start(...one.flags(), '--key', key, '--anonymous', 'read');
+    const start = (one: FilesMachine): Promise<unknown> => one.start('--key', key, '--anonymous', 'read');
     await Promise.all(machines.map(start));
     const acknowledged = {};
     await underLoad(machines.slice(0, 1), acknowledged, () => progress(acknowledged));

@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, cpSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { copyFileSync, cpSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { WAL_LIMIT_BYTES } from '../../src/keep/primary/wal-throttle.js';
 import { useClusters } from '../support/cluster-hooks.js';
-import { freePorts } from '../support/cluster-ports.js';
-import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
+import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
 import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
+import { byRole, ProgramMachine, startAll, type Machines } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import { itSlow } from '../faults/support/mode.js';
 
@@ -15,23 +15,10 @@ const HAS_IPV6 = Object.values(networkInterfaces()).some((all) =>
   all?.some(({ address }) => address === '::1'),
 );
 
-/** A node with its own directory for `sql_server.py`. */
-class Machine {
-  readonly path: string;
-
-  constructor(
-    readonly node: TestNode,
-    readonly folder: string,
-    readonly port: number,
-    readonly front: number,
-  ) {
-    mkdirSync(folder);
-    this.path = join(folder, 'data.db');
-  }
-
-  flags(keep = this.path): string[] {
-    const run = `python3 ${PROJECT}test/integration/sql_server.py ${this.port} ${this.path}`;
-    return ['--run', run, '--keep', keep, '--front', `127.0.0.1:${this.front}=${this.port}`];
+/** Runs `sql_server.py`, which executes the statements that it receives. */
+class Machine extends ProgramMachine {
+  get command(): string[] {
+    return ['python3', `${PROJECT}test/integration/sql_server.py`, `${this.port}`, this.path];
   }
 
   /** Sets Python code that the program executes before it listens. */
@@ -40,7 +27,7 @@ class Machine {
   }
 
   async sql(statement: string): Promise<unknown> {
-    return (await fetch(`http://127.0.0.1:${this.front}/`, { method: 'POST', body: statement })).json();
+    return (await fetch(this.url, { method: 'POST', body: statement })).json();
   }
 
   /** Retries a query that a failover may interrupt. */
@@ -55,24 +42,6 @@ class Machine {
       return status === 503 && reason.test(String(body['reason'])) ? true : undefined;
     });
   }
-
-  async ready(): Promise<void> {
-    await eventually(
-      'the node to be ready',
-      async () => (await this.node.status())?.ready === true || undefined,
-    );
-  }
-}
-
-/** Returns the primary, and then the replicas. */
-function byRole(machines: readonly Machine[]): Promise<[Machine, Machine, Machine]> {
-  return eventually('a primary', async () => {
-    for (const machine of machines.filter(({ node }) => node.running)) {
-      if ((await machine.node.status())?.kept?.runs_on !== machine.node.name) continue;
-      return [machine, ...machines.filter((other) => other !== machine)] as [Machine, Machine, Machine];
-    }
-    return undefined;
-  });
 }
 
 function editByHand(path: string, statement: string): void {
@@ -81,19 +50,17 @@ function editByHand(path: string, statement: string): void {
   execFileSync('python3', ['-c', code, path, statement], { stdio: 'pipe' });
 }
 
-describe('integration: --keep with mistakes', function () {
+describe('integration: --keep with configuration errors', function () {
   needsPython();
   this.timeout(120_000);
   const cluster = useClusters();
 
-  async function machines(nodes: number): Promise<{ all: Cluster; list: [Machine, ...Machine[]] }> {
+  async function machines(nodes: number): Promise<{ all: Cluster; list: Machines<Machine> }> {
     const all = await cluster({ nodes, starting: [] });
-    const ports = await freePorts(2 * nodes);
-    const list = all.nodes.map(
-      (node, i) => new Machine(node, join(all.directory, `m${i}`), ports[2 * i]!, ports[2 * i + 1]!),
-    );
-    return { all, list: list as [Machine, ...Machine[]] };
+    return { all, list: await Machine.on(all) };
   }
+
+  const singleMachine = async (): Promise<Machine> => (await machines(1)).list[0];
 
   itSlow('survives a long first migration, cp over the database, and edits while it is stopped', async () => {
     const {
@@ -110,7 +77,7 @@ if not db.execute('select 1 from sqlite_master').fetchall():
     time.sleep(1)
     db.execute('commit')
 db.close()`);
-    await one.node.start(...one.flags());
+    await one.start();
     await one.sql("insert into t values ('monday')");
     expect(one.node.process.log('keep-restarts')).to.have.length(1);
     const backup = join(all.directory, 'monday.db');
@@ -131,7 +98,7 @@ db.close()`);
       'was modified while the node was stopped',
     );
     execFileSync('mv', [one.path, `${one.path}.edited`]);
-    await one.node.start(...one.flags());
+    await one.start();
     expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
     const restore =
       'import sqlite3, sys\nsqlite3.connect(sys.argv[1] + ".edited").backup(sqlite3.connect(sys.argv[1]))';
@@ -140,23 +107,19 @@ db.close()`);
   });
 
   it('fails at the first start, with advice, if the program cannot work in WAL mode', async () => {
-    const {
-      list: [one],
-    } = await machines(1);
+    const one = await singleMachine();
     one.onStartup(
       "db = connect(); db.execute('pragma busy_timeout=0'); db.execute('pragma journal_mode=delete')",
     );
-    await one.node.start(...one.flags());
+    await one.start();
     expect((await one.node.process.logged('keep-ended')).msg).to.include('journal_mode=DELETE');
     expect(one.node.process.log('keep-runs')).to.deep.equal([]);
     await one.notReady(/the program is not running/);
   });
 
   it('withholds the responses of a program that writes to another file than --keep names', async () => {
-    const {
-      list: [one],
-    } = await machines(1);
-    await one.node.start(...one.flags(join(one.folder, 'date.db')));
+    const one = await singleMachine();
+    await one.node.start(...one.flags(join(one.directory, 'date.db')));
     const write = one.sql("insert into t values ('x')").then(
       () => 'acknowledged',
       () => 'reset',
@@ -170,8 +133,8 @@ db.close()`);
   /** A command that writes to `path`, and then backs it up under another name. */
   function migration(machine: Machine, path: string): string[] {
     editByHand(path, 'pragma journal_mode=wal; create table t (v)');
-    const script = join(machine.folder, 'migrate.py');
-    const statements = `insert into t values ('migrated'); vacuum into '${machine.folder}/backup-' || hex(randomblob(4))`;
+    const script = join(machine.directory, 'migrate.py');
+    const statements = `insert into t values ('migrated'); vacuum into '${machine.directory}/backup-' || hex(randomblob(4))`;
     writeFileSync(script, `import sqlite3\nsqlite3.connect("${path}").executescript("${statements}")`);
     return ['python3', script];
   }
@@ -182,11 +145,9 @@ db.close()`);
     expect(ended, ended.stderr).to.include({ code: 0 });
   }
 
-  it('detects that wrong path also if the pre-start command uses the right one', async () => {
-    const {
-      list: [one],
-    } = await machines(1);
-    const kept = join(one.folder, 'kept.db');
+  itSlow('detects a wrong --keep path even if the pre-start command uses the right one', async () => {
+    const one = await singleMachine();
+    const kept = join(one.directory, 'kept.db');
     await one.node.start(...one.flags(kept), '--pre-start', migration(one, kept).join(' '));
     const { msg } = await eventually(
       'the program to be refused or to serve',
@@ -195,34 +156,33 @@ db.close()`);
     expect(msg).to.match(/writes to .*data\.db, which is not replicated/);
   });
 
-  itSlow('does not take the backup of a pre-start command for a wrong path', async () => {
-    const {
-      list: [one],
-    } = await machines(1);
-    await one.node.start(...one.flags(), '--pre-start', migration(one, one.path).join(' '));
+  itSlow('does not mistake the backup of a pre-start command for a wrong path', async () => {
+    const one = await singleMachine();
+    await one.start('--pre-start', migration(one, one.path).join(' '));
     expect(await one.rows()).to.deep.equal(['migrated']);
     expect(one.node.process.log('keep-lost')).to.deep.equal([]);
   });
 
-  it('does not take a copy for a wrong path while the program only reads after a command', async () => {
-    const {
-      list: [one],
-    } = await machines(1);
-    const command = migration(one, one.path);
-    one.onStartup(`connect().execute("vacuum into '${one.folder}/startup.db'").connection.close()`);
-    await one.node.start(...one.flags(), '--pre-start', command.join(' '));
-    await one.node.process.logged('keep-runs');
-    expect(await runToEnd(paxosd('copy', one.path, join(one.folder, 'monday.db')))).to.include({ code: 0 });
-    expect(await one.sql('select v from t')).to.deep.equal(['migrated']);
-    expect(one.node.process.log('keep-lost')).to.deep.equal([]);
-  });
+  itSlow(
+    'does not mistake a copy for a wrong path while the program only reads after a command',
+    async () => {
+      const one = await singleMachine();
+      const command = migration(one, one.path);
+      one.onStartup(`connect().execute("vacuum into '${one.directory}/startup.db'").connection.close()`);
+      await one.start('--pre-start', command.join(' '));
+      await one.node.process.logged('keep-runs');
+      expect(await runToEnd(paxosd('copy', one.path, join(one.directory, 'monday.db')))).to.include({
+        code: 0,
+      });
+      expect(await one.sql('select v from t')).to.deep.equal(['migrated']);
+      expect(one.node.process.log('keep-lost')).to.deep.equal([]);
+    },
+  );
 
-  it('still withholds a write to a wrong path after the pre-start command has run again', async () => {
-    const {
-      list: [one],
-    } = await machines(1);
+  itSlow('still withholds a write to a wrong path after the pre-start command has run again', async () => {
+    const one = await singleMachine();
     one.onStartup('open(sys.argv[2] + ".pid", "w").write(str(os.getpid()))');
-    await one.node.start(...one.flags(join(one.folder, 'date.db')), '--pre-start', 'true');
+    await one.node.start(...one.flags(join(one.directory, 'date.db')), '--pre-start', 'true');
     await one.node.process.logged('keep-runs');
     const write = one.sql("insert into t values ('x')").catch(() => 'reset');
     await one.notReady(/writes to .*data\.db, which is not replicated/);
@@ -233,11 +193,9 @@ db.close()`);
     expect(await write).to.equal('reset');
   });
 
-  it('detects that wrong path also after paxosd exec has used the right one', async () => {
-    const {
-      list: [one],
-    } = await machines(1);
-    const kept = join(one.folder, 'kept.db');
+  itSlow('detects a wrong --keep path even after paxosd exec has used the right one', async () => {
+    const one = await singleMachine();
+    const kept = join(one.directory, 'kept.db');
     const command = migration(one, kept);
     editByHand(one.path, 'create table t (v)');
     await one.node.start(...one.flags(kept));
@@ -246,14 +204,12 @@ db.close()`);
     expect((await one.node.process.logged('keep-lost')).msg).to.match(/writes to .*data\.db, which is not/);
   });
 
-  itSlow('does not take the backup of paxosd exec for a wrong path', async () => {
-    const {
-      list: [one],
-    } = await machines(1);
+  itSlow('does not mistake the backup of paxosd exec for a wrong path', async () => {
+    const one = await singleMachine();
     const command = migration(one, one.path);
     one.onStartup('ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()');
-    await one.node.start(...one.flags());
-    await exec(one, ['sh', '-c', `cp ${one.path} ${one.folder}/monday.db && head -c 1000000 /dev/zero`]);
+    await one.start();
+    await exec(one, ['sh', '-c', `cp ${one.path} ${one.directory}/monday.db && head -c 1000000 /dev/zero`]);
     await exec(one, command);
     expect(await one.sql('select v from t')).to.deep.equal(['migrated']);
     expect(one.node.process.log('keep-lost')).to.deep.equal([]);
@@ -284,10 +240,8 @@ db.close()`);
   });
 
   it('serves a program with a cache, and withholds writes to a misspelled second database', async () => {
-    const {
-      list: [one],
-    } = await machines(1);
-    const [cache, second] = [join(one.folder, 'cache.db'), join(one.folder, 'two.db')];
+    const one = await singleMachine();
+    const [cache, second] = [join(one.directory, 'cache.db'), join(one.directory, 'two.db')];
     one.onStartup(`
 for path in ['${cache}', '${second}']: sqlite3.connect(path).execute('create table if not exists c (v)')
 plain = connect
@@ -295,7 +249,7 @@ def connect():
     db = plain()
     db.executescript("attach '${cache}' as cache; attach '${second}' as two")
     return db`);
-    await one.node.start(...one.flags(), '--keep', join(one.folder, 'tow.db'), '--keep-ignore', cache);
+    await one.start('--keep', join(one.directory, 'tow.db'), '--keep-ignore', cache);
     await one.sql("insert into t values ('replicated')");
     await one.sql("insert into cache.c values ('ignored')");
     const write = one.sql("insert into two.c values ('x')").then(
@@ -307,14 +261,12 @@ def connect():
     expect(await write).to.equal('reset');
   });
 
-  it('acknowledges no write to the working file of an earlier --keep path', async () => {
-    const {
-      list: [one],
-    } = await machines(1);
-    await one.node.start(...one.flags());
+  itSlow('acknowledges no write to the working file of an earlier --keep path', async () => {
+    const one = await singleMachine();
+    await one.start();
     await one.sql("insert into t values ('replicated')");
     await one.node.process.end('SIGTERM');
-    await one.node.start(...one.flags(join(one.folder, 'date.db')), '--keep-renamed');
+    await one.node.start(...one.flags(join(one.directory, 'date.db')), '--keep-renamed');
     const write = one.sql("insert into t values ('unprotected')").then(
       () => 'acknowledged',
       () => 'reset',
@@ -331,25 +283,23 @@ def connect():
       list: [one],
     } = await machines(1);
     const older = join(all.directory, 'older');
-    await one.node.start(...one.flags());
+    await one.start();
     await one.rows();
     await one.node.process.end('SIGTERM');
     cpSync(one.node.directory, older, { recursive: true });
-    await one.node.start(...one.flags());
+    await one.start();
     for (let i = 0; i < 20; i++) await one.sql("insert into t values ('newer')");
     await one.node.process.end('SIGTERM');
     rmSync(one.node.directory, { recursive: true });
     cpSync(older, one.node.directory, { recursive: true });
-    await one.node.start(...one.flags());
+    await one.start();
     expect(await one.rows()).to.deep.equal([]);
     expect(readFileSync(`${one.path}.before-1`).includes('newer')).to.equal(true);
   });
 
   itSlow('finishes a large migration while a second database is not attached yet', async () => {
-    const {
-      list: [one],
-    } = await machines(1);
-    const second = join(one.folder, 'two.db');
+    const one = await singleMachine();
+    const second = join(one.directory, 'two.db');
     editByHand(one.path, 'create table t (v)');
     one.onStartup(`
 import time
@@ -358,14 +308,12 @@ if not os.path.exists('${second}'):
     for size in [${WAL_LIMIT_BYTES}, 1, 1]:
         connect().execute('insert into t values (zeroblob(?))', [size])
         time.sleep(0.2)`);
-    await one.node.start(...one.flags(), '--keep', second);
+    await one.start('--keep', second);
     expect(await one.sql('select count(*) from t')).to.deep.equal([3]);
   });
 
   itSlow('bounds the WAL of a program that writes continuously without responding', async () => {
-    const {
-      list: [one],
-    } = await machines(1);
+    const one = await singleMachine();
     one.onStartup(`
 import threading, time
 connect().executescript('pragma journal_mode=wal; create table if not exists cache as select 0 n, null b; create table if not exists t (v)')
@@ -377,7 +325,7 @@ def work():
         time.sleep(0.02)
     print('finished')
 threading.Thread(target=work, daemon=True).start()`);
-    await one.node.start(...one.flags());
+    await one.start();
     await one.sql("insert into t values ('start')");
     await eventually('the job to finish', () => one.node.output.includes('finished') || undefined, {
       timeout_ms: 100_000,
@@ -388,7 +336,7 @@ threading.Thread(target=work, daemon=True).start()`);
 
   itSlow('avoids members that cannot serve, and counts only the others as spares', async () => {
     const { all, list } = await machines(3);
-    await Promise.all(list.map((one) => one.node.start(...one.flags())));
+    await startAll(list);
     const [first, silent, misplaced] = await byRole(list);
     await first.sql("insert into t values ('acknowledged')");
     const mayFail = async (count: number): Promise<void> => {
@@ -401,10 +349,10 @@ threading.Thread(target=work, daemon=True).start()`);
 
     silent.onStartup('import time; time.sleep(600)');
     await silent.node.process.end('SIGTERM');
-    await silent.node.start(...silent.flags(), '--start-timeout-ms', '500');
+    await silent.start('--start-timeout-ms', '500');
     misplaced.onStartup("options['path'] += '-elsewhere'");
     for (const target of [silent, misplaced]) {
-      await target.ready();
+      await target.untilReady();
       const moved = await all.command('move-program', target.node.name);
       expect(moved, moved.stdout).to.include({ code: 1 });
       expect(target.node.process.log('keep-runs')).to.deep.equal([]);
@@ -415,7 +363,7 @@ threading.Thread(target=work, daemon=True).start()`);
 
     rmSync(`${misplaced.path}.startup`);
     await misplaced.node.process.end('SIGTERM');
-    await misplaced.node.start(...misplaced.flags());
+    await misplaced.start();
     await mayFail(1);
     const { pid } = (await misplaced.node.process.logged('app-started')) as unknown as { pid: number };
     process.kill(pid, 'SIGSTOP');

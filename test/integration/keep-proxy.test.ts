@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { get as httpGet, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -8,62 +8,41 @@ import { finished } from 'node:stream/promises';
 import { errorCode } from '../../src/common/errors.js';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
 import { itSlow } from '../faults/support/mode.js';
-import { balancedRequest, requestAt, type Backend } from '../keep/proxy/balancer.js';
+import { balancedRequest, requestAt } from '../keep/proxy/balancer.js';
 import { useClusters } from '../support/cluster-hooks.js';
-import { freePorts } from '../support/cluster-ports.js';
-import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
+import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
 import { testKey } from '../support/keyed.js';
 import { eventually, Program, PROJECT } from '../support/process.js';
+import { ProgramMachine, servingMachine, startAll, type Machines } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 
-interface Machine extends Backend {
-  readonly node: TestNode;
+class Machine extends ProgramMachine {
+  get command(): string[] {
+    return ['python3', '-S', join(PROJECT, 'test/keep/proxy/program.py'), this.path, `${this.port}`];
+  }
+
+  async isReady(): Promise<boolean> {
+    const response = await requestAt(Number(this.node.http_port), { path: '/readyz' }).catch(() => undefined);
+    return response?.status === 200;
+  }
 }
 
 async function startMachines(all: Cluster, ...flags: readonly string[]): Promise<Machine[]> {
-  const ports = await freePorts(2 * all.nodes.length);
-  const machines = await Promise.all(
-    all.nodes.map(async (node, i) => {
-      const [port = 0, own] = ports.slice(2 * i);
-      const database = join(all.directory, `machine-${i}`, 'data.db');
-      mkdirSync(join(database, '..'));
-      const run = `python3 -S ${join(PROJECT, 'test/keep/proxy/program.py')} ${database} ${own}`;
-      await node.start(
-        '--run',
-        run,
-        '--keep',
-        database,
-        '--front',
-        `${port}=${own}`,
-        '--front-mode',
-        'http',
-        ...flags,
-      );
-      const isReady = async (): Promise<boolean> =>
-        (await requestAt(Number(node.http_port), { path: '/readyz' }).catch(() => undefined))?.status === 200;
-      return { node, port, isReady };
-    }),
-  );
-  for (const { isReady } of machines)
-    await eventually('a node to be ready', async () => (await isReady()) || undefined, {
-      timeout_ms: 60_000,
-    });
+  const machines = await Machine.on(all);
+  await startAll(machines, '--front-mode', 'http', ...flags);
+  for (const machine of machines)
+    await eventually('a node to be ready', async () => (await machine.isReady()) || undefined);
   return machines;
 }
 
 /** Returns the primary, followed by the other running machines. */
-function roles(machines: readonly Machine[]): Promise<[Machine, Machine, ...Machine[]]> {
-  return eventually('a primary', () => {
-    const running = machines.filter(({ node }) => node.running);
-    const primary = running.find(
-      ({ node }) => node.process.stderr.match(/"keep-(runs|follows)"/g)?.at(-1) === '"keep-runs"',
-    );
-    return primary && ([primary, ...running.filter((one) => one !== primary)] as [Machine, Machine]);
-  });
+async function roles(machines: readonly Machine[]): Promise<Machines<Machine>> {
+  const primary = await servingMachine(machines);
+  return [primary, ...machines.filter((one) => one !== primary && one.node.running)] as Machines<Machine>;
 }
 
 /** Sends a request on which the program waits. Resolves once the program has it. */
-async function blocked(all: Cluster, { port }: Machine, method: string, name: string) {
+async function blocked(all: Cluster, { proxy_port: port }: Machine, method: string, name: string) {
   const file = join(all.directory, name);
   const result = requestAt(port, { method, path: `/${name}`, headers: { 'X-Wait-For': file } });
   await eventually('the program to receive the request', () => existsSync(`${file}.waiting`) || undefined);
@@ -86,7 +65,7 @@ describe('integration: the proxy in HTTP mode', function () {
     const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
     const machines = await startMachines(all, ...keyFlags(all));
     const [primary, replica] = await roles(machines);
-    for (const { port } of machines)
+    for (const { proxy_port: port } of machines)
       expect((await requestAt(port, { path: '/address', localAddress: '127.0.0.5' })).body).to.equal(
         '127.0.0.5',
       );
@@ -95,10 +74,11 @@ describe('integration: the proxy in HTTP mode', function () {
     expect(String((await once(tunnel, 'data'))[0]), 'a tunnel without the key').to.contain('"error"');
     tunnel.destroy();
 
+    const backends = machines.map((one) => ({ port: one.proxy_port, isReady: () => one.isReady() }));
     const written: string[] = [];
     const writer = async (name: string): Promise<void> => {
       for (let turn = 0; primary.node.running || turn % 10 !== 0; turn++) {
-        const result = await balancedRequest(machines, turn, { method: 'POST', path: `/${name}${turn}` });
+        const result = await balancedRequest(backends, turn, { method: 'POST', path: `/${name}${turn}` });
         expect(result).to.deep.equal({ status: 200, body: '' });
         written.push(`${name}${turn}`);
       }
@@ -111,7 +91,7 @@ describe('integration: the proxy in HTTP mode', function () {
     slow.unblock();
     expect((await slow.result).status).to.equal(200);
     await writers;
-    expect((await requestAt(replica.port, {})).body.split(' ')).to.have.members([...written, 'slow']);
+    expect((await requestAt(replica.proxy_port, {})).body.split(' ')).to.have.members([...written, 'slow']);
     expect(await primary.node.process.ended).to.include({ code: 0 });
     expect(all.output).not.to.match(/keep-proxy-/);
   });
@@ -140,7 +120,7 @@ describe('integration: the proxy in HTTP mode', function () {
     const endings = async (interrupt: (pid: number) => unknown): Promise<string[]> => {
       let pid = 0;
       const results: Promise<string>[] = [];
-      for (const { port } of machines) {
+      for (const { proxy_port: port } of machines) {
         const request = httpGet({ host: '127.0.0.1', port, path: '/stream', agent: false });
         const [response] = (await once(
           request.on('error', () => undefined),
@@ -161,7 +141,7 @@ describe('integration: the proxy in HTTP mode', function () {
 
   itSlow('resets a response without a length whose client reads it only after a restart', async () => {
     const all = await cluster({ nodes: 1, starting: [] });
-    const [{ port }] = await roles(await startMachines(all));
+    const [{ proxy_port: port }] = await roles(await startMachines(all));
     const request = httpGet({ host: '127.0.0.1', port, path: '/crash', agent: false });
     request.on('error', () => undefined);
     const [response] = (await once(request, 'response')) as [IncomingMessage];
@@ -182,7 +162,9 @@ describe('integration: the proxy in HTTP mode', function () {
     };
     const write = async (): Promise<void> => {
       for (let turn = 0; first.node.running; turn++)
-        expect((await requestAt(entry.port, { method: 'POST', path: `/${turn}` })).status).to.equal(200);
+        expect((await requestAt(entry.proxy_port, { method: 'POST', path: `/${turn}` })).status).to.equal(
+          200,
+        );
     };
     await Promise.all([write(), remove(first)]);
     expect(await first.node.process.ended).to.include({ code: 3 });
@@ -207,7 +189,7 @@ describe('integration: the proxy in HTTP mode', function () {
       return status?.kept?.runs_on === null ? status : undefined;
     });
     expect([holding.ready, holding.kept?.holds_requests]).to.deep.equal([true, true]);
-    expect((await requestAt(primary.port, { method: 'POST', path: '/held' })).status).to.equal(200);
+    expect((await requestAt(primary.proxy_port, { method: 'POST', path: '/held' })).status).to.equal(200);
     expect(await moved).to.include({ code: 0 });
   });
 
@@ -230,7 +212,7 @@ describe('integration: the proxy in HTTP mode', function () {
       ]);
       try {
         await eventually('strace to attach', () => strace.stderr.includes('attached') || undefined);
-        const { body } = await requestAt(replica.port, {
+        const { body } = await requestAt(replica.proxy_port, {
           path: '/address',
           headers: { Cookie: 'confidential' },
         });

@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { itSlow } from '../faults/support/mode.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS } from '../support/cluster.js';
-import { byRole, FilesMachine } from '../support/files-service.js';
+import { FilesMachine } from '../support/files-service.js';
 import { eventually, PAXOSD, PROJECT } from '../support/process.js';
+import { byRole } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import { describeWithReleases, releasedScript } from '../support/releases.js';
 
@@ -15,8 +16,8 @@ function start(machine: FilesMachine, ...flags: readonly string[]): Promise<void
 }
 
 /** Stores `value` unless it is empty, and returns the stored value. */
-function request({ front }: FilesMachine, value = ''): Promise<string> {
-  const get = async (): Promise<string> => (await fetch(`http://127.0.0.1:${front}/${value}`)).text();
+function request({ url }: FilesMachine, value = ''): Promise<string> {
+  const get = async (): Promise<string> => (await fetch(`${url}/${value}`)).text();
   return eventually('a response', () => get().catch(() => undefined));
 }
 

@@ -5,8 +5,9 @@ import { itSlow } from '../faults/support/mode.js';
 import { whyNoMounts } from '../faults/support/small-disk.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
-import { byRole, FilesMachine } from '../support/files-service.js';
+import { FilesMachine } from '../support/files-service.js';
 import { eventually, isOnPath, runToEnd } from '../support/process.js';
+import { byRole } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 
 /** Runs a shell script in the mount namespace of a volume, with the mount point as `$1`. */
@@ -29,10 +30,6 @@ async function mountVolume(all: Cluster, path: string, mount: string): Promise<[
     expect(code, stderr).to.equal(0);
   };
   return [prefix, shell];
-}
-
-function untilReady({ node }: FilesMachine): Promise<true> {
-  return eventually('readiness', async () => (await node.status())?.ready === true || undefined);
 }
 
 function untilUnready({ node }: FilesMachine, ...texts: string[]): Promise<true> {
@@ -105,7 +102,7 @@ describe('integration: the volume and the readiness of a replicated program', fu
         });
         await all.command('transfer-leader', primary.node.name, '--ask', other.node.name);
         await upload(other, acknowledged);
-        await untilReady(broken);
+        await broken.untilReady();
 
         await shell(damage);
         try {
@@ -124,7 +121,7 @@ describe('integration: the volume and the readiness of a replicated program', fu
         } finally {
           if (repair !== undefined) await shell(repair);
         }
-        if (repair !== undefined) await untilReady(broken);
+        if (repair !== undefined) await broken.untilReady();
       },
     );
 
@@ -138,11 +135,11 @@ describe('integration: the volume and the readiness of a replicated program', fu
     await Promise.all(machines.map((one) => one.node.start(...one.flags(`${one.path}/`))));
     await Promise.all(
       replicas.map(async (replica) => {
-        await untilReady(replica);
+        await replica.untilReady();
         expect(readdirSync(join(replica.path, 'many'))).to.have.length(FILES);
       }),
     );
     expect((await all.command('move-program', '--ask', first.node.name)).code).to.equal(0);
-    await untilReady(first);
+    await first.untilReady();
   });
 });

@@ -3,13 +3,14 @@ import { rename, rm, writeFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { readIdentity } from '../../src/journal/identity.js';
-import { Notes } from '../faults/releases/notes.js';
 import { itSlow } from '../faults/support/mode.js';
 import { describeRows } from '../faults/support/rows.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { FilesMachine, type Listing } from '../support/files-service.js';
 import { MINIO } from '../support/minio.js';
+import { NotesMachine } from '../support/notes-machine.js';
+import { installMachine } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import { expectKeys, put, succeed } from '../support/restoring.js';
 import { extract } from './released-data/archives.js';
@@ -29,7 +30,7 @@ async function unpack(all: Cluster, name: string): Promise<TestNode> {
 const start = (node: TestNode, ...flags: readonly string[]): Promise<void> =>
   node.start('--listen', node.name, ...flags);
 
-async function expectNotes(node: TestNode, notes: Notes): Promise<void> {
+async function expectNotes(node: TestNode, notes: NotesMachine): Promise<void> {
   await node.until('the program', ({ ready, kept }) => ready && typeof kept?.runs_on === 'string');
   await notes.write('new');
   expect(await notes.read()).to.deep.equal([...STORED_NOTES, 'new']);
@@ -59,18 +60,18 @@ describe('integration: data written by release 0.3.0 (test/journal/released/READ
       const database = join(all.directory, 'program/data.db');
       const { dev, ino } = await stat(database);
       await writeFile(`${database}.held`, `${dev} ${ino}\n`);
-      const notes = await Notes.install(join(all.directory, 'program'));
-      await start(node, ...notes.flags);
+      const notes = await installMachine(NotesMachine, node, join(all.directory, 'program'));
+      await start(node, ...notes.flags());
       await expectNotes(node, notes);
     });
 
     itSlow('is recovered on a new machine from its snapshot and log', async () => {
       const all = await cluster({ nodes: 0 });
       const { directory } = await unpack(all, '0.3.0-sqlite.tar.gz');
-      const notes = await Notes.install(join(all.directory, 'new-machine'));
       const node = await all.another();
+      const [notes] = await NotesMachine.on(all);
       await succeed(node, 'recover', directory, '--listen', node.name, '--data-dir', node.directory);
-      await node.start(...notes.flags);
+      await notes.start();
       await expectNotes(node, notes);
     });
   });
@@ -120,7 +121,7 @@ describe('integration: a directory replicated by release 0.4.0 (test/journal/rel
     await expectDirectory(all, machine);
   });
 
-  it('is recovered on a new machine from its snapshot and log', async () => {
+  itSlow('is recovered on a new machine from its snapshot and log', async () => {
     const all = await cluster({ nodes: 0 });
     const { directory } = await unpack(all, '0.4.0-directory.tar.gz');
     const node = await all.another();

@@ -2,11 +2,12 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { Notes, primaryAmong } from '../faults/releases/notes.js';
 import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
 import type { Cluster, ClusterOptions, TestNode } from '../support/cluster.js';
+import { NotesMachine } from '../support/notes-machine.js';
 import { eventually } from '../support/process.js';
+import { primaryAmong } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import {
   addMember,
@@ -90,10 +91,9 @@ describe('integration: a rebuilt cluster grows to three voters, and survives a l
       const all = await cluster({ nodes: 1, starting: [] });
       const source = all.nodes[0]!;
       const nodes = [await all.another(), await all.another(), await all.another()] as const;
-      const programs = new Map<TestNode, Notes>();
-      for (const node of all.nodes) programs.set(node, await Notes.install(`${node.directory}-program`));
-      const start = (node: TestNode): Promise<void> => node.start(...programs.get(node)!.flags);
-      const notesAt = async (node: TestNode): Promise<Notes> => {
+      const programs = new Map((await NotesMachine.on(all)).map((machine) => [machine.node, machine]));
+      const start = (node: TestNode): Promise<void> => programs.get(node)!.start();
+      const notesAt = async (node: TestNode): Promise<NotesMachine> => {
         await primaryAmong(all.running, node);
         return programs.get(node)!;
       };
@@ -106,7 +106,7 @@ describe('integration: a rebuilt cluster grows to three voters, and survives a l
       await start(first);
       await notesAt(first);
       for (const node of others) {
-        await addMember(first, node, ...programs.get(node)!.flags);
+        await addMember(first, node, ...programs.get(node)!.flags());
         await succeed(first, 'members', '--wait', first.name);
       }
       await first.kill();

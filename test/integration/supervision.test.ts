@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { join as shellJoin } from 'shlex';
@@ -7,9 +7,9 @@ import { isStopped, processInfo } from '../../src/process/processes.js';
 import { itSlow } from '../faults/support/mode.js';
 import { programCommand } from '../operations/harness/services.js';
 import { useClusters } from '../support/cluster-hooks.js';
-import { freePorts } from '../support/cluster-ports.js';
-import type { Cluster, TestNode } from '../support/cluster.js';
+import type { Cluster } from '../support/cluster.js';
 import { eventually, gone, isOnPath, paxosd, runToEnd, type Program } from '../support/process.js';
+import { ProgramMachine, startAll } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 
 const HEALTH_CHECK = [
@@ -23,39 +23,26 @@ const HEALTH_CHECK = [
   '2',
 ];
 
-interface Machine {
-  readonly node: TestNode;
-  readonly folder: string;
-  readonly database: string;
-  readonly url: string;
+/** Runs the program of the operations test. */
+class SqliteMachine extends ProgramMachine {
+  get command(): string[] {
+    return programCommand(this.path, 'serve', `${this.port}`);
+  }
 }
 
-/** Starts the program of the operations test on every node. */
-async function startAll(
-  all: Cluster,
-  flagsOf: (machine: Machine) => readonly string[] = () => [],
-  wrap = (run: string): string => run,
-): Promise<Machine[]> {
-  const ports = await freePorts(2 * all.nodes.length);
-  return Promise.all(
-    all.nodes.map(async (node, i) => {
-      const [port, front] = [ports[2 * i], ports[2 * i + 1]];
-      const folder = join(all.directory, `machine-${i}`);
-      mkdirSync(folder);
-      const machine = { node, folder, database: join(folder, 'data.db'), url: `http://127.0.0.1:${front}/` };
-      const run = wrap(shellJoin(programCommand(machine.database, 'serve', String(port))));
-      await node.start(
-        '--run',
-        run,
-        '--keep',
-        machine.database,
-        '--front',
-        `127.0.0.1:${front}=${port}`,
-        ...flagsOf(machine),
-      );
-      return machine;
-    }),
-  );
+/** Starts that program and a helper process in the background, and exits. */
+class DaemonMachine extends SqliteMachine {
+  override get command(): string[] {
+    return ['sh', '-c', `sleep 600 & setsid ${shellJoin(super.command)} &`];
+  }
+}
+
+type Machine = Pick<ProgramMachine, 'node' | 'directory' | 'path' | 'url'>;
+
+async function startMachines(all: Cluster, ...flags: readonly string[]): Promise<Machine[]> {
+  const machines = await SqliteMachine.on(all);
+  await startAll(machines, ...flags);
+  return machines;
 }
 
 /** Waits for a ready primary whose process is not `old_pid`. */
@@ -96,14 +83,11 @@ const rows = ({ url }: Machine): Promise<string[]> =>
 const exec = ({ node }: Machine, ...words: readonly string[]): string[] =>
   paxosd('exec', '--data-dir', node.directory, ...words);
 
-const insert = ({ database }: Machine, id: string): string[] => [
-  '--',
-  ...programCommand(database, 'insert', id),
-];
+const insert = ({ path }: Machine, id: string): string[] => ['--', ...programCommand(path, 'insert', id)];
 
 /** Starts a command whose descendant in another session waits for the file `continue`, and returns its pid. */
 async function startWaiting(all: Cluster, machine: Machine): Promise<{ client: Program; pid: number }> {
-  const script = `echo $$; until test -e ${machine.folder}/continue; do sleep 0.05; done`;
+  const script = `echo $$; until test -e ${machine.directory}/continue; do sleep 0.05; done`;
   const client = all.run('exec', exec(machine, '--', 'setsid', 'sh', '-c', script));
   return { client, pid: Number(await client.until('its pid', () => /^\d+\n/.exec(client.stdout)?.[0])) };
 }
@@ -115,17 +99,17 @@ describe('integration: supervision and administration', function () {
 
   it('runs commands on the primary only, restarts a program that hangs, and then fails over', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
-    const machines = await startAll(all, () => HEALTH_CHECK);
+    const machines = await startMachines(all, ...HEALTH_CHECK);
     const first = await firstPrimary(machines);
     const replica = othersThan(machines, first)[0]!;
     const [inserted, refused] = await Promise.all([
       runToEnd(exec(first, ...insert(first, 'by exec'))),
-      runToEnd(exec(replica, '--', 'touch', join(replica.folder, 'ran'))),
+      runToEnd(exec(replica, '--', 'touch', join(replica.directory, 'ran'))),
     ]);
     expect(inserted, inserted.stderr).to.include({ code: 0 });
     expect(refused).to.include({ code: 125 });
     expect(refused.stderr).to.include(`Run it on the primary, ${first.node.name}`).and.include('--move');
-    expect(existsSync(join(replica.folder, 'ran'))).to.equal(false);
+    expect(existsSync(join(replica.directory, 'ran'))).to.equal(false);
     expect(readFileSync(`/proc/${first.pid}/cmdline`, 'utf8')).to.include('program.py');
     // On a busy machine the program is briefly paused now and then.
     const prints = async (words: string[], text: string): Promise<string> => {
@@ -142,9 +126,9 @@ describe('integration: supervision and administration', function () {
       ),
       prints(['members', replica.node.name], `healthy, pid ${first.pid}.`),
     ]);
-    expect(status).to.include(first.url);
+    expect(status).to.include(`${first.url}/`);
 
-    const hang = (): void => void fetch(`${first.url}hang`, { method: 'POST' }).catch(() => undefined);
+    const hang = (): void => void fetch(`${first.url}/hang`, { method: 'POST' }).catch(() => undefined);
     hang();
     const restarted = await primaryOf(machines, first.pid);
     expect(restarted.node).to.equal(first.node);
@@ -159,14 +143,14 @@ describe('integration: supervision and administration', function () {
     'pauses a command without a quorum, withholds its exit code, and kills it at a failover',
     async () => {
       const all = await cluster({ nodes: 3, starting: [] });
-      const machines = await startAll(all);
+      const machines = await startMachines(all);
       const first = await firstPrimary(machines);
       const others = othersThan(machines, first);
       const { client, pid } = await startWaiting(all, first);
       for (const { node } of others) node.process.signal('SIGSTOP');
       await eventually('the pause', () => isStopped(pid) || undefined);
       // The command finishes regardless, as one does that exits just before the pause.
-      writeFileSync(join(first.folder, 'continue'), '');
+      writeFileSync(join(first.directory, 'continue'), '');
       await eventually('the command to exit', () => {
         if (first.node.process.log('keep-exec').some(({ msg }) => msg.includes('exited with code 0')))
           return true;
@@ -185,7 +169,7 @@ describe('integration: supervision and administration', function () {
 
       await rows(first);
       const second = await primaryOf(machines);
-      const waiting = await startWaiting(all, { ...second, folder: all.directory });
+      const waiting = await startWaiting(all, { ...second, directory: all.directory });
       second.node.process.signal('SIGSTOP');
       const third = await primaryOf(othersThan(machines, second));
       second.node.process.signal('SIGCONT');
@@ -193,7 +177,7 @@ describe('integration: supervision and administration', function () {
       expect(waiting.client.stderr).to.include('no longer the primary');
       await gone(waiting.pid);
 
-      const orphan = await startWaiting(all, { ...third, folder: all.directory });
+      const orphan = await startWaiting(all, { ...third, directory: all.directory });
       expect(await runToEnd(exec(third, ...insert(third, 'before the crash')))).to.include({ code: 0 });
       await third.node.kill();
       expect((await orphan.client.over('the abort')).code).to.equal(255);
@@ -204,10 +188,10 @@ describe('integration: supervision and administration', function () {
 
   itSlow('aborts a command that keeps writing, so that a switchover completes', async () => {
     const all = await cluster({ nodes: 3, starting: [] });
-    const machines = await startAll(all);
+    const machines = await startMachines(all);
     const first = await firstPrimary(machines);
     const script = `import sqlite3
-db = sqlite3.connect('${first.database}', isolation_level=None)
+db = sqlite3.connect('${first.path}', isolation_level=None)
 db.execute('create table counter as select 0 as n')
 print('started')
 while True: db.execute('update counter set n = n + 1')`;
@@ -220,10 +204,10 @@ while True: db.execute('update counter set n = n + 1')`;
 
   itSlow('passes input, output, signals, terminals and exit codes', async () => {
     const all = await cluster({ nodes: 1, starting: [] });
-    const machines = await startAll(all);
+    const machines = await startMachines(all);
     const machine = await firstPrimary(machines);
     const shell = (line: string): ReturnType<typeof runToEnd> =>
-      runToEnd(['sh', '-c', line], { cwd: machine.folder });
+      runToEnd(['sh', '-c', line], { cwd: machine.directory });
     const line = (...words: string[]): string => shellJoin(exec(machine, '--', ...words));
     expect(statSync(join(machine.node.directory, 'exec')).mode & 0o777).to.equal(0o700);
     expect(
@@ -253,7 +237,7 @@ while True: db.execute('update counter set n = n + 1')`;
     const survivor = await startWaiting(all, machine);
     process.kill(machine.pid, 'SIGKILL');
     await primaryOf(machines, machine.pid);
-    writeFileSync(join(machine.folder, 'continue'), '');
+    writeFileSync(join(machine.directory, 'continue'), '');
     expect((await survivor.client.over('its exit')).code, 'after a restart of the program').to.equal(0);
     await machine.node.kill();
     expect((await shell(line('true'))).stderr).to.include('no node is running a program');
@@ -263,20 +247,19 @@ while True: db.execute('update counter set n = n + 1')`;
     'migrates with the pre-start command, avoids a node where it fails, and switches over for exec',
     async () => {
       const all = await cluster({ nodes: 3, starting: [] });
-      const machines = await startAll(all, ({ folder }) => {
-        writeFileSync(join(folder, 'migrate.sh'), 'true\n');
-        return ['--pre-start', `sh ${folder}/migrate.sh`];
-      });
+      const machines = await SqliteMachine.on(all);
+      for (const { directory } of machines) writeFileSync(join(directory, 'migrate.sh'), 'true\n');
+      await Promise.all(machines.map((one) => one.start('--pre-start', `sh ${one.directory}/migrate.sh`)));
       const [broken, upgraded] = othersThan(machines, await firstPrimary(machines)) as [Machine, Machine];
-      writeFileSync(join(broken.folder, 'migrate.sh'), 'exit 4\n');
+      writeFileSync(join(broken.directory, 'migrate.sh'), 'exit 4\n');
       const failed = await all.command('move-program', broken.node.name);
       expect(failed).to.include({ code: 1 });
       expect(broken.node.process.log('keep-ended')[0]?.msg).to.match(
         /pre-start command .* exited with code 4/,
       );
       writeFileSync(
-        join(upgraded.folder, 'migrate.sh'),
-        shellJoin(programCommand(upgraded.database, 'insert', 'migrated')),
+        join(upgraded.directory, 'migrate.sh'),
+        shellJoin(programCommand(upgraded.path, 'insert', 'migrated')),
       );
       const current = await primaryOf(othersThan(machines, broken));
       // It may have become the primary before its upgrade.
@@ -291,24 +274,19 @@ while True: db.execute('update counter set n = n + 1')`;
 
   itSlow('is not ready until the health command passes, and restarts a daemon that has exited', async () => {
     const all = await cluster({ nodes: 1, starting: [] });
-    const flags = ({ folder }: Machine): string[] => [
-      '--health-command',
-      `ls ${folder}/healthy`,
-      '--health-interval-ms',
-      '100',
-    ];
-    const machines = await startAll(all, flags, (run) => `sh -c "sleep 600 & setsid ${run} &"`);
-    const { node, folder } = machines[0]!;
+    const machines = await DaemonMachine.on(all);
+    const { node, directory } = machines[0];
+    await startAll(machines, '--health-command', `ls ${directory}/healthy`, '--health-interval-ms', '100');
     await eventually(
       'the reason',
       async () =>
         /health check fails: ls .*No such file/.test((await node.status())?.reason ?? '') || undefined,
     );
     expect((await node.get('/readyz')).status).to.equal(503);
-    writeFileSync(join(folder, 'healthy'), '');
-    expect(await rows(machines[0]!)).to.deep.equal([]);
+    writeFileSync(join(directory, 'healthy'), '');
+    expect(await rows(machines[0])).to.deep.equal([]);
     const before = await primaryOf(machines);
-    const helpers = taggedFor(before.database).filter((pid) => processInfo(pid)?.command === 'sleep');
+    const helpers = taggedFor(before.path).filter((pid) => processInfo(pid)?.command === 'sleep');
     expect(helpers).to.have.length(1);
     process.kill(before.pid, 'SIGKILL');
     await gone(helpers[0]!);

@@ -1,9 +1,13 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from './cluster-ports.js';
-import type { Cluster, TestNode } from './cluster.js';
+import { setTimeout as pause } from 'node:timers/promises';
+import { EVERY } from '../faults/support/mode.js';
 import { eventually, PROJECT } from './process.js';
+import { ProgramMachine } from './program-machine.js';
+
+/** Unpaced uploads take all CPU time, which only the deeper run can afford. */
+const UPLOAD_PAUSE_MS = EVERY ? 0 : 50;
+const RETRY_PAUSE_MS = 50;
 
 export interface Listing {
   readonly secret: string;
@@ -11,43 +15,16 @@ export interface Listing {
   readonly uploads: Record<string, string | null>;
 }
 
-/** A node with its own directory for `files_server.py`. */
-export class FilesMachine {
-  readonly path: string;
-
-  private constructor(
-    readonly node: TestNode,
-    folder: string,
-    readonly port: number,
-    readonly front: number,
-  ) {
-    mkdirSync(folder);
-    this.path = join(folder, 'files');
-  }
-
-  static async on(
-    all: Cluster,
-    nodes: readonly TestNode[] = all.nodes,
-  ): Promise<[FilesMachine, FilesMachine, FilesMachine]> {
-    const ports = await freePorts(2 * nodes.length);
-    const machines = nodes.map(
-      (node, i) =>
-        new FilesMachine(node, join(all.directory, `machine-${node.port}`), ports[2 * i]!, ports[2 * i + 1]!),
-    );
-    return machines as [FilesMachine, FilesMachine, FilesMachine];
-  }
+/** Runs `files_server.py`, which stores uploads in a directory. */
+export class FilesMachine extends ProgramMachine {
+  override readonly path = join(this.directory, 'files');
 
   get command(): string[] {
     return ['python3', `${PROJECT}test/integration/files_server.py`, `${this.port}`, this.path];
   }
 
-  flags(...keep: readonly string[]): string[] {
-    const paths = (keep.length > 0 ? keep : [this.path]).flatMap((path) => ['--keep', path]);
-    return ['--run', this.command.join(' '), ...paths, '--front', `127.0.0.1:${this.front}=${this.port}`];
-  }
-
   /** Uploads random bytes. Once that is acknowledged, adds their digest to `acknowledged`. */
-  async upload(acknowledged: Listing['uploads'], bytes = 20_000, port = this.front): Promise<void> {
+  async upload(acknowledged: Listing['uploads'], bytes = 20_000, port = this.proxy_port): Promise<void> {
     const [name, body] = [randomBytes(6).toString('hex'), randomBytes(bytes)];
     const response = await fetch(`http://127.0.0.1:${port}/${name}`, { method: 'PUT', body });
     if ((await response.text()) !== 'true') throw new Error(`the upload failed with ${response.status}`);
@@ -56,34 +33,9 @@ export class FilesMachine {
 
   /** Retries, because a failover may interrupt the request. */
   list(): Promise<Listing> {
-    const get = async (): Promise<Listing> =>
-      (await fetch(`http://127.0.0.1:${this.front}/`)).json() as Promise<Listing>;
+    const get = async (): Promise<Listing> => (await fetch(this.url)).json() as Promise<Listing>;
     return eventually('a response', () => get().catch(() => undefined));
   }
-
-  logged(code: string): string {
-    return this.node.process
-      .log(code)
-      .map(({ msg }) => msg)
-      .join('\n');
-  }
-}
-
-/** Returns the primary, and then the other machines. */
-export function byRole(
-  machines: readonly FilesMachine[],
-): Promise<[FilesMachine, FilesMachine, FilesMachine]> {
-  return eventually('a primary', async () => {
-    for (const machine of machines.filter(({ node }) => node.running)) {
-      if ((await machine.node.status())?.kept?.runs_on !== machine.node.name) continue;
-      return [machine, ...machines.filter((other) => other !== machine)] as [
-        FilesMachine,
-        FilesMachine,
-        FilesMachine,
-      ];
-    }
-    return undefined;
-  });
 }
 
 /** Uploads through each of `machines` until `during` has finished. Failed uploads are not acknowledged. */
@@ -95,7 +47,10 @@ export async function underLoad(
   const load = { is_over: false };
   const clients = machines.map(async (machine) => {
     while (!load.is_over)
-      await machine.upload(acknowledged).catch(() => new Promise((resolve) => setTimeout(resolve, 50)));
+      await machine.upload(acknowledged).then(
+        () => pause(UPLOAD_PAUSE_MS),
+        () => pause(RETRY_PAUSE_MS),
+      );
   });
   try {
     await during();

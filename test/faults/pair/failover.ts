@@ -172,9 +172,9 @@ async function run(
   const minio = await Minio.start();
   try {
     const stores = await Promise.all(nodes.map((node) => connectStore(all, node, minio)));
-    const kept = mode === 'keep' ? await ProgramCluster.start(all) : undefined;
+    const program = mode === 'keep' ? await ProgramCluster.start(all) : undefined;
     const start = async (node: TestNode): Promise<void> =>
-      (kept?.machines[nodes.indexOf(node)] ?? node).start();
+      (program?.machines[nodes.indexOf(node)] ?? node).start();
     const storeOf = (node: TestNode): FaultProxy => stores[nodes.indexOf(node)]!;
     const repair = async (): Promise<void> => {
       await network.heal();
@@ -185,7 +185,7 @@ async function run(
         await node.until('protection', ({ pair, ready }) => ready && pair?.state === 'protected');
     };
     await repair();
-    const work = kept?.load() ?? load(all);
+    const work = program?.load() ?? load(all);
     const random = new SeededRandom(SEED);
     for (let i = 0; i < Math.max(count, names.length); i++) {
       await work.more(BETWEEN);

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { copyFileSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { Agent, request as httpRequest } from 'node:http';
 import { join } from 'node:path';
 import { requestError } from '../../../clients/typescript/errors.js';
@@ -8,51 +8,36 @@ import type { Answer } from '../../../clients/typescript/index.js';
 import { REPLICA_FILES } from '../../../src/keep/replica/replica.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually, PROJECT } from '../../support/process.js';
+import { ProgramMachine, startAll } from '../../support/program-machine.js';
 import { SeededRandom } from '../../support/random.js';
 import { SEED, reportSeed } from './random.js';
 import { expectLinearizable } from './history.js';
 import { Load, type LoadOptions } from './load.js';
 
-/** Each machine has a network of its own, so these are the same everywhere. */
-export const FRONT = 8090;
-const PORT = 8000;
-
-/** After that a client leaves a machine that doesn't take its connection, or says nothing. */
-const CONNECT_MS = 500;
-const IDLE_TIMEOUT_MS = 10_000;
+/** After these times a client tries another machine. */
+const CONNECT_TIMEOUT_MS = 500;
+const RESPONSE_TIMEOUT_MS = 10_000;
 
 const CHECK =
   'import sqlite3, sys; print(sqlite3.connect(sys.argv[1]).execute("pragma integrity_check").fetchall())';
 
-/** A machine with a node, and a folder in which the program has its database. */
-export class KeepingMachine {
-  readonly node: TestNode;
-  readonly folder: string;
+/** Runs `registers.py`, which serves the requests of the key-value application from a SQLite database. */
+export class RegistersMachine extends ProgramMachine {
+  readonly #script = join(this.directory, 'registers.py');
+  readonly #replica_dir = join(this.node.directory, 'kept');
+  readonly replica_database = join(this.#replica_dir, 'data.db');
 
-  constructor(all: Cluster, node: TestNode) {
-    this.node = node;
-    this.folder = join(all.directory, `machine-${all.nodes.indexOf(node)}`);
-    mkdirSync(this.folder);
+  override install(): void {
     copyFileSync(join(PROJECT, 'test/faults/support/registers.py'), this.#script);
   }
 
-  get #script(): string {
-    return join(this.folder, 'registers.py');
+  get command(): string[] {
+    return ['python3', this.#script, `${this.port}`];
   }
 
-  get address(): string {
-    return this.node.address;
-  }
-
-  async start(): Promise<void> {
-    const run = `python3 ${this.#script} ${PORT}`;
-    const front = `${this.node.address}:${FRONT}=${PORT}`;
-    await this.node.start('--run', run, '--keep', join(this.folder, 'data.db'), '--front', front);
-  }
-
-  /** The process of the program, or of the copy, if it runs here. */
-  pidOf(what: 'program' | 'copy'): number | undefined {
-    const word = what === 'program' ? this.#script : this.#copy;
+  /** The pid of the program or of the replica process, if it runs on this machine. */
+  pidOf(role: 'program' | 'replica'): number | undefined {
+    const word = role === 'program' ? this.#script : this.#replica_dir;
     return readdirSync('/proc')
       .map(Number)
       .find((pid) => {
@@ -61,18 +46,9 @@ export class KeepingMachine {
       });
   }
 
-  get #copy(): string {
-    return join(this.node.directory, 'kept');
-  }
-
-  /** Whether the copy has some parts of a change, and not the last one. */
-  get is_within_change(): boolean {
-    return existsSync(join(this.#copy, REPLICA_FILES.parts));
-  }
-
-  /** The copy's bytes. */
-  readCopy(): Buffer {
-    return readFileSync(join(this.#copy, 'data.db'));
+  /** Whether the replica has some chunks of a changeset, but not the last one. */
+  get has_partial_changeset(): boolean {
+    return existsSync(join(this.#replica_dir, REPLICA_FILES.parts));
   }
 }
 
@@ -84,74 +60,68 @@ function wordsOf(pid: number): string[] {
   }
 }
 
-/** Machines that keep one program. */
+/** The machines of one cluster that replicates `registers.py`. */
 export class ProgramCluster {
-  readonly all: Cluster;
-  readonly machines: readonly KeepingMachine[];
-
-  private constructor(all: Cluster) {
-    this.all = all;
-    this.machines = all.nodes.map((node) => new KeepingMachine(all, node));
-  }
+  private constructor(
+    readonly all: Cluster,
+    readonly machines: readonly RegistersMachine[],
+  ) {}
 
   static async start(all: Cluster): Promise<ProgramCluster> {
-    const kept = new ProgramCluster(all);
-    await Promise.all(kept.machines.map((machine) => machine.start()));
-    return kept;
+    const machines = await RegistersMachine.on(all);
+    await startAll(machines);
+    return new ProgramCluster(all, machines);
   }
 
-  /** The machine whose program is heard. */
-  async primary(among: readonly KeepingMachine[] = this.machines): Promise<KeepingMachine> {
-    return eventually('a machine that runs the program', async () => {
-      await Promise.resolve();
-      const [latest] = among
-        .filter(({ node }) => node.running)
-        .map((machine) => ({ machine, epoch: lastEpoch(machine.node) }))
-        .toSorted((a, b) => b.epoch - a.epoch);
-      return latest !== undefined && latest.epoch > 0 ? latest.machine : undefined;
-    });
+  /** The running machine that has started the program in the latest epoch. */
+  primary(): Promise<RegistersMachine> {
+    return eventually('a machine that runs the program', () =>
+      this.machines
+        .filter(({ node }) => node.running && lastEpoch(node) > 0)
+        .toSorted((a, b) => lastEpoch(b.node) - lastEpoch(a.node))
+        .at(0),
+    );
   }
 
-  /** Resolves when another machine goes on with the program. */
-  async successor(machine: KeepingMachine): Promise<void> {
+  /** Resolves when another machine has started the program in a later epoch. */
+  async successor(machine: RegistersMachine): Promise<void> {
     const before = lastEpoch(machine.node);
     await eventually(`a program after epoch ${before}`, () => {
-      const isLater = ({ node }: KeepingMachine): boolean => node.running && lastEpoch(node) > before;
+      const isLater = ({ node }: RegistersMachine): boolean => node.running && lastEpoch(node) > before;
       return this.others(machine).some(isLater) ? true : undefined;
     });
   }
 
-  others(...but: readonly KeepingMachine[]): KeepingMachine[] {
-    return this.machines.filter((machine) => !but.includes(machine));
+  others(...excluded: readonly RegistersMachine[]): RegistersMachine[] {
+    return this.machines.filter((machine) => !excluded.includes(machine));
   }
 
-  /** Clients that go to all fronts, half of them with a new connection for each request. */
+  /** Starts clients that use all proxies. Half of them open a new connection for each request. */
   load(options: Partial<LoadOptions> = {}): Load {
     reportSeed(this.all);
     return new Load({
       client: (number) =>
         new HttpClient(
-          this.machines.map(({ address }) => address),
+          this.machines.map(({ url }) => url),
           number,
         ),
       ...options,
     });
   }
 
-  /** Nothing answered is lost, nothing seen was taken back, and all copies are one sound database. */
+  /** Stops the load, and checks that its history is linearizable and that all replicas are equal and valid. */
   async expectConsistent(work: Load): Promise<void> {
     await work.more(1);
     await work.stop();
     await work.readAll();
     await expectLinearizable(work.history);
     await this.all.settled();
-    const [first] = this.machines;
-    await eventually('equal copies', () => {
-      const copies = this.machines.map((machine) => machine.readCopy());
+    await eventually('equal replicas', () => {
+      const copies = this.machines.map((machine) => readFileSync(machine.replica_database));
       return copies.every((copy) => copy.length > 0 && copy.equals(copies[0] ?? copy)) ? true : undefined;
     });
     const path = join(this.all.directory, 'checked.db');
-    copyFileSync(join(first?.node.directory ?? '', 'kept', 'data.db'), path);
+    copyFileSync(this.machines[0]!.replica_database, path);
     expect(execFileSync('python3', ['-c', CHECK, path], { encoding: 'utf8' })).to.equal("[('ok',)]\n");
   }
 }
@@ -162,38 +132,38 @@ function lastEpoch({ process }: TestNode): number {
   return Number(/\(epoch (\d+)\)/.exec(last?.msg ?? '')?.[1] ?? 0);
 }
 
-/** A client of the program, which speaks plain HTTP. It goes to another address after each failure. */
+/** A client of the program. After each failure it selects a proxy at random. */
 export class HttpClient {
-  readonly #addresses: readonly string[];
+  readonly #urls: readonly string[];
   readonly #random: SeededRandom;
   readonly #agent: Agent;
-  #address: string | undefined;
+  #url: string | undefined;
 
-  constructor(addresses: readonly string[], number: number) {
-    this.#addresses = addresses;
+  constructor(urls: readonly string[], number: number) {
+    this.#urls = urls;
     this.#random = new SeededRandom(SEED + number);
     this.#agent = new Agent({ keepAlive: number % 2 === 0 });
   }
 
   async request(value: string): Promise<Answer> {
-    this.#address ??= this.#addresses[this.#random.below(this.#addresses.length)] ?? '';
+    this.#url ??= this.#urls[this.#random.below(this.#urls.length)] ?? '';
     try {
-      const text = await this.#post(this.#address, value);
-      // The program knows nothing of entries and sessions.
+      const text = await this.#post(this.#url, value);
+      // The program has no entries or sessions.
       return { value: text, entry: 0, id: 0, no: 0 };
     } catch (error) {
-      this.#address = undefined;
+      this.#url = undefined;
       throw error;
     }
   }
 
-  #post(host: string, body: string): Promise<string> {
+  #post(url: string, body: string): Promise<string> {
     return new Promise((resolve, reject) => {
       let is_connected = false;
       const asked = { id: 0, no: 0, value: body };
       const fail = (error: Error): void =>
         reject(requestError(is_connected ? 'unknown' : 'definite', 'unanswered', error.message, asked));
-      const request = httpRequest({ host, port: FRONT, method: 'POST', agent: this.#agent }, (response) => {
+      const request = httpRequest(url, { method: 'POST', agent: this.#agent }, (response) => {
         let text = '';
         response.setEncoding('utf8').on('data', (piece: string) => (text += piece));
         response.on('error', fail);
@@ -205,11 +175,11 @@ export class HttpClient {
       request.on('socket', (socket) => {
         is_connected = !socket.connecting;
         if (is_connected) return;
-        const timer = setTimeout(() => request.destroy(new Error('no way there')), CONNECT_MS);
+        const timer = setTimeout(() => request.destroy(new Error('connection timeout')), CONNECT_TIMEOUT_MS);
         socket.once('connect', () => (is_connected = true));
-        for (const over of ['connect', 'close']) socket.once(over, () => clearTimeout(timer));
+        for (const event of ['connect', 'close']) socket.once(event, () => clearTimeout(timer));
       });
-      request.setTimeout(IDLE_TIMEOUT_MS, () => request.destroy(new Error('silence')));
+      request.setTimeout(RESPONSE_TIMEOUT_MS, () => request.destroy(new Error('response timeout')));
       request.end(body);
     });
   }

@@ -35,7 +35,7 @@ async function makeDirectory(all: Cluster): Promise<string[]> {
   await node.start(...machine.flags(), '--snapshot-log-bytes', '100000');
   const expected = await machine.list();
   const upload = async (name: string, body: Buffer): Promise<void> => {
-    const response = await fetch(`http://127.0.0.1:${machine.front}/${name}`, { method: 'PUT', body });
+    const response = await fetch(`${machine.url}/${name}`, { method: 'PUT', body });
     if ((await response.text()) !== 'true') throw new Error(`the upload failed with ${response.status}`);
     expected.uploads[name] = createHash('sha1').update(body).digest('hex');
   };

@@ -3,8 +3,9 @@ import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
 import { Cluster } from '../../support/cluster.js';
 import { eventually } from '../../support/process.js';
+import { servingMachine } from '../../support/program-machine.js';
 import { Load, retry } from './load.js';
-import { machinesOf, primaryOf } from './machines.js';
+import { machinesOf } from './machines.js';
 import { loadProgram, withKeepFile, type TriedProgram } from './program.js';
 import { verify, verifyRows, type Run } from './verify.js';
 
@@ -75,12 +76,12 @@ async function killAll(run: Run, options: Options): Promise<Kills> {
   await nextWrite(load);
   await measureWrites();
   while (kills.outages_ms.length < options.kills && performance.now() < until_ms) {
-    const primary = await primaryOf(machines, START_MS);
+    const primary = await servingMachine(machines, START_MS);
     const killed_ms = performance.now();
     await primary.node.kill();
     await nextWrite(load);
     kills.outages_ms.push(performance.now() - killed_ms);
-    kills.lost = await verifyRows(run, (await primaryOf(machines, START_MS)).url);
+    kills.lost = await verifyRows(run, (await servingMachine(machines, START_MS)).url);
     if (kills.lost.length > 0) break;
     if (options.writes === undefined) load.pause_ms = RESTART_PAUSE_MS;
     await primary.start();

@@ -3,9 +3,9 @@ import { mkdirSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import type { Cluster } from '../../support/cluster.js';
 import { eventually } from '../../support/process.js';
+import { servingMachine, type ProgramMachine } from '../../support/program-machine.js';
 import { differences, listDirectory, withoutDatabases, type Listing } from './directories.js';
 import { describeFailure, retry, valueOf, type Load } from './load.js';
-import { primaryOf, type Machine } from './machines.js';
 import type { Row, TriedProgram } from './program.js';
 
 const TIMEOUT_MS = 60_000;
@@ -17,7 +17,7 @@ const READERS = 8;
 export interface Run {
   readonly program: TriedProgram;
   readonly cluster: Cluster;
-  readonly machines: readonly Machine[];
+  readonly machines: readonly ProgramMachine[];
   readonly context: unknown;
   readonly load: Load;
 }
@@ -34,16 +34,14 @@ async function copyEqualDirectory({ program, machines }: Run, kept: string, copy
   const list = (directory: string): Listing => listDirectory(directory, program.ignored);
   let seen: unknown;
   const poll = async (): Promise<true | undefined> => {
-    const primary = await primaryOf(machines, TIMEOUT_MS);
-    const replicas = machines
-      .filter((one) => one !== primary)
-      .map(({ machine_dir }) => join(machine_dir, kept));
+    const primary = await servingMachine(machines, TIMEOUT_MS);
+    const replicas = machines.filter((one) => one !== primary).map(({ directory }) => join(directory, kept));
     try {
       execFileSync('sh', ['-c', 'rm -rf "$2" && cp -a "$1" "$2"', 'sh', replicas[0] ?? '', copy]);
       const copied = list(copy);
       const found = [
         ...replicas.flatMap((replica) => differences(copied, list(replica))),
-        ...differences(withoutDatabases(copied), withoutDatabases(list(join(primary.machine_dir, kept)))),
+        ...differences(withoutDatabases(copied), withoutDatabases(list(join(primary.directory, kept)))),
       ];
       seen = found.slice(0, 10);
       return found.length === 0 || undefined;
@@ -103,7 +101,7 @@ export async function verify(run: Run): Promise<{ faults: string[]; files: numbe
     const rows = new Set(query(path, program.query).match(/text-\d+-\d+-end/g));
     for (const text of texts) if (!rows.has(text)) faults.push(`${text}: the row is missing in ${path}`);
   }
-  const { url } = await primaryOf(machines, TIMEOUT_MS);
+  const { url } = await servingMachine(machines, TIMEOUT_MS);
   const unread = [...(await verifyRows(run, url)), ...(await verifyEach(run, url))];
   try {
     program.check?.(copy, texts);
@@ -117,7 +115,7 @@ export async function verify(run: Run): Promise<{ faults: string[]; files: numbe
 
 /** Copies the primary's database, for a program without a replicated directory. */
 async function exportDatabase({ program, machines }: Run, path: string): Promise<void> {
-  const source = join((await primaryOf(machines, TIMEOUT_MS)).machine_dir, program.file ?? '');
+  const source = join((await servingMachine(machines, TIMEOUT_MS)).directory, program.file ?? '');
   mkdirSync(dirname(path));
   query(source, `vacuum into '${path.replaceAll("'", "''")}'`);
 }
