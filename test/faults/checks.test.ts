@@ -44,6 +44,7 @@ describe('faults: the checks of a log', () => {
 
   it('refuse a log whose order is not that of time', () => {
     const late = [answered(1, 1, put('a'), 40), answered(4, 3, put('b'), 30)];
+    expectInLog(LOG, [{ ...late[0]!, call: 25 }, late[1]!]);
     expect(() => expectInLog(LOG, late)).to.throw('was asked after entry 4');
   });
 });

@@ -1,21 +1,21 @@
 import { createHash } from 'node:crypto';
 import { KvStore } from '../../clients/typescript/index.js';
+import type { Acknowledged } from '../faults/support/load.js';
 import type { Cluster, LogEntry, TestNode } from '../support/cluster.js';
 import { must } from './options.js';
-import type { Acknowledged } from './record.js';
 
-/** Entries asked of a node at a time, so that a long log needn't be in memory at once. */
+/** Entries per read, so that a long log need not fit in memory. */
 const CHUNK_ENTRIES = 10_000;
 
-/** The constants of the session table (spec.md, "Limits"); this one is folded by hand. */
+/** The limits of the session table (spec.md, "Limits"), which the audit implements independently. */
 const MAX_SESSIONS = 4096;
 const MAX_NUMBERS = 256;
 
-/** What a chosen entry did. */
+/** A request that took effect. */
 interface Executed {
   readonly entry: number;
-  readonly asked: string;
-  readonly answer: string;
+  readonly request: string;
+  readonly response: string;
 }
 
 interface Session {
@@ -24,8 +24,8 @@ interface Session {
 }
 
 /**
- * What the cluster must have done, told by the log alone: the log is read from every node and compared, folded into a
- * session table and a key-value store of its own, and every answer that a client got is held against it.
+ * Derives the expected responses from the log alone. It reads the log from every node, compares the copies, and
+ * applies the entries to its own session table and key-value store.
  */
 export class Audit {
   readonly #sessions = new Map<number, Session>();
@@ -39,16 +39,7 @@ export class Audit {
   /** Total length of the values read, in characters. */
   value_length = 0;
 
-  /** What the key-value store holds at `checked`; undefined: nothing. */
-  valueOf(key: string): string | undefined {
-    const answer = JSON.parse(this.#store.apply(JSON.stringify({ op: 'get', key }))) as {
-      ok: boolean;
-      value?: string;
-    };
-    return answer.ok ? answer.value : undefined;
-  }
-
-  /** Reads what was chosen since; `count` entries are chosen on every node. Returns what they executed, by request. */
+  /** Reads the new entries up to `count`, which every node must have. Returns their requests by `id:no`. */
   async read(cluster: Cluster, count: number): Promise<Map<string, Executed>> {
     must(count >= this.checked, `${count} entries are chosen, ${this.checked} were chosen before`);
     const executed = new Map<string, Executed>();
@@ -61,7 +52,7 @@ export class Audit {
     return executed;
   }
 
-  /** Reads the whole log of a node once more and holds it against all that was read before. */
+  /** Checks that the entries that were read earlier are unchanged on a node. */
   async readAgain(cluster: Cluster, node: TestNode): Promise<void> {
     const hash = createHash('sha256');
     for (let first = 0; first < this.checked; first += CHUNK_ENTRIES) {
@@ -69,10 +60,7 @@ export class Audit {
       for (const entry of entries) hash.update(textOf(entry));
     }
     const [was, is] = [this.#hash.copy().digest('hex'), hash.digest('hex')];
-    must(
-      was === is,
-      `the log of ${node.name} up to entry ${this.checked} is not what it was: ${is}, not ${was}`,
-    );
+    must(was === is, `the log of ${node.name} up to entry ${this.checked} has changed from ${was} to ${is}`);
   }
 
   #fold(log_entry: LogEntry, executed: Map<string, Executed>): void {
@@ -87,10 +75,10 @@ export class Audit {
       this.duplicates++;
       return;
     }
-    executed.set(`${id}:${no}`, { entry, asked: value, answer: this.#store.apply(value) });
+    executed.set(`${id}:${no}`, { entry, request: value, response: this.#store.apply(value) });
   }
 
-  /** Folds a request into the table; whether it is executed here (spec.md, "Exactly-once execution"). */
+  /** Records a request in the table, and returns whether this entry executes it (spec.md, "Exactly-once execution"). */
   #isNew(id: number, no: number): boolean {
     const known = this.#sessions.get(id);
     if (known === undefined && id <= this.#floor) return false;
@@ -120,7 +108,7 @@ function textOf({ entry, id, no, noset, value }: LogEntry): string {
   return JSON.stringify([entry, id, no, noset, value]);
 }
 
-/** Entries as every node has them. */
+/** Reads entries from every node, and checks that they are equal and contiguous. */
 async function sameEverywhere(cluster: Cluster, first: number, end: number): Promise<LogEntry[]> {
   const logs = await Promise.all(cluster.nodes.map((node) => cluster.log(node, end, first)));
   const [one = []] = logs;
@@ -138,39 +126,25 @@ async function sameEverywhere(cluster: Cluster, first: number, end: number): Pro
   return one;
 }
 
-/** Every answer that was given is that of the one entry which executed its request. */
+/** Checks that each response comes from the one entry that executed its request. */
 export function expectOnce(
   acknowledged: readonly Acknowledged[],
   executed: ReadonlyMap<string, Executed>,
 ): void {
-  const taken = new Map<number, string>();
-  for (const { id, no, entry, asked, answer } of acknowledged) {
-    const name = `request ${no} of session ${id} (${asked})`;
+  const requests = new Map<number, string>();
+  for (const { value: request, answer } of acknowledged) {
+    const { id, no, entry, value: response } = answer;
+    const name = `request ${no} of session ${id} (${request})`;
     const found = executed.get(`${id}:${no}`);
-    must(found !== undefined, `${name} was answered and stands nowhere in the log`);
-    must(found.entry === entry, `${name} was answered for entry ${entry}, and executed by ${found.entry}`);
-    must(found.asked === asked, `${name} stands in the log as ${found.asked}`);
-    must(found.answer === answer, `${name} was answered ${answer}, and the log says ${found.answer}`);
-    const other = taken.get(entry);
-    must(other === undefined, `entry ${entry} answers two requests: ${other ?? ''} and ${name}`);
-    taken.set(entry, name);
-  }
-}
-
-/** What was answered before another was asked stands before it in the log: with equal answers, that is linearizability. */
-export function expectOrder(acknowledged: readonly Acknowledged[]): void {
-  const by_return = [...acknowledged].sort((a, b) => a.returned_ns - b.returned_ns);
-  let returned = 0;
-  let last: Acknowledged | undefined;
-  for (const one of [...acknowledged].sort((a, b) => a.called_ns - b.called_ns)) {
-    for (let next = by_return[returned]; next !== undefined && next.returned_ns < one.called_ns;) {
-      if (last === undefined || next.entry > last.entry) last = next;
-      next = by_return[++returned];
-    }
+    must(found !== undefined, `${name} was acknowledged but is not in the log`);
     must(
-      last === undefined || last.entry < one.entry,
-      () =>
-        `${one.asked} was asked after ${last?.asked ?? ''} had been answered, and stands before it in the log`,
+      found.entry === entry,
+      `${name} was acknowledged for entry ${entry}, but executed by ${found.entry}`,
     );
+    must(found.request === request, `${name} is logged as ${found.request}`);
+    must(found.response === response, `${name} returned ${response}, but the log yields ${found.response}`);
+    const other = requests.get(entry);
+    must(other === undefined, `entry ${entry} acknowledges two requests: ${other ?? ''} and ${name}`);
+    requests.set(entry, name);
   }
 }

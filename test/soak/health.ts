@@ -3,10 +3,10 @@ import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';
 import { must } from './options.js';
 
-/** Several times what a node takes at rest: one that grows with the length of the log gets there. */
+/** Several times the memory of an idle node. A node whose memory grows with the log reaches it. */
 export const MAX_RSS_BYTES = 512 * 1024 * 1024;
 
-/** Descriptors that a node may have more than at the beginning, once nobody but the load is connected. */
+/** Descriptors that a node may have gained while only the load is connected. */
 const SPARE_DESCRIPTORS = 48;
 
 /** Bytes of the journal per entry beside its value, on one node: its records and the group's frames. */
@@ -15,19 +15,19 @@ const MAX_ENTRY_BYTES = 2_048;
 /** Segments that are prepared, begun or copied. */
 const SPARE_JOURNAL_BYTES = 8 * 1024 * 1024;
 
-/** Tries of candidates per fault, and per check: many mean that candidates keep each other from leading. */
+/** Campaigns per fault and per check. More indicate that candidates preempt each other. */
 const TRIES_PER_FAULT = 12;
 
-/** What one check saw of the nodes. */
+/** The resource usage at one check. */
 export interface Health {
   readonly rss_bytes: number;
   readonly peak_rss_bytes: number;
   readonly descriptors: number;
   readonly journal_bytes: number;
-  /** Reigns, and tries to reign, since the last check. */
+  /** Elections won, and campaigns, since the last check. */
   readonly elections: number;
   readonly tries: number;
-  /** How far the highest promised round has gone since. */
+  /** The growth of the highest promised round since then. */
   readonly rounds: number;
 }
 
@@ -43,27 +43,27 @@ function memoryOf({ process: { pid } }: TestNode, field: 'VmRSS' | 'VmHWM'): num
   return Number(kib ?? 0) * 1024;
 }
 
-/** Counts what nodes have logged, each line once. */
+/** Counts the new log lines with a code. */
 class LogCounter {
-  /** Per life, up to where it was read. */
+  /** The offset that was read, per process. */
   readonly #read = new WeakMap<object, number>();
 
   count(nodes: readonly TestNode[], code: string): number {
     const mark = `"code":"${code}"`;
     let found = 0;
-    for (const life of nodes.flatMap(({ incarnations: lives }) => lives)) {
-      const text = life.stderr;
-      for (let at = text.indexOf(mark, this.#read.get(life) ?? 0); at >= 0; at = text.indexOf(mark, at + 1)) {
+    for (const run of nodes.flatMap(({ incarnations }) => incarnations)) {
+      const text = run.stderr;
+      for (let at = text.indexOf(mark, this.#read.get(run) ?? 0); at >= 0; at = text.indexOf(mark, at + 1)) {
         found++;
       }
-      this.#read.set(life, text.length);
+      this.#read.set(run, text.length);
     }
     return found;
   }
 }
 
-/** Looks after what must stay small however long a cluster runs. */
-export class Doctor {
+/** Checks the resources that must stay bounded however long a cluster runs. */
+export class ResourceMonitor {
   readonly #standing = new LogCounter();
   readonly #leading = new LogCounter();
   #descriptors = 0;
@@ -71,14 +71,14 @@ export class Doctor {
 
   constructor(readonly cluster: Cluster) {}
 
-  /** Notes how nodes are before anything happens to them. */
+  /** Records the baseline before the first fault. */
   async begin(): Promise<void> {
     this.#descriptors = Math.max(...this.cluster.nodes.map(descriptorsOf));
     await this.#examine();
   }
 
   /** Throws a Violation if anything has grown past its bound after `faults` faults. */
-  async look(faults: number, entries: number, value_length: number): Promise<Health> {
+  async check(faults: number, entries: number, value_length: number): Promise<Health> {
     await this.#expectFewDescriptors();
     const health = await this.#examine();
     const { peak_rss_bytes, journal_bytes, tries, rounds } = health;
@@ -89,7 +89,7 @@ export class Doctor {
       `a journal of ${entries} entries has ${journal_bytes} bytes, more than ${max_journal_bytes}`,
     );
     const max_tries = TRIES_PER_FAULT * (faults + 1);
-    must(tries <= max_tries, `${tries} tries to lead after ${faults} faults, more than ${max_tries}`);
+    must(tries <= max_tries, `${tries} campaigns after ${faults} faults, more than ${max_tries}`);
     const max_rounds = 2 * this.cluster.nodes.length * tries;
     must(rounds <= max_rounds, `rounds grew by ${rounds} in ${tries} tries, more than ${max_rounds}`);
     return health;

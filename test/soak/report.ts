@@ -20,7 +20,7 @@ function sum(faults: ReadonlyMap<string, number>): number {
   return [...faults.values()].reduce((total, each) => total + each, 0);
 }
 
-/** One line that says what a period brought. It is only printed when all checks have passed. */
+/** Summarizes a period whose checks have passed. */
 export function periodLine(period: Period): string {
   const { number, faults, acknowledged, abandoned, refused, leader_ms, answer_ms, entries, health } = period;
   const { elections, tries, rounds, rss_bytes, peak_rss_bytes, descriptors, journal_bytes } = health;
@@ -34,7 +34,7 @@ export function periodLine(period: Period): string {
   ].join(' | ');
 }
 
-/** What all periods brought together. */
+/** The results of all periods. */
 export class Totals {
   readonly periods: Period[] = [];
 

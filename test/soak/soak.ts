@@ -2,34 +2,42 @@ import { spawnSync } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { encodeKvRequest } from '../../clients/typescript/index.js';
+import { expectInOrder, Load } from '../faults/support/load.js';
 import { within } from '../net/support.js';
 import { Cluster } from '../support/cluster.js';
 import { PROJECT } from '../support/process.js';
 import { SeededRandom } from '../support/random.js';
-import { Audit, expectOnce, expectOrder } from './audit.js';
+import { Audit, expectOnce } from './audit.js';
 import { CLIENT_FAULTS } from './client-faults.js';
-import { carriedOver, History, type Operation } from './histories.js';
-import { Gate, KEY_NAMES, RecordedClient, Recording, STEADY_KEYS, SteadyWriter } from './load.js';
+import { SoakClient, type Unresolved } from './client.js';
+import { ResourceMonitor, type Health } from './health.js';
 import { lane, World } from './nemesis.js';
 import { must, type SoakOptions } from './options.js';
 import { PROCESS_FAULTS } from './process-faults.js';
-import { now_ns } from './record.js';
 import { periodLine, Totals } from './report.js';
-import { Doctor, type Health } from './health.js';
 
-/** The key-value application that comes with the program. */
+/** The bundled key-value application. */
 const KV_APP = `'${process.execPath}' '${PROJECT}dist/clients/typescript/kvapp.js'`;
 
 /** Small, so that a minute fills several. */
 const SEGMENT_BYTES = 1024 * 1024;
 
-/** How long after healing every request must be answered: elections, catching up and the application's replay. */
-const ANSWERED_TIMEOUT_MS = 30_000;
+/** The time limit for responses after healing. It covers elections, catch-up and replay. */
+const RESPONSE_TIMEOUT_MS = 30_000;
 
-/** Faults of processes at the same time, on different nodes. */
+/** The number of concurrent process faults, on different nodes. */
 const PROCESS_LANES = 2;
 
-/** What one period brought. */
+/** Few enough that clients conflict. */
+const KEYS = 8;
+
+/** The mean pause between two operations of a client whose history is checked. */
+const PACE_MS = 60;
+
+/** The limit of requests in flight of the steady writer. */
+const STEADY_IN_FLIGHT = 48;
+
+/** The results of one period. */
 export interface Period {
   readonly number: number;
   readonly faults: ReadonlyMap<string, number>;
@@ -37,7 +45,7 @@ export interface Period {
   readonly abandoned: number;
   readonly refused: number;
   readonly lost_sessions: number;
-  /** From the end of all faults to a leader whom all follow, and to the first answer. */
+  /** From the end of all faults until all nodes follow one leader, and until the first response. */
   readonly leader_ms: number;
   readonly answer_ms: number;
   readonly health: Health;
@@ -47,76 +55,87 @@ export interface Period {
   readonly duplicates: number;
 }
 
-/** A cluster under faults and load, checked again and again. */
+/** Alternates between periods of faults under load, and checks of the healed cluster. */
 class Soak {
-  readonly #recording = new Recording();
-  readonly #gate = new Gate();
   readonly #audit = new Audit();
+  readonly #unresolved: Unresolved = { abandoned: 0, lost_sessions: 0 };
   readonly #world: World;
-  readonly #doctor: Doctor;
+  readonly #monitor: ResourceMonitor;
   readonly #randoms: SeededRandom[];
-  readonly #probe: RecordedClient;
-  readonly #load: Promise<unknown>;
-  /** Puts that may still take effect, and the values that the keys had at the last check. */
-  #open: Operation[] = [];
-  #values = new Map<string, string>();
-  #checked_ns = 0;
+  /** They keep their sessions across periods. The last one reads all keys at the end of a period. */
+  readonly #clients: SoakClient[];
+  readonly #writer: SoakClient;
+  #previous: Load | undefined;
 
   constructor(
     readonly cluster: Cluster,
     readonly options: SoakOptions,
     hasStrace: boolean,
   ) {
-    const { seed, clients, steady_per_s } = options;
-    const { servers } = cluster;
+    const { seed, clients } = options;
     this.#world = new World(cluster, hasStrace);
-    this.#doctor = new Doctor(cluster);
+    this.#monitor = new ResourceMonitor(cluster);
     this.#randoms = Array.from({ length: PROCESS_LANES + 1 }, (_, i) => new SeededRandom(seed + i));
-    const client = (i: number): RecordedClient =>
-      new RecordedClient(i, servers, seed ^ ((i + 1) << 16), this.#recording, this.#gate);
-    this.#probe = client(clients);
-    this.#gate.close();
-    const writer = new SteadyWriter(servers, steady_per_s, this.#recording, this.#gate);
-    const running = [writer.run(), ...Array.from({ length: clients }, (_, i) => client(i).run())];
-    this.#load = Promise.all(running);
-    // Waited for at the end; what goes wrong before that is seen by the checks, too.
-    this.#load.catch(() => undefined);
+    this.#clients = Array.from(
+      { length: clients + 1 },
+      (_, i) => new SoakClient(cluster.servers, this.#unresolved, new SeededRandom(seed ^ ((i + 1) << 16))),
+    );
+    this.#writer = new SoakClient(cluster.servers, this.#unresolved);
   }
 
   begin(): Promise<void> {
-    return this.#doctor.begin();
+    return this.#monitor.begin();
   }
 
   async period(number: number): Promise<Period> {
-    const faults = await this.#trouble();
+    Object.assign(this.#unresolved, { abandoned: 0, lost_sessions: 0 });
+    const [load, steady] = this.#startLoads(number);
+    const faults = await this.#injectFaults();
     const { leader_ms, answer_ms } = await this.#healed();
-    await this.#quiet();
-    const recorded = await this.#check();
+    await within(Promise.all([load.stop(), steady.stop()]), 'the outstanding responses', RESPONSE_TIMEOUT_MS);
+    const acknowledged = await this.#check(load, steady);
+    const refused = load.refused.length + steady.refused.length;
     const count = [...faults.values()].reduce((sum, each) => sum + each, 0);
     const { checked: entries, no_ops, duplicates, value_length } = this.#audit;
-    const health = await this.#doctor.look(count, entries, value_length);
-    await this.#readAll();
-    const { abandoned, refused, lost_sessions } = recorded;
-    const acknowledged = recorded.acknowledged.length;
+    const health = await this.#monitor.check(count, entries, value_length);
     return {
-      ...{ number, faults, acknowledged, abandoned, refused, lost_sessions, leader_ms, answer_ms },
+      ...{ number, faults, acknowledged, refused, ...this.#unresolved, leader_ms, answer_ms },
       ...{ health, entries, no_ops, duplicates },
     };
   }
 
-  /** Checks what was read last, and the logs from their beginning. */
+  /** Checks that no log has changed since it was read. */
   async finish(): Promise<void> {
-    await this.#check();
     for (const node of this.cluster.nodes) await this.#audit.readAgain(this.cluster, node);
-    this.#gate.end();
-    await this.#load;
   }
 
-  /** Faults of all kinds, each of which heals what it did. */
-  async #trouble(): Promise<ReadonlyMap<string, number>> {
+  /** Starts the clients whose history is checked, and a writer with many requests in one session. */
+  #startLoads(period: number): [Load, Load] {
+    const { seed, clients, steady_per_s } = this.options;
+    const common = { seed: seed + (period << 8), keys: KEYS };
+    return [
+      new Load({
+        ...common,
+        key_prefix: `${period}/`,
+        client: (i) => this.#clients[i]!,
+        clients,
+        pace_ms: PACE_MS,
+      }),
+      new Load({
+        ...common,
+        key_prefix: 'steady/',
+        client: () => this.#writer,
+        clients: STEADY_IN_FLIGHT,
+        put_share: 1,
+        pace_ms: (STEADY_IN_FLIGHT * 1000) / steady_per_s,
+      }),
+    ];
+  }
+
+  /** Injects faults for one period. Each fault repairs itself. */
+  async #injectFaults(): Promise<ReadonlyMap<string, number>> {
     const { period_ms, faults_per_period } = this.options;
     this.#world.begin();
-    this.#gate.open();
     const timer = setTimeout(() => this.#world.end(), period_ms);
     const enough = (): boolean =>
       [...this.#world.counts.values()].reduce((sum, each) => sum + each, 0) >= faults_per_period;
@@ -133,7 +152,7 @@ class Soak {
     return this.#world.counts;
   }
 
-  /** Everybody is up, one leads, and requests are answered. */
+  /** Waits until all nodes follow one leader and a request is served. */
   async #healed(): Promise<{ leader_ms: number; answer_ms: number }> {
     const began_ms = performance.now();
     this.#world.expectNoDeaths();
@@ -141,59 +160,29 @@ class Soak {
     for (const node of nodes) must(node.running, `${node.name} does not run after all faults have ended`);
     await this.cluster.leader(nodes);
     const leader_ms = performance.now() - began_ms;
-    const asked = encodeKvRequest({ op: 'get', key: 'probe' });
-    await this.cluster.client().request(asked, { timeout_ms: ANSWERED_TIMEOUT_MS });
+    const request = encodeKvRequest({ op: 'get', key: 'probe' });
+    await this.cluster.client().request(request, { timeout_ms: RESPONSE_TIMEOUT_MS });
     return { leader_ms, answer_ms: performance.now() - began_ms };
   }
 
-  /** Lets no new request begin, and waits for the answers of those that have begun. */
-  async #quiet(): Promise<void> {
-    this.#gate.close();
-    await within(this.#gate.idle(), 'answers to all that was asked', ANSWERED_TIMEOUT_MS);
-  }
-
-  /** Holds the logs of all nodes, and what clients have seen, against each other. */
-  async #check(): Promise<Recording> {
+  /** Compares the logs of all nodes with each other and with the responses. Returns the number of responses. */
+  async #check(load: Load, steady: Load): Promise<number> {
+    // The keys of the previous period must have survived this one.
+    const loads = this.#previous === undefined ? [load, steady] : [this.#previous, load, steady];
+    this.#previous = load;
+    for (const one of loads) await one.readAll();
+    const acknowledged = loads.flatMap((one) => one.acknowledged.splice(0));
     const count = await this.cluster.settled(this.cluster.nodes);
-    const recorded = this.#recording.take();
-    const executed = await this.#audit.read(this.cluster, count);
-    expectOnce(recorded.acknowledged, executed);
-    expectOrder(recorded.acknowledged);
-    const history = new History();
-    const before = carriedOver(this.#values, this.#open, this.#checked_ns);
-    for (const operation of [...before, ...recorded.operations]) history.add(operation);
-    await this.options.checkHistory(history);
-    this.#carryOver(
-      [...this.#open, ...recorded.operations],
-      new Set([...executed.values()].map(({ asked }) => asked)),
-    );
+    expectOnce(acknowledged, await this.#audit.read(this.cluster, count));
+    expectInOrder(acknowledged);
+    await this.options.checkHistory(load.history);
     this.#world.expectNoDeaths();
-    return recorded;
-  }
-
-  /** What the next history begins with. */
-  #carryOver(operations: readonly Operation[], executed: ReadonlySet<string>): void {
-    this.#checked_ns = now_ns();
-    this.#open = operations.filter(
-      ({ op, key, value, return: end }) =>
-        op === 'put' && end === undefined && !executed.has(encodeKvRequest({ op, key, value })),
-    );
-    this.#values = new Map();
-    for (const key of [...KEY_NAMES, ...STEADY_KEYS]) {
-      const value = this.#audit.valueOf(key);
-      if (value !== undefined) this.#values.set(key, value);
-    }
-  }
-
-  /** Asks for every key: the answers are checked with the next period's. */
-  async #readAll(): Promise<void> {
-    for (const key of [...KEY_NAMES, ...STEADY_KEYS]) await this.#probe.perform({ op: 'get', key });
+    return acknowledged.length;
   }
 
   close(): void {
     this.#world.end();
-    this.#gate.end();
-    this.#probe.close();
+    for (const client of [...this.#clients, this.#writer]) client.close();
   }
 }
 
@@ -203,12 +192,12 @@ export function hasStrace(): boolean {
 }
 
 /**
- * Runs a cluster under faults and load. Resolves with what was seen if all was well; otherwise rejects with the reason,
- * and leaves the nodes' files and logs where it says.
+ * Runs a cluster under faults and load. After a failed check it prints the directory with the nodes' files
+ * and logs, and rejects.
  */
 export async function soak(options: SoakOptions): Promise<Totals> {
   const strace = hasStrace();
-  if (!strace) options.say('skipped: slow-disk and failing-disk, for lack of strace');
+  if (!strace) options.print('skipped: slow-disk and failing-disk, because strace is not available');
   const flags = ['--segment-bytes', String(SEGMENT_BYTES)];
   const cluster = await Cluster.started({ nodes: options.nodes, app: KV_APP, default_times: true, flags });
   const endAll = (): void => cluster.running.forEach((node) => node.process.signal('SIGKILL'));
@@ -221,7 +210,7 @@ export async function soak(options: SoakOptions): Promise<Totals> {
     for (let number = 1; number <= options.periods; number++) {
       const period = await run.period(number);
       totals.add(period);
-      options.say(periodLine(period));
+      options.print(periodLine(period));
     }
     await run.finish();
     run.close();
@@ -230,14 +219,14 @@ export async function soak(options: SoakOptions): Promise<Totals> {
   } catch (error) {
     run.close();
     await keepEvidence(cluster, error);
-    options.say(`FAILED with seed ${options.seed}; the nodes' files and logs are in ${cluster.directory}`);
+    options.print(`FAILED with seed ${options.seed}; the nodes' files and logs are in ${cluster.directory}`);
     throw error;
   } finally {
     process.removeListener('exit', endAll);
   }
 }
 
-/** Ends the nodes, and leaves their files with what they wrote. */
+/** Stops the nodes, and keeps their files and logs. */
 async function keepEvidence(cluster: Cluster, error: unknown): Promise<void> {
   const { output } = cluster;
   await cluster.release({ keeping_files: true });

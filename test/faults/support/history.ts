@@ -3,6 +3,8 @@ import { runPorcupine, porcupineMissing, type Verdict } from './porcupine.js';
 /** How many operations of a key that is to blame are shown. */
 const MAX_SHOWN = 60;
 
+const START_NS = process.hrtime.bigint();
+
 /** An operation on a key-value store as its client saw it. Times in nanoseconds of one monotonic clock. */
 export interface Operation {
   readonly client: number;
@@ -27,12 +29,11 @@ export interface PendingOperation {
 
 /** What clients of a key-value store asked and were answered, with when. */
 export class History {
-  readonly #start = process.hrtime.bigint();
   readonly #operations = new Set<Operation>();
 
-  /** Nanoseconds since this history was begun. */
+  /** Nanoseconds on a clock that all histories of this process share. */
   now(): number {
-    return Number(process.hrtime.bigint() - this.#start);
+    return Number(process.hrtime.bigint() - START_NS);
   }
 
   get operations(): readonly Operation[] {

@@ -56,6 +56,10 @@ export interface LoadOptions {
   readonly put_share?: number;
   /** Keys in use at a time. */
   readonly keys?: number;
+  /** Separates the keys of several loads on one cluster. */
+  readonly key_prefix?: string;
+  readonly seed?: number;
+  /** The mean pause between two operations of a client. */
   readonly pace_ms?: number;
   /** For one operation, with all asking again. */
   readonly timeout_ms?: number;
@@ -85,6 +89,8 @@ export class Load {
       clients: DEFAULT_CLIENTS,
       put_share: DEFAULT_PUT_SHARE,
       keys: DEFAULT_KEYS,
+      key_prefix: '',
+      seed: SEED,
       pace_ms: PACE_MS,
       timeout_ms: OPERATION_TIMEOUT_MS,
       echo: false,
@@ -131,9 +137,9 @@ export class Load {
   }
 
   async #run(number: number): Promise<void> {
-    const { echo, padding_bytes, pace_ms, put_share } = this.#options;
+    const { echo, padding_bytes, pace_ms, put_share, seed } = this.#options;
     // Each draws for itself, whatever the others' turns are.
-    const random = new SeededRandom(SEED + number);
+    const random = new SeededRandom(seed + number);
     const client = this.#options.client(number);
     for (let i = 0; this.#going; i++) {
       const key = this.#key(random);
@@ -141,13 +147,13 @@ export class Load {
         const value = `${number}.${i}${'.'.repeat(padding_bytes)}`;
         await this.#ask(client, this.history.put(number, key, value), { op: 'put', key, value });
       } else await this.#ask(client, this.history.get(number, key), { op: 'get', key });
-      await pause(pace_ms);
+      await pause(2 * random.next() * pace_ms);
     }
   }
 
   #key(random: SeededRandom): string {
     const generation = Math.floor(this.#begun++ / GENERATION);
-    return `${generation}.${random.below(this.#options.keys)}`;
+    return `${this.#options.key_prefix}${generation}.${random.below(this.#options.keys)}`;
   }
 
   async #ask(client: Asking, begun: PendingOperation, request: KvRequest): Promise<void> {
