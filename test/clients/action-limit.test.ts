@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { DEFAULT_LISTENER_LIMITS } from '../../src/net/clients/listener-options.js';
+import { some } from '../faults/support/mode.js';
 import { FakeNode } from './fake-node.js';
 import { describeLanguage, LANGUAGES, type Language } from './languages.js';
 import { RunningProgram } from './programs.js';
@@ -49,7 +50,7 @@ function summary(line: string): [string, number] {
 const LARGE = `many${'€'.repeat(21_800)}`;
 
 describe('the limit on the alarms and calls of one response', () => {
-  for (const language of LANGUAGES)
+  for (const language of some(2, LANGUAGES))
     describeLanguage(language, () => {
       it('fails only that request, and retains the actions that fit into the default line limit', async () => {
         const { lines, stderr } = await run(language, undefined, 'many', LARGE, 'a');

@@ -22,6 +22,7 @@ import {
 import { clientId, entry, requestNumber } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { encodeMessage } from '../../src/wire/codec/codec.js';
+import { some } from '../faults/support/mode.js';
 import { FakeLeader } from './fake-leader.js';
 import { FakeNode } from './fake-node.js';
 import { describeLanguage, itOf, LANGUAGES, SHELL } from './languages.js';
@@ -235,7 +236,7 @@ describe('a client of unreliable nodes', () => {
     return client;
   }
 
-  for (const language of LANGUAGES) {
+  for (const language of some(2, LANGUAGES)) {
     describeLanguage(language, () => {
       let driver: Driver;
       let runs = 0;

@@ -346,7 +346,7 @@ describe('the key-value command', () => {
 });
 
 describe('the printing application', () => {
-  for (const language of LANGUAGES) {
+  for (const language of some(2, LANGUAGES)) {
     describeLanguage(language, () => {
       itOf(language, 'has printed every value that it responded to, even with a slow reader', async () => {
         const node = await FakeNode.start();

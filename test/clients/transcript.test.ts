@@ -18,6 +18,13 @@ const MAX_HANDSHAKES = 5;
 /** TLS does not change the messages, so `npm test` plays only this many scenarios with a key. */
 const SHOWN_WITH_KEY = 6;
 
+/** `npm test` plays all scenarios in TypeScript, and in each other language a different one of every five. */
+function scenariosOf(language: Language): readonly Scenario[] {
+  if (EVERY || language === TYPESCRIPT) return scenarios;
+  const others = LANGUAGES.filter((one) => one !== TYPESCRIPT);
+  return scenarios.filter((_, i) => others[i % others.length] === language);
+}
+
 function scenariosWithKey(language: Language): readonly Scenario[] {
   if (EVERY && language === TYPESCRIPT) return scenarios;
   const eligible = scenarios.filter(({ steps }) => {
@@ -40,7 +47,7 @@ describe('the clients’ transcript', () => {
         expect(await driver.end(), 'the driver’s exit code').to.equal(0);
       });
 
-      for (const scenario of scenarios) {
+      for (const scenario of scenariosOf(language)) {
         itOf(language, scenario.title, () => new Player(language, driver).play(scenario));
       }
     });

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { some } from '../faults/support/mode.js';
 import { FakeNode, type FakeConnection } from './fake-node.js';
 import { describeLanguage, LANGUAGES, SHELL } from './languages.js';
 import { Driver } from './programs.js';
@@ -11,7 +12,7 @@ const responseTo = (no: number): object => ({ type: 8, request: { id: 65_537, no
 
 /** A machine that is powered off neither refuses nor closes a connection. */
 describe('a client with unresponsive nodes', () => {
-  for (const language of LANGUAGES) {
+  for (const language of some(2, LANGUAGES)) {
     // The shell client tries servers sequentially, each until its timeout.
     if (language === SHELL) continue;
     describeLanguage(language, () => {

@@ -29,7 +29,7 @@ const NO_MOUNTS = whyNoMounts();
 const FIRST_JOURNAL_CALL = 1;
 
 /** At which flush or write of a life the disk fails. */
-const FAILING = deep([3, 12], spread(60, 60)).filter((n) => n > FIRST_JOURNAL_CALL);
+const FAILING = deep(EVERY ? [3, 12] : [12], spread(60, 60)).filter((n) => n > FIRST_JOURNAL_CALL);
 
 const HANGS_MS = some(1, deep([200, 1_000], [200, 1_000, 10_000]));
 
@@ -75,7 +75,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
     ['31', 'pwrite64', 'error=ENOSPC', /ENOSPC/],
     ['32', 'pwrite64', 'error=EIO', /EIO/],
   ] as const)) {
-    traced(`row ${row}: ${call} with ${how}, once, early and late in lives whose votes are needed`, () =>
+    traced(`row ${row}: ${call} with ${how} stops a node whose vote is needed, and no write is lost`, () =>
       withOneNeeded(
         async (node, work) => {
           for (const n of FAILING) {

@@ -153,7 +153,7 @@ describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
       // Whoever left a leader that is silent for a moment would find all of its places taken.
       const work = load(all, { echo: true, client: () => all.client({ silence_ms: 60_000 }) });
       await work.more(BETWEEN);
-      for (let i = 0; i < deep(2, 50); i++) {
+      for (let i = 0; i < deep(EVERY ? 2 : 1, 50); i++) {
         const ends = await Promise.all(all.nodes.map(storm));
         await work.more(4 * BETWEEN);
         for (const end of ends) end();

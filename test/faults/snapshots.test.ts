@@ -4,7 +4,7 @@ import { useClusters } from '../support/cluster-hooks.js';
 import { expectLinearizable } from './support/history.js';
 import { checkedTitle } from './support/porcupine.js';
 import { expectAlive, load } from './support/load.js';
-import { deep, FAULTS_TIMEOUT_MS } from './support/mode.js';
+import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 
 /** Nodes killed, one after the other. */
 const KILLS = deep(2, 200);
@@ -29,32 +29,35 @@ describe(checkedTitle('faults: logs that end, and nodes that die'), function () 
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it(`answers stay linearizable over snapshots, loads and transfers while nodes are killed, ${KILLS} times`, async () => {
-    const all = await cluster({ nodes: 3, app: 'kvapp', flags: FLAGS, segment_bytes: SEGMENT_BYTES });
-    const work = load(all, { padding_bytes: 100 });
-    for (let kill = 0; kill < KILLS; kill++) {
+  itSlow(
+    `answers stay linearizable over snapshots, loads and transfers while nodes are killed, ${KILLS} times`,
+    async () => {
+      const all = await cluster({ nodes: 3, app: 'kvapp', flags: FLAGS, segment_bytes: SEGMENT_BYTES });
+      const work = load(all, { padding_bytes: 100 });
+      for (let kill = 0; kill < KILLS; kill++) {
+        await work.more(BETWEEN);
+        const { leader, followers } = await all.roles();
+        const victim = kill % 2 === 0 ? leader : followers[0]!;
+        await victim.kill();
+        await work.more(kill % AWAY_EVERY === 0 ? 3 * BETWEEN : 10);
+        await victim.start();
+      }
       await work.more(BETWEEN);
-      const { leader, followers } = await all.roles();
-      const victim = kill % 2 === 0 ? leader : followers[0]!;
-      await victim.kill();
-      await work.more(kill % AWAY_EVERY === 0 ? 3 * BETWEEN : 10);
-      await victim.start();
-    }
-    await work.more(BETWEEN);
-    await expectAlive(all);
-    await work.stop();
-    // One after the other, so that each node's own state is what answers once.
-    for (const node of all.nodes) {
-      if ((await all.leader()) === node) continue;
-      await work.readAll();
-      await (await all.leader()).kill();
       await expectAlive(all);
-      for (const other of all.nodes) if (!other.running) await other.start();
-    }
-    await work.readAll();
-    await expectLinearizable(work.history);
-    expect(count(all.nodes, 'snapshot'), 'snapshots made').to.be.above(KILLS);
-    expect(count(all.nodes, 'journal-compacted'), 'journals compacted').to.be.above(KILLS);
-    expect(count(all.nodes, 'snapshot-received'), 'snapshots received').to.be.above(0);
-  });
+      await work.stop();
+      // One after the other, so that each node's own state is what answers once.
+      for (const node of all.nodes) {
+        if ((await all.leader()) === node) continue;
+        await work.readAll();
+        await (await all.leader()).kill();
+        await expectAlive(all);
+        for (const other of all.nodes) if (!other.running) await other.start();
+      }
+      await work.readAll();
+      await expectLinearizable(work.history);
+      expect(count(all.nodes, 'snapshot'), 'snapshots made').to.be.above(KILLS);
+      expect(count(all.nodes, 'journal-compacted'), 'journals compacted').to.be.above(KILLS);
+      expect(count(all.nodes, 'snapshot-received'), 'snapshots received').to.be.above(0);
+    },
+  );
 });

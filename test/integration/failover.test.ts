@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { itSlow } from '../faults/support/mode.js';
+import { itSlow, some } from '../faults/support/mode.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 
@@ -12,28 +12,31 @@ describe('integration: nodes that die and come back', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('row 1: kill -9 of the leader, the next write is acknowledged, and it catches up on its old port', async () => {
-    const all = await cluster({ nodes: 3, app: 'kvapp', default_times: true });
-    const leader = await all.leader();
-    const client = all.client();
-    await client.request('{"op":"put","key":"greeting","value":"hello world"}');
+  itSlow(
+    'row 1: kill -9 of the leader, the next write is acknowledged, and it catches up on its old port',
+    async () => {
+      const all = await cluster({ nodes: 3, app: 'kvapp', default_times: true });
+      const leader = await all.leader();
+      const client = all.client();
+      await client.request('{"op":"put","key":"greeting","value":"hello world"}');
 
-    await leader.kill();
-    const killed_ms = performance.now();
-    const kept = await client.request('{"op":"get","key":"greeting"}');
-    expect(kept.value).to.equal('{"ok":true,"value":"hello world"}');
-    expect(performance.now() - killed_ms).to.be.below(10_000);
-    const successor = await all.leader();
-    expect(successor.name).to.not.equal(leader.name);
-    await client.request('{"op":"put","key":"greeting","value":"meanwhile"}');
+      await leader.kill();
+      const killed_ms = performance.now();
+      const kept = await client.request('{"op":"get","key":"greeting"}');
+      expect(kept.value).to.equal('{"ok":true,"value":"hello world"}');
+      expect(performance.now() - killed_ms).to.be.below(10_000);
+      const successor = await all.leader();
+      expect(successor.name).to.not.equal(leader.name);
+      await client.request('{"op":"put","key":"greeting","value":"meanwhile"}');
 
-    await leader.start();
-    const count = await all.settled(all.nodes, kept.entry + 2);
-    expect((await all.leader()).name).to.equal(successor.name);
-    expect(await all.log(leader, count)).to.eql(await all.log(successor, count));
-    const found = await all.client({ servers: leader.name }).request('{"op":"get","key":"greeting"}');
-    expect(found.value).to.equal('{"ok":true,"value":"meanwhile"}');
-  });
+      await leader.start();
+      const count = await all.settled(all.nodes, kept.entry + 2);
+      expect((await all.leader()).name).to.equal(successor.name);
+      expect(await all.log(leader, count)).to.eql(await all.log(successor, count));
+      const found = await all.client({ servers: leader.name }).request('{"op":"get","key":"greeting"}');
+      expect(found.value).to.equal('{"ok":true,"value":"meanwhile"}');
+    },
+  );
 
   it('a leader whose process is gone is not waited for: its machine refuses connections before its time is over', async () => {
     const flags = ['--heartbeat-ms', '500', '--leader-timeout-ms', '4000'];
@@ -53,8 +56,8 @@ describe('integration: nodes that die and come back', function () {
     const all = await cluster({ nodes: 3, app: 'kvapp' });
     const values: string[] = [];
     const client = all.client();
-    // Each of them is the first once, the second once, and away once.
-    for (const [i, first] of all.nodes.entries()) {
+    // With FAULTS=every, each node starts first once, second once, and stays down once.
+    for (const [i, first] of some(1, all.nodes).entries()) {
       const second = all.nodes[(i + 1) % all.nodes.length];
       const value = `{"op":"put","key":"order","value":"${i}"}`;
       await client.request(value);

@@ -32,7 +32,7 @@ async function tamper(all: Cluster, node: TestNode, how: string): Promise<Progra
 describe(`integration: disks and peers at fault${STRACE ? '' : ' (partly skipped: no strace)'}`, function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
-  const traced = STRACE ? it : it.skip;
+  const traced = STRACE ? itSlow : it.skip;
 
   /** All nodes hold the same log, in which each of these values stands once. */
   async function expectOnce(all: Cluster, values: readonly string[]): Promise<void> {

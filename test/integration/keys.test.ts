@@ -2,12 +2,15 @@ import { expect } from 'chai';
 import { copyFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expectInLog, expectConsistent, load, sameLog, type Load } from '../faults/support/load.js';
+import { EVERY } from '../faults/support/mode.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 
-/** Files are looked at every ten seconds. */
 const TIMEOUT_MS = 120_000;
+
+/** Only the deeper run waits for the real polling interval of the key file. */
+const FAST_RELOAD = { NODE_OPTIONS: `--import=${import.meta.resolve('./fast-key-reload.js')}` };
 
 /** Between two requests of a client, which go on for all that time. */
 const PACE_MS = 50;
@@ -44,7 +47,7 @@ describe('integration: a cluster that gets a key', function () {
   });
 
   it('is secured in two rolling restarts, and its key exchanged without one, while clients go on', async () => {
-    const all = await cluster({ nodes: 3, app: 'kvapp' });
+    const all = await cluster({ nodes: 3, app: 'kvapp', env: EVERY ? {} : FAST_RELOAD });
     const keys = join(all.directory, 'cluster.key');
     await key(all, 'new', keys);
     const copyOf = (node: TestNode): string => `${node.directory}.key`;

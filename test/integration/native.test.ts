@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { describeLanguage, LANGUAGES, type Program } from '../clients/languages.js';
 import { Driver, RunningProgram } from '../clients/programs.js';
-import { some } from '../faults/support/mode.js';
+import { itSlow, some } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 
 /** Requests of a load; the leader dies in the middle of it. */
@@ -19,7 +19,7 @@ describe('integration: applications and clients in compiled languages', function
     describeLanguage(language, () => {
       const command = (program: Program): string => language.command(program).join(' ');
 
-      it('answer each request of a load once, over a failover', async () => {
+      itSlow('answer each request of a load once, over a failover', async () => {
         const all = await cluster({ nodes: 3, app: `${command('driver')} app` });
         const driver = new Driver(language, credentials);
         driver.send({ do: 'open', client: 'c', servers: all.servers });

@@ -79,7 +79,7 @@ describe('integration: rollouts that go wrong', function () {
     expect((await poison).value).to.equal('place 2');
   });
 
-  it('continue from before a crashing entry also after a voter has been removed', async () => {
+  itSlow('continue from before a crashing entry also after a voter has been removed', async () => {
     const all = await start(2, app('seat', 'state,crashes'));
     const { leader, followers } = await all.roles();
     await succeed(leader, 'remove', followers[0]!.name, '--ask', leader.name);

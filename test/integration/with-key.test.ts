@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { EVERY } from '../faults/support/mode.js';
+import { itSlow } from '../faults/support/mode.js';
 import { paxosd, PROJECT, runToEnd } from '../support/process.js';
 
 /** Nodes and clients speak to each other there in every way. `npm run test:keyed` runs all but those that are left out. */
-const SOME = ['handover', ...(EVERY ? ['snapshot-objects'] : [])];
+const SOME = ['handover', 'snapshot-objects'];
 const IS_ALL = process.env['KEYED'] === 'every';
 const FILES = IS_ALL ? ['cli/*', 'faults/*', 'integration/*'] : SOME.map((name) => `integration/${name}`);
 
@@ -62,7 +62,7 @@ describe('integration: with a key', function () {
     await rm(folder, { recursive: true, force: true });
   });
 
-  it(`all is as without one: ${FILES.join(', ')}`, async () => {
+  (IS_ALL ? it : itSlow)(`all is as without one: ${FILES.join(', ')}`, async () => {
     const reporter = IS_ALL ? 'spec' : 'dot';
     const [PAXOSD_KEY_FILE, PAXOSD_CLIENT] = ['cluster.key', 'tests.client'].map((name) =>
       join(folder, name),
