@@ -12,7 +12,7 @@ import { eventually, PAXOSD, runToEnd } from '../support/process.js';
 import { describeWithReleases, initializeWithRelease, releasedScript } from '../support/releases.js';
 import { addVoter, expectKeys, put, rebuildAt, succeed } from '../support/restoring.js';
 
-const storeOf = ({ folder }: Cluster): string => join(folder, 'store');
+const storeOf = ({ directory }: Cluster): string => join(directory, 'store');
 const flagsOf = (all: Cluster): string[] => ['--backup-to', storeOf(all), '--backup-every', '100ms'];
 
 /** Starts a node on a new, empty machine with `--restore-if-empty`. */
