@@ -3,8 +3,8 @@ import { Socket } from 'node:net';
 import type { Log } from '../../common/logging.js';
 import { freeAfterWrite } from './buffer-pool.js';
 import type { ChannelStream } from './channel-stream.js';
-import { hasBody, isUpgrade, responseHeaders, WITHOUT_BODY } from './http-headers.js';
-import type { ResponseHead } from './http-response-parser.js';
+import { hasBody, interimHead, isUpgrade, responseHeaders, WITHOUT_BODY } from './http-headers.js';
+import { isBodiless, type ResponseHead } from './http-response-parser.js';
 import type { HttpUpstream, UpstreamListener } from './http-upstream.js';
 import type { ProxyCounts } from './limits.js';
 
@@ -190,9 +190,16 @@ export class HttpExchange implements UpstreamListener {
     this.#request.resume();
   }
 
-  onContinue(): void {
-    if (!this.#has_continued && this.#request.httpVersion !== '1.0') this.#response.writeContinue();
-    this.#has_continued = true;
+  /** Interim responses are optional, so a client that is not reading gets no backlog of them. */
+  onInterim(head: ResponseHead): void {
+    const response = this.#response;
+    if (this.#request.httpVersion === '1.0') return;
+    if (head.status !== 100) {
+      if (response.socket?.writableNeedDrain === false) response.socket.write(interimHead(head));
+    } else if (!this.#has_continued) {
+      this.#has_continued = true;
+      response.writeContinue();
+    }
   }
 
   onUpgrade(bytes: Buffer): void {
@@ -265,8 +272,13 @@ export class HttpExchange implements UpstreamListener {
   #flushHead(): boolean {
     const head = this.#head;
     this.#head = undefined;
-    if (head !== undefined) this.#writeHead(head.status, head.reason, responseHeaders(head));
-    return head !== undefined;
+    if (head === undefined) return false;
+    const is_chunked =
+      head.content_length === undefined &&
+      this.#response.useChunkedEncodingByDefault &&
+      !isBodiless(this.#request.method ?? '', head.status);
+    this.#writeHead(head.status, head.reason, responseHeaders(head, is_chunked));
+    return true;
   }
 
   #writeHead(status: number, reason: string | undefined, headers: string[]): void {

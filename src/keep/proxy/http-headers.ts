@@ -19,7 +19,7 @@ const FORWARDING =
 /** The headers that a trusted load balancer may pass to the program. */
 const TRUSTED = /^(forwarded|x-forwarded-(?!for$|proto$)[a-z-]+)$/;
 
-/** Programs expect no body with these methods. With the others, some require a length. */
+/** Programs expect no body with these methods. */
 export const WITHOUT_BODY = new Set(['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE']);
 
 const TOKEN = /^[\w!#$%&'*+.^`|~-]+$/;
@@ -82,7 +82,8 @@ export function requestHead(
   if (headers.host === undefined)
     head += `Host: ${formatAddress({ address: peer.local_address, port: String(peer.local_port) })}\r\n`;
   if (coding !== undefined) head += `Transfer-Encoding: ${coding}\r\n`;
-  else if (length === undefined && !WITHOUT_BODY.has(method)) head += 'Content-Length: 0\r\n';
+  // Trailers are passed on, but transfer codings are not.
+  if (request.httpVersion !== '1.0' && listIn(headers['te']).includes('trailers')) head += 'TE: trailers\r\n';
   const mode = isUpgrade(request) ? `Upgrade\r\nUpgrade: ${headers.upgrade}` : 'keep-alive';
   return Buffer.from(`${head}Connection: ${mode}\r\n\r\n`, 'latin1');
 }
@@ -111,16 +112,29 @@ function clientIn(chain: readonly string[], peer: string, trusted: TrustedHosts)
   return client;
 }
 
-/** Returns the headers that the client receives. Node.js chooses the framing for the client's HTTP version. */
-export function responseHeaders({ fields, connection = '', content_length }: ResponseHead): string[] {
+/**
+ * Returns the headers that the client receives. Node.js chooses the framing for the client's HTTP version, and
+ * throws on `Trailer` unless that is chunked.
+ */
+export function responseHeaders(
+  { fields, connection = '', content_length }: ResponseHead,
+  is_chunked: boolean,
+): string[] {
   const kept: string[] = [];
   for (let i = 0; i < fields.length; i += 2) {
     const name = fields[i] ?? '';
     const lower = name.toLowerCase();
-    if (lower !== 'content-length' && lower !== 'transfer-encoding' && !isHopByHop(lower, connection))
+    const is_framing = lower === 'content-length' || lower === 'transfer-encoding';
+    if (lower === 'trailer' ? is_chunked : !is_framing && !isHopByHop(lower, connection))
       kept.push(name, fields[i + 1] ?? '');
   }
   // Node.js re-encodes a Content-Disposition that follows Content-Length, which damages UTF-8 file names.
   if (content_length !== undefined) kept.push('Content-Length', content_length);
   return kept;
+}
+
+/** Node.js can send only some interim responses, and only with some headers. */
+export function interimHead(head: ResponseHead): Buffer {
+  const fields = responseHeaders(head, false).map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`));
+  return Buffer.from(`HTTP/1.1 ${head.status} ${head.reason}\r\n${fields.join('')}\r\n`, 'latin1');
 }

@@ -21,7 +21,8 @@ export interface ResponseHead {
 }
 
 export interface ResponseListener {
-  onContinue(): void;
+  /** A response with a status below 200, other than 101. */
+  onInterim(head: ResponseHead): void;
   /** `bytes` is the head of a 101 response and the input after it. Parsing stops. */
   onUpgrade(bytes: Buffer): void;
   onHead(head: ResponseHead): void;
@@ -40,7 +41,7 @@ export class ResponseParser {
   /** Once the response is complete: whether the next input can only be the response to another request. */
   allows_reuse = false;
   readonly #listener: ResponseListener;
-  readonly #is_head_request: boolean;
+  readonly #method: string;
   #stage: Stage = 'head';
   /** The rest of the body or of the current chunk. */
   #left_bytes = 0;
@@ -49,7 +50,7 @@ export class ResponseParser {
 
   constructor(method: string, listener: ResponseListener) {
     this.#listener = listener;
-    this.#is_head_request = method === 'HEAD';
+    this.#method = method;
   }
 
   /** Throws if the response is invalid. */
@@ -114,12 +115,11 @@ export class ResponseParser {
     const line = matchAt(STATUS_LINE, text, 0);
     const head = newHead(Number(line[2]), line[3] ?? '', parseFields(text, line[0].length));
     const { status, connection = '', content_length } = head;
-    if (status === 100) this.#listener.onContinue();
     if (status === 101) {
       check(head.upgrade !== undefined && hasToken(connection, 'upgrade'));
       this.stop();
       this.#listener.onUpgrade(bytes.subarray(end - text.length));
-    }
+    } else if (status < 200) this.#listener.onInterim(head);
     if (status < 200) return;
     const is_chunked = head.coding !== undefined && isChunked(head.coding);
     check(!is_chunked || content_length === undefined);
@@ -128,9 +128,9 @@ export class ResponseParser {
       !hasToken(connection, 'close') &&
       (line[1] === '1' || (hasToken(connection, 'keep-alive') && !is_chunked));
     this.#left_bytes = Number(content_length ?? Infinity);
-    if (this.#is_head_request || status === 204 || status === 304) {
+    if (isBodiless(this.#method, status)) {
       // Some programs send the body anyway. It could arrive late, and pass for the next response.
-      if (this.#is_head_request || head.coding !== undefined || Number(content_length) > 0)
+      if (this.#method === 'HEAD' || head.coding !== undefined || Number(content_length) > 0)
         this.allows_reuse = false;
       this.#left_bytes = 0;
     }
@@ -146,6 +146,11 @@ export class ResponseParser {
     this.stop();
     this.#listener.onComplete(trailers);
   }
+}
+
+/** Whether a response has no body, whatever its headers declare. */
+export function isBodiless(method: string, status: number): boolean {
+  return method === 'HEAD' || status === 204 || status === 304;
 }
 
 /** Whether a comma-separated list in lower case contains the token. */

@@ -8,7 +8,7 @@ const CHUNKED = `${OK}Transfer-Encoding: chunked\r\n\r\n`;
 function parse(parts: readonly string[], method = 'GET'): string {
   let events = '';
   const parser: ResponseParser = new ResponseParser(method, {
-    onContinue: () => (events += '[continue]'),
+    onInterim: ({ status }) => (events += `[interim ${status}]`),
     onUpgrade: (bytes) => (events += `[upgrade ${bytes.toString('latin1')}]`),
     onHead: ({ status, reason, fields }) => (events += `[${[status, reason, ...fields].join('|')}]`),
     onBody: (chunk) => (events += chunk.toString('latin1')),
@@ -61,7 +61,7 @@ describe('the parser of HTTP responses', () => {
     [`${CHUNKED}0\r\nA: 1\r\nB: 2\r\n\r\n`, '[200|OK|Transfer-Encoding|chunked][reuse|A|1|B|2]'],
     [
       'HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Hints\r\nLink: a\r\n\r\nHTTP/1.1 204 No\r\n\r\n',
-      '[continue][204|No][reuse]',
+      '[interim 100][interim 103][204|No][reuse]',
     ],
   ] as const;
 
@@ -90,7 +90,7 @@ describe('the parser of HTTP responses', () => {
   it('passes an upgrade on unchanged', () => {
     const text = 'HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nframe';
     expect(parse([`HTTP/1.1 103 Hints\r\n\r\n${text.slice(0, 9)}`, text.slice(9)])).to.equal(
-      `[upgrade ${text}]`,
+      `[interim 103][upgrade ${text}]`,
     );
   });
 

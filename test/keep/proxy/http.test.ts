@@ -221,6 +221,42 @@ describe('the proxy in HTTP mode', () => {
       expect((await readAll(client)).text).to.contain('"body":"body"');
     });
 
+    it('passes interim responses and trailers, except to a client that cannot receive them', async () => {
+      const port = await rig.tcpProgram((socket) =>
+        socket.once('data', (request) =>
+          socket.end(
+            'HTTP/1.1 103 Early Hints\r\nLink: </a.css>\r\n\r\n' +
+              `HTTP/1.1 ${/ \/(\d+)/.exec(String(request))?.[1]} A\r\nTrailer: Digest\r\nTransfer-Encoding: chunked\r\n\r\n` +
+              '4\r\nbody\r\n0\r\nDigest: abc\r\n\r\n',
+          ),
+        ),
+      );
+      const entry = await start(port);
+      const responseTo = (line: string): Promise<string> =>
+        send(entry, `${line}\r\nHost: a\r\nConnection: close\r\n\r\n`);
+      const hints = 'HTTP/1.1 103 Early Hints\r\nLink: </a.css>\r\n\r\n';
+      expect(await responseTo('GET /200 HTTP/1.1')).to.equal(
+        `${hints}HTTP/1.1 200 A\r\nTrailer: Digest\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n4\r\nbody\r\n0\r\nDigest: abc\r\n\r\n`,
+      );
+      expect(await responseTo('GET /200 HTTP/1.0')).to.equal(
+        'HTTP/1.1 200 A\r\nConnection: close\r\n\r\nbody',
+      );
+      expect(await responseTo('HEAD /200 HTTP/1.1')).to.equal(
+        `${hints}HTTP/1.1 200 A\r\nConnection: close\r\n\r\n`,
+      );
+      expect(await responseTo('GET /304 HTTP/1.1')).to.equal(
+        `${hints}HTTP/1.1 304 A\r\nConnection: close\r\n\r\n`,
+      );
+    });
+
+    it('offers the program trailers but no transfer coding, and adds no length to a request', async () => {
+      const port = await rig.httpProgram(({ headers }, response) =>
+        response.end(`${String(headers['te'])} ${headers['content-length']}`),
+      );
+      const request = 'POST / HTTP/1.1\r\nHost: a\r\nTE: gzip, trailers\r\nConnection: TE, close\r\n\r\n';
+      expect(await send(await start(port), request)).to.match(/\r\ntrailers undefined$/);
+    });
+
     it('ignores an upgrade to HTTP/2, and forwards the request with its body', async () => {
       const entry = await start(await rig.httpProgram(mirror));
       const headers = { Connection: 'Upgrade', Upgrade: 'h2c' };
@@ -459,17 +495,6 @@ describe('the proxy in HTTP mode', () => {
         async (node, i) => (await fetchFrom(node, { path: `/${i}` })).body === bodyOf(`/${i}`),
       );
       expect(await Promise.all(results)).to.deep.equal(Array(6).fill(true));
-    });
-
-    it('passes trailers, and skips interim responses', async () => {
-      const port = await rig.httpProgram((_, response) => {
-        response.writeEarlyHints({ link: '</a.css>; rel=preload' });
-        response.write('body');
-        response.addTrailers({ Digest: 'abc' });
-        response.end();
-      });
-      const response = await begin((await rig.cluster('on the primary', port, HTTP)).entry);
-      expect([await textOf(response), response.trailers]).to.deep.equal(['body', { digest: 'abc' }]);
     });
   });
 
