@@ -366,11 +366,11 @@ describe('the printing application', () => {
           await connection.receive();
           connection.end();
           program.child.stdout.resume();
-          let answered = 1;
-          while (await connection.receive().catch(() => undefined)) answered++;
+          let responses = 1;
+          while (await connection.receive().catch(() => undefined)) responses++;
           const { code, stdout } = await program.ended();
           expect(code).to.equal(0);
-          expect(stdout.split('\n').length - 1).to.be.within(answered, count);
+          expect(stdout.split('\n').length - 1).to.be.within(responses, count);
           expect(stdout).to.match(/"\n$/);
         } finally {
           await node.stop();

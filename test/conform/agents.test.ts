@@ -63,12 +63,12 @@ const INSTRUMENTED_BUNDLE = 'instrumented-node-bundle.mjs';
 
 describe('paxosd conform agent', () => {
   before(async () => {
-    for (const [folder, bundle] of [
+    for (const [directory, bundle] of [
       ['dist', BUNDLE],
       ['dist/instrumented', INSTRUMENTED_BUNDLE],
     ] as const) {
       await build({
-        entryPoints: [`${PROJECT}${folder}/test/conform/node.js`],
+        entryPoints: [`${PROJECT}${directory}/test/conform/node.js`],
         outfile: `${PROJECT}dist/test/conform/${bundle}`,
         bundle: true,
         packages: 'external',

@@ -17,7 +17,7 @@ const open = new Map<number, string>();
 /** Values before the first ClientConn. */
 const early: string[] = [];
 /** In the order of the lines. */
-const responses: { no: number; answer?: string }[] = [];
+const responses: { no: number; response?: string }[] = [];
 
 function nextServer(): string {
   return servers[++server % servers.length] ?? '';
@@ -40,14 +40,14 @@ function begin(value: string): void {
 }
 
 /** Prints responses in the order of the input lines. */
-function onResponse(no: number | undefined, answer: string): void {
+function onResponse(no: number | undefined, response: string): void {
   const waiting = responses.find(
-    (each) => (isMutant('first-answer') || each.no === no) && each.answer === undefined,
+    (each) => (isMutant('first-answer') || each.no === no) && each.response === undefined,
   );
   if (waiting === undefined) return;
-  waiting.answer = answer;
+  waiting.response = response;
   open.delete(waiting.no);
-  while (responses[0]?.answer !== undefined) process.stdout.write(`${responses.shift()?.answer ?? ''}\n`);
+  while (responses[0]?.response !== undefined) process.stdout.write(`${responses.shift()?.response ?? ''}\n`);
 }
 
 function onClientConn({ id = 0, no = 0 }: NonNullable<Line['request']>): void {

@@ -52,12 +52,12 @@ describe('keep, the epoch of a primary', function () {
       await replicate(2_500_000);
       expect(readMarker(path)?.file?.stamp).to.equal(stampAt(path)).and.not.equal(before);
 
-      // A commit that takes a second on a busy machine is checkpointed at once, as after an idle period.
+      // A commit that takes a second on a busy machine is checkpointed immediately, as after an idle period.
       await eventually('a commit that is not checkpointed yet', async () => {
         await replicate(10_000);
         epoch.record('unconfirmed');
         const reader = epoch.capture.readers[0]!;
-        // A request without frames stays pending, so the next commit would be checkpointed at once too.
+        // A request without frames stays pending, so the next commit would be checkpointed immediately too.
         return (reader.wal.uncopied > 0 && reader.requestCheckpoint()) || undefined;
       });
       await epoch.poll();

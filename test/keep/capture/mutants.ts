@@ -10,9 +10,9 @@ interface CaptureMutant {
   readonly file_system?: FileSystem;
 }
 
-const FIND_SILENT = 'this.#findSilent(changed, others);';
+const FIND_UNREPORTED = 'this.#findSilent(changed, others);';
 const READ_WALS = 'for (const database of wals) yield* this.#readWal(';
-const NO_MAPS: SourcePatch = [FIND_SILENT, ''];
+const NO_MAPS: SourcePatch = [FIND_UNREPORTED, ''];
 
 const SAMPLE_INDEX = 'const [before, sample] = [this.#verified, this.#sample()];';
 const EARLY_SIZE: readonly SourcePatch[] = [
@@ -31,7 +31,7 @@ export const CAPTURE_MUTANTS: Readonly<Record<string, CaptureMutant>> = {
   },
   maps_unread: { patch: [NO_MAPS], scenario: 'long_mapping' },
   maps_read_last: {
-    patch: [NO_MAPS, [READ_WALS, `${FIND_SILENT} ${READ_WALS}`]],
+    patch: [NO_MAPS, [READ_WALS, `${FIND_UNREPORTED} ${READ_WALS}`]],
     scenario: 'mapping_ends_during_cut',
   },
   recent_ctime_trusted: {

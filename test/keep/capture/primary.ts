@@ -47,7 +47,7 @@ export class Primary {
   #epoch = 0;
   #chunks = 0;
   #listing: Listing | undefined;
-  /** Whether the capture has asked for a pause ahead of the next cut. */
+  /** Whether the capture has requested a pause ahead of the next cut. */
   has_backlog = false;
   responses = 0;
 

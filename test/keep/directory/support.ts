@@ -36,7 +36,7 @@ export class Machine {
   ignore: string[] = [];
   is_source = false;
   configured_path: string | undefined;
-  /** Whether the node was asked to pause the program ahead of a cut. */
+  /** Whether the capture has requested a pause of the program ahead of a cut. */
   has_backlog = false;
   /** The node's end of the control socket. */
   readonly control = { has_changes: false };
@@ -109,7 +109,7 @@ export class Machine {
   }
 }
 
-/** Machines with a log that accepts every entry at once. */
+/** Machines with a log that accepts every entry immediately. */
 export class Pair {
   readonly top = mkdtempSync(join(tmpdir(), 'paxosd-directory-'));
   readonly machines = [new Machine(this.top, 1), new Machine(this.top, 2)] as const;

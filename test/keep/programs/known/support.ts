@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 /** The directory into which `get.sh` has installed the programs. */
 const INSTALL_DIR = resolve(process.env['KEPT_PROGRAMS'] ?? 'programs');
 
-/** After this time a client gives up and tries another machine. */
+/** After this time a client abandons its request and tries another machine. */
 export const TIMEOUT_MS = 30_000;
 
 /** The path of a file that `get.sh` has installed. */
