@@ -70,7 +70,7 @@ export class Scheduler {
       now_ms,
       after: afterTimeout,
       dispatch,
-      reign: () => state.proposer.reign,
+      term: () => state.proposer.term,
       time_ms: () => this.time.time_ms,
     });
     const name = new ClusterName({ state, dispatch, now_ms, drawHex });
@@ -88,10 +88,10 @@ export class Scheduler {
       time_ms: () => this.time.time_ms,
       isDivergent: ({ key }) => {
         const { divergence } = application;
-        const { reign } = state.proposer;
-        if (divergence === undefined || reign === undefined) return false;
+        const { term } = state.proposer;
+        if (divergence === undefined || term === undefined) return false;
         // Later entries had no response before this run and this term.
-        const replayed = Math.max(divergence.replay_to, reign.gap + reign.inherited.length);
+        const replayed = Math.max(divergence.replay_to, term.gap + term.inherited.length);
         return entryOfKey(key) >= divergence.from && entryOfKey(key) < replayed;
       },
       propose: (entry) => this.due.proposeSoon(entry),

@@ -299,9 +299,9 @@ function roundsMayCollide(
 
 /** Only a Nack for an active round counts. A Nack without `promised` only identifies a leader. */
 function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack): void {
-  const { candidate, reign } = agent.proposer;
+  const { candidate, term } = agent.proposer;
   if (hasNewerGeneration(agent, m)) catchup.onNewerMembership(agent, out, from);
-  const isOutstanding = m.round === candidate?.round || m.round === reign?.round;
+  const isOutstanding = m.round === candidate?.round || m.round === term?.round;
   if (!isOutstanding || !isPlausible(m.promised, agent.acceptor.promised)) {
     return out.ignore('stale-nack', 'ignoring a Nack for a round that is no longer active', {
       from,
@@ -312,13 +312,13 @@ function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack):
   const { agents, self } = agent.config;
   const namesOther = m.leaderaddress !== '' && !names(m, nameOf(agents, self));
   // The sender has promised this agent's own next round.
-  if (m.promised === candidate?.round && reign !== undefined) return;
-  if (m.promised === reign?.round && m.round > 0 && candidate === undefined && roundsMayCollide(agent, m)) {
+  if (m.promised === candidate?.round && term !== undefined) return;
+  if (m.promised === term?.round && m.round > 0 && candidate === undefined && roundsMayCollide(agent, m)) {
     stepDown(agent, out, 'its round is promised to another agent');
     return startElection(agent, out);
   }
   if (outranks(m.promised, m.round)) {
-    if (reign !== undefined) return onDeposed(agent, out, namesOther);
+    if (term !== undefined) return onDeposed(agent, out, namesOther);
     return failCampaign(agent, out, true);
   }
   if (candidate?.round !== m.round || !namesOther) return;
@@ -459,7 +459,7 @@ function onObstacle(agent: AgentState, out: Outbox, obstacle: NotReadyReason | u
 function onTimer(agent: AgentState, out: Outbox, timer: TimerName): void {
   switch (timer) {
     case 'leader':
-      if (agent.proposer.reign !== undefined || agent.proposer.candidate !== undefined) return;
+      if (agent.proposer.term !== undefined || agent.proposer.candidate !== undefined) return;
       return election.onLeaderTimeout(agent, out);
     case 'election':
       if (election.liveLeader(agent) !== undefined) return;
@@ -472,7 +472,7 @@ function onTimer(agent: AgentState, out: Outbox, timer: TimerName): void {
       proposer.sendPrepares(agent, out);
       return out.setTimer('prepare', agent.config.retransmit_ms);
     case 'accept':
-      if (agent.proposer.reign === undefined) return;
+      if (agent.proposer.term === undefined) return;
       proposer.retransmit(agent, out);
       return out.setTimer('accept', agent.config.retransmit_ms);
     case 'heartbeat':
@@ -502,13 +502,13 @@ function afterEvent(agent: AgentState, out: Outbox): void {
     dropCampaign(agent, out);
     election.onCampaignOvertaken(agent);
   }
-  if (state.reign && proposer.isOvertaken(agent, state.reign.round)) {
+  if (state.term && proposer.isOvertaken(agent, state.term.round)) {
     if (state.candidate?.own_promise !== undefined) endTermForRenewal(agent, out);
     else stepDown(agent, out, 'its own acceptor has promised a higher round');
   }
   const decided = proposer.campaignOutcome(agent);
   if (decided === 'won') becomeLeader(agent, out);
-  else if (decided === 'lost' && state.reign === undefined) failCampaign(agent, out, false);
+  else if (decided === 'lost' && state.term === undefined) failCampaign(agent, out, false);
   else if (decided === 'lost') stepDownAndWait(agent, out, 'too many voters follow another leader');
 
   proposer.proposeInherited(agent, out);
@@ -523,7 +523,7 @@ function afterEvent(agent: AgentState, out: Outbox): void {
   releaseWaiting(agent, out);
   reads.advanceReads(agent, out);
   handover.advance(agent, out);
-  if (state.reign !== undefined && hasExhaustedIds(state.reign)) {
+  if (state.term !== undefined && hasExhaustedIds(state.term)) {
     stepDown(agent, out, 'the session ids of its round are exhausted');
     startElection(agent, out);
   }

@@ -27,10 +27,10 @@ export function begin(agent: AgentState, out: Outbox, successor?: AgentIndex): v
   if (isHandingOver(agent) && (election.handover?.to !== undefined || successor === undefined)) return;
   const isOther =
     successor === undefined || (successor !== config.self && learner.membership.voters.includes(successor));
-  if (proposer.reign === undefined || !isOther) {
+  if (proposer.term === undefined || !isOther) {
     return out.push({ type: 'handed-over', leader: knownLeader(agent) });
   }
-  election.handover = { to: successor, round: proposer.reign.round, finished: false };
+  election.handover = { to: successor, round: proposer.term.round, finished: false };
   if (successor === undefined) return;
   out.note('info', 'hands-over', 'leadership transfer started; pausing new proposals', { successor });
   out.setTimer('hand-over', config.leader_timeout_ms);
@@ -66,18 +66,18 @@ export function resume(agent: AgentState): void {
 export function advance(agent: AgentState, out: Outbox): void {
   const { handover } = agent.election;
   if (handover === undefined) return;
-  const { reign } = agent.proposer;
+  const { term } = agent.proposer;
   if (!isHandingOver(agent)) {
     const leader = knownLeader(agent);
     if (leader !== undefined) end(agent, out, leader);
-  } else if (!handover.finished && reign !== undefined) {
-    if (isFinished(reign) && !hasPendingResponses(agent)) finish(agent, out);
+  } else if (!handover.finished && term !== undefined) {
+    if (isFinished(term) && !hasPendingResponses(agent)) finish(agent, out);
   }
 }
 
 /** Whether all proposals are chosen. */
-function isFinished(reign: LeaderState): boolean {
-  return reign.in_flight.size === 0 && isSettled(reign);
+function isFinished(term: LeaderState): boolean {
+  return term.in_flight.size === 0 && isSettled(term);
 }
 
 /** Whether any client waits for a response that this agent can still produce. */
@@ -110,10 +110,10 @@ function end(agent: AgentState, out: Outbox, leader: AgentIndex): void {
  */
 export function onTimer(agent: AgentState, out: Outbox): void {
   const { handover } = agent.election;
-  const { reign } = agent.proposer;
+  const { term } = agent.proposer;
   agent.election.successor = undefined;
-  if (handover?.to === undefined || reign === undefined || !isHandingOver(agent)) return;
-  if (!handover.finished && isFinished(reign)) return finish(agent, out);
+  if (handover?.to === undefined || term === undefined || !isHandingOver(agent)) return;
+  if (!handover.finished && isFinished(term)) return finish(agent, out);
   const why = handover.finished ? 'the successor did not take over' : 'the pending proposals were not chosen';
   out.note('warn', 'leads-on', `leadership transfer cancelled: ${why} within the leader timeout`, {
     successor: handover.to,

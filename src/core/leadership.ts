@@ -42,7 +42,7 @@ export function leaderSeen(agent: AgentState, out: Outbox, from: AgentIndex): vo
 
 export function startElection(agent: AgentState, out: Outbox): void {
   if (agent.obstacle?.bars === true || agent.config.is_witness === true) return;
-  if (agent.proposer.reign !== undefined || agent.proposer.candidate !== undefined) return;
+  if (agent.proposer.term !== undefined || agent.proposer.candidate !== undefined) return;
   if (!election.isVoter(agent)) return election.scheduleElection(agent, out);
   proposer.startCampaign(agent, out);
   election.scheduleCampaignTimeout(agent, out);
@@ -64,7 +64,7 @@ export function campaignAlone(agent: AgentState, out: Outbox, generation: number
   out.note('info', 'standing', 'won the tiebreaker; starting an election alone', {
     round: agent.proposer.used,
   });
-  if (agent.proposer.reign !== undefined) endTermForRenewal(agent, out);
+  if (agent.proposer.term !== undefined) endTermForRenewal(agent, out);
   else election.scheduleCampaignTimeout(agent, out);
 }
 
@@ -93,7 +93,7 @@ export function renewLeadership(agent: AgentState, out: Outbox): void {
  * carry over to the next term, which starts once that promise is durable.
  */
 export function endTermForRenewal(agent: AgentState, out: Outbox): void {
-  agent.election.renews = agent.proposer.reign?.round;
+  agent.election.renews = agent.proposer.term?.round;
   proposer.endTerm(agent);
   reads.restartCheck(agent);
   agent.clients.way.asked = false;
@@ -113,27 +113,27 @@ export function failCampaign(agent: AgentState, out: Outbox, counts: boolean): v
 }
 
 export function becomeLeader(agent: AgentState, out: Outbox): void {
-  const reign = proposer.beginTerm(agent);
+  const term = proposer.beginTerm(agent);
   agent.election.renews = undefined;
   out.clearTimer('try');
   out.clearTimer('prepare');
-  out.push({ type: 'reign', round: reign.round });
+  out.push({ type: 'term-start', round: term.round });
   out.note('info', 'leading', 'elected leader', {
-    round: reign.round,
+    round: term.round,
     committed: agent.learner.committed,
-    gap: reign.gap,
-    inherited: reign.inherited.length,
+    gap: term.gap,
+    inherited: term.inherited.length,
   });
   election.onElected(agent, out);
   sendHeartbeat(agent, out);
-  reign.inherited.forEach((decree, i) => recordProposed(agent, decree, (reign.gap + i) as typeof reign.gap));
+  term.inherited.forEach((decree, i) => recordProposed(agent, decree, (term.gap + i) as typeof term.gap));
   if (!election.isAlone(agent)) out.setTimer('accept', agent.config.retransmit_ms);
   catchup.startFetch(agent, out);
 }
 
 export function stepDownAndWait(agent: AgentState, out: Outbox, reason: string): void {
-  const { reign, candidate } = agent.proposer;
-  if (reign === undefined && candidate === undefined) return;
+  const { term, candidate } = agent.proposer;
+  if (term === undefined && candidate === undefined) return;
   stepDown(agent, out, reason);
   if (candidate !== undefined) dropCampaign(agent, out);
   out.setTimer('leader', agent.config.leader_timeout_ms);
@@ -149,7 +149,7 @@ export function stepDown(agent: AgentState, out: Outbox, reason: string): void {
   if (candidate !== undefined) dropCampaign(agent, out);
   for (const timer of ['heartbeat', 'accept', 'progress'] as const) out.clearTimer(timer);
   const why = isHandingOver ? `leadership transfer: ${reason}` : reason;
-  out.push({ type: 'abdicate', round, reason: why });
+  out.push({ type: 'step-down', round, reason: why });
   out.push({ type: 'follow', leader: undefined });
   if (isHandingOver) keepUnproposed(agent, out);
   dropWaiters(agent, out);
@@ -160,14 +160,14 @@ export function stepDown(agent: AgentState, out: Outbox, reason: string): void {
 export function sendHeartbeat(agent: AgentState, out: Outbox): void {
   const { config, proposer: state, learner } = agent;
   const { members } = learner.membership;
-  if (state.reign === undefined || members.length === 1) return;
+  if (state.term === undefined || members.length === 1) return;
   const { handover } = agent.election;
-  const { generation } = state.reign.electorate;
+  const { generation } = state.term.electorate;
   const called = election.isHandingOver(agent) && handover?.finished === true ? handover.to : undefined;
   const isCalling = called !== undefined;
   const successor = isCalling ? { successor: called + 1 } : undefined;
   out.broadcast(members.map(indexOf), {
-    ...heartbeatOf(nameOf(config.agents, config.self), state.reign.round, learner.committed),
+    ...heartbeatOf(nameOf(config.agents, config.self), state.term.round, learner.committed),
     ...successor,
     ...(generation > 0 && { generation }),
   });
@@ -191,13 +191,13 @@ export function onCampaignTimer(agent: AgentState, out: Outbox): void {
  * again immediately.
  */
 export function onProgressTimer(agent: AgentState, out: Outbox): void {
-  const { reign } = agent.proposer;
-  if (reign === undefined) return;
-  const lacks = agent.learner.committed < reign.gap;
-  const hasWork = lacks || reign.in_flight.size > 0 || !proposer.isSettled(reign);
+  const { term } = agent.proposer;
+  if (term === undefined) return;
+  const lacks = agent.learner.committed < term.gap;
+  const hasWork = lacks || term.in_flight.size > 0 || !proposer.isSettled(term);
   const stalled = election.hasStalled(agent, hasWork);
   if (stalled === undefined) return out.setTimer('progress', agent.config.leader_timeout_ms);
-  const onlyLacks = lacks && stalled === 'no-progress' && reign.in_flight.size === 0;
+  const onlyLacks = lacks && stalled === 'no-progress' && term.in_flight.size === 0;
   stepDown(
     agent,
     out,

@@ -48,8 +48,8 @@ export const MAX_WAITING_BYTES = 32 * 1024 * 1024;
 
 /** Notifications from the driver to the node. The core does not know about them. */
 export interface DriverCallbacks {
-  onReign(): void;
-  onAbdicate(reason: string): void;
+  onTermStart(): void;
+  onStepDown(reason: string): void;
   onFollow(leader: AgentIndex | undefined): void;
   /** A leader that paused new proposals has responded to all admitted requests. */
   onFinished(): void;
@@ -438,10 +438,10 @@ export class Driver {
         return;
       case 'read':
         return callbacks.onRead(effect.index, effect.reads);
-      case 'reign':
-        return callbacks.onReign();
-      case 'abdicate':
-        return callbacks.onAbdicate(effect.reason);
+      case 'term-start':
+        return callbacks.onTermStart();
+      case 'step-down':
+        return callbacks.onStepDown(effect.reason);
       case 'follow':
         this.#probe.follow(effect.leader === this.#options.state.config.self ? undefined : effect.leader);
         return callbacks.onFollow(effect.leader);

@@ -85,8 +85,8 @@ export class Gate {
    */
   wait_ms(state: Pick<AgentState, 'proposer' | 'learner' | 'catchup'>): number {
     this.observe(state);
-    const { reign, candidate } = state.proposer;
-    if (reign === undefined) {
+    const { term, candidate } = state.proposer;
+    if (term === undefined) {
       const onlyLearns = state.catchup.source !== undefined && candidate === undefined && this.waiting === 0;
       return onlyLearns ? MAX_BATCH_DELAY_MS : 0;
     }
@@ -98,7 +98,7 @@ export class Gate {
    */
   observe({ proposer, learner }: Pick<AgentState, 'proposer' | 'learner'>): void {
     if (!this.#in_flight) return;
-    if (proposer.reign !== undefined && learner.committed < this.#sent_end) return;
+    if (proposer.term !== undefined && learner.committed < this.#sent_end) return;
     this.#in_flight = false;
     this.#batching.chosen(this.#now_ms());
   }

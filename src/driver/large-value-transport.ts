@@ -50,7 +50,7 @@ export class LargeValueTransport {
     this.#cancel = undefined;
     const { state, whyNotAll, drawConfiguration, dispatch, after } = this.#options;
     // A later term requests the transport again.
-    if (state.proposer.reign === undefined) return;
+    if (state.proposer.term === undefined) return;
     const isAgreed = state.learner.configuration !== undefined;
     const refusal = isAgreed ? undefined : whyNotAll(FORMAT);
     const reached = this.#reached();

@@ -149,7 +149,7 @@ export class Watches {
     if (earlier !== undefined) this.#remove(earlier);
     const canAnswer = servesReads(state);
     // The core redirects the client to the leader.
-    if (!canAnswer && state.proposer.reign === undefined) return false;
+    if (!canAnswer && state.proposer.term === undefined) return false;
     const value = textOf(message.value);
     const watcher = { port, request, value, least: undefined, had: undefined, is_full: false };
     const limit = this.#reachedLimit(watcher);

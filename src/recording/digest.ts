@@ -28,8 +28,8 @@ const OTHERS = [
   'open-way',
   'committed',
   'read',
-  'reign',
-  'abdicate',
+  'term-start',
+  'step-down',
   'follow',
   'handed-over',
   'members',
@@ -180,11 +180,11 @@ function sumOfOther(effect: Other): number {
       return mix(0, effect.committed);
     case 'read':
       return mixAll(effect.index, effect.reads.length, effect.reads[0]?.ticket);
-    case 'reign':
+    case 'term-start':
       return mix(0, effect.round);
     case 'finished':
       return 0;
-    case 'abdicate':
+    case 'step-down':
       return mixText(effect.round, effect.reason);
     case 'follow':
     case 'handed-over':
@@ -202,5 +202,5 @@ function sumOfOther(effect: Other): number {
 /** Whether the digest of this effect depends on the wording of a message. */
 export function coversText(effect: Effect): boolean {
   if (effect.type === 'reply') return effect.message.type === MessageType.Error;
-  return effect.type === 'note' || effect.type === 'abdicate';
+  return effect.type === 'note' || effect.type === 'step-down';
 }

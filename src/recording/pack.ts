@@ -6,6 +6,7 @@ import { decreeOf, type Decree, type Request } from '../core/types/decree.js';
 import { MESSAGE_NAMES, MESSAGES, MessageType, type Message } from '../core/types/message.js';
 import { decreeOfSystemEntry, systemEntryOf } from '../core/types/system-entry.js';
 import { textOf, type Value } from '../core/types/value.js';
+import { storedField, storedType } from './stored-names.js';
 
 /**
  * The JSON form of the core's data. null represents undefined, and an object whose only key starts with `$`
@@ -56,6 +57,7 @@ class Packer {
 
   /** `name` is the property name under which `thing` is stored. */
   pack(thing: unknown, name: string): Packed {
+    if (typeof thing === 'string' && name === 'type') return storedType(thing);
     if (typeof thing === 'string') return name === 'value' ? this.redact(thing) : thing;
     if (typeof thing !== 'object' || thing === null) return (thing as Packed | undefined) ?? null;
     if (Array.isArray(thing)) return thing.map((one) => this.pack(one, name));
@@ -75,7 +77,10 @@ class Packer {
     const isReport = 'round' in thing && 'request' in thing;
     const packed = Object.entries(thing).map(([name, held]: [string, unknown]): [string, Packed] => {
       const isLogged = isReport && name === 'value' && typeof held === 'string';
-      return [name, isLogged ? this.#valueOf(thing.request as Request, held) : this.pack(held, name)];
+      return [
+        storedField(name),
+        isLogged ? this.#valueOf(thing.request as Request, held) : this.pack(held, name),
+      ];
     });
     return Object.fromEntries(packed);
   }

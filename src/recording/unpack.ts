@@ -4,6 +4,7 @@ import { ResponseCache } from '../core/collections/response-cache.js';
 import { entry as entryOf, type Entry } from '../core/types/ids.js';
 import { rawValue, textOf, type Value } from '../core/types/value.js';
 import type { Packed, PackedObject, Tagged } from './pack.js';
+import { restoredField, restoredType } from './stored-names.js';
 
 /** The inverse of `pack`. */
 export function unpack(packed: Packed): unknown {
@@ -16,25 +17,31 @@ class Unpacker {
 
   unpack(packed: Packed, name: string): unknown {
     if (packed === null) return undefined;
+    if (typeof packed === 'string' && name === 'type') return restoredType(packed);
     if (typeof packed !== 'object') return packed;
     if (isList(packed)) return packed.map((one) => this.unpack(one, name));
-    if (name === 'message') return this.#object(packed);
+    if (name === 'message') return this.#object(packed, name);
     if (name === 'request') return { ...packed };
     const [first = ''] = Object.keys(packed);
     if (first.startsWith('$')) return this.#tagged(packed);
     const place = this.#known.push(undefined) - 1;
-    const made = this.#object(packed);
+    const made = this.#object(packed, name);
     this.#known[place] = made;
     return made;
   }
 
-  #object({ late, ...packed }: PackedObject): object {
-    const made = this.#plain(packed);
+  #object({ late, ...packed }: PackedObject, parent: string): object {
+    const made = this.#plain(packed, parent);
     return late === true ? withRawValue(made as { readonly value: Value }) : made;
   }
 
-  #plain(packed: PackedObject): object {
-    return Object.fromEntries(Object.entries(packed).map(([name, held]) => [name, this.unpack(held, name)]));
+  #plain(packed: PackedObject, parent: string): object {
+    return Object.fromEntries(
+      Object.entries(packed).map(([stored, held]) => {
+        const name = restoredField(stored, parent);
+        return [name, this.unpack(held, name)];
+      }),
+    );
   }
 
   #tagged(packed: Tagged): unknown {

@@ -229,7 +229,7 @@ export class Node implements StatusSource {
       this.#driver,
       () => (isBehind(state) ? target(state) : state.learner.committed),
       state.learner,
-      () => state.proposer.reign?.next ?? state.acceptor.length,
+      () => state.proposer.term?.next ?? state.acceptor.length,
     );
   }
 
@@ -253,7 +253,7 @@ export class Node implements StatusSource {
   async leave(hasEnded: () => boolean): Promise<void> {
     const { state, application } = this.#recovered;
     this.#backup.beforeStop();
-    const led = state.proposer.reign !== undefined;
+    const led = state.proposer.term !== undefined;
     await this.#tiebreaker?.beginStop();
     await this.#members.handover.beforeStop();
     if (!hasEnded()) await this.#backup.awaitTimeline();
@@ -409,12 +409,12 @@ export class Node implements StatusSource {
   #driverCallbacks(): DriverCallbacks {
     const { options, identity, state, application, snapshots, log } = this.#recovered;
     return {
-      onReign: () => {
+      onTermStart: () => {
         this.#recovered.unanswered_index.lead();
         application.lead();
         this.#tiebreaker?.poll();
       },
-      onAbdicate: (reason) => {
+      onStepDown: (reason) => {
         const level = this.#members.handover.is_under_way || application.waits ? 'info' : 'warn';
         log(level, 'abdicated', `stepped down as leader: ${reason}`);
         this.#monitor.steppedDown(reason);

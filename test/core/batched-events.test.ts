@@ -85,7 +85,7 @@ describe('core, batched events (docs/explanation/internals.md)', () => {
     const one = new OneAgent().lead().client(1, hello());
     one.fast_disk = false;
     for (const no of [1, 2, 3, 4]) one.client(1, ask(no, `v${no}`));
-    const { in_flight, round } = one.state.proposer.reign!;
+    const { in_flight, round } = one.state.proposer.term!;
     const vote = (e: number, preceding: number): Event =>
       from(1, accepted(e, round, one.state.acceptor.accepted.get(entry(e))!.decree, preceding));
     one.step(vote(2, 1));
@@ -102,7 +102,7 @@ describe('core, batched events (docs/explanation/internals.md)', () => {
   it('advances the commit index once for a batch of votes', () => {
     const one = new OneAgent().lead().client(1, hello());
     for (const no of [1, 2, 3]) one.client(1, ask(no, `v${no}`));
-    const { in_flight, round } = one.state.proposer.reign!;
+    const { in_flight, round } = one.state.proposer.term!;
     const votes = [...in_flight.keys()].map((e) =>
       from(1, accepted(e, round, one.state.acceptor.accepted.get(e)!.decree)),
     );

@@ -98,7 +98,7 @@ describe('core, catch-up (spec.md, "Catch-up")', () => {
     one.message(1, promise(0, 0, { length: 1, roundvalue: accepted_at(0, x) })).durable();
     one.state.catchup.source = agentIndex(1);
     one.fetched(1, 0, y, y);
-    expect(one.state.proposer.reign).to.equal(undefined);
+    expect(one.state.proposer.term).to.equal(undefined);
     expect(one.committed).to.equal(1);
     expect(one.records.filter(({ verdict }) => verdict === 'learnt')).to.have.length(1);
   });
@@ -160,10 +160,10 @@ describe('core, catch-up (spec.md, "Catch-up")', () => {
       const one = new OneAgent(0).campaign();
       one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 2, committed: 2 }));
       expect(one.of('fetch')).to.deep.equal([{ type: 'fetch', peer: 1, first: 0 }]);
-      expect(one.state.proposer.reign).to.include({ gap: 2, next: 2 });
+      expect(one.state.proposer.term).to.include({ gap: 2, next: 2 });
       one.fetched(1, 0, x).fetched(1, 1, y);
       expect(one.committed).to.equal(2);
-      expect(one.state.proposer.reign).to.not.equal(undefined);
+      expect(one.state.proposer.term).to.not.equal(undefined);
     });
   });
 });

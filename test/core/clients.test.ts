@@ -131,9 +131,9 @@ describe('core, clients (spec.md, "Clients")', () => {
 
     it('starts a new round when the session ids of its round are exhausted', () => {
       const one = new OneAgent(0).lead();
-      one.state.proposer.reign!.issued = CLIENT_IDS_PER_ROUND - 2;
+      one.state.proposer.term!.issued = CLIENT_IDS_PER_ROUND - 2;
       expect(one.client(1, hello()).replyTexts()).to.deep.equal([`connected ${CLIENT_IDS_PER_ROUND - 1}`]);
-      expect(one.of('abdicate')).to.have.length(1);
+      expect(one.of('step-down')).to.have.length(1);
       expect(one.state.proposer.candidate?.round).to.equal(3);
     });
 
@@ -151,8 +151,8 @@ describe('core, clients (spec.md, "Clients")', () => {
 
     it('issues only ids of its round when one step has more connect requests than remaining ids', () => {
       const one = new OneAgent(0).lead();
-      const { reign } = one.state.proposer;
-      reign!.issued = CLIENT_IDS_PER_ROUND - 3;
+      const { term } = one.state.proposer;
+      term!.issued = CLIENT_IDS_PER_ROUND - 3;
       const events = [1, 2, 3, 4, 5].map((n): Event => ({
         type: 'client',
         connection: connection(n),
@@ -160,9 +160,9 @@ describe('core, clients (spec.md, "Clients")', () => {
       }));
       one.step({ type: 'several', events });
       const ids = one.of('reply').map(({ message }) => ('request' in message ? message.request.id : 0));
-      const from = reign!.round * CLIENT_IDS_PER_ROUND;
+      const from = term!.round * CLIENT_IDS_PER_ROUND;
       expect(ids).to.deep.equal([from + CLIENT_IDS_PER_ROUND - 2, from + CLIENT_IDS_PER_ROUND - 1]);
-      expect(one.state.proposer.reign, 'the ids are exhausted').to.equal(undefined);
+      expect(one.state.proposer.term, 'the ids are exhausted').to.equal(undefined);
       expect(one.state.clients.patient.size, 'the remaining clients wait for the next term').to.equal(3);
     });
   });
@@ -230,7 +230,7 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.client(1, ask(1, 'x', 1)).replyTexts()).to.be.empty;
       expect(one.client(1, ask(2, 'y')).replyTexts()).to.be.empty;
       expect(
-        [...one.state.proposer.reign!.in_flight.values()].map(({ decree: { id, no } }) => [id, no]),
+        [...one.state.proposer.term!.in_flight.values()].map(({ decree: { id, no } }) => [id, no]),
       ).to.deep.equal([
         [1, 1],
         [1, 2],
@@ -244,7 +244,7 @@ describe('core, clients (spec.md, "Clients")', () => {
         ['\n'.repeat(MAX_VALUE_COST / 6 + 1), 0],
       ] as const) {
         const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, value));
-        expect(one.state.proposer.reign!.in_flight.size, value.slice(0, 9)).to.equal(proposed);
+        expect(one.state.proposer.term!.in_flight.size, value.slice(0, 9)).to.equal(proposed);
       }
     });
 
@@ -308,7 +308,7 @@ describe('core, clients (spec.md, "Clients")', () => {
 
       one.accept(0, 'v0', 1, 0);
       expect(one.state.clients.queue).to.have.length(MAX_REQUESTS_QUEUED - 1);
-      expect(one.state.proposer.reign!.in_flight.size).to.equal(MAX_ENTRIES_IN_FLIGHT);
+      expect(one.state.proposer.term!.in_flight.size).to.equal(MAX_ENTRIES_IN_FLIGHT);
     });
 
     it('returns timeout for an unanswered request, and responds to a later retry', () => {

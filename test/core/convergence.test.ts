@@ -18,10 +18,10 @@ const MAX_TERMS_WHILE_HEALING = 12;
 
 /** Whether the agent has a timer that makes it act again even if it receives no message. */
 function hasPendingTimer({ state, timers }: CoreNode): boolean {
-  const { reign, candidate } = state.proposer;
+  const { term, candidate } = state.proposer;
   // A single voter waits only for its disk.
-  if ((reign ?? candidate)?.electorate.voters.length === 1) return true;
-  if (reign !== undefined) return timers.has('heartbeat') && timers.has('progress') && timers.has('accept');
+  if ((term ?? candidate)?.electorate.voters.length === 1) return true;
+  if (term !== undefined) return timers.has('heartbeat') && timers.has('progress') && timers.has('accept');
   if (candidate !== undefined) return timers.has('try') && timers.has('prepare');
   if (state.election.leader !== undefined) return timers.has('leader');
   return timers.has('leader') || timers.has('election');
@@ -61,15 +61,15 @@ function compactLog(node: CoreNode): void {
 }
 
 function expectHealthy(nodes: readonly CoreNode[]): CoreNode {
-  const leaders = nodes.filter(({ state }) => state.proposer.reign !== undefined);
+  const leaders = nodes.filter(({ state }) => state.proposer.term !== undefined);
   expect(leaders, 'leaders').to.have.length(1);
   const leader = leaders[0]!;
-  const reign = leader.state.proposer.reign!.round;
+  const term = leader.state.proposer.term!.round;
   for (const { self, state } of nodes) {
     expect(state.learner.committed, `commit index of ${self}`).to.equal(leader.state.learner.committed);
     // Values accepted by a minority in an earlier term may remain beyond the commit index, but none of this term.
     const open = [...state.acceptor.accepted].filter(
-      ([e, { round }]) => e >= state.learner.committed && round === reign,
+      ([e, { round }]) => e >= state.learner.committed && round === term,
     );
     expect(open, `uncommitted entries on ${self}`).to.be.empty;
     expect(state.catchup.source, `catch-up source of ${self}`).to.equal(undefined);
@@ -154,7 +154,7 @@ describe('core, convergence after faults (spec.md, "Liveness")', function () {
       const { network, world } = heal(seed, 3, 0, DEFAULT_ODDS, older);
       // The downgraded member may never get the entries that the others have only in snapshots.
       const others = network.nodes.filter(
-        ({ self, state }) => self !== older || state.proposer.reign !== undefined,
+        ({ self, state }) => self !== older || state.proposer.term !== undefined,
       );
       const leader = expectHealthy(others);
       if (leader.self === older) led++;

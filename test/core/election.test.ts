@@ -158,15 +158,15 @@ describe('core, election (spec.md, "Liveness")', () => {
 
     it('does not step down while idle', () => {
       const one = new OneAgent(0).lead();
-      for (let i = 0; i < 20; i++) expect(one.timer('progress').of('abdicate')).to.be.empty;
+      for (let i = 0; i < 20; i++) expect(one.timer('progress').of('step-down')).to.be.empty;
     });
 
     it('steps down when none of its proposals is chosen for two timeouts', () => {
       const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
       one.timer('progress').timer('progress');
-      expect(one.of('abdicate')).to.be.empty;
+      expect(one.of('step-down')).to.be.empty;
       one.timer('progress');
-      expect(one.of('abdicate')[0]).to.include({ reason: 'none of its proposals were chosen' });
+      expect(one.of('step-down')[0]).to.include({ reason: 'none of its proposals were chosen' });
       expect(one.replyTexts()).to.deep.equal(['1: leadership-lost']);
       expect(set(one, 'leader')).to.deep.equal([400, 400]);
       expect(one.timer('heartbeat').of('send')).to.be.empty;
@@ -177,7 +177,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       for (let i = 0; i < 10; i++) {
         one.client(1, ask(i, `v${i}`));
         if (i > 0) one.accept(i - 1, `v${i - 1}`, 1, i - 1);
-        expect(one.timer('progress').of('abdicate')).to.be.empty;
+        expect(one.timer('progress').of('step-down')).to.be.empty;
       }
     });
 
@@ -186,7 +186,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       one.fast_disk = false;
       const reasons = [];
       for (let i = 0; i < 4; i++) {
-        if (one.state.proposer.reign !== undefined) {
+        if (one.state.proposer.term !== undefined) {
           one
             .client(1, ask(i, `v${i}`))
             .accept(i, `v${i}`, 1, i)
@@ -195,7 +195,7 @@ describe('core, election (spec.md, "Liveness")', () => {
         reasons.push(
           ...one
             .timer('progress')
-            .of('abdicate')
+            .of('step-down')
             .map(({ reason }) => reason),
         );
       }
@@ -208,7 +208,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       one.log('a', 1).log('b', 2).timer('progress');
       one.message(1, nack(0, 1));
       one.message(1, promise(2, 3, { committed: 2 }));
-      expect(one.state.proposer.reign?.round).to.equal(3);
+      expect(one.state.proposer.term?.round).to.equal(3);
       one.client(1, hello()).log('c', 3).log('d', 4).client(1, ask(5, 'e')).timer('progress');
       expect(one.state.election.idle_ticks, 'both terms chose two entries').to.equal(0);
     });
@@ -217,7 +217,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       const one = new OneAgent(0).campaign().message(1, promise(0, 0, { length: 5, committed: 5 }));
       expect(one.of('fetch')).to.deep.equal([{ type: 'fetch', peer: 1, first: 0 }]);
       one.timer('progress').timer('progress').timer('progress');
-      expect(one.of('abdicate')).to.have.length(1);
+      expect(one.of('step-down')).to.have.length(1);
       expect(one.sent(MessageType.Prepare)[0]).to.include({ entry: 0, round: 3 });
     });
 
@@ -230,7 +230,7 @@ describe('core, election (spec.md, "Liveness")', () => {
           .client(1, ask(i, `v${i}`))
           .accept(5 + i, `v${i}`, 1, i)
           .timer('progress');
-        tries.push(one.of('abdicate').length);
+        tries.push(one.of('step-down').length);
       }
       expect(tries).to.deep.equal([0, 0, 1]);
       expect(one.sent(MessageType.Prepare)[0]).to.include({ entry: 0, round: 3 });
@@ -243,14 +243,14 @@ describe('core, election (spec.md, "Liveness")', () => {
           one
             .fetched(1, e, decree(`v${e}`, 1, e))
             .timer('progress')
-            .of('abdicate'),
+            .of('step-down'),
         ).to.be.empty;
       expect(one.committed).to.equal(9);
     });
 
     it('still reports its own round while it campaigns for a new round after a change of voters', () => {
       const one = new OneAgent(0).lead().removeThirdVoter();
-      expect([one.state.proposer.reign, ownRound(one.state)]).to.deep.equal([undefined, 0]);
+      expect([one.state.proposer.term, ownRound(one.state)]).to.deep.equal([undefined, 0]);
       const { round } = one.state.proposer.candidate!;
       expect(ownRound(one.durable().state)).to.equal(round);
       expect(ownRound(one.message(1, heartbeat(1, round + 1)).state)).to.equal(undefined);

@@ -18,21 +18,21 @@ describe('core, application failure', () => {
   it('makes the leader step down, but lets it campaign again', () => {
     const one = new OneAgent(0, 3, { has_app: true }).lead().client(1, hello()).client(1, ask(1, 'x'));
     one.step(FAILED);
-    expect(one.of('abdicate').map(({ reason }) => reason)).to.deep.equal([FAILED.reason]);
+    expect(one.of('step-down').map(({ reason }) => reason)).to.deep.equal([FAILED.reason]);
     expect(one.replyTexts()).to.deep.equal(['1: leadership-lost']);
     expect(one.timer('leader').timer('election').state.proposer.candidate).to.not.equal(undefined);
   });
 
   it('makes the leader step down during the campaign that follows a change of voters', () => {
     const one = new OneAgent(0, 3, { has_app: true }).lead().removeThirdVoter().step(FAILED);
-    expect(one.of('abdicate')).to.have.length(1);
+    expect(one.of('step-down')).to.have.length(1);
     expect(one.timer('leader').timer('election').state.proposer.candidate).to.not.equal(undefined);
   });
 
   it('has no effect on a follower or a single-node cluster', () => {
     expect(new OneAgent(0).step(FAILED).effects).to.be.empty;
     const alone = new OneAgent(0, 1).step({ type: 'start' }).timer('election');
-    expect(alone.state.proposer.reign).to.not.equal(undefined);
+    expect(alone.state.proposer.term).to.not.equal(undefined);
     expect(alone.step(FAILED).effects).to.be.empty;
   });
 

@@ -21,8 +21,8 @@ describe('core, leadership transfer', () => {
 
   it('steps down for a Prepare from the successor, but not from another agent', () => {
     const one = startTransfer();
-    expect(one.message(2, prepare(0, 5)).of('abdicate')).to.be.empty;
-    expect(one.message(1, prepare(0, 4)).of('abdicate')).to.have.length(1);
+    expect(one.message(2, prepare(0, 5)).of('step-down')).to.be.empty;
+    expect(one.message(1, prepare(0, 4)).of('step-down')).to.have.length(1);
   });
 
   it('does not name the successor while a proposal is in flight, and cancels the transfer on timeout', () => {
@@ -45,7 +45,7 @@ describe('core, leadership transfer', () => {
     one.timer('hand-over');
     expect(one.of('handed-over')).to.deep.equal([{ type: 'handed-over', leader: 0 }]);
     expect(one.records.at(-1)?.verdict).to.equal('accepted');
-    expect(one.message(1, prepare(0, 4)).of('abdicate'), 'a late Prepare from the successor is rejected').to
+    expect(one.message(1, prepare(0, 4)).of('step-down'), 'a late Prepare from the successor is rejected').to
       .be.empty;
   });
 

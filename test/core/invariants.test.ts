@@ -136,7 +136,7 @@ describe('core, invariants (docs/explanation/safety-proof.md)', () => {
     checkState(state);
     state.proposer.used = round(3);
     expectBroken('a candidate campaigns in the last round that it used', () => checkState(state));
-    state.proposer.reign = new OneAgent(0).lead().state.proposer.reign;
+    state.proposer.term = new OneAgent(0).lead().state.proposer.term;
     expectBroken('a leader is a candidate only while', () => checkState(state));
   });
 

@@ -53,14 +53,14 @@ describe('core, large values (spec.md, "Large values")', () => {
       const one = submitLarge().client(1, ask(2, 'small')).client(2, hello()).client(2, ask(1, 'other'));
       expect(one.of('open-way'), 'the transport is requested only once').to.be.empty;
       one.step(transportOpen);
-      const flights = [...one.state.proposer.reign!.in_flight.values()];
+      const flights = [...one.state.proposer.term!.in_flight.values()];
       expect(flights.map(({ decree: { value } }) => value)).to.deep.equal(['other', LARGE, 'small']);
     });
 
     it('checks the transport again for each large value', () => {
       const one = submitLarge().step(transportOpen);
       expect(one.client(1, ask(2, LARGE)).of('open-way')).to.have.length(1);
-      expect(one.state.proposer.reign!.in_flight.size).to.equal(1);
+      expect(one.state.proposer.term!.in_flight.size).to.equal(1);
     });
 
     it('fails with value-too-large, the limit and the cause if the transport is unavailable', () => {
@@ -70,7 +70,7 @@ describe('core, large values (spec.md, "Large values")', () => {
       expect(replies.map((reply) => 'error' in reply && reply.error)).to.deep.equal([
         errorText('value-too-large', text),
       ]);
-      expect(one.state.proposer.reign!.in_flight.size, 'the next request is proposed').to.equal(1);
+      expect(one.state.proposer.term!.in_flight.size, 'the next request is proposed').to.equal(1);
     });
 
     it('rejects a value above 1 MiB even if the transport is open', () => {
@@ -112,23 +112,23 @@ describe('core, large values (spec.md, "Large values")', () => {
     it('proposes at most two values of the maximum size at a time and queues the rest', () => {
       const one = new OneAgent().lead().client(1, hello());
       for (let no = 1; no <= 4; no++) one.client(1, ask(no, LARGEST)).step(transportOpen);
-      expect(one.state.proposer.reign!.in_flight.size).to.equal(2);
+      expect(one.state.proposer.term!.in_flight.size).to.equal(2);
       choose(one, 0, 1);
-      expect(one.state.proposer.reign!.in_flight.size).to.equal(2);
+      expect(one.state.proposer.term!.in_flight.size).to.equal(2);
       for (const [e, no] of [
         [1, 2],
         [2, 3],
         [3, 4],
       ] as const)
         choose(one, e, no);
-      expect(one.state.proposer.reign!).to.include({ large_length: 0, next: 4 });
+      expect(one.state.proposer.term!).to.include({ large_length: 0, next: 4 });
       expect(one.committed).to.equal(4);
     });
 
     it("extends the leader's progress timeout while a large value is in flight", () => {
       const ticksUntilStepDown = (one: OneAgent): number => {
         let ticks = 0;
-        while (one.state.proposer.reign !== undefined) {
+        while (one.state.proposer.term !== undefined) {
           one.timer('progress');
           ticks++;
         }

@@ -19,13 +19,13 @@ describe('core, a condition that prevents service', () => {
   it('makes the leader step down and fail requests in flight with leadership-lost', () => {
     const one = new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
     one.step({ type: 'obstacle', obstacle: CUT_OFF });
-    expect(one.of('abdicate')).to.have.length(1);
+    expect(one.of('step-down')).to.have.length(1);
     expect(one.replyTexts()).to.deep.equal(['1: leadership-lost']);
   });
 
   it('still allows a campaign if peers are only unreachable', () => {
     const one = new OneAgent(0).lead().step({ type: 'obstacle', obstacle: CUT_OFF });
-    expect(one.lead().state.proposer.reign).to.not.equal(undefined);
+    expect(one.lead().state.proposer.term).to.not.equal(undefined);
     expect(one.client(1, hello()).replyTexts()[0]).to.match(/^connected/);
   });
 

@@ -64,12 +64,11 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       one.message(2, promise(0, 0));
       expect(one.records.at(-1)).to.include({ verdict: 'promised', round: 0, owner: 0 });
       one.message(3, promise(0, 0)).message(4, promise(0, 0));
-      expect(
-        one.state.proposer.reign,
-        'all peers have promised, but its own promise is not durable',
-      ).to.equal(undefined);
+      expect(one.state.proposer.term, 'all peers have promised, but its own promise is not durable').to.equal(
+        undefined,
+      );
       one.durable();
-      expect(one.of('reign')).to.deep.equal([{ type: 'reign', round: 0 }]);
+      expect(one.of('term-start')).to.deep.equal([{ type: 'term-start', round: 0 }]);
     });
 
     it('counts each agent once, and only Promises for its own round (trace 5, faults 46)', () => {
@@ -83,7 +82,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
     it('waits for a Promise for every entry including holes, and requests the first missing one again', () => {
       const one = new OneAgent(0).campaign();
       one.message(1, promise(0, 0, { length: 3 })).message(1, promise(2, 0, { length: 3 }));
-      expect(one.state.proposer.reign).to.equal(undefined);
+      expect(one.state.proposer.term).to.equal(undefined);
       one.timer('prepare');
       const again = one.of('send').map(({ to, message }) => [to, (message as never)['entry']]);
       expect(again).to.deep.equal([
@@ -91,19 +90,19 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
         [2, 0],
       ]);
       one.message(1, promise(1, 0, { length: 3 }));
-      expect(one.state.proposer.reign?.round).to.equal(0);
+      expect(one.state.proposer.term?.round).to.equal(0);
     });
 
     it('treats a report as incomplete if its length is below a reported entry (`length` absent)', () => {
       const one = new OneAgent(0).campaign();
       one.message(1, promise(4, 0, { roundvalue: accepted_at(0, x), length: 0 }));
-      expect(one.state.proposer.reign).to.equal(undefined);
+      expect(one.state.proposer.term).to.equal(undefined);
     });
 
     it('needs no Promises and proposes nothing below the highest reported commit index', () => {
       const one = new OneAgent(0).campaign();
       one.message(1, promise(0, 0, { roundvalue: accepted_at(0, x), length: 10, committed: 10 }));
-      expect(one.state.proposer.reign).to.include({ gap: 10, next: 10 });
+      expect(one.state.proposer.term).to.include({ gap: 10, next: 10 });
       expect(proposals(one)).to.be.empty;
     });
 
@@ -164,7 +163,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
         { type: 'set-timer', timer: 'election', min_ms: 0, max_ms: 0 },
       ]);
       one.timer('election');
-      expect(one.state.proposer.reign?.round).to.equal(0);
+      expect(one.state.proposer.term?.round).to.equal(0);
       one.client(1, hello()).client(1, ask(1, 'x'));
       expect(one.replyTexts()).to.deep.equal(['1: x at 0']);
       expect(one.of('send')).to.be.empty;
@@ -236,7 +235,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       const one = new OneAgent(0).campaign();
       const length = MAX_ENTRIES_IN_FLIGHT + 2;
       for (let e = 0; e < length; e++) one.message(1, promise(e, 0, { length }));
-      expect(one.state.proposer.reign!.in_flight.size).to.equal(MAX_ENTRIES_IN_FLIGHT);
+      expect(one.state.proposer.term!.in_flight.size).to.equal(MAX_ENTRIES_IN_FLIGHT);
       one.client(1, hello()).client(1, ask(1, 'x'));
       expect(one.state.clients.queue).to.have.length(1);
       for (let e = 0; e < 3; e++) one.message(1, accepted(e, 0, NO_OP));
@@ -328,8 +327,8 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
       return new OneAgent(0).lead().client(1, hello()).client(1, ask(1, 'x'));
     }
     function expectOver(one: OneAgent): void {
-      expect(one.of('abdicate')).to.have.length(1);
-      expect(one.state.proposer.reign).to.equal(undefined);
+      expect(one.of('step-down')).to.have.length(1);
+      expect(one.state.proposer.term).to.equal(undefined);
       expect(one.state.proposer.own_votes).to.be.empty;
       const cleared = one.of('clear-timer').map(({ timer }) => timer);
       expect(cleared).to.include.members(['heartbeat', 'accept', 'progress']);
@@ -383,7 +382,7 @@ describe('core, proposer (spec.md, "Elections and leadership")', () => {
         leaderport: '7002',
       });
       one.message(0, heartbeat(0, 0)).message(0, acceptRequest(0, 0, x));
-      expect(one.state.proposer.reign?.round).to.equal(1);
+      expect(one.state.proposer.term?.round).to.equal(1);
     });
 
     it('never reuses the round, and ignores late votes for it', () => {

@@ -38,7 +38,7 @@ function read(no: number, value = 'x'): ClientRequest {
 
 /** Delivers a peer's confirmation of leadership check `n`. */
 function confirm(one: OneAgent, n: number, from = 1): OneAgent {
-  return one.message(from, promise(FIRST_CHECK_ENTRY + n, one.state.proposer.reign!.round));
+  return one.message(from, promise(FIRST_CHECK_ENTRY + n, one.state.proposer.term!.round));
 }
 
 function respond(one: OneAgent, ticket: number, value: string | undefined): OneAgent {
@@ -334,7 +334,7 @@ describe('core, reads (spec.md, "Reads")', () => {
       const one = follower().client(1, sessionlessRead(1, 'k'));
       one.timer('leader').timer('election');
       one.message(2, promise(0, one.state.proposer.candidate!.round));
-      expect(one.state.proposer.reign).to.not.equal(undefined);
+      expect(one.state.proposer.term).to.not.equal(undefined);
       respond(one, 1, 'v');
       expect(confirm(one, 1, 2).replyTexts()).to.deep.equal(['1: v at 0']);
     });

@@ -48,7 +48,7 @@ describe('core, recovery (spec.md, "Recovery")', () => {
     expect(agent.acceptor.length).to.equal(3);
     expect(agent.acceptor.accepted.get(entry(2))).to.deep.include({ round: 5, decree: x });
     expect(agent.seen).to.equal(6);
-    expect(agent.proposer.reign ?? agent.proposer.candidate, 'no term or campaign is resumed').to.equal(
+    expect(agent.proposer.term ?? agent.proposer.candidate, 'no term or campaign is resumed').to.equal(
       undefined,
     );
   });

@@ -38,7 +38,7 @@ function leaderAfter(committed: number, ...tail: ReturnType<typeof decree>[]): O
     one.message(0, promise(committed + i, round, { roundvalue: accepted_at(0, logged), length, committed }));
   });
   if (tail.length === 0) one.message(0, promise(committed, round, { length, committed }));
-  expect(one.state.proposer.reign?.gap).to.equal(committed);
+  expect(one.state.proposer.term?.gap).to.equal(committed);
   return one;
 }
 
@@ -108,7 +108,7 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
       const [greeting] = one.fetched(0, 1, decree('y', 1, 8)).replies(77);
       expect(greeting).to.have.nested.property('request.no', 9);
       expect(
-        one.state.proposer.reign!.in_flight.get(entry(2))?.decree.value,
+        one.state.proposer.term!.in_flight.get(entry(2))?.decree.value,
         'the queued request is proposed',
       ).to.equal('z');
       expect(one.state.clients.patient.size).to.equal(0);
@@ -256,7 +256,7 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
       value: new Unparsed(Buffer.from(value)),
     });
     one.client(1, raw('"x"'));
-    const flight = one.state.proposer.reign!.in_flight.get(entry(0))!;
+    const flight = one.state.proposer.term!.in_flight.get(entry(0))!;
     one.message(1, { ...accepted(0, 0, decree('', 1, 1)), value: flight.decree.value });
     expect(one.client(1, raw('"y"')).replies()[0])
       .to.have.property('error')

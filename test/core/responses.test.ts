@@ -190,7 +190,7 @@ describe('core, application responses (spec.md, "Responses")', () => {
     // An earlier leader proposed the same request in two terms, so it has two entries.
     const twice = decree('x', 1, 1);
     one.message(0, promiseWith(one, twice, 0)).message(0, promiseWith(one, twice, 1));
-    expect(one.state.proposer.reign?.inherited).to.deep.equal([twice, twice]);
+    expect(one.state.proposer.term?.inherited).to.deep.equal([twice, twice]);
     one.client(5, hello(1)).client(5, ask(1, 'x'));
     one.message(0, accepted(0, 1, twice));
     expect(one.replyTexts(5)).to.deep.equal(['1: x at 0']);

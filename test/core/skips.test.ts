@@ -21,7 +21,7 @@ const skipping = (no: number, skip: number): ConfigurationEntry => ({ ...CLUSTER
 
 /** Submits the configuration entry to the leader and commits it. Returns whether the leader proposed it. */
 function log(one: OneAgent, configuration: ConfigurationEntry): boolean {
-  const { next, round } = one.state.proposer.reign!;
+  const { next, round } = one.state.proposer.term!;
   const proposed = one.step({ type: 'configure', configuration }).sent(MessageType.AcceptRequest).length > 0;
   if (proposed) one.message(1, accepted(next, round, decreeOfConfiguration(configuration)));
   return proposed;

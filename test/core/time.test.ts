@@ -23,7 +23,7 @@ function proposed(one: OneAgent): string[] {
 
 /** Submits the decree to the leader and commits it. */
 function log(one: OneAgent, systemDecree: Decree): void {
-  const { next, round: r } = one.state.proposer.reign!;
+  const { next, round: r } = one.state.proposer.term!;
   one.step({ type: 'say', decree: systemDecree }).message(1, accepted(next, r, systemDecree));
 }
 
@@ -38,7 +38,7 @@ describe('core, time', () => {
       ],
     });
     expect(proposed(one)).to.deep.equal(['0 {"time_ms":1000}', '1 x']);
-    const { round: r } = one.state.proposer.reign!;
+    const { round: r } = one.state.proposer.term!;
     one.message(1, accepted(0, r, at(1000)));
     expect(one.state.learner.committed).to.equal(1);
     expect(wasExecuted(one.state.learner, entry(0))).to.equal(false);
@@ -74,7 +74,7 @@ describe('core, time', () => {
     for (let i = 0; i < MAX_ENTRIES_IN_FLIGHT; i++) one.step({ type: 'say', decree: at(i) });
     one.step({ type: 'say', decree: at(5000) }).client(1, ask(1, 'x'));
     expect(proposed(one)).to.be.empty;
-    const { round: r } = one.state.proposer.reign!;
+    const { round: r } = one.state.proposer.term!;
     one.message(1, accepted(0, r, at(0)));
     expect(proposed(one)).to.deep.equal([`${MAX_ENTRIES_IN_FLIGHT} {"time_ms":5000}`]);
     one.message(1, accepted(1, r, at(1)));

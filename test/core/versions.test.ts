@@ -33,7 +33,7 @@ function activation(no: number, version: string, from?: number): ConfigurationEn
 
 /** Submits the configuration entry to the leader and commits it. Returns whether the leader proposed it. */
 function log(one: OneAgent, configuration: ConfigurationEntry): boolean {
-  const { next, round } = one.state.proposer.reign!;
+  const { next, round } = one.state.proposer.term!;
   const proposed = one.step({ type: 'configure', configuration }).sent(MessageType.AcceptRequest).length > 0;
   if (proposed) one.message(1, accepted(next, round, decreeOfConfiguration(configuration)));
   return proposed;
@@ -66,7 +66,7 @@ describe('core, application versions', () => {
     const one = leaderOnOldVersion().step({ type: 'app-version', version: 'new' });
     const submit = (time_ms: number): OneAgent =>
       one.step({ type: 'say', decree: decreeOfSystemEntry({ time_ms }) });
-    const { next, round } = one.state.proposer.reign!;
+    const { next, round } = one.state.proposer.term!;
     submit(1000).message(1, accepted(next, round, decreeOfSystemEntry({ time_ms: 1000 })));
     expect(submit(2000).sent(MessageType.AcceptRequest)).to.be.empty;
     one.step({ type: 'app-version', version: 'old' }).client(1, ask(1, 'x'));
@@ -135,7 +135,7 @@ describe('core, application versions', () => {
     const one = leaderOnOldVersion().log('x', 1).log('y', 2);
     for (const e of [1, 2]) one.step({ type: 'app-response', entry: entry(e), value: `answer ${e}` });
     // The agent was partitioned, and learns of the activation from the next leader.
-    const round = one.state.proposer.reign!.round + 1;
+    const round = one.state.proposer.term!.round + 1;
     one.message(1, acceptRequest(3, round, decreeOfConfiguration(activation(2, 'new', 2))));
     one.message(1, heartbeat(1, round, 4));
     expect(one.state.learner.deciding?.version).to.equal('new');

@@ -45,8 +45,8 @@ function stalled(): {
       fetchLog: () => ({ cancel: noop, pause: noop, resume: noop }),
     },
     callbacks: {
-      onReign: noop,
-      onAbdicate: noop,
+      onTermStart: noop,
+      onStepDown: noop,
       onFollow: noop,
       onFinished: noop,
       onHandedOver: noop,

@@ -144,7 +144,7 @@ describe('driver, durability gate (spec.md, "Durability")', () => {
 
     const state = newAgent(config(0));
     expect(gate.wait_ms(state), 'on a follower').to.equal(0);
-    Object.assign(state.proposer, { reign: {} });
+    Object.assign(state.proposer, { term: {} });
     gate.pass(proposal(3));
     gate.sendBatch();
     for (const [committed, expected] of [
@@ -179,7 +179,7 @@ describe('driver, durability gate (spec.md, "Durability")', () => {
       () => now_ms,
     );
     const state = newAgent(config(0));
-    Object.assign(state.proposer, { reign: {} });
+    Object.assign(state.proposer, { term: {} });
     let entry = 0;
     const submit = (client: number): void => {
       const message = {
@@ -210,7 +210,7 @@ describe('driver, durability gate (spec.md, "Durability")', () => {
     choose();
     submit(1);
     expect(gate.wait_ms(state)).to.be.above(0);
-    Object.assign(state.proposer, { reign: undefined });
+    Object.assign(state.proposer, { term: undefined });
     expect(gate.wait_ms(state), 'after the term has ended').to.equal(0);
   });
 });

@@ -68,7 +68,7 @@ describe('driver, large value transport (spec.md, "Large values")', () => {
     peers.refusal = 'one is too old';
     transport.open();
     expect(events).to.deep.equal([{ type: 'way', refusal: 'one is too old' }]);
-    expect(one.state.proposer.reign!.in_flight.size).to.equal(0);
+    expect(one.state.proposer.term!.in_flight.size).to.equal(0);
   });
 
   it('opens regardless of unreachable members once the log records support', () => {

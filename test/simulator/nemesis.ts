@@ -34,7 +34,7 @@ export class Nemesis {
 
   #resolve(target: Target): number {
     if (target !== 'leader') return target;
-    const leaders = this.nodes.filter((node) => node.incarnation?.state.proposer.reign !== undefined);
+    const leaders = this.nodes.filter((node) => node.incarnation?.state.proposer.term !== undefined);
     return leaders.length > 0
       ? this.world.random.pick(leaders).index
       : this.world.random.below(this.nodes.length);
@@ -129,7 +129,7 @@ export class Nemesis {
     let victim: number | undefined;
     let left = steps;
     world.onStep = (node, { proposer, learner }) => {
-      if ((proposer.reign?.configures ?? 0) > learner.membership.no) victim ??= node;
+      if ((proposer.term?.configures ?? 0) > learner.membership.no) victim ??= node;
       if (node !== victim || left-- > 0) return;
       world.onStep = () => undefined;
       const cuts = this.nodes.flatMap(

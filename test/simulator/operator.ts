@@ -42,7 +42,7 @@ export class Operator {
   #skipPoisonEntry(nodes: readonly Node[]): void {
     const { world } = this;
     const leader = nodes.find(
-      ({ incarnation }) => incarnation?.paused === false && incarnation.state.proposer.reign !== undefined,
+      ({ incarnation }) => incarnation?.paused === false && incarnation.state.proposer.term !== undefined,
     );
     const entry = leader?.incarnation?.versioned?.failing_entry;
     if (leader?.incarnation?.versioned === undefined || entry === undefined) return;
@@ -62,7 +62,7 @@ export class Operator {
 
   /** The leader's outstanding work on versions; undefined if there is none. */
   lacks(nodes: readonly Node[]): string | undefined {
-    const leader = nodes.find(({ incarnation }) => incarnation?.state.proposer.reign !== undefined);
+    const leader = nodes.find(({ incarnation }) => incarnation?.state.proposer.term !== undefined);
     const { versions } = leader?.incarnation?.versioned ?? {};
     const { kind = 'wait' } = versions?.step ?? {};
     // An empty log stays empty until the first request.
@@ -90,7 +90,7 @@ export class Operator {
   poll(nodes: readonly Node[], lacking_ms: number): void {
     const { checker, counters, schedule, trace, plan } = this.world;
     const { version } = checker.model.responses;
-    const leader = nodes.find(({ incarnation }) => incarnation?.state.proposer.reign !== undefined);
+    const leader = nodes.find(({ incarnation }) => incarnation?.state.proposer.term !== undefined);
     const obstacle = leader?.incarnation?.versioned?.versions.condition?.text;
     if (lacking_ms < TIMEOUT_MS || leader === undefined || obstacle === undefined) return;
     const { voters } = leader.incarnation?.state.learner.membership ?? {};

@@ -124,7 +124,7 @@ function heartbeat(leader: Address, round: Round): PeerMessage {
 }
 
 function outstanding({ proposer }: AgentState): Round | undefined {
-  return proposer.candidate?.round ?? proposer.reign?.round;
+  return proposer.candidate?.round ?? proposer.term?.round;
 }
 
 /** A round that the node has seen but in which it neither campaigns nor leads. */
@@ -235,10 +235,10 @@ const KINDS: readonly Kind[] = [
     );
   },
   (fuzzer, state, peer) => {
-    const { reign } = state.proposer;
-    if (reign === undefined) return undefined;
-    const [entry = reign.next] = reign.in_flight.keys();
-    return packetsFrom(fuzzer, 'Accepted otherwise', 'ignored', peer, accepted(entry, reign.round));
+    const { term } = state.proposer;
+    if (term === undefined) return undefined;
+    const [entry = term.next] = term.in_flight.keys();
+    return packetsFrom(fuzzer, 'Accepted otherwise', 'ignored', peer, accepted(entry, term.round));
   },
   (fuzzer, state, peer) => {
     const round = staleRound({ random: fuzzer.chance }, state);

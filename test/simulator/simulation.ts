@@ -287,7 +287,7 @@ class Simulation {
   /** The nodes that are members according to the leader. Removed nodes need not converge. */
   #membersOf(nodes: readonly Node[]): readonly Node[] {
     if (this.plan.spares === undefined) return nodes;
-    const leader = nodes.find(({ incarnation }) => incarnation?.state.proposer.reign !== undefined)
+    const leader = nodes.find(({ incarnation }) => incarnation?.state.proposer.term !== undefined)
       ?.incarnation?.state;
     const members = leader?.learner.membership.members ?? [];
     return nodes.filter(({ self }) =>
@@ -298,7 +298,7 @@ class Simulation {
   /** Why the healed majority does not yet follow a single leader; undefined if it does. */
   #lacksLeader(all: readonly Node[]): string | undefined {
     const majority = this.#membersOf(all);
-    const leaders = majority.filter(({ incarnation }) => incarnation?.state.proposer.reign !== undefined);
+    const leaders = majority.filter(({ incarnation }) => incarnation?.state.proposer.term !== undefined);
     const [leader] = leaders;
     if (leader === undefined || leaders.length > 1) return `${leaders.length} leaders`;
     if (this.#hasMismatchedLists) return undefined;
@@ -313,7 +313,7 @@ class Simulation {
     const leaderless = this.#lacksLeader(all);
     if (leaderless !== undefined) return leaderless;
     const majority = this.#membersOf(all);
-    const leader = majority.find(({ incarnation }) => incarnation?.state.proposer.reign !== undefined)
+    const leader = majority.find(({ incarnation }) => incarnation?.state.proposer.term !== undefined)
       ?.incarnation?.state;
     const committed = leader?.learner.committed;
     for (const { index, incarnation } of this.#hasMismatchedLists ? [] : majority) {
@@ -322,7 +322,7 @@ class Simulation {
       if (known !== committed)
         return `node ${index} has commit index ${known ?? 0} instead of ${committed ?? 0}`;
     }
-    if ((leader?.proposer.reign?.in_flight.size ?? 0) > 0) return 'entries are in flight';
+    if ((leader?.proposer.term?.in_flight.size ?? 0) > 0) return 'entries are in flight';
     const problem = this.#operator.lacks(majority);
     if (problem !== undefined) return problem;
     const changing = leader?.learner.membership.members.find(

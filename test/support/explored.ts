@@ -24,5 +24,5 @@ export function exploreAfter(bounds: Bounds, waypoints: readonly Waypoint[], pro
   return explorer.run({ max_states: MAX_STATES });
 }
 
-export const leads = (agents: Agents, i: number): boolean => agents[i]?.proposer.reign !== undefined;
+export const leads = (agents: Agents, i: number): boolean => agents[i]?.proposer.term !== undefined;
 export const knows = (agents: Agents, i: number): number => agents[i]?.learner.committed ?? 0;

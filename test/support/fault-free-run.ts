@@ -78,7 +78,7 @@ export class FaultFreeRun {
     for (const effect of effects) {
       if (effect.type === 'set-timer') this.#arm(node, effect.timer);
       else if (effect.type === 'fetch') this.#streamSoon(node);
-      else if (effect.type === 'reign') this.counts.terms++;
+      else if (effect.type === 'term-start') this.counts.terms++;
       else if (effect.type === 'note' && effect.code === 'standing') this.counts.tries++;
       else if (effect.type === 'removed') node.crash();
     }
@@ -181,13 +181,13 @@ export class FaultFreeRun {
 
 function mustTransferLeadership({ self, state }: CoreNode): boolean {
   const { proposer, learner, election } = state;
-  const leads = proposer.reign !== undefined && election.handover === undefined;
+  const leads = proposer.term !== undefined && election.handover === undefined;
   return leads && !learner.membership.voters.includes(self);
 }
 
 /** Whether this is a vote that leaves out the value which was proposed. */
 function isShortened({ state }: CoreNode, message: PeerMessage): boolean {
   if (message.type !== MessageType.Accepted) return false;
-  const flight = state.proposer.reign?.in_flight.get(message.entry);
+  const flight = state.proposer.term?.in_flight.get(message.entry);
   return flight !== undefined && flight.decree.value !== message.value;
 }

@@ -77,7 +77,7 @@ export class OneAgent {
 
   /** As leader of three: member 3 has no vote any more, and its next round begins as soon as its promise is durable. */
   removeThirdVoter(): this {
-    const { next: e, round } = this.state.proposer.reign!;
+    const { next: e, round } = this.state.proposer.term!;
     const { next, members, no } = this.state.learner.membership;
     const list = {
       next,
@@ -94,7 +94,7 @@ export class OneAgent {
   /** As leader: a client's request, chosen at once. Connects connection `n` if it hasn't yet. */
   log(value: string, no: number, n = 1): this {
     if (this.state.clients.connections.get(connection(n)) === undefined) this.client(n, hello());
-    const e = this.state.proposer.reign!.next;
+    const e = this.state.proposer.term!.next;
     this.client(n, ask(no, value));
     const id = this.state.clients.connections.get(connection(n))!.session;
     return this.accept(e, value, id, no);
@@ -102,7 +102,7 @@ export class OneAgent {
 
   /** A peer accepts what this leader proposed at entry `e`. */
   accept(e: number, value: string, id: number, no: number, from = (this.state.config.self + 1) % 3): this {
-    return this.message(from, accepted(e, this.state.proposer.reign!.round, decree(value, id, no)));
+    return this.message(from, accepted(e, this.state.proposer.term!.round, decree(value, id, no)));
   }
 
   get session(): number {

@@ -192,13 +192,13 @@ export class RandomNetwork {
     this.onStep(node);
     this.#invite(node.state.learner.membership);
     for (const effect of effects) {
-      if (effect.type === 'abdicate') this.counts.step_downs++;
+      if (effect.type === 'step-down') this.counts.step_downs++;
       if (effect.type === 'reply') this.counts.answers++;
       if (effect.type === 'persist' && effect.record.verdict === 'learnt') this.counts.learnt++;
       if (effect.type === 'note' && effect.text.includes('voters changed')) this.counts.renewals++;
-      if (effect.type !== 'reign') continue;
+      if (effect.type !== 'term-start') continue;
       this.counts.terms++;
-      for (const decree of node.state.proposer.reign?.inherited ?? []) {
+      for (const decree of node.state.proposer.term?.inherited ?? []) {
         if (isNoOp(decree)) this.counts.no_ops++;
         else this.counts.old_values_again++;
       }
@@ -208,7 +208,7 @@ export class RandomNetwork {
   /** A leader is to log the next change among the members, whichever that may be. */
   #change(node: CoreNode): void {
     const { proposer, learner } = node.state;
-    if (proposer.reign === undefined || learner.membership.next > MAX_IDS) return;
+    if (proposer.term === undefined || learner.membership.next > MAX_IDS) return;
     const list = anyChange(this.random, learner.membership, (id) => id <= this.nodes.length);
     const configuration = { no: learner.membership.no + 1, cluster: 'bag', format: 2, list };
     this.#observe(node, node.step({ type: 'configure', configuration }));
@@ -258,8 +258,8 @@ export class RandomNetwork {
   }
 
   #request(node: CoreNode): void {
-    const { reign } = node.state.proposer;
-    if (reign === undefined || reign.in_flight.size >= MAX_IN_FLIGHT) return;
+    const { term } = node.state.proposer;
+    if (term === undefined || term.in_flight.size >= MAX_IN_FLIGHT) return;
     const from = connection(++this.#connections);
     this.#observe(node, node.step({ type: 'client', connection: from, message: hello() }));
     for (let no = 1 + this.random.below(3); no > 0; no--) {

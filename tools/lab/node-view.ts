@@ -91,7 +91,7 @@ export function unrecorded(self: number): NodeView {
 }
 
 function roleOf({ proposer, election }: AgentState): Role {
-  if (proposer.reign !== undefined) return { kind: 'leads', round: proposer.reign.round };
+  if (proposer.term !== undefined) return { kind: 'leads', round: proposer.term.round };
   if (proposer.candidate !== undefined) return { kind: 'stands', round: proposer.candidate.round };
   if (election.leader === undefined) return { kind: 'alone' };
   return { kind: election.confirmed ? 'follows' : 'promised', leader: election.leader };

@@ -144,10 +144,10 @@ export class SafetyChecker {
 
   /** Binds a round to the generation whose voters form its quorums. */
   #leads({ self, state }: CheckedNode): void {
-    const { reign } = state.proposer;
-    if (reign === undefined || this.#led.has(reign.round)) return;
-    const { generation, voters } = reign.electorate;
-    this.#led.set(reign.round, generation);
+    const { term } = state.proposer;
+    if (term === undefined || this.#led.has(term.round)) return;
+    const { generation, voters } = term.electorate;
+    this.#led.set(term.round, generation);
     if (!this.#generations.is(generation, voters))
       this.#fail('an agent leads with a voter set that was never chosen', { self, generation, voters });
   }

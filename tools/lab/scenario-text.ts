@@ -144,9 +144,9 @@ export function showEffect(
       return `${self} commits the entries below ${effect.committed}`;
     case 'read':
       return `${self} queries its application after the entries below ${effect.index}: ${effect.reads.map(({ ticket, value }) => `read ${ticket}, ${textOf(value)}`).join('; ')}`;
-    case 'reign':
+    case 'term-start':
       return `${self} LEADS, at round ${effect.round}`;
-    case 'abdicate':
+    case 'step-down':
       return `${self} stops leading: ${effect.reason}`;
     case 'follow':
       if (effect.leader === self) return undefined;
@@ -179,8 +179,8 @@ export function showState(self: number, agent: AgentState, up: boolean): string 
   if (!up) return `${self} is down`;
   const { acceptor, learner, proposer, election } = agent;
   const part =
-    proposer.reign !== undefined
-      ? `leads at round ${proposer.reign.round}`
+    proposer.term !== undefined
+      ? `leads at round ${proposer.term.round}`
       : proposer.candidate !== undefined
         ? `is a candidate at round ${proposer.candidate.round}`
         : election.leader === undefined

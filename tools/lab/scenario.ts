@@ -332,12 +332,12 @@ export class Scenario {
     this.#timer([String(node.self), 'election']);
     this.#deliver(['all']);
     this.#out = shown;
-    const { reign } = node.state.proposer;
-    if (reign === undefined) throw new ScenarioError(`agent ${node.self} was not elected`);
+    const { term } = node.state.proposer;
+    if (term === undefined) throw new ScenarioError(`agent ${node.self} was not elected`);
     const others = this.#nodes
       .filter(({ state }) => state.election.leader === node.self)
       .map(({ self }) => self);
-    this.#print(`${node.self} LEADS, at round ${reign.round}; followed by ${others.join(', ')}`);
+    this.#print(`${node.self} LEADS, at round ${term.round}; followed by ${others.join(', ')}`);
   }
 
   /* --- the network --- */
@@ -407,7 +407,7 @@ export class Scenario {
     const { journal, proposer } = node.state;
     const { appended } = journal;
     journal.appended = position(appended + 1);
-    for (let i = 0; i < MAX_PROGRESS_TICKS && proposer.reign !== undefined; i++)
+    for (let i = 0; i < MAX_PROGRESS_TICKS && proposer.term !== undefined; i++)
       this.#timer([String(node.self), 'progress']);
     journal.appended = appended;
   }

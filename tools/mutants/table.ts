@@ -119,8 +119,8 @@ export const PROTOCOL_MUTANTS = {
     [
       'core/safety/proposer',
       'as Position, round, entry });',
-      `$& const early = $on && reign.in_flight.get(entry);
-        if (early) countVote(agent, reign, entry, early, agent.config.self);`,
+      `$& const early = $on && term.in_flight.get(entry);
+        if (early) countVote(agent, term, entry, early, agent.config.self);`,
     ],
   ],
   notice_after_foreign_learn: [
@@ -317,7 +317,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   new_voters_in_old_reign: [
     'The votes of a term are counted among the new voters as soon as a change is applied.',
-    ['core/safety/proposer', 'reign; proposal.votes', '$on ? { electorate: agent.learner.membership } : $&'],
+    ['core/safety/proposer', 'term; proposal.votes', '$on ? { electorate: agent.learner.membership } : $&'],
   ],
   last_change_counts: [
     'Of two competing changes, the last one takes effect instead of the first.',

@@ -67,10 +67,10 @@ function who(agent: number): string {
 
 /** Summarizes an agent's state in one line. */
 export function lineOfState({ acceptor, learner, proposer, election }: AgentState): string {
-  const { reign, candidate } = proposer;
+  const { term, candidate } = proposer;
   const leads =
-    reign !== undefined
-      ? `leads at round ${reign.round}`
+    term !== undefined
+      ? `leads at round ${term.round}`
       : candidate !== undefined
         ? `is a candidate at round ${candidate.round}`
         : election.leader === undefined

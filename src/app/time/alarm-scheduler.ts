@@ -31,7 +31,7 @@ const MAX_WAIT_MS = 10_000;
 
 export interface AlarmSchedulerOptions {
   /** The current leadership term; undefined if this node does not lead. */
-  readonly reign: () => Pick<LeaderState, 'round' | 'gap' | 'inherited'> | undefined;
+  readonly term: () => Pick<LeaderState, 'round' | 'gap' | 'inherited'> | undefined;
   /** The local application. */
   readonly app: {
     /** Its pending alarms and calls; undefined if no active application is connected. */
@@ -94,9 +94,9 @@ export class AlarmScheduler {
   }
 
   get #is_ready(): boolean {
-    const { app, reign: reignOf } = this.#options;
-    const reign = reignOf();
-    return reign !== undefined && app.done !== undefined && app.done >= reign.gap + reign.inherited.length;
+    const { app, term: termOf } = this.#options;
+    const term = termOf();
+    return term !== undefined && app.done !== undefined && app.done >= term.gap + term.inherited.length;
   }
 
   /** A follower reports no alarms. */
@@ -117,10 +117,10 @@ export class AlarmScheduler {
   /** Like `propose`, but entries of the same interval share one journal write. */
   proposeSoon(own: Omit<SystemEntry, 'time_ms'>): void {
     if (this.#gathered.push(own) > 1) return;
-    const { after, reign, dispatch } = this.#options;
+    const { after, term, dispatch } = this.#options;
     after(GATHER_MS, () => {
       const events = this.#gathered.splice(0).map((one) => this.#eventOf(one));
-      if (!this.#is_stopped && reign() !== undefined) dispatch({ type: 'several', events });
+      if (!this.#is_stopped && term() !== undefined) dispatch({ type: 'several', events });
     });
   }
 
@@ -131,7 +131,7 @@ export class AlarmScheduler {
   /** Call after each batch of events. */
   poll(): void {
     const { wishes } = this;
-    const round = this.#options.reign()?.round;
+    const round = this.#options.term()?.round;
     // Proposals of an earlier term may have been lost.
     if (this.#is_stopped || wishes === undefined || round !== this.#round) this.#reset();
     this.#round = round;

@@ -162,9 +162,9 @@ export class Timekeeper implements TimeSource {
     const { state, whyNotAll, dispatch } = this.#options;
     const why = whyNotAll(VERSIONS_FORMAT);
     this.#warn(why);
-    const { reign } = state.proposer;
-    if (why !== undefined || reign === undefined) return;
-    const calls_from = this.#callsFrom(reign);
+    const { term } = state.proposer;
+    if (why !== undefined || term === undefined) return;
+    const calls_from = this.#callsFrom(term);
     const decree = this.#timeEntry(RETRY_MS, calls_from > 0 ? { calls_from } : {});
     if (decree !== undefined) dispatch({ type: 'say', decree });
   }

@@ -122,7 +122,7 @@ export class Cutover {
   /** The next step; undefined if this node does not lead. */
   get step(): VersionStep | undefined {
     const { state, voters } = this.#options;
-    if (state.proposer.reign === undefined) return undefined;
+    if (state.proposer.term === undefined) return undefined;
     return nextVersionStep(state.learner.deciding, state.config.self, voters());
   }
 
@@ -133,23 +133,23 @@ export class Cutover {
   committed(): void {
     const { learner, proposer } = this.#options.state;
     const isEarly = learner.deciding === undefined && learner.committed <= EARLY_ENTRIES;
-    if (isEarly && proposer.reign !== undefined && !this.is_under_way) this.poll();
+    if (isEarly && proposer.term !== undefined && !this.is_under_way) this.poll();
   }
 
   /** Call after each greeting from a member and when the local application makes progress. */
   poll(): void {
     this.#waiter.poll();
     const { state, handOver, isSure, now_ms } = this.#options;
-    const { reign } = state.proposer;
+    const { term } = state.proposer;
     if (this.#failure !== undefined && !this.#isPending(this.#failure.version)) {
       this.#failure = undefined;
       this.#failures = 0;
     }
     if (
-      reign === undefined ||
+      term === undefined ||
       this.is_under_way ||
       this.#is_stopped ||
-      state.learner.committed < reign.gap + reign.inherited.length
+      state.learner.committed < term.gap + term.inherited.length
     )
       return;
     const step = this.step;
@@ -170,7 +170,7 @@ export class Cutover {
   /** Whether this node leads, and a majority runs `version` although it is not active. */
   #isPending(version: string): boolean {
     const { state, voters } = this.#options;
-    if (state.proposer.reign === undefined || state.learner.deciding?.version === version) return false;
+    if (state.proposer.term === undefined || state.learner.deciding?.version === version) return false;
     return this.#isMajority(voters().filter((voter) => voter.is_here && voter.version === version).length);
   }
 
@@ -337,9 +337,9 @@ export class Cutover {
   #deadline(limit_ms: number, isAbandoned = (): boolean => false): Wait {
     const { state, now_ms } = this.#options;
     const end_ms = now_ms() + limit_ms;
-    const round = state.proposer.reign?.round;
+    const round = state.proposer.term?.round;
     const leads = (): boolean =>
-      !this.#is_stopped && round !== undefined && state.proposer.reign?.round === round;
+      !this.#is_stopped && round !== undefined && state.proposer.term?.round === round;
     return async (isOver, failure) => {
       await this.#waiter.waitFor(() => isOver() || !leads() || isAbandoned(), Math.max(0, end_ms - now_ms()));
       if (!leads()) throw new Error('this node is no longer the leader');
@@ -412,14 +412,14 @@ export class Cutover {
     this.#begin(step.version);
     await this.#attempt;
     if (state.learner.deciding?.version === step.version)
-      await this.#waiter.waitFor(() => state.proposer.reign === undefined, state.config.leader_timeout_ms);
+      await this.#waiter.waitFor(() => state.proposer.term === undefined, state.config.leader_timeout_ms);
   }
 
   /** Whether this node leads with the active version, and a member with another has not reported its standby. */
   get #awaitsReport(): boolean {
     const { state, voters } = this.#options;
     const active = state.learner.deciding?.version;
-    if (state.proposer.reign === undefined || active === undefined || !runsActiveVersion(state)) return false;
+    if (state.proposer.term === undefined || active === undefined || !runsActiveVersion(state)) return false;
     return voters().some(
       (one) => one.is_here && (one.version ?? active) !== active && one.standby === undefined,
     );
@@ -429,7 +429,7 @@ export class Cutover {
   async rest(timeout_ms: number): Promise<void> {
     const { state, driver } = this.#options;
     driver.dispatch({ type: 'hand-over' });
-    await this.#waiter.waitFor(() => state.proposer.reign === undefined || isQuiesced(state), timeout_ms);
+    await this.#waiter.waitFor(() => state.proposer.term === undefined || isQuiesced(state), timeout_ms);
   }
 
   /** Aborts the cutover in progress and prevents new ones. */

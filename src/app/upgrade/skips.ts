@@ -104,16 +104,16 @@ export class Skips {
   async #log(skip: Entry): Promise<{ readonly entry: Entry } | CommandTimeout | string | undefined> {
     const { state, driver, drawHex, now_ms } = this.#options;
     const { learner, proposer } = state;
-    const round = proposer.reign?.round;
+    const round = proposer.term?.round;
     const end_ms = now_ms() + MAX_WAIT_MS;
-    while (now_ms() < end_ms && proposer.reign !== undefined && proposer.reign.round === round) {
+    while (now_ms() < end_ms && proposer.term !== undefined && proposer.term.round === round) {
       // The core ignores the repeated proposal unless another configuration entry was logged first.
       const configuration = { ...nextConfiguration(learner, drawHex), format: VERSIONS_FORMAT, skip };
       driver.dispatch({ type: 'configure', configuration });
       await this.#pause();
       if (isMarkedSkipped(learner, skip)) return { entry: skip };
     }
-    if (proposer.reign?.round !== round) return undefined;
+    if (proposer.term?.round !== round) return undefined;
     return commandTimeout('the skip', 'try again');
   }
 

@@ -96,8 +96,8 @@ export class UnansweredIndex {
   }
 
   lead(): void {
-    const { reign } = this.state.proposer;
-    if (reign !== undefined) this.#term_from = entryOf(reign.gap + reign.inherited.length);
+    const { term } = this.state.proposer;
+    if (term !== undefined) this.#term_from = entryOf(term.gap + term.inherited.length);
   }
 
   follow(): void {

@@ -82,7 +82,7 @@ export interface VersionsOptions {
     'kept' | 'newest' | 'state_bytes' | 'copy' | 'can_save' | 'saveNow' | 'saveBefore'
   >;
   readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'whyNotAll'>;
-  readonly handover: Pick<Handover, 'is_under_way' | 'give'> & Partial<Pick<Handover, 'drainCalls'>>;
+  readonly handover: Pick<Handover, 'is_under_way' | 'forceTransfer'> & Partial<Pick<Handover, 'drainCalls'>>;
   readonly unanswered_index: UnansweredIndex;
   /** Fetches the request at an entry and the response that clients received. */
   readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
@@ -130,7 +130,7 @@ export class Versions {
       save: (answers_from) => snapshots.saveNow(answers_from),
       greetAll: () => peers.greetAll(),
       handOver: (to) => {
-        if (!handover.is_under_way) handover.give(to);
+        if (!handover.is_under_way) handover.forceTransfer(to);
       },
       drainCalls: handover.drainCalls?.bind(handover),
       allKnow: (format) => peers.whyNotAll(format) === undefined,
@@ -188,7 +188,7 @@ export class Versions {
       await this.#wait(SHUTDOWN_STEP_MS, saved);
       // Repeat if another stopping node has made this one leader, because clients may have received more
       // responses.
-      if (state.proposer.reign === undefined) return;
+      if (state.proposer.term === undefined) return;
     }
   }
 
@@ -235,7 +235,7 @@ export class Versions {
   /** Whether the leader runs the active version. */
   get #isServed(): boolean {
     const { learner, proposer } = this.#options.state;
-    return proposer.reign === undefined && isActiveVersion(learner.deciding, this.#leader?.version);
+    return proposer.term === undefined && isActiveVersion(learner.deciding, this.#leader?.version);
   }
 
   /**
@@ -266,7 +266,7 @@ export class Versions {
     const { deciding } = state.learner;
     const { version, summary, standby, is_fresh } = application;
     if (deciding === undefined || version === undefined || runsActiveVersion(state)) return undefined;
-    const leads = state.proposer.reign !== undefined;
+    const leads = state.proposer.term !== undefined;
     const isCurrent = leads ? knowsVersion(state) : !isBehind(state);
     const startup = 'obstacle' in summary ? summary.obstacle : 'no application is connected';
     return rolloutState({
@@ -288,7 +288,7 @@ export class Versions {
   /** Why this node is not ready because of its application version, if that is the case. */
   get condition(): Condition | undefined {
     const { rollout } = this;
-    const isReady = rollout?.state === 'able' && this.#options.state.proposer.reign === undefined;
+    const isReady = rollout?.state === 'able' && this.#options.state.proposer.term === undefined;
     if (rollout === undefined) return this.#missing_snapshot;
     if (isReady) return undefined;
     const { suggestion } = rollout;
@@ -332,8 +332,8 @@ export class Versions {
     const fingerprint = runsActiveVersion(state) ? '' : this.#fingerprint;
     if (fingerprint !== this.#progress.fingerprint) this.#progress = { fingerprint, since_ms: now_ms() };
     const { rollout } = this;
-    const isOutage = rollout?.state === 'blocked' && state.proposer.reign !== undefined;
-    const missing = state.proposer.reign === undefined ? undefined : this.#missing_snapshot;
+    const isOutage = rollout?.state === 'blocked' && state.proposer.term !== undefined;
+    const missing = state.proposer.term === undefined ? undefined : this.#missing_snapshot;
     const key =
       rollout?.state === 'blocked' ? `${isOutage} ${rollout.reason}` : (rollout?.state ?? missing?.text);
     if (key === this.#logged) return;

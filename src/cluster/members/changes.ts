@@ -92,11 +92,11 @@ export class MembershipChanges {
    */
   get #mayLog(): boolean {
     const { state } = this.#options;
-    const { reign } = state.proposer;
-    if (reign === undefined || isHandingOver(state)) return false;
-    if (state.learner.committed < reign.gap + reign.inherited.length) return false;
+    const { term } = state.proposer;
+    if (term === undefined || isHandingOver(state)) return false;
+    if (state.learner.committed < term.gap + term.inherited.length) return false;
     const { generation, no } = this.#membership;
-    return reign.electorate.generation === generation && reign.configures <= no;
+    return term.electorate.generation === generation && term.configures <= no;
   }
 
   readonly #conditionOf = (member: Member): Condition => {
@@ -168,7 +168,7 @@ export class MembershipChanges {
    * the change is not complete. Undefined on other nodes, and after that election.
    */
   get pendingElection(): { readonly underWay: string; readonly waitsFor: string } | undefined {
-    const { electorate } = this.#options.state.proposer.reign ?? {};
+    const { electorate } = this.#options.state.proposer.term ?? {};
     if (electorate === undefined || electorate.generation === this.#membership.generation) return undefined;
     const previous = list(electorate.voters.map((voter) => voter + 1));
     return {
@@ -179,7 +179,7 @@ export class MembershipChanges {
 
   /** Why the change in progress is blocked; undefined if it is not, or if this node does not lead. */
   get waitsFor(): string | undefined {
-    const step = this.#options.state.proposer.reign === undefined ? undefined : this.#step();
+    const step = this.#options.state.proposer.term === undefined ? undefined : this.#step();
     return step?.kind === 'wait' ? step.why : undefined;
   }
 
@@ -190,7 +190,7 @@ export class MembershipChanges {
     this.#waiter.poll();
     const { state, handOver } = this.#options;
     // A leader that has been removed must transfer leadership.
-    if (state.proposer.reign !== undefined && !this.#membership.voters.includes(state.config.self))
+    if (state.proposer.term !== undefined && !this.#membership.voters.includes(state.config.self))
       return void handOver();
     if (!this.#mayLog) return;
     const step = this.#step();
@@ -335,9 +335,9 @@ export class MembershipChanges {
   }
 
   #isDoneWithout(id: number): boolean {
-    const { reign } = this.#options.state.proposer;
+    const { term } = this.#options.state.proposer;
     const isVoter = votersOf(this.#membership).some((voter) => voter.id === id);
-    return !isVoter && (reign === undefined || reign.electorate.generation === this.#membership.generation);
+    return !isVoter && (term === undefined || term.electorate.generation === this.#membership.generation);
   }
 
   #whyNotRemove(member: Member): string | undefined {

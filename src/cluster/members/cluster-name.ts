@@ -29,7 +29,7 @@ export class ClusterName {
   isLogged(): boolean {
     const { state, dispatch, now_ms, drawHex } = this.#options;
     if (state.learner.configuration !== undefined) return true;
-    if (state.proposer.reign === undefined || now_ms() - this.#proposed_ms < RETRY_MS) return false;
+    if (state.proposer.term === undefined || now_ms() - this.#proposed_ms < RETRY_MS) return false;
     this.#proposed_ms = now_ms();
     dispatch({ type: 'configure', configuration: nextConfiguration(state.learner, drawHex) });
     return false;

@@ -72,7 +72,7 @@ export class Handover {
     // Also without a successor, and never resumed.
     await new Promise<void>((resolve) => void this.drainCalls(resolve));
     const successor = this.#best();
-    if (this.#options.state.proposer.reign === undefined || successor === undefined) return;
+    if (this.#options.state.proposer.term === undefined || successor === undefined) return;
     await this.#handOver(successor, drainNothing);
   }
 
@@ -80,14 +80,10 @@ export class Handover {
    * Transfers leadership if the leader's application has been unable to respond for a request timeout. This
    * node may have been elected before a node with a working application was available. Call periodically.
    */
-  relieve(): void {
+  transferIfStuck(): void {
     const { state, now_ms, conditions } = this.#options;
     const { app_follows, request_timeout_ms } = state.config;
-    if (
-      state.proposer.reign === undefined ||
-      app_follows !== true ||
-      !blocking(conditions(), 'stay-leader')
-    ) {
+    if (state.proposer.term === undefined || app_follows !== true || !blocking(conditions(), 'stay-leader')) {
       this.#stuck_ms = undefined;
       return;
     }
@@ -120,7 +116,7 @@ export class Handover {
   }
 
   /** Transfers leadership without checking the member's reported eligibility, which may be out of date. */
-  give(to: AgentIndex): void {
+  forceTransfer(to: AgentIndex): void {
     void this.#handOver(to);
   }
 
@@ -171,7 +167,7 @@ export class Handover {
     this.#attempt = attempt;
     resumeCalls = drain(() => {
       // Leadership may have been lost during the wait.
-      if (drain !== drainNothing && state.proposer.reign === undefined) return end(state.election.leader);
+      if (drain !== drainNothing && state.proposer.term === undefined) return end(state.election.leader);
       cancel = after(limit_ms, () => end(undefined));
       driver.dispatch({ type: 'hand-over', successor: to });
     });

@@ -225,8 +225,8 @@ function own(
 ): Omit<MemberStatus, 'id' | 'address' | 'role'> {
   const { proposer, learner } = state;
   const follows = knownLeader(state) === undefined ? 'knows no leader' : 'follows';
-  const part = proposer.reign
-    ? `leads, round ${proposer.reign.round}`
+  const part = proposer.term
+    ? `leads, round ${proposer.term.round}`
     : proposer.candidate
       ? 'stands'
       : follows;

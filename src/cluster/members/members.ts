@@ -128,7 +128,7 @@ export class Members {
   /** Call after each greeting from a member. */
   heard(from: AgentIndex): void {
     this.handover.heard(from);
-    this.handover.relieve();
+    this.handover.transferIfStuck();
     this.changes.poll();
   }
 

@@ -153,7 +153,7 @@ export class ReplicationPeers {
   }
 
   get leads(): boolean {
-    return this.#options.state.proposer.reign !== undefined;
+    return this.#options.state.proposer.term !== undefined;
   }
 
   /** The number of voters that hold a replica, which excludes witnesses. */

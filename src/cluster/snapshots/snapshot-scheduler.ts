@@ -164,7 +164,7 @@ export class SnapshotScheduler {
   /** Compaction is allowed only after a configuration entry confirms that all members support snapshots. */
   #configure(): void {
     const { state, app, allKnow, dispatch, drawHex } = this.#options;
-    if (state.proposer.reign === undefined || !app.can_save || !allKnow(FORMAT)) return;
+    if (state.proposer.term === undefined || !app.can_save || !allKnow(FORMAT)) return;
     dispatch({ type: 'configure', configuration: nextConfiguration(state.learner, drawHex) });
   }
 
@@ -192,7 +192,7 @@ export class SnapshotScheduler {
   get #mayDisturb(): boolean {
     const { state, snapshots } = this.#options;
     if (snapshots.has_objects) return true;
-    const answers = state.proposer.reign !== undefined && state.learner.membership.members.length > 1;
+    const answers = state.proposer.term !== undefined && state.learner.membership.members.length > 1;
     return !answers || this.#growth >= LEADER_GROWTH;
   }
 

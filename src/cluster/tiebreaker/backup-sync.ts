@@ -135,7 +135,7 @@ export class BackupSync implements ReplyGate {
 
   #update(): void {
     const { learner, proposer } = this.#options.state;
-    const is_alone = learner.membership.voters.length === 1 || proposer.reign?.electorate.voters.length === 1;
+    const is_alone = learner.membership.voters.length === 1 || proposer.term?.electorate.voters.length === 1;
     if (is_alone || this.#was_alone) this.#exposed = learner.committed;
     this.#was_alone = is_alone;
   }

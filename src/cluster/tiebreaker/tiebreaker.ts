@@ -134,7 +134,7 @@ export class Tiebreaker {
   /** Resolves when the leader has demoted this stopping node, or will not do so. */
   async awaitDemotion(): Promise<void> {
     const { state } = this.#options;
-    const isOver = (): boolean => !this.has_partner || state.proposer.reign !== undefined;
+    const isOver = (): boolean => !this.has_partner || state.proposer.term !== undefined;
     await this.#waiter.waitFor(isOver, DEMOTION_TIMEOUTS * state.config.leader_timeout_ms);
   }
 
@@ -284,7 +284,7 @@ export class Tiebreaker {
     this.#is_checking = true;
     Object.assign(findings, await this.#bucket.check(this.#self, findings.marker, this.#target));
     const needs_marker = findings.marker === undefined || findings.lacks_marker === true;
-    if (needs_marker && this.#bucket.problem === undefined && state.proposer.reign !== undefined) {
+    if (needs_marker && this.#bucket.problem === undefined && state.proposer.term !== undefined) {
       const marker = this.#new_marker ?? (await this.#bucket.createMarker());
       if (findings === this.#findings) this.#new_marker = marker;
     }
@@ -293,13 +293,13 @@ export class Tiebreaker {
   }
 
   #lead(): void {
-    const { reign } = this.#options.state.proposer;
+    const { term } = this.#options.state.proposer;
     const { generation, no, tiebreaker, members } = this.#membership;
-    if (reign === undefined || reign.configures > no) return;
-    if (reign.electorate.generation !== generation) return;
+    if (term === undefined || term.configures > no) return;
+    if (term.electorate.generation !== generation) return;
     const [other, peer] = [this.#other, this.#peer];
     if (other === undefined || peer === undefined || tiebreaker === undefined) return this.#logNewMarker();
-    if (reign.electorate.is_claim === true) {
+    if (term.electorate.is_claim === true) {
       this.#readmission.onClaim();
       return this.#demote(other, 'this node has won the tiebreaker');
     }
@@ -336,9 +336,9 @@ export class Tiebreaker {
     const { state, peers, journal, time_ms, log } = this.#options;
     const journalOf = ({ id }: Member): string =>
       id === this.#self ? journal : peers.journalOf(indexOf({ id }));
-    const { reign } = state.proposer;
+    const { term } = state.proposer;
     // The core would refuse the entry, and the log line would be repeated.
-    if (reign === undefined || state.learner.committed < reign.gap + reign.inherited.length) return;
+    if (term === undefined || state.learner.committed < term.gap + term.inherited.length) return;
     if (state.election.handover !== undefined) return;
     log('warn', 'demoting', `demoting member ${member.id} and continuing alone: ${why}`);
     this.#configure({ list: withDemoted(this.#membership, member, Math.floor(time_ms()), journalOf) });

@@ -67,12 +67,12 @@ export class FailureDetector {
 
   /** Returns whether this node leads and its outstanding entries are not being chosen. */
   #tickProgress(): boolean {
-    const { reign } = this.state.proposer;
+    const { term } = this.state.proposer;
     const { committed } = this.state.learner;
-    const has_work = reign !== undefined && (reign.in_flight.size > 0 || committed < reign.gap);
+    const has_work = term !== undefined && (term.in_flight.size > 0 || committed < term.gap);
     this.#idle_ticks = has_work && committed === this.#committed ? this.#idle_ticks + 1 : 0;
     this.#committed = committed;
-    return this.#idle_ticks >= ((reign?.large_length ?? 0) > 0 ? LARGE_VALUE : 1) * TICKS_PER_TIMEOUT;
+    return this.#idle_ticks >= ((term?.large_length ?? 0) > 0 ? LARGE_VALUE : 1) * TICKS_PER_TIMEOUT;
   }
 }
 

@@ -91,7 +91,7 @@ function mayServe(deciding: ActiveVersion, { first, version, state = first }: At
 export function hasReadVersion(agent: AgentState): boolean {
   const { learner, proposer } = agent;
   if (learner.deciding !== undefined) return true;
-  return proposer.reign === undefined ? !isBehind(agent) : knowsVersion(agent);
+  return proposer.term === undefined ? !isBehind(agent) : knowsVersion(agent);
 }
 
 /** Reacts to version changes and skips that were applied since `before`. */

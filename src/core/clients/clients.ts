@@ -87,7 +87,7 @@ function onSessionlessRead(
 ): void {
   const { request, value } = message;
   if (!servesReads(agent)) {
-    if (agent.proposer.reign === undefined) return redirectRequest(agent, out, connection, message);
+    if (agent.proposer.term === undefined) return redirectRequest(agent, out, connection, message);
     const text =
       'no application on this node serves reads now; open a session with {"type":11} and send the read again';
     return fail(agent, out, connection.name, request, 'not-connected', text);
@@ -105,11 +105,11 @@ function handle(
   connection: Connection,
   message: ClientConnectRequest | ClientRequest,
 ): void {
-  const { reign } = agent.proposer;
+  const { term } = agent.proposer;
   if (message.type === MessageType.ClientConnectRequest) {
-    const mustWait = reign === undefined ? lacksLeader(agent) : hasExhaustedIds(reign);
+    const mustWait = term === undefined ? lacksLeader(agent) : hasExhaustedIds(term);
     if (mustWait || lacksNumbers(agent, message)) wait(agent, out, connection, message);
-    else if (reign !== undefined) connect(agent, out, reign, connection, message);
+    else if (term !== undefined) connect(agent, out, term, connection, message);
     else redirect(agent, out, connection);
     return;
   }
@@ -120,7 +120,7 @@ function handle(
   }
   if (awaitsReadHandler(agent, message) || awaitsTransport(agent, out, connection, message))
     return wait(agent, out, connection, message);
-  if (reign !== undefined) return onRequest(agent, out, reign, connection, message);
+  if (term !== undefined) return onRequest(agent, out, term, connection, message);
   if (lacksLeader(agent)) return wait(agent, out, connection, message);
   redirectRequest(agent, out, connection, message);
 }
@@ -142,12 +142,12 @@ function redirectRequest(
 function connect(
   agent: ClientContext,
   out: Outbox,
-  reign: LeaderState,
+  term: LeaderState,
   connection: Connection,
   message: ClientConnectRequest,
 ): void {
   const wanted = message.request.id;
-  const refusal = wanted === NO_CLIENT ? undefined : whyNotResumed(agent, reign, wanted);
+  const refusal = wanted === NO_CLIENT ? undefined : whyNotResumed(agent, term, wanted);
   if (refusal !== undefined) {
     const [code, text] = refusal;
     const request = { ...NO_REQUEST, id: wanted };
@@ -159,7 +159,7 @@ function connect(
     });
     return closeIfDone(out, connection);
   }
-  const id = wanted === NO_CLIENT ? issueId(reign) : wanted;
+  const id = wanted === NO_CLIENT ? issueId(term) : wanted;
   takeOver(agent, out, id, connection);
   unbind(agent, connection);
   connection.session = id;
@@ -188,37 +188,37 @@ export function connectResponse(
  * Inherited proposals are covered by `proposed`.
  */
 function lacksNumbers(agent: ClientContext, message: ClientConnectRequest | ClientRequest): boolean {
-  const { reign } = agent.proposer;
-  if (reign === undefined || agent.learner.committed >= reign.gap) return false;
+  const { term } = agent.proposer;
+  if (term === undefined || agent.learner.committed >= term.gap) return false;
   const { id } = message.request;
   const resumes = message.type === MessageType.ClientConnectRequest && id !== NO_CLIENT;
-  return resumes && roundOfClientId(id) !== reign.round;
+  return resumes && roundOfClientId(id) !== term.round;
 }
 
 /**
  * Issues round × 2^16 + k. The id is unique without a disk write, because the round is durably marked as used
  * and a term is never resumed.
  */
-function issueId(reign: LeaderState): ClientId {
-  reign.issued++;
-  assertInvariant(reign.issued < CLIENT_IDS_PER_ROUND, 'a leader gives out ids of its own round');
-  return (reign.round * CLIENT_IDS_PER_ROUND + reign.issued) as ClientId;
+function issueId(term: LeaderState): ClientId {
+  term.issued++;
+  assertInvariant(term.issued < CLIENT_IDS_PER_ROUND, 'a leader gives out ids of its own round');
+  return (term.round * CLIENT_IDS_PER_ROUND + term.issued) as ClientId;
 }
 
 /** Whether the leader needs a new round before it can issue another session id. */
-export function hasExhaustedIds(reign: LeaderState): boolean {
-  return reign.issued >= CLIENT_IDS_PER_ROUND - 1;
+export function hasExhaustedIds(term: LeaderState): boolean {
+  return term.issued >= CLIENT_IDS_PER_ROUND - 1;
 }
 
 function whyNotResumed(
   agent: ClientContext,
-  reign: LeaderState,
+  term: LeaderState,
   id: ClientId,
 ): [ErrorCode, string] | undefined {
   const issuer = roundOfClientId(id);
   const k = id % CLIENT_IDS_PER_ROUND;
-  const isOurs = k > unusedIds(agent.config.cluster) && k <= reign.issued;
-  if (k === 0 || outranks(issuer, reign.round) || (issuer === reign.round && !isOurs)) {
+  const isOurs = k > unusedIds(agent.config.cluster) && k <= term.issued;
+  if (k === 0 || outranks(issuer, term.round) || (issuer === term.round && !isOurs)) {
     return ['no-such-session', `no leader has issued the id ${id}; connect without an id to get one`];
   }
   if (isForgotten(agent.learner.sessions, id)) {
@@ -245,7 +245,7 @@ function takeOver(agent: ClientContext, out: Outbox, id: ClientId, by: Connectio
 function onRequest(
   agent: ClientContext,
   out: Outbox,
-  reign: LeaderState,
+  term: LeaderState,
   connection: Connection,
   message: ClientRequest,
 ): void {
@@ -263,7 +263,7 @@ function onRequest(
   const refusal = whyTooLarge(agent, message, decree);
   if (refusal !== undefined) return fail(agent, out, connection.name, own, 'value-too-large', refusal);
   if (isRead) admitRead(agent, out, connection, own, decree.value);
-  else enqueue(agent, out, reign, { connection: connection.name, decree, ticks: 0 });
+  else enqueue(agent, out, term, { connection: connection.name, decree, ticks: 0 });
 }
 
 /**
@@ -319,10 +319,10 @@ function failQueued(
   fail(agent, out, connection, requestOf(decree), code, text);
 }
 
-function enqueue(agent: ClientContext, out: Outbox, reign: LeaderState, queued: Queued): void {
+function enqueue(agent: ClientContext, out: Outbox, term: LeaderState, queued: Queued): void {
   const { queue, said } = agent.clients;
-  if (queue.length + said.length === 0 && isSettled(reign) && hasCapacity(reign) && !isProposingPaused(agent))
-    return proposeRequest(agent, out, reign, queued);
+  if (queue.length + said.length === 0 && isSettled(term) && hasCapacity(term) && !isProposingPaused(agent))
+    return proposeRequest(agent, out, term, queued);
   if (queue.length >= MAX_REQUESTS_QUEUED) {
     const text = `${MAX_REQUESTS_QUEUED} requests are already queued for the log; try again later`;
     return failQueued(agent, out, queued, ['overloaded', 'timeout'], text);
@@ -334,10 +334,10 @@ function enqueue(agent: ClientContext, out: Outbox, reign: LeaderState, queued: 
 function proposeRequest(
   agent: ClientContext,
   out: Outbox,
-  reign: LeaderState,
+  term: LeaderState,
   { connection, decree }: Queued,
 ): void {
-  const entry = proposeNew(agent, out, reign, decree);
+  const entry = proposeNew(agent, out, term, decree);
   recordProposed(agent, decree, entry);
   awaitEntry(agent, out, connection, decree, entry);
 }
@@ -366,15 +366,15 @@ export function forgetProposed(agent: ClientContext, decree: Decree): void {
  */
 export function drainQueue(agent: ClientContext, out: Outbox): void {
   drainSystemEntries(agent, out);
-  const { reign } = agent.proposer;
+  const { term } = agent.proposer;
   const { queue, connections } = agent.clients;
-  if (reign === undefined || !isSettled(reign) || isProposingPaused(agent)) return;
+  if (term === undefined || !isSettled(term) || isProposingPaused(agent)) return;
   let taken = 0;
-  while (taken < queue.length && hasCapacity(reign)) {
+  while (taken < queue.length && hasCapacity(term)) {
     const queued = queue[taken++];
     const connection = queued === undefined ? undefined : connections.get(queued.connection);
     if (queued === undefined || connection === undefined) continue;
-    if (!handleDuplicate(agent, out, connection, queued.decree)) proposeRequest(agent, out, reign, queued);
+    if (!handleDuplicate(agent, out, connection, queued.decree)) proposeRequest(agent, out, term, queued);
   }
   if (taken > 0) queue.splice(0, taken);
 }
@@ -387,8 +387,8 @@ export function releaseWaiting(agent: ClientContext, out: Outbox): void {
   if (patient.size === 0 || lacksLeader(agent)) return;
   for (const connection of [...patient]) {
     for (let next = connection.waiting[0]; next !== undefined; next = connection.waiting[0]) {
-      const { reign } = agent.proposer;
-      if (reign !== undefined && hasExhaustedIds(reign)) return; // the next term continues from here
+      const { term } = agent.proposer;
+      if (term !== undefined && hasExhaustedIds(term)) return; // the next term continues from here
       if (lacksNumbers(agent, next.message) || awaitsReadHandler(agent, next.message)) break;
       if (awaitsTransport(agent, out, connection, next.message)) break;
       connection.waiting.shift();
@@ -461,9 +461,9 @@ function whyUnproposed(
   message: ClientConnectRequest | ClientRequest,
 ): [ErrorCode, string] {
   const { proposer, learner } = agent;
-  const { reign } = proposer;
-  if (reign === undefined) return ['no-leader', 'no leader was elected'];
-  if (learner.committed < reign.gap) return ['no-leader', 'the leader did not catch up with the log'];
+  const { term } = proposer;
+  if (term === undefined) return ['no-leader', 'no leader was elected'];
+  if (learner.committed < term.gap) return ['no-leader', 'the leader did not catch up with the log'];
   if (awaitsReadHandler(agent, message))
     return ['overloaded', 'the application did not become available for the read'];
   return ['overloaded', 'no TCP transport for large values to a majority was established'];

@@ -102,7 +102,7 @@ export function refuse(
 export function lacksLeader(agent: AgentState): boolean {
   const leader = knownLeader(agent);
   if (leader === undefined) return true;
-  return agent.proposer.reign === undefined && addressAt(agent.learner.membership, leader) === undefined;
+  return agent.proposer.term === undefined && addressAt(agent.learner.membership, leader) === undefined;
 }
 
 /** Redirects a client to the leader, if one is known. */

@@ -26,7 +26,7 @@ export function awaitsTransport(
   message: ClientConnectRequest | ClientRequest,
 ): boolean {
   const { way } = agent.clients;
-  if (agent.proposer.reign === undefined || way.said !== undefined || !isLargeRequest(message)) return false;
+  if (agent.proposer.term === undefined || way.said !== undefined || !isLargeRequest(message)) return false;
   // A read is not sent to other agents.
   if (message.read === true && servesReads(agent)) return false;
   // Neither is a duplicate: it gets the original response, possibly after its entry is loaded.

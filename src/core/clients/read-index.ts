@@ -76,8 +76,8 @@ export function cancelReadIndexRequest({ clients }: ReadIndexContext): void {
 
 /** Handles a follower's request. Like local reads, it is confirmed by the next leadership check. */
 export function onReadIndexRequest(agent: ReadIndexContext, out: Outbox, from: AgentIndex, no: number): void {
-  const { reign } = agent.proposer;
-  if (reign === undefined)
+  const { term } = agent.proposer;
+  if (term === undefined)
     return out.ignore('not-leading', 'ignoring a read index request because this node is not the leader', {
       from,
     });
@@ -98,7 +98,7 @@ export function sendReadIndexResponses(
 
 function sendReadIndex(agent: ReadIndexContext, out: Outbox, to: AgentIndex, question: number): void {
   const { config, proposer, learner } = agent;
-  if (proposer.reign === undefined) return;
-  const heartbeat = heartbeatOf(nameOf(config.agents, config.self), proposer.reign.round);
+  if (proposer.term === undefined) return;
+  const heartbeat = heartbeatOf(nameOf(config.agents, config.self), proposer.term.round);
   out.send(to, { ...heartbeat, committed: learner.committed, question });
 }

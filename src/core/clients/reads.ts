@@ -68,7 +68,7 @@ export function awaitsReadHandler(
   message: ClientConnectRequest | ClientRequest,
 ): boolean {
   if (message.type !== MessageType.ClientRequest || message.read !== true) return false;
-  if (proposer.reign === undefined) return false;
+  if (proposer.term === undefined) return false;
   switch (clients.answers.app) {
     case 'attached':
       return clients.reads.is_suspended === true;
@@ -121,14 +121,14 @@ export function openReads({ waiting, probe, question, asked }: ReadsState): numb
 export function advanceReads(agent: ReadContext, out: Outbox): void {
   const { proposer, clients } = agent;
   const { reads } = clients;
-  const { reign } = proposer;
-  if (reign === undefined) return requestReadIndex(agent, out);
+  const { term } = proposer;
+  if (term === undefined) return requestReadIndex(agent, out);
   cancelReadIndexRequest(agent);
-  while (reads.probe === undefined || isConfirmed(agent, reign, reads.probe)) {
+  while (reads.probe === undefined || isConfirmed(agent, term, reads.probe)) {
     if (reads.probe !== undefined) completeCheck(agent, out, reads.probe);
     const isReady = reads.waiting.length > 0 && reads.asked.size < MAX_PENDING_READS_AT_CHECK;
     if ((!isReady && reads.asking.size === 0) || isHandingOver(agent)) return;
-    startCheck(agent, out, reign);
+    startCheck(agent, out, term);
   }
 }
 
@@ -144,11 +144,11 @@ function isConfirmed(
   return outcome(electorate.voters.length, votes) === 'won' && learner.committed >= index;
 }
 
-function startCheck(agent: ReadContext, out: Outbox, reign: LeaderState): void {
+function startCheck(agent: ReadContext, out: Outbox, term: LeaderState): void {
   const { config, clients } = agent;
   const { reads } = clients;
   reads.probes++;
-  const index = indexOf(agent, reign);
+  const index = indexOf(agent, term);
   const ready = reads.waiting.splice(0, MAX_READS_SUBMITTED - reads.asked.size);
   const isAhead = ready.length > 0 && servesReads(agent) && agent.learner.committed >= index;
   reads.probe = {
@@ -157,12 +157,12 @@ function startCheck(agent: ReadContext, out: Outbox, reign: LeaderState): void {
     reads: new Map(ready.map((read) => [read.ticket, read])),
     isAhead,
     asking: reads.asking,
-    few: fastQuorum(agent, reign),
+    few: fastQuorum(agent, term),
     // The local acceptor's vote is implied: the term ends as soon as it promises a higher round.
-    votes: withVoteOf(NO_VOTES, reign.electorate, config.self),
+    votes: withVoteOf(NO_VOTES, term.electorate, config.self),
   };
   reads.asking = new Map();
-  if (reign.electorate.voters.length > 1) sendCheck(agent, out, reads.probe, reign, false);
+  if (term.electorate.voters.length > 1) sendCheck(agent, out, reads.probe, term, false);
   if (isAhead) submitReads(out, index, ready);
 }
 
@@ -188,10 +188,10 @@ function sendCheck(
   agent: ReadContext,
   out: Outbox,
   { entry, votes, few }: LeadershipCheck,
-  reign: LeaderState,
+  term: LeaderState,
   again: boolean,
 ): void {
-  const { electorate, round } = reign;
+  const { electorate, round } = term;
   const { retransmit_ms } = agent.config;
   const isWanted = (to: AgentIndex): boolean =>
     !hasVoteOf(votes, electorate, to) && (few === undefined || hasVoteOf(few, electorate, to) !== again);
@@ -207,11 +207,11 @@ function sendCheck(
  * response to it was produced after it was first sent.
  */
 export function onCheckTimer(agent: ReadContext, out: Outbox): void {
-  const { reign } = agent.proposer;
+  const { term } = agent.proposer;
   const { probe } = agent.clients.reads;
-  if (reign === undefined) onReadIndexTimer(agent, out);
+  if (term === undefined) onReadIndexTimer(agent, out);
   else if (probe !== undefined) {
-    sendCheck(agent, out, probe, reign, true);
+    sendCheck(agent, out, probe, term, true);
     probe.few = undefined;
   }
 }
@@ -226,9 +226,9 @@ export function onCheckResponse(
   { entry, round }: Omit<Prepare, 'type'>,
 ): void {
   const { probe } = agent.clients.reads;
-  const { reign } = agent.proposer;
-  if (probe?.entry !== entry || reign?.round !== round) return;
-  probe.votes = withVoteOf(probe.votes, reign.electorate, from);
+  const { term } = agent.proposer;
+  if (probe?.entry !== entry || term?.round !== round) return;
+  probe.votes = withVoteOf(probe.votes, term.electorate, from);
 }
 
 /**
@@ -248,9 +248,9 @@ export function restartCheck({ clients }: Pick<ReadContext, 'clients'>): void {
 /* --- the application ------------------------------------------------------------------------------------ */
 
 function completeCheck(agent: ReadContext, out: Outbox, probe: LeadershipCheck): void {
-  const { reign } = agent.proposer;
+  const { term } = agent.proposer;
   agent.clients.reads.probe = undefined;
-  agent.clients.reads.quick = reign && { round: reign.round, votes: probe.votes };
+  agent.clients.reads.quick = term && { round: term.round, votes: probe.votes };
   out.clearTimer('probe');
   sendReadIndexResponses(agent, out, probe);
   confirm(agent, out, probe.index, [...probe.reads.values()], probe.isAhead);

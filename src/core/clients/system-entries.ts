@@ -39,16 +39,16 @@ function isTime(decree: Decree): boolean {
 /** Proposes queued system entries while there is capacity. */
 export function drainSystemEntries(agent: AgentState, out: Outbox): void {
   const { said } = agent.clients;
-  const { reign } = agent.proposer;
-  if (said.length === 0 || reign === undefined || !isSettled(reign) || isHandingOver(agent)) return;
+  const { term } = agent.proposer;
+  if (said.length === 0 || term === undefined || !isSettled(term) || isHandingOver(agent)) return;
   const isHeld = isProposingPaused(agent);
-  while (hasCapacity(reign)) {
+  while (hasCapacity(term)) {
     const [decree] = said;
     // The first time entry is proposed even while paused, since it needs no response. A version that is about
     // to become active may wait for that entry and receives no part of the log until then.
     const isFirst = agent.learner.time === undefined;
     if (decree === undefined || (isHeld && !(isFirst && isTime(decree)))) return;
     said.shift();
-    proposeNew(agent, out, reign, decree);
+    proposeNew(agent, out, term, decree);
   }
 }

@@ -39,7 +39,7 @@ export function onNewerMembership(
 
 /** The highest commit index known from any agent. */
 export function target(agent: CatchupContext): Entry {
-  let highest: number = agent.proposer.reign?.gap ?? 0;
+  let highest: number = agent.proposer.term?.gap ?? 0;
   for (const committed of agent.catchup.heard.values()) highest = Math.max(highest, committed);
   return entryOf(highest);
 }

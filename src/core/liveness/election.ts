@@ -32,8 +32,8 @@ export function isAlone({ config, learner }: Pick<AgentState, 'config' | 'learne
 }
 
 /** Whether this agent campaigns or leads as the winner of a claim. */
-export function isUsingClaim({ proposer: { candidate, reign } }: Pick<AgentState, 'proposer'>): boolean {
-  return (candidate ?? reign)?.electorate.is_claim === true;
+export function isUsingClaim({ proposer: { candidate, term } }: Pick<AgentState, 'proposer'>): boolean {
+  return (candidate ?? term)?.electorate.is_claim === true;
 }
 
 /** Whether this agent is a voter and may therefore campaign. */
@@ -46,13 +46,13 @@ export function isVoter({ config, learner }: Pick<AgentState, 'config' | 'learne
  * voters.
  */
 export function isOutdated({ proposer, learner }: Pick<AgentState, 'proposer' | 'learner'>): boolean {
-  const { reign } = proposer;
-  return reign !== undefined && reign.electorate.generation < learner.membership.generation;
+  const { term } = proposer;
+  return term !== undefined && term.electorate.generation < learner.membership.generation;
 }
 
 /** The leader that this agent believes to be alive, which may be the agent itself. */
 export function liveLeader(agent: ElectionContext): AgentIndex | undefined {
-  return agent.proposer.reign === undefined ? agent.election.leader : agent.config.self;
+  return agent.proposer.term === undefined ? agent.election.leader : agent.config.self;
 }
 
 /**
@@ -63,14 +63,14 @@ export function ownRound({
   proposer,
   election,
 }: Pick<AgentState, 'proposer' | 'election'>): Round | undefined {
-  return proposer.reign?.round ?? election.renews;
+  return proposer.term?.round ?? election.renews;
 }
 
 /**
  * The leader to which clients are redirected: this agent, or one confirmed by a Heartbeat or AcceptRequest.
  */
 export function knownLeader(agent: ElectionContext): AgentIndex | undefined {
-  if (agent.proposer.reign !== undefined) return agent.config.self;
+  if (agent.proposer.term !== undefined) return agent.config.self;
   return agent.election.confirmed ? agent.election.leader : undefined;
 }
 
@@ -86,7 +86,7 @@ export function hasLiveLeader(agent: ElectionContext, candidate: AgentIndex): bo
 /** Whether this agent leads but has paused new proposals for a leadership transfer. */
 export function isHandingOver({ election, proposer }: Pick<AgentState, 'election' | 'proposer'>): boolean {
   const { handover } = election;
-  return handover !== undefined && handover.round === proposer.reign?.round;
+  return handover !== undefined && handover.round === proposer.term?.round;
 }
 
 /** Exempts the leader's designated successor from leader stickiness for one leader timeout. */
@@ -214,13 +214,13 @@ export function onElected(agent: ElectionContext, out: Outbox): void {
  */
 export function hasStalled(agent: AgentState, hasWork: boolean): 'no-progress' | 'silent-disk' | undefined {
   const { election, proposer, journal } = agent;
-  const gained = proposer.reign?.gained ?? 0;
+  const gained = proposer.term?.gained ?? 0;
   const diskWaits = journal.appended > journal.durable && journal.durable === election.durable;
   const isStalled = hasWork && gained === election.gained;
   election.gained = gained;
   election.durable = journal.durable;
   election.idle_ticks = diskWaits || isStalled ? election.idle_ticks + 1 : 0;
-  const carriesLarge = !diskWaits && (proposer.reign?.large_length ?? 0) > 0;
+  const carriesLarge = !diskWaits && (proposer.term?.large_length ?? 0) > 0;
   if (election.idle_ticks <= (carriesLarge ? MAX_STALLED_TICKS_LARGE : MAX_STALLED_TICKS)) return undefined;
   return diskWaits ? 'silent-disk' : 'no-progress';
 }

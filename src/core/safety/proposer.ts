@@ -231,7 +231,7 @@ export function beginTerm(agent: ProposerContext): LeaderState {
   }
   const inherited: Decree[] = [];
   for (let e: number = gap; e < length; e++) inherited.push(valueToPropose(candidate, entryOf(e)));
-  const reign: LeaderState = {
+  const term: LeaderState = {
     round: candidate.round,
     electorate: candidate.electorate,
     gap,
@@ -245,8 +245,8 @@ export function beginTerm(agent: ProposerContext): LeaderState {
     gained: 0,
   };
   proposer.candidate = undefined;
-  proposer.reign = reign;
-  return reign;
+  proposer.term = term;
+  return term;
 }
 
 /** The value reported with the highest round, or a no-op if none was reported. */
@@ -262,34 +262,34 @@ function valueToPropose(candidate: Candidate, entry: Entry): Decree {
 
 /** Proposes the inherited entries while there is capacity. Entries known to be chosen are skipped. */
 export function proposeInherited(agent: ProposerContext, out: Outbox): void {
-  const { reign } = agent.proposer;
-  if (reign === undefined) return;
-  while (reign.inherited_next < reign.inherited.length && hasCapacity(reign)) {
-    const entry = entryOf(reign.gap + reign.inherited_next);
-    const decree = reign.inherited[reign.inherited_next];
+  const { term } = agent.proposer;
+  if (term === undefined) return;
+  while (term.inherited_next < term.inherited.length && hasCapacity(term)) {
+    const entry = entryOf(term.gap + term.inherited_next);
+    const decree = term.inherited[term.inherited_next];
     assertInvariant(decree !== undefined, 'inherited entries have no holes');
-    reign.inherited_next++;
-    if (!isKnownChosen(agent, entry)) propose(agent, out, reign, entry, decree);
+    term.inherited_next++;
+    if (!isKnownChosen(agent, entry)) propose(agent, out, term, entry, decree);
   }
 }
 
 /** Whether every inherited entry has been proposed, so that new values may follow. */
-export function isSettled(reign: LeaderState): boolean {
-  return reign.inherited_next >= reign.inherited.length;
+export function isSettled(term: LeaderState): boolean {
+  return term.inherited_next >= term.inherited.length;
 }
 
-export function hasCapacity(reign: LeaderState): boolean {
-  return reign.in_flight.size < MAX_ENTRIES_IN_FLIGHT && reign.large_length < MAX_LARGE_LENGTH_IN_FLIGHT;
+export function hasCapacity(term: LeaderState): boolean {
+  return term.in_flight.size < MAX_ENTRIES_IN_FLIGHT && term.large_length < MAX_LARGE_LENGTH_IN_FLIGHT;
 }
 
 /** Proposes a new value at the next entry and returns that entry. Requires `isSettled` and `hasCapacity`. */
-export function proposeNew(agent: ProposerContext, out: Outbox, reign: LeaderState, decree: Decree): Entry {
-  assertInvariant(isSettled(reign) && hasCapacity(reign), 'new values follow the inherited ones');
+export function proposeNew(agent: ProposerContext, out: Outbox, term: LeaderState, decree: Decree): Entry {
+  assertInvariant(isSettled(term) && hasCapacity(term), 'new values follow the inherited ones');
   // Entries ahead that catch-up found chosen belong to another leader. Nothing is proposed there.
-  while (isKnownChosen(agent, reign.next)) reign.next = entryOf(reign.next + 1);
-  const entry = reign.next;
-  reign.next = entryOf(entry + 1);
-  propose(agent, out, reign, entry, decree);
+  while (isKnownChosen(agent, term.next)) term.next = entryOf(term.next + 1);
+  const entry = term.next;
+  term.next = entryOf(entry + 1);
+  propose(agent, out, term, entry, decree);
   return entry;
 }
 
@@ -298,45 +298,39 @@ export function proposeNew(agent: ProposerContext, out: Outbox, reign: LeaderSta
  * the voters have changed since this leader was elected; the next term continues in that case.
  */
 export function configure(agent: ProposerContext, out: Outbox, configuration: ConfigurationEntry): void {
-  const { reign } = agent.proposer;
+  const { term } = agent.proposer;
   const { membership, committed } = agent.learner;
-  if (reign === undefined || reign.configures >= configuration.no) return;
-  const isOutdated = reign.electorate.generation !== membership.generation;
+  if (term === undefined || term.configures >= configuration.no) return;
+  const isOutdated = term.electorate.generation !== membership.generation;
   if (configuration.no !== membership.no + 1 || isOutdated) return;
   // The inherited entries may include a configuration entry, so they must be committed first.
-  if (committed < reign.gap + reign.inherited.length || !hasCapacity(reign)) return;
+  if (committed < term.gap + term.inherited.length || !hasCapacity(term)) return;
   const { list } = configuration;
   if (list !== undefined && changeMembers(membership, list) === undefined) return;
-  if (!mayLog(agent, reign, configuration)) return;
-  reign.configures = configuration.no;
-  proposeNew(agent, out, reign, decreeOfConfiguration(configuration));
+  if (!mayLog(agent, term, configuration)) return;
+  term.configures = configuration.no;
+  proposeNew(agent, out, term, decreeOfConfiguration(configuration));
 }
 
-function propose(
-  agent: ProposerContext,
-  out: Outbox,
-  reign: LeaderState,
-  entry: Entry,
-  decree: Decree,
-): void {
-  assertInvariant(!reign.in_flight.has(entry), 'one value per entry and round', {
+function propose(agent: ProposerContext, out: Outbox, term: LeaderState, entry: Entry, decree: Decree): void {
+  assertInvariant(!term.in_flight.has(entry), 'one value per entry and round', {
     entry,
-    round: reign.round,
+    round: term.round,
   });
   const large_length = fitsDatagram(decree.value) ? 0 : decree.value.length;
-  reign.in_flight.set(entry, { decree, votes: NO_VOTES, ticks: 0, large_length });
-  reign.large_length += large_length;
+  term.in_flight.set(entry, { decree, votes: NO_VOTES, ticks: 0, large_length });
+  term.large_length += large_length;
   const { committed } = agent.learner;
-  out.broadcast(reign.electorate.voters, acceptRequest(reign.round, entry, decree, committed));
-  const { round } = reign;
+  out.broadcast(term.electorate.voters, acceptRequest(term.round, entry, decree, committed));
+  const { round } = term;
   const position = recordAcceptance(agent, out, entry, { round, owner: agent.config.self, decree });
   agent.proposer.own_votes.push({ position: position as Position, round, entry });
 }
 
 /** Removes a proposal whose entry is chosen. */
-function removeInflight(reign: LeaderState, entry: Entry, proposal: InflightProposal): void {
-  reign.in_flight.delete(entry);
-  reign.large_length -= proposal.large_length;
+function removeInflight(term: LeaderState, entry: Entry, proposal: InflightProposal): void {
+  term.in_flight.delete(entry);
+  term.large_length -= proposal.large_length;
 }
 
 function acceptRequest(round: Round, entry: Entry, decree: Decree, committed: Entry): AcceptRequest {
@@ -350,13 +344,13 @@ function acceptRequest(round: Round, entry: Entry, decree: Decree, committed: En
  * per entry.
  */
 export function onAccepted(agent: ProposerContext, out: Outbox, from: AgentIndex, m: Accepted): void {
-  const { reign } = agent.proposer;
-  if (reign?.round !== m.round)
+  const { term } = agent.proposer;
+  if (term?.round !== m.round)
     return out.ignore('stale-accepted', 'ignoring an Accepted for a round in which this node does not lead', {
       from,
       round: m.round,
     });
-  const named = reign.in_flight.get(m.entry);
+  const named = term.in_flight.get(m.entry);
   if (named !== undefined && !isNamed(named, m)) {
     return out.note('error', 'accepted-otherwise', 'an Accepted names a value that was not proposed', {
       from,
@@ -365,12 +359,12 @@ export function onAccepted(agent: ProposerContext, out: Outbox, from: AgentIndex
     });
   }
   // Proposals can be in flight only in this range, however many entries the message covers.
-  const first = Math.max(m.entry - m.preceding, reign.gap, agent.learner.committed);
-  const behind = Math.min(m.entry + 1, reign.next);
+  const first = Math.max(m.entry - m.preceding, term.gap, agent.learner.committed);
+  const behind = Math.min(m.entry + 1, term.next);
   for (let e = first; e < behind; e++) {
     const entry = entryOf(e);
-    const proposal = reign.in_flight.get(entry);
-    if (proposal !== undefined) countVote(agent, reign, entry, proposal, from);
+    const proposal = term.in_flight.get(entry);
+    if (proposal !== undefined) countVote(agent, term, entry, proposal, from);
   }
 }
 
@@ -388,16 +382,16 @@ function isNamed({ decree }: InflightProposal, { request, value }: Accepted): bo
 
 function countVote(
   agent: ProposerContext,
-  reign: LeaderState,
+  term: LeaderState,
   entry: Entry,
   proposal: InflightProposal,
   voter: AgentIndex,
 ): boolean {
-  const { electorate } = reign;
+  const { electorate } = term;
   proposal.votes = withVoteOf(proposal.votes, electorate, voter);
   if (outcome(electorate.voters.length, proposal.votes) !== 'won') return false;
-  removeInflight(reign, entry, proposal);
-  if (agent.learner.committed >= reign.gap) reign.gained++;
+  removeInflight(term, entry, proposal);
+  if (agent.learner.committed >= term.gap) term.gained++;
   learnChosen(agent.learner, entry, proposal.decree);
   return true;
 }
@@ -405,14 +399,14 @@ function countVote(
 /** Counts the local acceptances up to the durable position as votes. */
 export function onDurable(agent: ProposerContext): void {
   const { proposer, journal } = agent;
-  const { own_votes, reign } = proposer;
+  const { own_votes, term } = proposer;
   let counted = 0;
   for (const vote of own_votes) {
     if (vote.position > journal.durable) break;
     counted++;
-    const proposal = reign?.in_flight.get(vote.entry);
-    if (reign === undefined || proposal === undefined || vote.round !== reign.round) continue;
-    countVote(agent, reign, vote.entry, proposal, agent.config.self);
+    const proposal = term?.in_flight.get(vote.entry);
+    if (term === undefined || proposal === undefined || vote.round !== term.round) continue;
+    countVote(agent, term, vote.entry, proposal, agent.config.self);
   }
   if (counted > 0) own_votes.splice(0, counted);
 }
@@ -426,12 +420,12 @@ export function agreesWithProposals(
   entry: Entry,
   decree: Decree,
 ): boolean {
-  const { reign } = agent.proposer;
-  if (reign === undefined) return true;
-  const proposal = reign.in_flight.get(entry);
+  const { term } = agent.proposer;
+  if (term === undefined) return true;
+  const proposal = term.in_flight.get(entry);
   if (proposal !== undefined && !sameDecree(proposal.decree, decree)) return false;
-  if (proposal !== undefined) removeInflight(reign, entry, proposal);
-  reign.gained++;
+  if (proposal !== undefined) removeInflight(term, entry, proposal);
+  term.gained++;
   return true;
 }
 
@@ -440,15 +434,15 @@ export function agreesWithProposals(
  * voters that have not voted.
  */
 export function retransmit(agent: ProposerContext, out: Outbox): void {
-  const { reign } = agent.proposer;
-  if (reign === undefined) return;
+  const { term } = agent.proposer;
+  if (term === undefined) return;
   let sent = 0;
-  for (const [entry, proposal] of reign.in_flight) {
+  for (const [entry, proposal] of term.in_flight) {
     if (sent >= MAX_RETRANSMITTED_ENTRIES) return;
     proposal.ticks++;
     if (proposal.ticks < 2) continue;
-    const message = acceptRequest(reign.round, entry, proposal.decree, agent.learner.committed);
-    const { electorate } = reign;
+    const message = acceptRequest(term.round, entry, proposal.decree, agent.learner.committed);
+    const { electorate } = term;
     out.broadcast(electorate.voters, message, (to) => !hasVoteOf(proposal.votes, electorate, to), true);
     sent++;
   }
@@ -463,7 +457,7 @@ export function endCampaign(agent: Pick<AgentState, 'proposer'>): void {
  * Ends the term immediately. Its round is never reused; a later term may propose the in-flight values again.
  */
 export function endTerm(agent: Pick<AgentState, 'proposer'>): void {
-  agent.proposer.reign = undefined;
+  agent.proposer.term = undefined;
   agent.proposer.own_votes.length = 0;
 }
 

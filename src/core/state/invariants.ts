@@ -55,8 +55,8 @@ export function watermarks(agent: AgentState): Watermarks {
  * Whether a leader may also be this candidate: only among newer voters, and only until it promises itself the
  * new round.
  */
-function isSuccessor({ own_promise, electorate }: Candidate, reign: LeaderState): boolean {
-  return own_promise === undefined && electorate.generation > reign.electorate.generation;
+function isSuccessor({ own_promise, electorate }: Candidate, term: LeaderState): boolean {
+  return own_promise === undefined && electorate.generation > term.electorate.generation;
 }
 
 /** Checks the invariants of a single state (docs/explanation/safety-proof.md). */
@@ -74,9 +74,9 @@ export function checkState(agent: AgentState): void {
     'the fence never exceeds the applied generation of voters',
   );
   assertInvariant(learner.first <= learner.retained, 'compacted entries are not in memory');
-  const { candidate, reign } = proposer;
+  const { candidate, term } = proposer;
   assertInvariant(
-    candidate === undefined || reign === undefined || isSuccessor(candidate, reign),
+    candidate === undefined || term === undefined || isSuccessor(candidate, term),
     'a leader is a candidate only while it renews its term',
   );
   if (candidate !== undefined) {
@@ -85,11 +85,11 @@ export function checkState(agent: AgentState): void {
       'a candidate campaigns in the last round that it used',
     );
   }
-  if (reign !== undefined) {
-    const isLast = candidate === undefined ? reign.round === proposer.used : reign.round < candidate.round;
+  if (term !== undefined) {
+    const isLast = candidate === undefined ? term.round === proposer.used : term.round < candidate.round;
     assertInvariant(isLast, 'a leader leads in the last round that it used, except during a renewal');
     assertInvariant(
-      acceptor.promised.round === reign.round && acceptor.promised.owner === config.self,
+      acceptor.promised.round === term.round && acceptor.promised.owner === config.self,
       'a leader leads only while its own acceptor is promised to it',
     );
   }

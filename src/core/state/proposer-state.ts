@@ -6,14 +6,14 @@ import type { RoundValue } from '../types/message.js';
 import type { Voters } from '../types/quorum.js';
 
 /**
- * State of a candidate or leader (spec.md, "Elections and leadership"). `reign` is the current leadership
+ * State of a candidate or leader (spec.md, "Elections and leadership"). `term` is the current leadership
  * term; recordings store these property names.
  */
 export interface ProposerState {
   /** The last round that this agent used, across restarts. Initially −1. */
   used: Round;
   candidate: Candidate | undefined;
-  reign: LeaderState | undefined;
+  term: LeaderState | undefined;
   /** Local acceptances, in journal order. Each counts as a vote once its position is durable. */
   readonly own_votes: OwnVote[];
 }
@@ -90,5 +90,5 @@ interface OwnVote {
 }
 
 export function newProposer(): ProposerState {
-  return { used: NO_ROUND, candidate: undefined, reign: undefined, own_votes: [] };
+  return { used: NO_ROUND, candidate: undefined, term: undefined, own_votes: [] };
 }

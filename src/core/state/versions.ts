@@ -14,7 +14,7 @@ export function runsActiveVersion({ learner, clients }: Pick<AgentState, 'learne
  * without an application.
  */
 export function knowsVersion({ config, learner, proposer }: AgentState): boolean {
-  const { reign } = proposer;
-  if (!config.has_app || reign === undefined) return true;
-  return learner.committed >= reign.gap + reign.inherited.length;
+  const { term } = proposer;
+  if (!config.has_app || term === undefined) return true;
+  return learner.committed >= term.gap + term.inherited.length;
 }

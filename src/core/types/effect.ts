@@ -66,9 +66,9 @@ export type Effect =
    */
   | { readonly type: 'read'; readonly index: Entry; readonly reads: readonly AppRead[] }
   /** This agent's leadership term has started. Clients now depend on its application's responses. */
-  | { readonly type: 'reign'; readonly round: Round }
+  | { readonly type: 'term-start'; readonly round: Round }
   /** This agent has stepped down. */
-  | { readonly type: 'abdicate'; readonly round: Round; readonly reason: string }
+  | { readonly type: 'step-down'; readonly round: Round; readonly reason: string }
   /** The leader that this agent follows has changed; undefined if none is known. */
   | { readonly type: 'follow'; readonly leader: AgentIndex | undefined }
   /** A leader that paused new proposals has responded to all admitted requests. */

@@ -167,7 +167,7 @@ export class NodeBackup {
 
   get greeting(): Pick<Greeting, 'backup'> {
     if (this.#settings === undefined) return {};
-    const error = this.#node.state.proposer.reign === undefined ? this.#check_error : this.#error;
+    const error = this.#node.state.proposer.term === undefined ? this.#check_error : this.#error;
     return { backup: { ...this.#progress, ...this.#members.own, error } };
   }
 
@@ -235,7 +235,7 @@ export class NodeBackup {
 
   /** Call while a stopping leader can still commit, because the start of a timeline needs a log entry. */
   awaitTimeline(): Promise<void> {
-    return this.#uploadWhile(() => this.#node.state.proposer.reign !== undefined && !this.#has_timeline);
+    return this.#uploadWhile(() => this.#node.state.proposer.term !== undefined && !this.#has_timeline);
   }
 
   /** Repeats uploads while this node owes entries and `isNeeded` holds, for a limited time in total. */
@@ -271,7 +271,7 @@ export class NodeBackup {
   /** Whether this node is stopping, and is responsible for entries that are not uploaded. */
   get #owes_entries(): boolean {
     const { proposer, learner } = this.#node.state;
-    const is_leader = this.#timer !== undefined && proposer.reign !== undefined;
+    const is_leader = this.#timer !== undefined && proposer.term !== undefined;
     return (
       this.#is_stopping && (this.#uploader !== undefined || is_leader) && this.uploaded < learner.committed
     );
@@ -288,10 +288,10 @@ export class NodeBackup {
 
   #tick(): void {
     const now_ms = this.#node.now_ms();
-    if (this.#node.state.proposer.reign !== undefined) this.#led_ms = now_ms;
+    if (this.#node.state.proposer.term !== undefined) this.#led_ms = now_ms;
     else if (now_ms - this.#led_ms > LINGER_MS && !this.#is_stopping) void this.#endUploader();
     this.#upload();
-    if (this.#node.state.proposer.reign === undefined) void this.#check?.poll(this.#progress.timeline);
+    if (this.#node.state.proposer.term === undefined) void this.#check?.poll(this.#progress.timeline);
     else this.#check?.reset();
     this.#logProblems();
     this.#ping(now_ms);
@@ -319,7 +319,7 @@ export class NodeBackup {
     const is_new = this.#uploader === undefined;
     if (!is_new && this.#failures === 0 && !(is_due && this.uploaded < state.learner.committed)) return;
     this.#upload_ms = now_ms;
-    if (is_new && state.proposer.reign !== undefined) this.#startUploader();
+    if (is_new && state.proposer.term !== undefined) this.#startUploader();
     if (this.#uploader === undefined) return;
     this.#is_uploading = true;
     this.#is_urgent = false;

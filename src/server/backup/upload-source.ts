@@ -78,7 +78,7 @@ export function uploadSource(
 async function logAndAwait({ state, dispatch }: UploadSourceOptions, decree: Decree): Promise<void> {
   const { learner, proposer } = state;
   let next: number = learner.committed;
-  if (proposer.reign === undefined) throw new Error('cannot log a timestamp: this node is not the leader');
+  if (proposer.term === undefined) throw new Error('cannot log a timestamp: this node is not the leader');
   dispatch({ type: 'say', decree });
   for (let waited_ms = 0; waited_ms < BARRIER_TIMEOUT_MS; waited_ms += BARRIER_POLL_MS) {
     await setTimeout(BARRIER_POLL_MS, undefined, { ref: false });

@@ -81,7 +81,7 @@ function addClusterConditions(state: AgentState, inputs: ConditionInputs, add: A
   const { config, learner, proposer } = state;
   const { peers, leader_reason = '' } = inputs;
   const has_leader = knownLeader(state) !== undefined;
-  const is_leader = proposer.reign !== undefined;
+  const is_leader = proposer.term !== undefined;
   add((is_leader || !has_leader) && peers, 'serve');
   add(!has_leader && CONDITIONS.no_leader, 'serve');
   add(isBehind(state) && CONDITIONS.behind, 'serve');
@@ -103,7 +103,7 @@ function addClusterConditions(state: AgentState, inputs: ConditionInputs, add: A
 /** Adds the reasons why this node could not replace the leader, or should be replaced as the leader. */
 function addReplacementConditions(state: AgentState, inputs: ConditionInputs, add: AddCondition): void {
   const { app } = inputs;
-  const is_leader = state.proposer.reign !== undefined;
+  const is_leader = state.proposer.term !== undefined;
   const has_ready_app = hasReadyApp(state);
   // A follower that is not ready stops a rolling restart at the first bad node, while the others still serve.
   const serve: Activity[] = is_leader ? [] : ['serve'];

@@ -59,7 +59,7 @@ function service({ status, stopwatch }: MetricSources): Metric[] {
     gauge('is_leader', 'Whether this node is the leader.', status.role === 'leader'),
     gauge('round', 'The highest round that this node has promised.', Math.max(0, status.promised_round)),
     counter('election_tries_total', 'Elections started by this node.', stopwatch.tries),
-    counter('elections_won_total', 'Elections won by this node.', stopwatch.reigns),
+    counter('elections_won_total', 'Elections won by this node.', stopwatch.terms),
     counter(
       'entries_chosen_total',
       'Log entries that this node knows to be chosen (its commit index).',

@@ -173,7 +173,7 @@ export class Monitor {
     const others = membership.voters.filter((voter) => voter !== config.self);
     this.#event_log.poll({
       reason: whyNotReady()?.text,
-      others: proposer.reign && new Map(others.map((peer) => [peer + 1, isPresent(peer)] as const)),
+      others: proposer.term && new Map(others.map((peer) => [peer + 1, isPresent(peer)] as const)),
       flush_ms: this.#history.slowestFlush_ms(1),
       slow_ms: config.leader_timeout_ms * SLOW_FLUSH_SHARE,
     });

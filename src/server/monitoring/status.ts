@@ -143,7 +143,7 @@ export function statusOf(state: AgentState, sources: StatusSources): AgentStatus
     return address === undefined ? '' : formatAddress(address);
   };
   const leader = knownLeader(state);
-  const role = proposer.reign ? 'leader' : proposer.candidate ? 'candidate' : 'follower';
+  const role = proposer.term ? 'leader' : proposer.candidate ? 'candidate' : 'follower';
   const { app, kept, rollout, reason } = sources;
   return {
     address: addressOf(config.self),

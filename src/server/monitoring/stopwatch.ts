@@ -33,9 +33,9 @@ export class Stopwatch {
   answers = 0;
   /** Error responses, by code. */
   readonly errors = new Counters<string>();
-  /** Elections started (`tries`) and won (`reigns`). */
+  /** Elections started (`tries`) and won (`terms`). */
   tries = 0;
-  reigns = 0;
+  terms = 0;
   /** Latency from the arrival of a request to its response. */
   readonly whole = new Durations();
   /**
@@ -117,17 +117,17 @@ export class Stopwatch {
       if (this.#used !== undefined) this.tries++;
       this.#used = proposer.used;
     }
-    const { reign } = proposer;
-    if (reign === undefined) return;
+    const { term } = proposer;
+    if (term === undefined) return;
     const { answers } = clients;
-    if (reign.round !== this.#round) {
-      this.#round = reign.round;
-      this.reigns++;
-      this.#voted.restart(reign.next);
+    if (term.round !== this.#round) {
+      this.#round = term.round;
+      this.terms++;
+      this.#voted.restart(term.next);
       this.#applied.restart(learner.committed);
     }
     const { committed } = learner;
-    const { next } = reign;
+    const { next } = term;
     const isAnswered = answers.app === 'attached' && answers.answered > this.#applied.gone;
     if (next === this.#voted.came && committed === this.#applied.came && !isAnswered) return;
     const now_ms = this.#now_ms();

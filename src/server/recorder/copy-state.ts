@@ -13,7 +13,7 @@ import type { AgentState } from '../../core/state/state.js';
  */
 export function copyState(agent: AgentState): AgentState {
   const { acceptor, learner, proposer, catchup } = agent;
-  const { candidate, reign, own_votes } = proposer;
+  const { candidate, term, own_votes } = proposer;
   return {
     ...agent,
     acceptor: { ...acceptor, accepted: acceptor.accepted.copy() },
@@ -26,7 +26,7 @@ export function copyState(agent: AgentState): AgentState {
     proposer: {
       ...proposer,
       candidate: candidate && copyCandidate(candidate),
-      reign: reign && copyReign(reign),
+      term: term && copyTerm(term),
       own_votes: [...own_votes],
     },
     election: { ...agent.election },
@@ -43,10 +43,10 @@ function copyCandidate(candidate: Candidate): Candidate {
   return { ...candidate, reports: new Map(reports) };
 }
 
-function copyReign(reign: LeaderState): LeaderState {
-  const in_flight = reign.in_flight.copy();
+function copyTerm(term: LeaderState): LeaderState {
+  const in_flight = term.in_flight.copy();
   for (const [entry, flight] of in_flight) in_flight.set(entry, { ...flight });
-  return { ...reign, in_flight };
+  return { ...term, in_flight };
 }
 
 function copyClients(clients: ClientsState): ClientsState {

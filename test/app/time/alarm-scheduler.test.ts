@@ -12,7 +12,7 @@ class Leader {
   readonly wishes = new PendingActions();
   /** The values of the logged alarms, in order. */
   readonly logged: string[] = [];
-  reign: { round: ReturnType<typeof round>; gap: Entry; inherited: [] } | undefined = {
+  term: { round: ReturnType<typeof round>; gap: Entry; inherited: [] } | undefined = {
     ...{ round: round(3), gap: entry(0), inherited: [] },
   };
   done: Entry | undefined = entry(0);
@@ -22,7 +22,7 @@ class Leader {
     const now_ms = (): number => this.#schedule.now_ms;
     const getDone = (): Entry | undefined => this.done;
     this.due = new AlarmScheduler({
-      reign: () => this.reign,
+      term: () => this.term,
       app: {
         wishes: this.wishes,
         get done() {
@@ -116,18 +116,18 @@ describe('the alarm scheduler (spec.md, "Alarms")', () => {
     const leader = new Leader().setAlarm('a', 10);
     expect(leader.at(1_900)).to.deep.equal(['a']);
     expect(leader.at(2_100)).to.deep.equal(['a', 'a']);
-    leader.reign = { round: round(6), gap: entry(0), inherited: [] };
+    leader.term = { round: round(6), gap: entry(0), inherited: [] };
     leader.due.poll();
     expect(leader.logged).to.have.length(3);
   });
 
   it('logs nothing until the node leads and its application has processed the inherited entries', () => {
     const leader = new Leader();
-    const { reign } = leader;
-    leader.reign = undefined;
+    const { term } = leader;
+    leader.term = undefined;
     leader.setAlarm('a', 10);
     expect(leader.at(50)).to.deep.equal([]);
-    leader.reign = { ...reign!, gap: entry(7) };
+    leader.term = { ...term!, gap: entry(7) };
     leader.done = undefined;
     leader.due.poll();
     leader.done = entry(6);
@@ -149,7 +149,7 @@ describe('entries about calls', () => {
     leader.due.proposeSoon({ of: 'b' });
     expect(leader.at(5)).to.eql(['a', 'b']);
     leader.due.proposeSoon({ of: 'c' });
-    leader.reign = undefined;
+    leader.term = undefined;
     expect(leader.at(100)).to.eql(['a', 'b']);
   });
 });

@@ -71,8 +71,8 @@ describe('logging the time (spec.md, "Time")', () => {
     leader.log('x', 1).log('y', 2);
     const callsFrom = (began: number, ...greetings: readonly Partial<Greeting>[]): number | undefined => {
       const one = new Fixture(leader, false);
-      const { reign } = one.state.proposer;
-      one.state.proposer.reign = reign && { ...reign, gap: entry(began) };
+      const { term } = one.state.proposer;
+      one.state.proposer.term = term && { ...term, gap: entry(began) };
       one.lacking = OLD;
       for (const [i, greeting] of greetings.entries())
         one.timekeeper.heard(agentIndex(i + 1), { time_ms: 1_000_000, ...greeting });

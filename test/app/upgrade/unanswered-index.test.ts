@@ -52,7 +52,7 @@ describe("a node's index of unanswered entries", () => {
     expect(unanswered.from).to.equal(1);
     one.step({ type: 'app-response', entry: entry(1), value: 'x' });
     unanswered.follow();
-    one.state.proposer.reign = undefined;
+    one.state.proposer.term = undefined;
     expect(unanswered.from).to.equal(2);
   });
 
@@ -62,7 +62,7 @@ describe("a node's index of unanswered entries", () => {
     one.step({ type: 'app-response', entry: entry(0), value: 'x' });
     unanswered.handled();
     one.removeThirdVoter();
-    expect([one.state.proposer.reign, unanswered.from]).to.deep.equal([undefined, 1]);
+    expect([one.state.proposer.term, unanswered.from]).to.deep.equal([undefined, 1]);
   });
 
   it('advances to the commit index when a voter is removed, because that voter can no longer report', () => {

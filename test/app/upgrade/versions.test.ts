@@ -66,7 +66,7 @@ class Harness {
         greetAll: () => undefined,
         whyNotAll: () => undefined,
       },
-      handover: { is_under_way: false, give: () => undefined },
+      handover: { is_under_way: false, forceTransfer: () => undefined },
       unanswered_index: new UnansweredIndex(state, undefined),
       explain: () => Promise.resolve({}),
       driver: { dispatch: (event) => one.step(event) },
@@ -103,7 +103,7 @@ describe('a stopping node', () => {
     const { learner } = harness.state;
     learner.configuration = { cluster: 'c', format: 2 };
     learner.committed = entry(5);
-    harness.state.proposer.reign = undefined;
+    harness.state.proposer.term = undefined;
     await harness.versions.beforeStop();
     expect(harness.saves).to.equal(0);
   });

@@ -84,7 +84,7 @@ describe('membership changes', () => {
     one.step({ type: 'hand-over', successor: 2 as AgentIndex });
     const result = changesOf(state, [2], () => expect.fail('proposed')).add(NEW_ADDRESS, 'joining');
     await Promise.resolve();
-    state.proposer.reign = undefined;
+    state.proposer.term = undefined;
     Object.assign(state.election, { leader: 2, confirmed: true });
     expect(await result).to.deep.equal({ ok: false, is_elsewhere: true });
   });

@@ -36,9 +36,9 @@ describe('a leader whose application cannot respond', () => {
           : [{ code: 'app-starting', text: own_problem, blocks: ['stay-leader'] }],
       now_ms: () => now_ms,
     });
-    handover.relieve();
+    handover.transferIfStuck();
     now_ms = ms;
-    handover.relieve();
+    handover.transferIfStuck();
     return successors;
   }
 

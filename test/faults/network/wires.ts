@@ -67,7 +67,7 @@ export const rows: Rows = slowRows<Rows>({
     const { all, network } = await start({ nodes: 3, app: 'kvapp' });
     await network.useFaultyRelay({ replaying: 0.5, delay_ms: 2 });
     const work = load(all);
-    for (let reign = 0; reign < REIGNS; reign++) {
+    for (let term = 0; term < REIGNS; term++) {
       const leader = await all.leader();
       await work.more(REQUESTS, PROGRESS_MS);
       await leader.kill();

@@ -281,15 +281,15 @@ export class Checker {
   }
 
   onTermStart(node: number, state: AgentState): void {
-    const { reign } = state.proposer;
-    if (reign === undefined) return;
-    this.#last_term = Math.max(this.#last_term, reign.round);
+    const { term } = state.proposer;
+    if (term === undefined) return;
+    this.#last_term = Math.max(this.#last_term, term.round);
     for (const other of this.nodes) {
-      const rival = other.state?.proposer.reign;
+      const rival = other.state?.proposer.term;
       if (other.index !== node && rival !== undefined) this.#counters.add('two leaders at once');
     }
     if (this.votes.tail() > 0) this.#counters.add('leader change with a tail not chosen');
-    for (const decree of reign.inherited)
+    for (const decree of term.inherited)
       this.#counters.add(isNoOp(decree) ? 'no-op proposed' : 'old value proposed again');
   }
 
@@ -355,7 +355,7 @@ export class Checker {
 
   /** A leader must finish its proposals before it names a successor, so that no client loses a response. */
   #checkCall(node: number): void {
-    const open = this.nodes[node]?.state?.proposer.reign?.in_flight.size ?? 0;
+    const open = this.nodes[node]?.state?.proposer.term?.in_flight.size ?? 0;
     mustHold(
       open === 0,
       '12 handing over',
@@ -463,7 +463,7 @@ export class Checker {
    * executed.
    */
   #checkUnused(node: number, { id, no }: Request): void {
-    const round = this.nodes[node]?.state?.proposer.reign?.round;
+    const round = this.nodes[node]?.state?.proposer.term?.round;
     if (round !== this.#last_term || no === Number.MAX_SAFE_INTEGER) return;
     mustHold(
       no > this.model.greatestNumber(id),

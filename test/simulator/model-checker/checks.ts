@@ -74,7 +74,7 @@ export class Checks {
         const item = this.items.get(id);
         if (item.kind === 'proposal') proposals.push(item);
         if (item.kind === 'notice') notices.push(item);
-        if (item.kind === 'reign') terms.push(item);
+        if (item.kind === 'term-start') terms.push(item);
         if (item.kind !== 'vote') continue;
         const key = slotKey(item.slot);
         const known = votes.get(key) ?? { slot: item.slot, voters: new Set() };

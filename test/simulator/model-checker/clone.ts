@@ -46,7 +46,7 @@ function cloneProposer(proposer: ProposerState): ProposerState {
   return {
     used: proposer.used,
     candidate: proposer.candidate && cloneCandidate(proposer.candidate),
-    reign: proposer.reign && cloneTerm(proposer.reign),
+    term: proposer.term && cloneTerm(proposer.term),
     own_votes: [...proposer.own_votes],
   };
 }

@@ -116,11 +116,11 @@ export class CoreTable {
       this.#claims.set(claims);
       this.#flags.set(flags);
     }
-    const { candidate, reign } = core.live.proposer;
-    const probes = reign !== undefined && this.#mayProbe(core.live);
-    this.#outstanding[id] = waitsFor(candidate?.round ?? NO_ROUND, reign?.round ?? NO_ROUND, probes);
+    const { candidate, term } = core.live.proposer;
+    const probes = term !== undefined && this.#mayProbe(core.live);
+    this.#outstanding[id] = waitsFor(candidate?.round ?? NO_ROUND, term?.round ?? NO_ROUND, probes);
     this.#claims[id] = this.#claimsOf(core.live);
-    this.#flags[id] = (core.doomed ? DOOMED : 0) | (reign === undefined ? 0 : LEADS) | (probes ? PROBES : 0);
+    this.#flags[id] = (core.doomed ? DOOMED : 0) | (term === undefined ? 0 : LEADS) | (probes ? PROBES : 0);
   }
 
   #state(state: AgentState): { id: number; state: AgentState } {

@@ -101,7 +101,7 @@ export class FairRun {
     if (proposer.candidate !== undefined) {
       set('try', 2 * config.leader_timeout_ms);
       set('prepare', config.retransmit_ms);
-    } else if (proposer.reign !== undefined) {
+    } else if (proposer.term !== undefined) {
       set('heartbeat', config.heartbeat_ms);
       set('accept', config.retransmit_ms);
       set('progress', config.leader_timeout_ms);
@@ -143,11 +143,11 @@ export class FairRun {
   #step(member: Member, event: Event): void {
     const effects = this.protocol.step(member.state, event);
     for (const effect of effects) this.#execute(member, effect);
-    const { reign } = member.state.proposer;
-    if (reign === undefined) return;
+    const { term } = member.state.proposer;
+    if (term === undefined) return;
     if (!isVoter(member.state) && !isHandingOver(member.state)) this.#handOver(member);
-    if (reign.round === member.request_round) return;
-    member.request_round = reign.round;
+    if (term.round === member.request_round) return;
+    member.request_round = term.round;
     this.#later(DELAY_MS, () => this.#sendRequest(member));
   }
 

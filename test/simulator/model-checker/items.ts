@@ -61,7 +61,7 @@ export type Item =
    * An agent was elected, and votes in its round are counted among these voters. Only used if the voters
    * change.
    */
-  | ({ readonly kind: 'reign'; readonly by: AgentIndex; readonly round: Round } & Electorate);
+  | ({ readonly kind: 'term-start'; readonly by: AgentIndex; readonly round: Round } & Electorate);
 
 export interface Slot {
   readonly entry: Entry;
@@ -93,7 +93,7 @@ function itemKey(item: Item): string {
       return `z${item.from}>${item.to}:${item.snapshot.entry}=${JSON.stringify(item.snapshot.sessions)}`;
     case 'notice':
       return `n${item.by}@${item.round}:${item.committed}`;
-    case 'reign':
+    case 'term-start':
       return `r${item.by}@${item.round}:${item.generation}=${item.voters.join()}`;
     case 'vote':
     case 'proposal':

@@ -112,18 +112,18 @@ export class Local {
     const timer = (name: TimerName): void => void actions.push({ kind: 'timer', timer: name });
     if (proposer.candidate !== undefined) {
       timer('prepare');
-      if (proposer.reign === undefined) timer('try');
-    } else if (proposer.reign === undefined && nextRound(core.live) < this.bounds.rounds) timer('election');
-    if (proposer.reign !== undefined) {
+      if (proposer.term === undefined) timer('try');
+    } else if (proposer.term === undefined && nextRound(core.live) < this.bounds.rounds) timer('election');
+    if (proposer.term !== undefined) {
       // A sole voter never steps down.
-      if (proposer.reign.electorate.voters.length > 1) {
+      if (proposer.term.electorate.voters.length > 1) {
         timer('progress');
         if (this.reduction !== 'none') actions.push({ kind: 'silent-disk' });
       }
       if (this.bounds.learners) timer('heartbeat');
       if (core.live.clients.reads.probe !== undefined) timer('probe');
       if (core.live.clients.ticking) timer('requests');
-      if (proposer.reign.next < this.bounds.entries) {
+      if (proposer.term.next < this.bounds.entries) {
         actions.push({ kind: 'client' });
         for (const to of laterVoters(core.live, this.bounds)) actions.push({ kind: 'configure', to });
       }
@@ -144,7 +144,7 @@ export class Local {
    */
   takesRead({ live }: Core, known: number): boolean {
     const left = (this.bounds.reads ?? 0) - live.clients.reads.tickets;
-    const takes = live.proposer.reign !== undefined || this.bounds.reads_anywhere === true;
+    const takes = live.proposer.term !== undefined || this.bounds.reads_anywhere === true;
     return takes && left > (known === 0 ? 1 : 0);
   }
 
@@ -298,7 +298,7 @@ export class Local {
   #execute(core: Core, draft: Draft, effects: readonly Effect[]): void {
     for (const effect of effects) {
       if (effect.type === 'persist') this.#write(core.self, draft, effect.record);
-      if (effect.type === 'reign' && this.bounds.voters !== undefined)
+      if (effect.type === 'term-start' && this.bounds.voters !== undefined)
         this.#noteTerm(core, draft, effect.round);
       if (effect.type !== 'send') continue;
       this.#noteNotice(core.self, draft, effect.message);
@@ -320,10 +320,17 @@ export class Local {
 
   /** The term may already have ended within this step. */
   #noteTerm({ self, live: before }: Core, { live, added }: Draft, round: Round): void {
-    const known = [live.proposer.reign, before.proposer.candidate].find((one) => one?.round === round);
+    const known = [live.proposer.term, before.proposer.candidate].find((one) => one?.round === round);
     const { generation, voters, is_claim } = known?.electorate ?? live.learner.membership;
     added.add(
-      this.items.id({ kind: 'reign', by: self, round, generation, voters, ...(is_claim && { is_claim }) }),
+      this.items.id({
+        kind: 'term-start',
+        by: self,
+        round,
+        generation,
+        voters,
+        ...(is_claim && { is_claim }),
+      }),
     );
   }
 
@@ -493,11 +500,11 @@ function firedTimer(action: Action): TimerName | undefined {
 }
 
 /** The highest round that an agent learns of from an event. */
-function roundSeen({ proposer: { candidate, reign } }: AgentState, event: Event): Round {
+function roundSeen({ proposer: { candidate, term } }: AgentState, event: Event): Round {
   if (event.type !== 'message') return NO_ROUND;
   const { message } = event;
   const { round } = message;
-  const isLookedAt = round === candidate?.round || round === reign?.round;
+  const isLookedAt = round === candidate?.round || round === term?.round;
   return message.type === MessageType.Nack && isLookedAt ? higher(round, message.promised) : round;
 }
 

@@ -68,7 +68,7 @@ export function tiebreakerActions({ config, learner, proposer }: AgentState, bou
   const won = bounds.winners.flatMap((winner, of) =>
     winner === config.self && of <= generation ? [of] : [],
   );
-  const arms = tiebreaker?.armed !== true && (proposer.reign?.next ?? Infinity) < bounds.entries;
+  const arms = tiebreaker?.armed !== true && (proposer.term?.next ?? Infinity) < bounds.entries;
   return [
     ...won.map((of) => ({ kind: 'claim', generation: of }) as const),
     ...(arms ? [{ kind: 'arm' } as const] : []),
@@ -79,14 +79,14 @@ export function tiebreakerActions({ config, learner, proposer }: AgentState, bou
 export function membersKey({ config, learner, acceptor, proposer, election }: AgentState): string {
   if (config.joined === undefined) return '';
   const { no, generation, voters, tiebreaker } = learner.membership;
-  const { candidate, reign } = proposer;
+  const { candidate, term } = proposer;
   const stands = `${candidate?.electorate.generation ?? ''}/${election.renews ?? ''}`;
-  const reigns = `${reign?.electorate.generation ?? ''}/${reign?.configures ?? ''}`;
+  const terms = `${term?.electorate.generation ?? ''}/${term?.configures ?? ''}`;
   const claims = [
     tiebreaker?.armed,
     tiebreaker?.sole,
     candidate?.electorate.is_claim,
-    reign?.electorate.is_claim,
+    term?.electorate.is_claim,
   ].join();
-  return `|${no}/${generation}/${voters.join('')}/${acceptor.fence}/${stands}/${reigns}/${claims}`;
+  return `|${no}/${generation}/${voters.join('')}/${acceptor.fence}/${stands}/${terms}/${claims}`;
 }

@@ -20,7 +20,7 @@ function explored(bounds: Bounds, reduction: Reduction = 'full'): [ModelChecker,
 /** Serializes an agent's protocol state, excluding the progress of its disk. */
 function show(checker: ModelChecker, id: number): string {
   const { acceptor, learner, proposer, seen } = checker.cores.get(id).live;
-  const { candidate, reign } = proposer;
+  const { candidate, term } = proposer;
   const sorted = <K extends number, V, R>(map: Iterable<readonly [K, V]>, value: (v: V) => R): [K, R][] =>
     [...map].sort(([a], [b]) => a - b).map(([key, v]) => [key, value(v)]);
   return JSON.stringify([
@@ -40,13 +40,13 @@ function show(checker: ModelChecker, id: number): string {
         committed,
       ]),
     ],
-    reign && [
-      reign.round,
-      reign.electorate.generation,
-      reign.next,
-      reign.gap,
-      reign.issued,
-      sorted(reign.in_flight, (flight) => flight),
+    term && [
+      term.round,
+      term.electorate.generation,
+      term.next,
+      term.gap,
+      term.issued,
+      sorted(term.in_flight, (flight) => flight),
     ],
   ]);
 }
@@ -140,11 +140,11 @@ describe('model checker: detection of bugs', function () {
     ...SHIPPED,
     step(agent, event) {
       const effects = SHIPPED.step(agent, event);
-      const { reign } = agent.proposer;
+      const { term } = agent.proposer;
       const proposes = effects.some((e) => e.type === 'send' && e.message.type === MessageType.AcceptRequest);
-      if (reign === undefined || !proposes) return effects;
+      if (term === undefined || !proposes) return effects;
       const peer = (agent.config.self + 1) % agent.config.agents.length;
-      for (const flight of reign.in_flight.values()) flight.votes = (1 << peer) as typeof flight.votes;
+      for (const flight of term.in_flight.values()) flight.votes = (1 << peer) as typeof flight.votes;
       return effects;
     },
   };

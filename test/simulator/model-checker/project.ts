@@ -66,13 +66,13 @@ export function settle(agent: AgentState, bounds: Bounds, sees_disk: boolean): A
     proposer: {
       used: proposer.used,
       candidate: proposer.candidate && settleCandidate(proposer.candidate),
-      reign: proposer.reign && settleTerm(agent, proposer.reign, bounds),
+      term: proposer.term && settleTerm(agent, proposer.term, bounds),
       own_votes: bounds.learners ? proposer.own_votes : [],
     },
     election: { ...newElection(), idle_ticks: ABOUT_TO_STEP_DOWN, renews: election.renews },
     catchup: newCatchup(),
     clients: bounds.reads
-      ? settleReads(agent.clients, proposer.reign !== undefined, bounds.reads_anywhere === true)
+      ? settleReads(agent.clients, proposer.term !== undefined, bounds.reads_anywhere === true)
       : newClients(newResponses(false)),
     journal: agent.journal,
     seen: settleSeen(agent, bounds),
@@ -90,31 +90,31 @@ function settleCandidate(candidate: Candidate): Candidate {
  * Inherited entries were proposed immediately, since there is capacity. Below the gap only the commit index
  * matters.
  */
-function settleTerm(agent: AgentState, reign: LeaderState, bounds: Bounds): LeaderState {
+function settleTerm(agent: AgentState, term: LeaderState, bounds: Bounds): LeaderState {
   const { learner } = agent;
   const in_flight: LeaderState['in_flight'] = new EntryMap();
-  for (const [entry, { decree, votes }] of reign.in_flight)
+  for (const [entry, { decree, votes }] of term.in_flight)
     in_flight.set(entry, {
       decree,
       votes: bounds.learners ? votes : (0 as typeof votes),
       ticks: 0,
       large_length: 0,
     });
-  let { next } = reign;
+  let { next } = term;
   while (next < learner.committed || learner.chosen.has(next)) next = entryOf(next + 1);
   // Reads wait until the inherited entries are committed.
-  const inherits = bounds.reads !== undefined && learner.committed < reign.gap + reign.inherited.length;
+  const inherits = bounds.reads !== undefined && learner.committed < term.gap + term.inherited.length;
   return {
-    round: reign.round,
-    electorate: reign.electorate,
-    gap: inherits || learner.committed < reign.gap ? reign.gap : entryOf(0),
-    inherited: inherits ? reign.inherited : [],
-    inherited_next: inherits ? reign.inherited.length : 0,
+    round: term.round,
+    electorate: term.electorate,
+    gap: inherits || learner.committed < term.gap ? term.gap : entryOf(0),
+    inherited: inherits ? term.inherited : [],
+    inherited_next: inherits ? term.inherited.length : 0,
     next,
     in_flight,
     large_length: 0,
-    issued: reign.issued,
-    configures: reign.configures,
+    issued: term.issued,
+    configures: term.configures,
     gained: 0,
   };
 }
@@ -148,7 +148,7 @@ export function stateKey(agent: AgentState): string {
       : `${learner.notice.round}/${learner.notice.from}/${learner.notice.committed}`,
     `${proposer.used}/${agent.seen}/${journal.appended - journal.durable}`,
     candidateKey(proposer.candidate),
-    termKey(proposer.reign),
+    termKey(proposer.term),
     proposer.own_votes.map((vote) => `${vote.position}/${vote.round}/${vote.entry}`).join(),
   ];
   return parts.join('|') + readsKey(agent) + membersKey(agent);
@@ -174,9 +174,9 @@ function candidateKey(candidate: Candidate | undefined): string {
   return `${round}/${first}/${complete}/${against}/${own_promise ?? ''}/${shown.join()}`;
 }
 
-function termKey(reign: LeaderState | undefined): string {
-  if (reign === undefined) return '';
-  const { round, gap, next, in_flight, issued, inherited } = reign;
+function termKey(term: LeaderState | undefined): string {
+  if (term === undefined) return '';
+  const { round, gap, next, in_flight, issued, inherited } = term;
   const flights = byEntry(in_flight, ({ decree, votes }) => `${decreeKey(decree)}/${votes}`);
   return `${round}/${gap}+${inherited.length}/${next}/${issued}/${flights}`;
 }

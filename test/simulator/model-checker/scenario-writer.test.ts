@@ -52,7 +52,7 @@ describe('model checker: paths as scenarios', function () {
               : `promised ${promised.round} to ${promised.owner}`;
           expect(shown[i], text).to.include(promise);
           expect(shown[i], text).to.include(
-            live.proposer.reign === undefined ? '' : `leads at round ${live.proposer.reign.round}`,
+            live.proposer.term === undefined ? '' : `leads at round ${live.proposer.term.round}`,
           );
           for (const decree of live.learner.chosen.values())
             expect(shown[i], text).to.include(`${showDecree(decree)}*`);

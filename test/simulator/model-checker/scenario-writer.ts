@@ -138,9 +138,9 @@ export class ScenarioWriter {
 
   /** The model checker discards a campaign in an out-of-bounds round. */
   #endTry(actor: Actor): void {
-    const { candidate, reign } = actor.state.proposer;
+    const { candidate, term } = actor.state.proposer;
     const isBeyond = (candidate?.round ?? 0) >= this.explorer.bounds.rounds;
-    if (isBeyond && reign === undefined) this.#timer(actor, 'try');
+    if (isBeyond && term === undefined) this.#timer(actor, 'try');
   }
 
   #act(actor: Actor, action: Action, core: Core): void {
@@ -196,7 +196,7 @@ export class ScenarioWriter {
     if (timer === 'try') return this.#fireUntil(actor, 'try', () => proposer.candidate === undefined);
     if (timer === 'requests')
       return this.#fireUntil(actor, timer, () => openReads(actor.state.clients.reads) === 0);
-    if (timer === 'progress') return this.#fireUntil(actor, 'progress', () => proposer.reign === undefined);
+    if (timer === 'progress') return this.#fireUntil(actor, 'progress', () => proposer.term === undefined);
     if (timer === 'election') this.#forgetLeader(actor);
     this.#fire(actor, timer);
   }
@@ -206,7 +206,7 @@ export class ScenarioWriter {
     const { proposer, journal, config } = actor.state;
     this.#emit(`> disk ${config.self} silent`);
     journal.appended = position(journal.appended + 1);
-    for (let i = 0; i < MAX_FIRINGS && proposer.reign !== undefined; i++) {
+    for (let i = 0; i < MAX_FIRINGS && proposer.term !== undefined; i++) {
       actor.timers.delete('progress');
       this.#step(actor, { type: 'timer', timer: 'progress' });
     }
@@ -278,7 +278,7 @@ export class ScenarioWriter {
     const { self } = actor.state.config;
     const name = `c${++this.#clients}`;
     const connection = connectionId(this.#clients);
-    if (actor.state.proposer.reign === undefined) this.#forgetLeader(actor);
+    if (actor.state.proposer.term === undefined) this.#forgetLeader(actor);
     this.#emit(`> client ${name} ${self} read no=1 value=${known}`);
     this.#step(actor, { ...readEvent(known), connection });
   }
@@ -313,7 +313,7 @@ export class ScenarioWriter {
     if (item.kind === 'snapshot') return this.#receiveSnapshot(actor, item, core);
     if (item.kind === 'streamed') return this.#stream(actor, item);
     if (item.kind !== 'message') return;
-    if (actor.state.proposer.reign === undefined) this.#forgetLeader(actor);
+    if (actor.state.proposer.term === undefined) this.#forgetLeader(actor);
     this.#hand(actor, this.#find(item));
   }
 

@@ -3,7 +3,7 @@ import { Generations } from '../../../tools/lab/generations.js';
 import type { Item, Slot } from './items.js';
 
 /** A leadership term and its voters. */
-export type Term = Item & { readonly kind: 'reign' };
+export type Term = Item & { readonly kind: 'term-start' };
 
 /** The voters of a round; undefined if it had no leader. */
 export function votersAt(terms: readonly Term[], round: number): readonly AgentIndex[] | undefined {

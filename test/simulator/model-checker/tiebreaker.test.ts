@@ -7,7 +7,7 @@ import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 const areArmed: Waypoint = (agents) =>
   agents.every(({ learner }) => learner.membership.tiebreaker?.armed === true);
-const secondLeadsAlone: Waypoint = (agents) => agents[1]?.proposer.reign?.electorate.is_claim === true;
+const secondLeadsAlone: Waypoint = (agents) => agents[1]?.proposer.term?.electorate.is_claim === true;
 
 /** The bounds and the landmarks behind which each mutant violates safety. */
 const MUTANTS: readonly (readonly [Mutant, Bounds, ...Waypoint[]])[] = [

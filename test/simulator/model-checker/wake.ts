@@ -16,10 +16,10 @@ function neededBy(agent: AgentState): readonly (readonly TimerName[])[] {
 }
 
 /** A leader may also campaign among new voters. A sole voter waits for no peer. */
-function neededByPart({ proposer: { candidate, reign } }: AgentState): TimerName[][] {
+function neededByPart({ proposer: { candidate, term } }: AgentState): TimerName[][] {
   const needs_promises = candidate !== undefined && candidate.electorate.voters.length > 1;
-  if (reign !== undefined) {
-    const leads: TimerName[][] = reign.electorate.voters.length > 1 ? [['progress'], ['accept']] : [];
+  if (term !== undefined) {
+    const leads: TimerName[][] = term.electorate.voters.length > 1 ? [['progress'], ['accept']] : [];
     return [['heartbeat'], ...leads, ...(needs_promises ? [['prepare'] as TimerName[]] : [])];
   }
   if (candidate === undefined) return [['leader', 'election']];

@@ -174,7 +174,7 @@ export class ClusterMembers {
     if (isNewer || (isBehind(state) && committed > state.learner.committed))
       driver.dispatch({ type: 'outdated', peer: from, committed });
     this.handover.heard(from);
-    this.handover.relieve();
+    this.handover.transferIfStuck();
     this.poll();
     this.app()?.onGreeting(from);
   }

@@ -238,7 +238,7 @@ export class Incarnation implements Core {
   /** Transfers leadership. With `down_ms`, the node then stops, as on SIGTERM, for that long. */
   handOver(successor: AgentIndex, down_ms?: number): void {
     const { proposer, election } = this.state;
-    if (this.paused || proposer.reign === undefined || election.handover !== undefined) return;
+    if (this.paused || proposer.term === undefined || election.handover !== undefined) return;
     this.#departs_ms = down_ms;
     this.driver.dispatch({ type: 'hand-over', successor });
   }
@@ -246,7 +246,7 @@ export class Incarnation implements Core {
   /** Makes the leader toggle whether an agent votes. */
   changeVoter(agent: AgentIndex): void {
     const { proposer, learner, config } = this.state;
-    if (this.paused || proposer.reign === undefined || agent === config.self || this.#isMixed()) return;
+    if (this.paused || proposer.term === undefined || agent === config.self || this.#isMixed()) return;
     const { next, members } = learner.membership;
     const changed = members.map((member): Member => {
       if (indexOf(member) !== agent) return member;
@@ -404,14 +404,14 @@ export class Incarnation implements Core {
         this.#app.wake();
         this.#snapshots?.poll();
       },
-      onReign: () => {
-        trace.note('reign', index, this.state.proposer.reign?.round);
+      onTermStart: () => {
+        trace.note('term-start', index, this.state.proposer.term?.round);
         counters.add('terms');
         checker.onTermStart(index, this.state);
         mustHold(index !== this.#world.plan.witness, '19 witness', () => `node ${index} leads`);
         this.#app.lead();
       },
-      onAbdicate: (reason) => this.#onStepDown(reason),
+      onStepDown: (reason) => this.#onStepDown(reason),
       onFollow: (leader) => trace.note('follow', index, leader),
       onFinished: () => this.versioned?.finished(),
       onHandedOver: (leader) => this.#onHandedOver(leader),
@@ -436,7 +436,7 @@ export class Incarnation implements Core {
 
   #onStepDown(reason: string): void {
     const { trace, counters } = this.#world;
-    trace.note('abdicate', this.machine.index, reason);
+    trace.note('step-down', this.machine.index, reason);
     if (reason.includes('disk')) counters.add('step-down for a stalled disk');
     counters.add(`abdicated: ${reason}`);
     this.#app.follow();

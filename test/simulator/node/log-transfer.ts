@@ -171,16 +171,16 @@ export class LogStream implements LogFetch {
 
   #read(text: string): void {
     const line = this.#lines.readLine(Buffer.from(`${text}\n`), 0);
-    if (line !== undefined) return this.#give(line.entry, decreeOf(line.request, line.value), text);
+    if (line !== undefined) return this.#forceTransfer(line.entry, decreeOf(line.request, line.value), text);
     const decoded = decodeMessage(text);
     if (!decoded.ok || decoded.message.type !== MessageType.LogResponse) {
       throw new SimulationFailure('wire', `a peer streamed ${text}`);
     }
     const { entry, request, value } = decoded.message;
-    this.#give(entry, decreeOf(request, value), text);
+    this.#forceTransfer(entry, decreeOf(request, value), text);
   }
 
-  #give(entry: Entry, decree: Decree, text: string): void {
+  #forceTransfer(entry: Entry, decree: Decree, text: string): void {
     if (entry !== this.#next)
       throw new SimulationFailure('wire', `received entry ${entry} instead of ${this.#next}`);
     this.#next = entryOf(entry + 1);

@@ -108,7 +108,7 @@ export class SteadyApp implements NodeApp {
   /** Like the real node, feeds a follower's application with a short delay. */
   wake(): void {
     const app = this.#app;
-    if (app === undefined || this.core.state.proposer.reign !== undefined) return app?.feed();
+    if (app === undefined || this.core.state.proposer.term !== undefined) return app?.feed();
     if (this.#feeding) return;
     this.#feeding = true;
     this.process.world.schedule.after(FOLLOWER_FEED_MS, () =>

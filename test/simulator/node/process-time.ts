@@ -39,7 +39,7 @@ export class ProcessTime {
       log: () => undefined,
     });
     this.#due = new AlarmScheduler({
-      reign: () => core.state.proposer.reign,
+      term: () => core.state.proposer.term,
       app: {
         get wishes() {
           return program()?.pending_actions;

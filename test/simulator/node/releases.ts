@@ -12,7 +12,7 @@ export const REFUSED = 'refused while a node runs the first release';
 export function isForOlder({ proposer }: AgentState, message: PeerMessage): boolean {
   if (message.type === MessageType.AcceptRequest) return fitsDatagram(message.value);
   if (message.type !== MessageType.Accepted) return true;
-  const proposed = proposer.reign?.in_flight.get(message.entry)?.decree;
+  const proposed = proposer.term?.in_flight.get(message.entry)?.decree;
   return proposed === undefined || proposed.value === '' || message.value !== '';
 }
 
@@ -22,5 +22,5 @@ export function isForOlder({ proposer }: AgentState, message: PeerMessage): bool
  */
 export function hasChanged({ config, learner: { membership }, proposer }: AgentState): boolean {
   const isOther = membership.generation > 0 || membership.next > config.agents.length + 1;
-  return isOther || (proposer.reign?.configures ?? 0) > membership.no;
+  return isOther || (proposer.term?.configures ?? 0) > membership.no;
 }

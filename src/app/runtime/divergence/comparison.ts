@@ -125,10 +125,10 @@ export class Comparison {
   async poll(): Promise<boolean> {
     const { state, app, check } = this.#options;
     const { leader } = state.election;
-    if (state.proposer.reign !== undefined) this.#compared_run = app.runs;
-    if (state.proposer.reign !== undefined && app.unknown !== undefined)
+    if (state.proposer.term !== undefined) this.#compared_run = app.runs;
+    if (state.proposer.term !== undefined && app.unknown !== undefined)
       return this.#learnFromAll(app.unknown);
-    if (leader === undefined || state.proposer.reign !== undefined || !state.config.has_app) return false;
+    if (leader === undefined || state.proposer.term !== undefined || !state.config.has_app) return false;
     const { difference, verdict } = check;
     if (difference !== undefined && verdict !== 'suspected') return this.#recheck(leader, difference);
     if (state.clients.answers.app !== 'attached') return this.#learn(leader);

@@ -63,7 +63,7 @@ export class ResponseRecorder {
 
   /** Call after each batch of events, before the responses are sent. */
   soon(): void {
-    const leads = this.state.proposer.reign !== undefined;
+    const leads = this.state.proposer.term !== undefined;
     const { to } = this.state.clients.answers.given;
     if (leads ? to > this.#next : this.#led) this.#wake();
     if (to <= this.#next || to - this.#next > MAX_SYNC_RESPONSES || !leads) return;
@@ -78,7 +78,7 @@ export class ResponseRecorder {
   recordUpTo(count: number): void {
     const { config, proposer, clients } = this.state;
     const { given } = clients.answers;
-    const leads = proposer.reign !== undefined && config.has_app && hasReadVersion(this.state);
+    const leads = proposer.term !== undefined && config.has_app && hasReadVersion(this.state);
     // The last responses are still recorded after a step-down.
     if (leads || this.#led) {
       const first = Math.max(this.#next, given.from);

@@ -35,7 +35,7 @@ describe('response digests (spec.md, "Response digests")', () => {
     const digests = sentDigests(one.state, entry(0), 1, NO_SENT_RESPONSES);
     expect(readDigests(digests)).to.deep.equal([crc32('x')]);
     // The follower now knows of committed entries that it has not applied.
-    one.message(1, heartbeat(1, one.state.proposer.reign!.round + 1, 9));
+    one.message(1, heartbeat(1, one.state.proposer.term!.round + 1, 9));
     expect(sentDigests(one.state, entry(0), 1, NO_SENT_RESPONSES)).to.equal('');
   });
 

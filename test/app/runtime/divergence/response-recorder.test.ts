@@ -63,7 +63,7 @@ describe('recording the digests of sent responses', () => {
     recorder.soon();
     timers.shift()!();
     for (let i = 1; i < 100; i++) respond(i);
-    one.message(1, heartbeat(1, one.state.proposer.reign!.round + 1, 0));
+    one.message(1, heartbeat(1, one.state.proposer.term!.round + 1, 0));
     recorder.soon();
     timers.shift()!();
     expect(record.get(entry(99))).not.to.equal(0);
