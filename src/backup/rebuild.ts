@@ -148,9 +148,9 @@ export async function rebuild(
       await made.snapshots.makeFolder();
       await copySnapshotFiles(disk, from, made.part, name);
     }
-    const { first, deciding, skips, time, configuration } = best.state.learner;
+    const { first, active_version, skips, time, configuration } = best.state.learner;
     const format = formatAfterSnapshot({
-      deciding,
+      active_version,
       skips,
       configuration,
       ...(time && { time_ms: time.now_ms }),
@@ -181,10 +181,10 @@ function snapshotsToCopy(
 ): (readonly [directory: string, name: string])[] {
   const all = ({ directory, snapshots }: RecoverySource): (readonly [string, string])[] =>
     snapshots.map((name) => [directory, name]);
-  const { deciding, first, committed } = best.state.learner;
-  if (deciding === undefined || startWarning(best) === undefined) return all(best);
+  const { active_version, first, committed } = best.state.learner;
+  if (active_version === undefined || startWarning(best) === undefined) return all(best);
   const isUsable = (entry: Entry): boolean =>
-    first <= entry && entry <= committed && mayBegin(deciding, entry);
+    first <= entry && entry <= committed && mayBegin(active_version, entry);
   const usable = sources.flatMap(all).filter(([, name]) => isUsable(entryOfName(name)));
   return [...all(best), ...usable.slice(-1)];
 }

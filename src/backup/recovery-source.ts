@@ -104,10 +104,10 @@ export async function readRecoverySource(
 
 /** Returns a warning if the application could not start on a node that is rebuilt from this source alone. */
 export function startWarning({ state, snapshots }: RecoverySource): string | undefined {
-  const { deciding, first } = state.learner;
+  const { active_version, first } = state.learner;
   const states = [first, ...snapshots.map(entryOfName)];
-  if (deciding === undefined || states.some((one) => mayBegin(deciding, one))) return undefined;
-  return missingSnapshotText(deciding);
+  if (active_version === undefined || states.some((one) => mayBegin(active_version, one))) return undefined;
+  return missingSnapshotText(active_version);
 }
 
 async function* entries(

@@ -88,8 +88,8 @@ export async function stateIn({
   snapshots,
   state,
 }: RecoverySource): Promise<LoadFile | undefined> {
-  const { first, deciding } = state.learner;
-  const least = Math.max(first, deciding?.from ?? 0);
+  const { first, active_version } = state.learner;
+  const least = Math.max(first, active_version?.from ?? 0);
   if (least === 0) return undefined;
   const name = snapshots.find((one) => entryOfName(one) >= least) ?? snapshots.at(-1);
   if (name === undefined) return undefined;

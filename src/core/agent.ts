@@ -417,10 +417,10 @@ function onSnapshotOffered(agent: AgentState, out: Outbox, peer: AgentIndex): vo
 function onInstalled(agent: AgentState, out: Outbox, snapshot: Snapshot): void {
   stepDownAndWait(agent, out, 'it is installing a snapshot');
   agent.catchup.installs = false;
-  const { deciding, skips } = agent.learner;
+  const { active_version, skips } = agent.learner;
   install(agent, snapshot);
   // This may discard cached responses, so it runs before those of the snapshot are restored.
-  application.onLogged(agent, out, { deciding, skips });
+  application.onLogged(agent, out, { active_version, skips });
   restoreResponses(agent, snapshot.answers);
 }
 
@@ -512,12 +512,12 @@ function afterEvent(agent: AgentState, out: Outbox): void {
   else if (decided === 'lost') stepDownAndWait(agent, out, 'too many voters follow another leader');
 
   proposer.proposeInherited(agent, out);
-  const { deciding, skips } = agent.learner;
+  const { active_version, skips } = agent.learner;
   for (const folded of advance(agent.learner)) {
     forgetProposed(agent, folded.decree);
     onApplied(agent, out, folded);
   }
-  application.onLogged(agent, out, { deciding, skips });
+  application.onLogged(agent, out, { active_version, skips });
   catchup.settleFetch(agent, out);
   drainQueue(agent, out);
   releaseWaiting(agent, out);

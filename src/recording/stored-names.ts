@@ -7,7 +7,10 @@
 /** `parent` is the field that holds the object. It is needed only if fields share a stored name. */
 type Row = readonly [name: string, stored: string, parent?: string];
 
-const FIELDS: readonly Row[] = [['term', 'reign']];
+const FIELDS: readonly Row[] = [
+  ['term', 'reign'],
+  ['active_version', 'deciding'],
+];
 
 const EVENT_TYPES: readonly Row[] = [];
 

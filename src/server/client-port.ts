@@ -65,8 +65,8 @@ export function newClientPort(parts: ClientPortOptions): ClientListener {
   const requests = new ClientRequests(parts);
   const isBusy = (connection: ClientConnection): boolean => {
     const known = state.clients.connections.get(connection.id);
-    const waits = known !== undefined && (known.outstanding > 0 || known.waiting.length > 0);
-    return waits || application.reads(connection);
+    const is_waiting = known !== undefined && (known.outstanding > 0 || known.waiting.length > 0);
+    return is_waiting || application.reads(connection);
   };
   return newClientListener({
     address: security.here,

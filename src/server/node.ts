@@ -415,7 +415,7 @@ export class Node implements StatusSource {
         this.#tiebreaker?.poll();
       },
       onStepDown: (reason) => {
-        const level = this.#members.handover.is_under_way || application.waits ? 'info' : 'warn';
+        const level = this.#members.handover.is_under_way || application.is_standby ? 'info' : 'warn';
         log(level, 'abdicated', `stepped down as leader: ${reason}`);
         this.#monitor.steppedDown(reason);
         this.#recovered.unanswered_index.follow();

@@ -51,7 +51,7 @@ export interface Contents extends AppFile {
 
 /** Generates the lines lazily, because the sessions may contain a million numbers. */
 export function* linesOf({ snapshot, app_bytes, parts, objects }: Contents): Generator<Buffer, void> {
-  const { entry, configuration, deciding, skips, time_ms, membership } = snapshot;
+  const { entry, configuration, active_version, skips, time_ms, membership } = snapshot;
   const { floor, sessions, answers, open = [] } = snapshot;
   let lines = 0;
   const line = (word: string, what: unknown): Buffer => {
@@ -60,7 +60,7 @@ export function* linesOf({ snapshot, app_bytes, parts, objects }: Contents): Gen
   };
   const members = membership && writeMembership(membership);
   const time = time_ms !== undefined && { time_ms };
-  const app = { ...(deciding && { app: deciding }), ...(skips && { skips }), ...time };
+  const app = { ...(active_version && { app: active_version }), ...(skips && { skips }), ...time };
   yield line('paxosd-snapshot', {
     version: VERSION,
     entry,
@@ -167,9 +167,9 @@ export class SnapshotReader {
     const { entry, cluster, format, floor, app_bytes, app, skips, time_ms } = this.#head;
     const configuration = { cluster, format };
     const membership = readMembership(this.#head);
-    const deciding = readActiveVersion(app);
+    const active_version = readActiveVersion(app);
     const known = {
-      ...(deciding && { deciding }),
+      ...(active_version && { active_version }),
       ...(membership && { membership }),
       ...(skips !== undefined && { skips: readSkips(skips) }),
       ...(time_ms !== undefined && { time_ms }),

@@ -92,7 +92,7 @@ describe('core, configuration numbers in a rebuilt cluster', () => {
       { ...plain(3, 'old'), app: { version: 'lost the race' } },
       { ...plain(4, 'old'), skip: entry(2) },
     );
-    expect(twice.learner.deciding).to.include({ version: 'v2' });
+    expect(twice.learner.active_version).to.include({ version: 'v2' });
     expect(twice.learner.skips).to.deep.equal([{ entry: 2, at: 3 }]);
   });
 

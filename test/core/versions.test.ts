@@ -81,7 +81,7 @@ describe('core, application versions', () => {
     expect(one.step({ type: 'hand-over' }).of('finished')).to.have.length(1);
     expect(one.client(1, ask(1, 'x')).sent(MessageType.AcceptRequest)).to.be.empty;
     expect(log(one, activation(2, 'new', 1))).to.equal(true);
-    expect(one.state.learner.deciding).to.deep.equal({ version: 'new', from: 1, at: 1 });
+    expect(one.state.learner.active_version).to.deep.equal({ version: 'new', from: 1, at: 1 });
     expect(one.state.clients.answers.app).to.equal('expected');
     one.step({ type: 'hand-over', successor: agent(1) });
     expect(one.of('send').some(({ message }) => 'successor' in message)).to.equal(true);
@@ -138,7 +138,7 @@ describe('core, application versions', () => {
     const round = one.state.proposer.term!.round + 1;
     one.message(1, acceptRequest(3, round, decreeOfConfiguration(activation(2, 'new', 2))));
     one.message(1, heartbeat(1, round, 4));
-    expect(one.state.learner.deciding?.version).to.equal('new');
+    expect(one.state.learner.active_version?.version).to.equal('new');
     const { given } = one.state.clients.answers;
     expect([1, 2].map((e) => given.get(entry(e)))).to.deep.equal(['answer 1', undefined]);
   });
@@ -172,10 +172,10 @@ describe('core, application versions', () => {
   it('restores the active version and skipped entries on a member that was added later', () => {
     const skip = { ...CLUSTER, no: 2, skip: entry(0) };
     const { learner } = added([activation(1, 'old'), skip]);
-    expect(learner.deciding).to.deep.equal({ version: 'old', at: 0 });
+    expect(learner.active_version).to.deep.equal({ version: 'old', at: 0 });
     expect(learner.skips).to.deep.equal([{ entry: 0, at: 1 }]);
     const rival = added([activation(1, 'old'), activation(1, 'new'), activation(3, 'newer')]);
-    expect(rival.learner.deciding?.version).to.equal('old');
+    expect(rival.learner.active_version?.version).to.equal('old');
   });
 
   /**
@@ -193,9 +193,9 @@ describe('core, application versions', () => {
   /** Returns the active version after a configuration entry without a version, and the version in a snapshot. */
   function remembered(): (string | undefined)[] {
     const one = leaderOnOldVersion();
-    const { deciding } = snapshotOf(one.state, CLUSTER, []);
+    const { active_version } = snapshotOf(one.state, CLUSTER, []);
     expect(log(one, { ...CLUSTER, no: 2 })).to.equal(true);
-    return [one.state.learner.deciding?.version, deciding?.version];
+    return [one.state.learner.active_version?.version, active_version?.version];
   }
 
   it('delays requests until the active version is known, and keeps that version in the state and in snapshots', () => {

@@ -82,17 +82,17 @@ describe('faults: alarms', function () {
       const heard = new FiredAlarms(client);
       await client.request('in 9000000 far 10');
       await client.request('in 9000000 over 10');
-      const deciding = (version: string): Promise<true> =>
+      const active = (version: string): Promise<true> =>
         eventually(`version ${version} to decide`, async () => {
           const found = await Promise.all(all.nodes.map((node) => node.status()));
           return found.every((status) => status?.deciding === version) ? true : undefined;
         });
-      await deciding('old');
+      await active('old');
       for (const node of all.nodes) {
         await node.process.end('SIGTERM');
         await node.start('--app-version', 'new');
       }
-      await deciding('new');
+      await active('new');
       // Alarms of the version before are moved and given up like its own.
       for (let i = 0; i < 10; i++) await client.request(`in 10 over.${i}`);
       for (let i = 0; i < 9; i++) await client.request(`off far.${i}`);

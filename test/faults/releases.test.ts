@@ -55,9 +55,9 @@ async function switchOver(all: Cluster, to: TestNode): Promise<void> {
 
 /** The replica's program has another path in each release, which must not count as another application version. */
 async function expectOneVersion(node: TestNode): Promise<void> {
-  const { deciding, members } = await membersAt(node);
+  const { deciding: active, members } = await membersAt(node);
   for (const { version, standby } of members)
-    expect({ version, standby }).to.deep.equal({ version: deciding, standby: undefined });
+    expect({ version, standby }).to.deep.equal({ version: active, standby: undefined });
 }
 
 async function nodeOf(all: Cluster, release: Release): Promise<TestNode> {

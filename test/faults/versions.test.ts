@@ -103,8 +103,8 @@ async function round(all: Cluster, work: Load, version: number, [step, who, sign
   await work.more(BETWEEN);
   await restart(leader, version);
   await work.more(BETWEEN);
-  const isThere = ({ deciding }: { deciding?: string | null }): boolean =>
-    deciding === versionName(version, ruleOf(version));
+  const isThere = ({ deciding: active }: { deciding?: string | null }): boolean =>
+    active === versionName(version, ruleOf(version));
   await Promise.all(all.nodes.map((node) => node.until(`version ${version}`, isThere)));
 }
 

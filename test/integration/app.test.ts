@@ -200,7 +200,7 @@ describe('integration: applications that fail', function () {
       // The log names the version of the application soon, in an entry of its own.
       const { entries } = await leader.until(
         'a version that decides',
-        ({ ready, deciding }) => ready && typeof deciding === 'string',
+        ({ ready, deciding: active }) => ready && typeof active === 'string',
       );
       await rm(release);
       process.kill(await appPid(leader), 'SIGKILL');

@@ -153,17 +153,17 @@ describe(`integration: every language${note}`, function () {
     const ask = async (request: KvRequest): Promise<string> =>
       (await client.request(encodeKvRequest(request))).value;
     const put = (value: string): Promise<string> => ask({ op: 'put', key: 'latest', value });
-    const decides = ({ name }: Language): Promise<unknown> =>
-      Promise.all(all.nodes.map((node) => node.until(name, ({ deciding }) => deciding === name)));
+    const is_active = ({ name }: Language): Promise<unknown> =>
+      Promise.all(all.nodes.map((node) => node.until(name, ({ deciding: active }) => active === name)));
     await put(first!.name);
-    await decides(first!);
+    await is_active(first!);
     for (const [i, language] of others.entries()) {
       const { leader, followers } = await all.roles();
       for (const node of [...followers, leader]) {
         await node.process.end('SIGTERM');
         await node.start(...versionOf(language));
       }
-      await decides(language);
+      await is_active(language);
       const latest = await ask({ op: 'get', key: 'latest' });
       expect(latest, `what ${language.name} begins with`).to.equal(`{"ok":true,"value":"${here[i]!.name}"}`);
       expect(await put(language.name)).to.equal(`{"ok":true,"value":"${language.name}"}`);

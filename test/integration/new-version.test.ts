@@ -27,7 +27,7 @@ async function restart(node: TestNode, app: string): Promise<void> {
 }
 
 /** Resolves, when all nodes that run know of it, to the version that decides, if it is another one than before. */
-const deciding = (all: Cluster, before?: string): Promise<string> =>
+const active = (all: Cluster, before?: string): Promise<string> =>
   eventually('another version that decides', async () => {
     const states = await Promise.all(all.running.map((node) => node.status()));
     const [first, ...others] = states.map((status) => status?.deciding ?? undefined);
@@ -57,7 +57,7 @@ describe('integration: another version of an application', function () {
   it('waits on the first machine, takes over with the second, and gives back in the same way', async () => {
     const all = await cluster({ nodes: 3, app: withLimit(9999, 'saves'), flags: ['--app-on', 'all'] });
     expect(await deposits(all, 'ann 900', 'ann 600')).to.deep.equal(['ann has 900', 'ann has 1500']);
-    const old = await deciding(all);
+    const old = await active(all);
     const { leader, followers } = await all.roles();
     const [first, second] = followers as [TestNode, TestNode];
     // What a node has yet to hear of when it stops, the new version answers after it.
@@ -88,7 +88,7 @@ describe('integration: another version of an application', function () {
     expect((await near.read('bob', { anywhere: true })).value).to.equal('bob has 2000');
 
     await restart(second, withLimit(1000, 'saves'));
-    const next = await deciding(all, old);
+    const next = await active(all, old);
     expect(await deposits(all, 'ann 0', 'cora 1001', 'cora 7')).to.deep.equal([
       'too much',
       'too much',
@@ -98,14 +98,14 @@ describe('integration: another version of an application', function () {
 
     // The way back: the machine that still has the old version counts.
     await restart(first, withLimit(9999, 'saves'));
-    expect(await deciding(all, next)).to.equal(old);
+    expect(await active(all, next)).to.equal(old);
     expect(await deposits(all, 'ann 0', 'cora 1001')).to.deep.equal(['ann has 1500', 'cora has 1008']);
   });
 
   itSlow('goes on where all nodes were stopped at once, with what was saved then', async () => {
     const all = await cluster({ nodes: 3, app: withLimit(9999, 'saves'), flags: ['--app-on', 'all'] });
     expect(await deposits(all, 'ann 900', 'ann 600')).to.deep.equal(['ann has 900', 'ann has 1500']);
-    await deciding(all);
+    await active(all);
     await Promise.all(all.nodes.map((node) => node.process.end('SIGTERM')));
     await Promise.all(all.nodes.map((node) => node.start('--app', withLimit(1000, 'saves'))));
     expect(await deposits(all, 'ann 0', 'bob 1000')).to.deep.equal(['too much', 'bob has 1000']);
@@ -121,7 +121,7 @@ describe('integration: another version of an application', function () {
         await Promise.all(all.nodes.map((node) => node.start('--app', withLimit(limit))));
       };
       expect(await deposits(all, 'ann 900', 'ann 600')).to.deep.equal(['ann has 900', 'ann has 1500']);
-      await deciding(all);
+      await active(all);
 
       await restartAll(1600);
       expect(await deposits(all, 'ann 0'), 'a version that has answered alike').to.deep.equal([

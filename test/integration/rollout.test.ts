@@ -47,7 +47,9 @@ describe('integration: rollouts that go wrong', function () {
   async function start(nodes: number, command: string, ...flags: string[]): Promise<Cluster> {
     const all = await cluster({ nodes, app: command, flags: ['--app-on', 'all', ...flags] });
     await ask(all);
-    await Promise.all(all.nodes.map((node) => node.until('a version', ({ deciding }) => Boolean(deciding))));
+    await Promise.all(
+      all.nodes.map((node) => node.until('a version', ({ deciding: active }) => Boolean(active))),
+    );
     return all;
   }
 

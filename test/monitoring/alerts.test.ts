@@ -57,7 +57,7 @@ describe(promtoolTitle('monitoring'), function () {
 
   it('documents every metric and its type in docs/reference/metrics-and-log-codes.md', async () => {
     // One metric appears only after the log has recorded an application version.
-    await cluster().nodes[0]!.until('a version', ({ deciding }) => typeof deciding === 'string');
+    await cluster().nodes[0]!.until('a version', ({ deciding: active }) => typeof active === 'string');
     const own = [...(await metrics()).matchAll(/^# TYPE (paxosd_\w+) (\w+)/gm)].map(([, name, type]) => [
       name,
       type,

@@ -358,11 +358,11 @@ export const PROTOCOL_MUTANTS = {
   ],
   snapshot_names_no_version: [
     'A snapshot omits the active version.',
-    ['core/safety/installation', '...(skips.length', '...($on && { deciding: undefined }), $&'],
+    ['core/safety/installation', '...(skips.length', '...($on && { active_version: undefined }), $&'],
   ],
   members_forget_version: [
     'A membership change clears the active version.',
-    ['core/safety/learner', '...app, at: entry };', '$& else if ($on) learner.deciding = undefined;'],
+    ['core/safety/learner', '...app, at: entry };', '$& else if ($on) learner.active_version = undefined;'],
   ],
   waiting_saves: [
     'A standby version saves its state.',
@@ -547,7 +547,7 @@ export const REPLICATION_MUTANTS = {
   ],
   commits_not_awaited: [
     'R4: only the epoch is checked although there are unreplicated commits.',
-    ['keep/primary/state-machine', '&& parts > 0', '$& && !($on && waits)'],
+    ['keep/primary/state-machine', '&& parts > 0', '$& && !($on && is_waiting)'],
   ],
   later_words_unchecked: [
     'R4: output buffered after a poll is released with its round although there are later commits.',

@@ -15,7 +15,7 @@ export interface AppRoleOptions {
   /** The local application version, if known. */
   readonly version: () => string | undefined;
   /** The active version according to the log, if there is one. */
-  readonly deciding: () => ActiveVersion | undefined;
+  readonly active_version: () => ActiveVersion | undefined;
   /** The skipped entries according to the log. */
   readonly skips: () => readonly Skip[];
   readonly divergence: DivergenceHandler;
@@ -46,7 +46,7 @@ export class AppRole {
   /** Undefined while no application is connected. */
   #run: Run | undefined;
   /** The active version at the last poll. */
-  #deciding: ActiveVersion | undefined;
+  #active_version: ActiveVersion | undefined;
   /**
    * Whether the local version was active at the last poll. The version of a large program may be known only
    * after it has started.
@@ -57,24 +57,24 @@ export class AppRole {
 
   constructor(options: AppRoleOptions) {
     this.#options = options;
-    this.#deciding = options.deciding();
+    this.#active_version = options.active_version();
     this.#skips = options.skips();
   }
 
   /** Whether the log named the local version as active at the last poll. */
   get was_active(): boolean {
-    return this.#decided && this.#deciding?.version === this.#options.version();
+    return this.#decided && this.#active_version?.version === this.#options.version();
   }
 
   /** Whether the connected application is a standby. */
-  get waits(): boolean {
+  get is_standby(): boolean {
     return this.#options.standby.life !== undefined;
   }
 
   /** Whether the local version is the active one, whether or not it is running. */
-  get decides(): boolean {
-    const { deciding, version } = this.#options;
-    return isActiveVersion(deciding(), version());
+  get is_active(): boolean {
+    const { active_version, version } = this.#options;
+    return isActiveVersion(active_version(), version());
   }
 
   /**
@@ -83,16 +83,16 @@ export class AppRole {
    */
   mayBeginWith = (state: Entry): boolean => {
     if (!respectsSkips(this.#options.skips(), state)) return false;
-    const current = this.#options.deciding();
-    return current === undefined || !this.decides || mayBegin(current, state);
+    const current = this.#options.active_version();
+    return current === undefined || !this.is_active || mayBegin(current, state);
   };
 
   /** Call when an application has connected with the state at entry `first`. */
   attached(first: Entry, reads: boolean): void {
-    this.#deciding = this.#options.deciding();
-    this.#decided = this.decides;
+    this.#active_version = this.#options.active_version();
+    this.#decided = this.is_active;
     this.#run = { state: first, reads };
-    if (this.decides && this.mayBeginWith(first)) this.#options.divergence.attached(first, reads, first);
+    if (this.is_active && this.mayBeginWith(first)) this.#options.divergence.attached(first, reads, first);
     else this.#options.standby.begin(first, reads);
   }
 
@@ -107,7 +107,7 @@ export class AppRole {
    */
   passes(entry: Entry, answer: Value | undefined, wishes = 0): boolean {
     const { standby, divergence } = this.#options;
-    if (!this.waits) return divergence.passes(entry, answer, wishes);
+    if (!this.is_standby) return divergence.passes(entry, answer, wishes);
     standby.take(entry, answer, wishes);
     return false;
   }
@@ -118,11 +118,11 @@ export class AppRole {
    */
   poll(): boolean {
     this.#applySkips();
-    const current = this.#options.deciding();
-    const isNamed = current !== this.#deciding;
-    if (!isNamed && this.decides === this.#decided) return false;
-    this.#deciding = current;
-    this.#decided = this.decides;
+    const current = this.#options.active_version();
+    const isNamed = current !== this.#active_version;
+    if (!isNamed && this.is_active === this.#decided) return false;
+    this.#active_version = current;
+    this.#decided = this.is_active;
     this.#options.standby.forget();
     if (isNamed && current?.void_from !== undefined) this.#options.forget(current.void_from);
     if (this.#run !== undefined) this.#change(this.#run);
@@ -144,20 +144,20 @@ export class AppRole {
 
   #change(life: Run): void {
     const { standby, divergence, driver, done, reload } = this.#options;
-    if (!this.decides) {
+    if (!this.is_active) {
       // The old version keeps running as a standby until it is replaced.
-      if (this.waits) return;
+      if (this.is_standby) return;
       divergence.detached();
       const state = done() ?? life.state;
-      const { from = 0 } = this.#deciding ?? {};
+      const { from = 0 } = this.#active_version ?? {};
       // It has executed entries that now belong to the new version, so its state no longer matches the log.
       if (state > from) reload();
       else standby.begin(state, life.reads);
       return;
     }
-    if (!this.waits) {
+    if (!this.is_standby) {
       // If another version was active in between, this application lacks that version's changes.
-      const current = this.#deciding;
+      const current = this.#active_version;
       if (current !== undefined && !mayBegin(current, life.state)) reload();
       return;
     }

@@ -71,7 +71,7 @@ export interface ApplicationOptions extends AppProgramOptions {
 }
 
 /** The active version and the skipped entries, according to the log. */
-type LoggedAppState = Pick<LearnerState, 'deciding' | 'skips'>;
+type LoggedAppState = Pick<LearnerState, 'active_version' | 'skips'>;
 
 /** The replica process always connects, but on a slow disk it may first flush its databases for a long time. */
 const REPLICA_CONNECT_MS = 600_000;
@@ -117,7 +117,7 @@ export class Application {
   #isHeld = false;
   #wants_time: boolean | undefined;
   #time: TimeSource | undefined;
-  #logged: LoggedAppState = { deciding: undefined, skips: [] };
+  #logged: LoggedAppState = { active_version: undefined, skips: [] };
   /** The name under which the program runs; see `versionName`. */
   #version: string | undefined;
   /** The active version whose responses this program did not reproduce, although it has the same name. */
@@ -174,14 +174,14 @@ export class Application {
     return versionName({
       version,
       alias: isUnchanged ? dependencies?.version_without : undefined,
-      active: this.#logged.deciding?.version,
+      active: this.#logged.active_version?.version,
       diverged_from: this.#diverged_from,
     });
   }
 
   /** Applies a change of the program or of the active version. Returns whether the local role has changed. */
   #updateVersion(): boolean {
-    const active = this.#logged.deciding?.version;
+    const active = this.#logged.active_version?.version;
     if (this.answers.verdict === 'changed' && active !== undefined && !this.is_replica) {
       // An unnamed new version: it becomes a standby like any other.
       this.#diverged_from = active;
@@ -271,7 +271,7 @@ export class Application {
       done,
       forget,
       reload,
-      deciding: () => said.deciding,
+      active_version: () => said.active_version,
       skips: () => said.skips,
       next: () => this.#process?.status.next,
     });
@@ -290,7 +290,7 @@ export class Application {
       command,
       chooseState: () => this.#chooseState(driver, role),
       mustLoad: (first) =>
-        this.#is_damaged || note?.is_foreign === true || !role.decides || !role.mayBeginWith(first),
+        this.#is_damaged || note?.is_foreign === true || !role.is_active || !role.mayBeginWith(first),
       source: {
         ...source,
         committed: () => {
@@ -303,14 +303,14 @@ export class Application {
         // Also request the responses that no client can retrieve any more, so that they can be compared.
         // Without snapshots, the next version is compared with all of them, so missing digests are recomputed.
         isRemembered: (at, decree) =>
-          role.waits ||
+          role.is_standby ||
           this.features.lacks_save === true ||
           source.isRemembered(at, decree) ||
           told.get(at) !== 0,
       },
       callbacks: this.#processCallbacks(driver, begin, role),
       watch: this.#program.versions,
-      isStandby: () => !role.decides,
+      isStandby: () => !role.is_active,
       crash_advice: this.is_replica ? REPLICA_CRASH_ADVICE : undefined,
       log,
       timing: { hang_ms, ...(this.is_replica && { connect_ms: REPLICA_CONNECT_MS }) },
@@ -322,10 +322,10 @@ export class Application {
   async #chooseState(driver: Dispatcher, role: AppRole): Promise<LoadFile | undefined> {
     const { states, note } = this.#options;
     await this.#latch?.passed();
-    const state = await states?.choose(role.mayBeginWith, role.decides);
+    const state = await states?.choose(role.mayBeginWith, role.is_active);
     // A standby's own files will reflect an inactive version. Loading a snapshot as the active version
     // rebuilds them.
-    if (!role.decides) await note?.keep({ is_foreign: true });
+    if (!role.is_active) await note?.keep({ is_foreign: true });
     else if (state !== undefined) await note?.keep({ is_foreign: false });
     this.#state_bytes = state?.bytes ?? 0;
     this.#lacks_state = state === undefined && (this.#source?.first() ?? 0) > 0;
@@ -371,12 +371,12 @@ export class Application {
           driver.dispatchSoon({ type: 'app-response', entry, value: undefined });
       },
       onReadAnswered: (ticket, value) => {
-        if (!this.answers.mayAnswer || role.waits) return;
+        if (!this.answers.mayAnswer || role.is_standby) return;
         this.#reads.onResponse(ticket, value);
         driver.dispatchSoon({ type: 'read-answered', ticket, value });
       },
       onTrouble: (trouble) => {
-        if (trouble.kind === 'failing' && trouble.entry !== undefined && !role.decides)
+        if (trouble.kind === 'failing' && trouble.entry !== undefined && !role.is_active)
           this.standby.crashed(trouble.entry);
         if (this.#failures.isReason(trouble, this.#leads, this.is_everywhere))
           driver.dispatch({ type: 'app-failed', reason: trouble.text });
@@ -394,7 +394,7 @@ export class Application {
 
   /** The pending alarms and calls of the active application; undefined if none is connected. */
   get wishes(): PendingActions | undefined {
-    if (this.waits || !this.answers.mayAnswer) return undefined;
+    if (this.is_standby || !this.answers.mayAnswer) return undefined;
     return this.#process === undefined ? this.#readers?.wishes : this.#process.wishes;
   }
 
@@ -404,7 +404,7 @@ export class Application {
    */
   get done(): Entry | undefined {
     const done = this.#process === undefined ? this.#readers?.app?.done : this.#process.status.done;
-    const { void_from, at } = this.#logged.deciding ?? {};
+    const { void_from, at } = this.#logged.active_version ?? {};
     // After `paxosd rewrite`, wait for the rewrite entry, which determines the calls that must not be made
     // again.
     const known = Math.max(this.#replay_to, void_from === undefined || at === undefined ? 0 : at + 1);
@@ -428,7 +428,7 @@ export class Application {
   /** The entry that repeatedly crashes the active version, if that version can save its state. */
   get unsaved_crash(): Entry | undefined {
     const canSave = this.features.lacks_save !== true && this.answers.difference === undefined;
-    const isActive = this.#role?.decides === true && !this.is_replica;
+    const isActive = this.#role?.is_active === true && !this.is_replica;
     const { state, failing_entry } = this.#process?.status ?? {};
     return canSave && isActive && state !== 'stopped' ? failing_entry : undefined;
   }
@@ -444,7 +444,7 @@ export class Application {
   /** Whether the application has executed exactly the entries below the limit of `stopBefore`. */
   get is_stopped(): boolean {
     const { next, done, busy, saves } = this.#process?.status ?? {};
-    return saves === true && busy === undefined && !this.waits && next === this.#limit && done === next;
+    return saves === true && busy === undefined && !this.is_standby && next === this.#limit && done === next;
   }
 
   get runs(): number {
@@ -452,8 +452,8 @@ export class Application {
   }
 
   /** Whether the local application is a standby because another version is active. */
-  get waits(): boolean {
-    return this.#role?.waits === true;
+  get is_standby(): boolean {
+    return this.#role?.is_standby === true;
   }
 
   /**
@@ -461,7 +461,7 @@ export class Application {
    * that state could not be repaired.
    */
   get #isWithheld(): boolean {
-    return this.waits && this.#first > 0 && this.#process?.status.saves === false;
+    return this.is_standby && this.#first > 0 && this.#process?.status.saves === false;
   }
 
   /** Whether it has replayed the log as it was when it connected. */
@@ -491,7 +491,7 @@ export class Application {
     const no_time: Condition | undefined = text === undefined ? undefined : { code: 'no-time', text };
     const common = { replay_to: this.#replay_to, is_replica: this.is_replica };
     if (this.#process !== undefined) {
-      const is_other = this.#role?.decides === false;
+      const is_other = this.#role?.is_active === false;
       return (
         this.divergence_condition ??
         no_time ??
@@ -536,7 +536,7 @@ export class Application {
    * compared.
    */
   #run(): void {
-    const isWanted = this.is_everywhere || this.#leads || this.#role?.decides === false;
+    const isWanted = this.is_everywhere || this.#leads || this.#role?.is_active === false;
     if (isWanted && !this.#isHeld) this.#process?.start();
     else void this.#process?.stop();
   }
@@ -605,7 +605,7 @@ export class Application {
     const lacks = (this.#source?.committed() ?? 0) - (next ?? 0);
     const isReady = state === 'connected' && busy === undefined && lacks < MAX_LACKING_ENTRIES;
     // An incorrect state must not reach other nodes.
-    return isReady && saves && !this.waits && this.answers.difference === undefined;
+    return isReady && saves && !this.is_standby && this.answers.difference === undefined;
   }
 
   /**
@@ -678,7 +678,7 @@ export class Application {
     const [read] = reads;
     // Watches evaluate their reads without the core.
     if (!this.is_replica || read === undefined || reads.length > 1 || 'answered' in read) return false;
-    const value = this.answers.mayAnswer && !this.waits ? this.#reads.lookUp(index, read) : undefined;
+    const value = this.answers.mayAnswer && !this.is_standby ? this.#reads.lookUp(index, read) : undefined;
     if (value !== undefined) this.#driver?.dispatch({ type: 'read-answered', ticket: read.ticket, value });
     return value !== undefined;
   }

@@ -28,10 +28,10 @@ export class CrashSnapshot {
   /** The entry before which a snapshot is due, if any. */
   get entry(): Entry | undefined {
     const { state, application, snapshots } = this.options;
-    const { deciding, skips } = state.learner;
+    const { active_version, skips } = state.learner;
     const entry = application.unsaved_crash;
-    if (entry === undefined || entry === this.#attempted || deciding === undefined) return undefined;
-    const isUsable = mayBegin(deciding, entry) && respectsSkips(skips, entry);
+    if (entry === undefined || entry === this.#attempted || active_version === undefined) return undefined;
+    const isUsable = mayBegin(active_version, entry) && respectsSkips(skips, entry);
     return isUsable && entry > snapshots.newest && !isMarkedSkipped(state.learner, entry) ? entry : undefined;
   }
 

@@ -123,7 +123,7 @@ export class Cutover {
   get step(): VersionStep | undefined {
     const { state, voters } = this.#options;
     if (state.proposer.term === undefined) return undefined;
-    return nextVersionStep(state.learner.deciding, state.config.self, voters());
+    return nextVersionStep(state.learner.active_version, state.config.self, voters());
   }
 
   /**
@@ -132,7 +132,7 @@ export class Cutover {
    */
   committed(): void {
     const { learner, proposer } = this.#options.state;
-    const isEarly = learner.deciding === undefined && learner.committed <= EARLY_ENTRIES;
+    const isEarly = learner.active_version === undefined && learner.committed <= EARLY_ENTRIES;
     if (isEarly && proposer.term !== undefined && !this.is_under_way) this.poll();
   }
 
@@ -170,7 +170,7 @@ export class Cutover {
   /** Whether this node leads, and a majority runs `version` although it is not active. */
   #isPending(version: string): boolean {
     const { state, voters } = this.#options;
-    if (state.proposer.term === undefined || state.learner.deciding?.version === version) return false;
+    if (state.proposer.term === undefined || state.learner.active_version?.version === version) return false;
     return this.#isMajority(voters().filter((voter) => voter.is_here && voter.version === version).length);
   }
 
@@ -328,7 +328,7 @@ export class Cutover {
     const { learner } = this.#options.state;
     this.#propose(change);
     await wait(
-      () => learner.deciding?.version === change.version,
+      () => learner.active_version?.version === change.version,
       'the version change was not committed in time',
     );
   }
@@ -411,14 +411,14 @@ export class Cutover {
     if (!runsActiveVersion(state) || step?.kind !== 'take-over' || !this.#mayBegin(step.version)) return;
     this.#begin(step.version);
     await this.#attempt;
-    if (state.learner.deciding?.version === step.version)
+    if (state.learner.active_version?.version === step.version)
       await this.#waiter.waitFor(() => state.proposer.term === undefined, state.config.leader_timeout_ms);
   }
 
   /** Whether this node leads with the active version, and a member with another has not reported its standby. */
   get #awaitsReport(): boolean {
     const { state, voters } = this.#options;
-    const active = state.learner.deciding?.version;
+    const active = state.learner.active_version?.version;
     if (state.proposer.term === undefined || active === undefined || !runsActiveVersion(state)) return false;
     return voters().some(
       (one) => one.is_here && (one.version ?? active) !== active && one.standby === undefined,

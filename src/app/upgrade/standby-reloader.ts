@@ -23,9 +23,9 @@ export interface ReloadInputs {
   /** Whether the application cannot start from any local snapshot. */
   readonly lacks_state: boolean;
   readonly kept: readonly Entry[];
-  readonly deciding: ActiveVersion | undefined;
+  readonly active_version: ActiveVersion | undefined;
   /** Whether the local version is the active one. */
-  readonly decides: boolean;
+  readonly is_active: boolean;
   readonly skips: readonly Skip[];
 }
 
@@ -34,14 +34,15 @@ export interface ReloadInputs {
  * node lacks.
  */
 export function wantedStates(situation: ReloadInputs): SnapshotFilter {
-  const { is_fresh, next, life, lacks_state, kept, deciding, decides, skips } = situation;
+  const { is_fresh, next, life, lacks_state, kept, active_version, is_active, skips } = situation;
   if (is_fresh) return next === undefined ? undefined : (saved) => saved >= next;
   const isRight = (saved: Entry): boolean =>
-    respectsSkips(skips, saved) && (!decides || deciding === undefined || mayBegin(deciding, saved));
+    respectsSkips(skips, saved) &&
+    (!is_active || active_version === undefined || mayBegin(active_version, saved));
   if (life === undefined) return lacks_state ? (saved) => isRight(saved) && !kept.includes(saved) : undefined;
   // If the standby's version is now active, it started from a snapshot of the previous version or one that
   // includes a skipped entry.
-  return decides ? isRight : (saved) => saved > life && isRight(saved);
+  return is_active ? isRight : (saved) => saved > life && isRight(saved);
 }
 
 export interface StandbyReloaderOptions {

@@ -69,18 +69,18 @@ function canFollow({ state, loads, is_alike, is_blocked }: StandbyReport): boole
 
 /** Chooses the next step from the voters' reports (spec.md, "Application versions"). */
 export function nextVersionStep(
-  deciding: ActiveVersion | undefined,
+  active_version: ActiveVersion | undefined,
   self: AgentIndex,
   voters: readonly VoterVersion[],
 ): VersionStep {
   const own = voters.find(({ index }) => index === self)?.version;
   const runners = voters.filter(({ is_witness }) => is_witness !== true);
   const here = runners.filter(({ is_here }) => is_here);
-  if (deciding === undefined) {
+  if (active_version === undefined) {
     const isCommon = own !== undefined && runners.every((voter) => voter.is_here && voter.version === own);
     return isCommon ? { kind: 'name', version: own } : { kind: 'wait' };
   }
-  const { version } = deciding;
+  const { version } = active_version;
   const isMajority = (
     other: string,
     isAble: (standby: StandbyReport) => boolean,

@@ -63,7 +63,7 @@ export interface VersionsOptions {
     | 'is_replica'
     | 'version'
     | 'is_version_sure'
-    | 'waits'
+    | 'is_standby'
     | 'standby'
     | 'summary'
     | 'is_fresh'
@@ -150,7 +150,8 @@ export class Versions {
   start(): void {
     const { state, application, after } = this.#options;
     const isSoon = this.#cutover.is_under_way || this.#next !== undefined;
-    const isCalm = runsActiveVersion(state) && !application.waits && this.#crash_snapshot.entry === undefined;
+    const isCalm =
+      runsActiveVersion(state) && !application.is_standby && this.#crash_snapshot.entry === undefined;
     this.#cancel = after(isSoon ? FAST_POLL_MS : isCalm ? RETRY_MS : POLL_MS, () => {
       this.#poll();
       this.start();
@@ -195,13 +196,13 @@ export class Versions {
   /** Whether the remaining voters lack a quorum or none of them runs the active version. */
   get #isNeeded(): boolean {
     const { state, peers } = this.#options;
-    const { deciding, membership } = state.learner;
+    const { active_version, membership } = state.learner;
     const { voters } = membership;
     const staying = voters.filter((voter) => {
       const { is_present, ineligible } = peers.peerState(voter);
       return voter !== state.config.self && is_present && ineligible?.code !== 'stopping';
     });
-    const isLast = !staying.some((voter) => isActiveVersion(deciding, peers.peerState(voter).version));
+    const isLast = !staying.some((voter) => isActiveVersion(active_version, peers.peerState(voter).version));
     return voters.includes(state.config.self) && (isLast || staying.length < quorumSize(voters.length));
   }
 
@@ -235,7 +236,7 @@ export class Versions {
   /** Whether the leader runs the active version. */
   get #isServed(): boolean {
     const { learner, proposer } = this.#options.state;
-    return proposer.term === undefined && isActiveVersion(learner.deciding, this.#leader?.version);
+    return proposer.term === undefined && isActiveVersion(learner.active_version, this.#leader?.version);
   }
 
   /**
@@ -263,15 +264,15 @@ export class Versions {
   /** The rollout state of this node; undefined if its version is the active one. */
   get rollout(): RolloutState | undefined {
     const { state, application, now_ms } = this.#options;
-    const { deciding } = state.learner;
+    const { active_version } = state.learner;
     const { version, summary, standby, is_fresh } = application;
-    if (deciding === undefined || version === undefined || runsActiveVersion(state)) return undefined;
+    if (active_version === undefined || version === undefined || runsActiveVersion(state)) return undefined;
     const leads = state.proposer.term !== undefined;
     const isCurrent = leads ? knowsVersion(state) : !isBehind(state);
     const startup = 'obstacle' in summary ? summary.obstacle : 'no application is connected';
     return rolloutState({
       version,
-      active_version: deciding.version,
+      active_version: active_version.version,
       is_replaced: application.replaced_version === version,
       leader: isCurrent ? knownLeader(state) : undefined,
       voters: this.#voters,
@@ -303,15 +304,16 @@ export class Versions {
   /** Set if the local version is the active one, but has only states of its predecessor to start from. */
   get #missing_snapshot(): Condition | undefined {
     const { state, application, snapshots } = this.#options;
-    const [{ deciding }, { life }] = [state.learner, application.standby];
-    if (deciding === undefined || !runsActiveVersion(state)) return undefined;
-    const isUsable = (saved: Entry): boolean => mayBegin(deciding, saved);
+    const [{ active_version }, { life }] = [state.learner, application.standby];
+    if (active_version === undefined || !runsActiveVersion(state)) return undefined;
+    const isUsable = (saved: Entry): boolean => mayBegin(active_version, saved);
     const is_missing =
       life === undefined
-        ? application.lacks_state && deciding.from !== undefined && !snapshots.kept.some(isUsable)
+        ? application.lacks_state && active_version.from !== undefined && !snapshots.kept.some(isUsable)
         : !isUsable(life.state);
     if (!is_missing) return undefined;
-    if (!this.#reloader.is_due) return { code: 'app-snapshot-missing', text: missingSnapshotText(deciding) };
+    if (!this.#reloader.is_due)
+      return { code: 'app-snapshot-missing', text: missingSnapshotText(active_version) };
     const text = `${subjectOf(application)} has to restart from a snapshot of the active version`;
     return { code: 'app-reloading', text };
   }
@@ -356,11 +358,11 @@ export class Versions {
 
   #poll(): void {
     const { application, peers } = this.#options;
-    if (application.waits) {
+    if (application.is_standby) {
       application.standby.compare(this.#unansweredFrom);
       void this.#explain();
     }
-    const isReady = application.waits && this.#isReady;
+    const isReady = application.is_standby && this.#isReady;
     // The leader may be waiting for this report.
     if (isReady && !this.#was_ready) peers.greetAll();
     this.#was_ready = isReady;
@@ -399,7 +401,7 @@ export class Versions {
     const { application } = this.#options;
     const next = this.#next;
     const isMeant = next !== undefined && next.version === application.version;
-    const canLoad = application.waits && this.#standbyReport?.loads === true;
+    const canLoad = application.is_standby && this.#standbyReport?.loads === true;
     if (isMeant && next.state === undefined && canLoad) application.refresh();
     // The cutover was abandoned.
     if (!isMeant && application.is_fresh) application.reload();
@@ -418,7 +420,7 @@ export class Versions {
     const knows = silent_from !== undefined && committed !== undefined;
     if (from === state.election.leader && knows) unanswered_index.hear(committed);
     // No immediate action is needed if both nodes run the active version.
-    const isCalm = version === application.version && standby === undefined && !application.waits;
+    const isCalm = version === application.version && standby === undefined && !application.is_standby;
     if (!isCalm || this.#cutover.is_under_way) this.#poll();
   }
 
@@ -466,7 +468,7 @@ export class Versions {
       is_alike: standby.is_alike,
       loads: summary.saves,
       is_fresh,
-      about: describe(standby.seen, state.learner.deciding?.version, version),
+      about: describe(standby.seen, state.learner.active_version?.version, version),
     };
   }
 
@@ -500,12 +502,12 @@ export class Versions {
   /** The entry from which no client has received a response; undefined if unknown. */
   get #unansweredFrom(): Entry | undefined {
     const { state, peers, unanswered_index } = this.#options;
-    const { membership, deciding } = state.learner;
+    const { membership, active_version } = state.learner;
     return unansweredFrom(
       membership.voters.map((voter) => {
         if (voter === state.config.self) return { silent_from: unanswered_index.from, is_answering: false };
         const { silent_from, version } = peers.peerState(voter);
-        const is_answering = voter === state.election.leader && version === deciding?.version;
+        const is_answering = voter === state.election.leader && version === active_version?.version;
         return { silent_from, is_answering };
       }),
     );
@@ -523,7 +525,7 @@ export class Versions {
   get #wanted(): SnapshotFilter {
     const { state, application, snapshots } = this.#options;
     const { is_fresh, lacks_state, standby } = application;
-    const { deciding, skips } = state.learner;
+    const { active_version, skips } = state.learner;
     // Restarting would not help a standby that cannot load snapshots.
     if (this.#run?.loads === false && !runsActiveVersion(state)) return undefined;
     return wantedStates({
@@ -532,8 +534,8 @@ export class Versions {
       skips,
       next: this.#next?.state,
       life: standby.life?.state,
-      deciding,
-      decides: runsActiveVersion(state),
+      active_version,
+      is_active: runsActiveVersion(state),
       kept: snapshots.kept,
     });
   }

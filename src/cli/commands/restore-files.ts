@@ -13,7 +13,7 @@ import { CommandFailure } from '../terminal/failure.js';
 import type { OpenBackup } from './backup-source.js';
 
 export function hasProgram({ source }: OpenBackup): boolean {
-  return source.state.learner.deciding?.version.startsWith('kept-') === true;
+  return source.state.learner.active_version?.version.startsWith('kept-') === true;
 }
 
 /** A replica that has applied a backup. */

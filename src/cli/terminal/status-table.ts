@@ -172,7 +172,7 @@ function compactionOf({ snapshots }: AgentStatus): string {
 function keptRow({ address, kept }: AgentStatus): string[][] {
   if (kept === undefined) return [];
   const { ports, file, bytes, runs_on, epoch, since_ms, held_back } = kept;
-  const waits = held_back && `${held_back.p50_ms} ms, ${held_back.p99_ms} ms`;
+  const latency = held_back && `${held_back.p50_ms} ms, ${held_back.p99_ms} ms`;
   const since = since_ms === null ? '-' : agoText(since_ms);
   return [
     [
@@ -183,7 +183,7 @@ function keptRow({ address, kept }: AgentStatus): string[][] {
       runs_on ?? 'nowhere',
       String(epoch),
       since,
-      waits ?? '-',
+      latency ?? '-',
       String(kept.connections ?? '-'),
       kept.url ?? '-',
     ],

@@ -124,8 +124,14 @@ export class MembershipChanges {
     const { state, peers } = this.#options;
     if (state.config.cluster !== undefined && peers.peerState(index).release === RELEASE_WITH_REBUILD_FAULT)
       return `it runs release ${RELEASE_WITH_REBUILD_FAULT}, which cannot become a voter in a restored cluster; upgrade it`;
-    const { deciding, skips, time, membership, configuration } = state.learner;
-    const format = formatAfterSnapshot({ deciding, skips, time_ms: time?.now_ms, membership, configuration });
+    const { active_version, skips, time, membership, configuration } = state.learner;
+    const format = formatAfterSnapshot({
+      active_version,
+      skips,
+      time_ms: time?.now_ms,
+      membership,
+      configuration,
+    });
     return format > FORMAT ? peers.whyNotAll(format, (peer) => peer !== index) : undefined;
   }
 

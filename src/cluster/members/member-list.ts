@@ -199,7 +199,7 @@ export function memberList(
     ...protection(reachable, voters.length, extras.pair),
     change: underWay ?? null,
     waits_for: waitsFor ?? null,
-    deciding: learner.deciding?.version ?? null,
+    deciding: learner.active_version?.version ?? null,
     ...(unanswered !== '' && { unanswered }),
     neighbours,
   };

@@ -14,14 +14,14 @@ export function versionLines(list: MemberList): string[] {
     if (version !== undefined && presence === 'here')
       known.set(version, [...(known.get(version) ?? []), member]);
   }
-  const { deciding } = list;
-  if (deciding === undefined) return known.size < 2 ? [] : [describeVersions(known)];
-  if (deciding === null)
+  const { deciding: active } = list;
+  if (active === undefined) return known.size < 2 ? [] : [describeVersions(known)];
+  if (active === null)
     return [...(known.size < 2 ? [] : [describeVersions(known)]), ...describeUnversioned(known, list)];
-  const others = [...known].filter(([version]) => version !== deciding);
+  const others = [...known].filter(([version]) => version !== active);
   if (others.length === 0) return [];
-  const isThere = known.has(deciding);
-  const first = `Version ${printable(deciding)} of the application ${isThere ? 'is active' : 'was active until now'}.`;
+  const isThere = known.has(active);
+  const first = `Version ${printable(active)} of the application ${isThere ? 'is active' : 'was active until now'}.`;
   const lines = [
     first,
     ...others.flatMap(([version, members]) => [
@@ -34,7 +34,7 @@ export function versionLines(list: MemberList): string[] {
     const reason = printable(unanswered ?? '', MAX_REASON_LENGTH);
     return unanswered === undefined ? lines : [...lines, `No requests are served: ${reason}`];
   }
-  const [only, second] = known.get(deciding) ?? [];
+  const [only, second] = known.get(active) ?? [];
   if (only === undefined || second !== undefined || may_fail > 0) return lines;
   return [...lines, `Only member ${only.id} runs the active version: the service stops if it fails.`];
 }

@@ -58,11 +58,12 @@ export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
 
 function onVersion(agent: AgentState, out: Outbox, version: string | undefined): void {
   const { answers } = agent.clients;
-  const { deciding } = agent.learner;
+  const { active_version } = agent.learner;
   answers.version = version;
   if (runsActiveVersion(agent)) return;
   // The application was assumed to run the active version, so its cached responses may be wrong.
-  if (deciding !== undefined && version === changedVersion(deciding.version)) answers.given.cut(entryOf(0));
+  if (active_version !== undefined && version === changedVersion(active_version.version))
+    answers.given.cut(entryOf(0));
   detachApplication(agent, out);
 }
 
@@ -71,8 +72,8 @@ function onVersion(agent: AgentState, out: Outbox, version: string | undefined):
  * version.
  */
 function onAttached(agent: AgentState, out: Outbox, event: Attached): void {
-  const { deciding, skips } = agent.learner;
-  if (deciding !== undefined && !mayServe(deciding, event))
+  const { active_version, skips } = agent.learner;
+  if (active_version !== undefined && !mayServe(active_version, event))
     return out.ignore('waiting-version', 'ignoring an application that does not run the active version');
   if (!respectsSkips(skips, event.state ?? event.first))
     return out.ignore('skipped-entry', 'ignoring an application whose state includes a skipped entry');
@@ -80,8 +81,8 @@ function onAttached(agent: AgentState, out: Outbox, event: Attached): void {
   reads.onReaderAttached(agent, out, event.reads === true, event.reads_suspended === true);
 }
 
-function mayServe(deciding: ActiveVersion, { first, version, state = first }: Attached): boolean {
-  return isActiveVersion(deciding, version) && mayBegin(deciding, state);
+function mayServe(active_version: ActiveVersion, { first, version, state = first }: Attached): boolean {
+  return isActiveVersion(active_version, version) && mayBegin(active_version, state);
 }
 
 /**
@@ -90,7 +91,7 @@ function mayServe(deciding: ActiveVersion, { first, version, state = first }: At
  */
 export function hasReadVersion(agent: AgentState): boolean {
   const { learner, proposer } = agent;
-  if (learner.deciding !== undefined) return true;
+  if (learner.active_version !== undefined) return true;
   return proposer.term === undefined ? !isBehind(agent) : knowsVersion(agent);
 }
 
@@ -98,10 +99,11 @@ export function hasReadVersion(agent: AgentState): boolean {
 export function onLogged(
   agent: AgentState,
   out: Outbox,
-  before: Pick<LearnerState, 'deciding' | 'skips'>,
+  before: Pick<LearnerState, 'active_version' | 'skips'>,
 ): void {
-  const { deciding } = agent.learner;
-  if (deciding !== undefined && deciding.at !== before.deciding?.at) onVersionNamed(agent, out, deciding);
+  const { active_version } = agent.learner;
+  if (active_version !== undefined && active_version.at !== before.active_version?.at)
+    onVersionNamed(agent, out, active_version);
   onSkips(agent, out, before.skips);
 }
 

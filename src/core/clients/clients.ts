@@ -445,13 +445,13 @@ export function expireUnproposed(agent: ClientContext, out: Outbox): boolean {
 
 /** The error codes and text for a request that timed out in the queue. */
 function whyQueued({ learner, clients, config }: ClientContext): [[ErrorCode, ErrorCode], string] {
-  const { deciding } = learner;
-  if (runsActiveVersion({ learner, clients }) || deciding === undefined)
+  const { active_version } = learner;
+  if (runsActiveVersion({ learner, clients }) || active_version === undefined)
     return [
       ['overloaded', 'timeout'],
       `the request could not be proposed within ${config.request_timeout_ms} ms; try again later`,
     ];
-  const text = `version ${deciding.version} of the application is active, but the leader runs a different one; try again`;
+  const text = `version ${active_version.version} of the application is active, but the leader runs a different one; try again`;
   return [['no-leader', 'timeout'], text];
 }
 

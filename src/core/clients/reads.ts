@@ -76,7 +76,7 @@ export function awaitsReadHandler(
       return true;
     case 'none':
       // An application that connects on its own would receive the entry when it returns.
-      return clients.reads.known || learner.deciding !== undefined;
+      return clients.reads.known || learner.active_version !== undefined;
   }
 }
 

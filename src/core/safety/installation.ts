@@ -15,12 +15,12 @@ export function snapshotOf(
   configuration: Configuration,
   answers: Snapshot['answers'],
 ): Snapshot {
-  const { committed: entry, membership, deciding, skips, time } = learner;
+  const { committed: entry, membership, active_version, skips, time } = learner;
   assertInvariant(!learner.is_membership_ahead, 'a snapshot contains the membership as of its entry', {
     entry,
   });
   const application = {
-    deciding,
+    active_version,
     ...(skips.length > 0 && { skips }),
     ...(time !== undefined && { time_ms: time.now_ms }),
   };
@@ -45,7 +45,7 @@ export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapsho
   learner.sessions = restoreTable(snapshot);
   learner.configuration ??= snapshot.configuration;
   // A member that runs an older release omits the version from its snapshots.
-  learner.deciding = snapshot.deciding ?? learner.deciding;
+  learner.active_version = snapshot.active_version ?? learner.active_version;
   learner.skips = snapshot.skips ?? learner.skips;
   const { time_ms } = snapshot;
   if (time_ms !== undefined) learner.time = { began_ms: time_ms, now_ms: time_ms };

@@ -175,7 +175,7 @@ function applyConfiguration(learner: LearnerState, entry: Entry, decree: Decree)
     }
     learner.configured = no;
     if (no >= membership.no) learner.is_membership_ahead = false;
-    if (app !== undefined) learner.deciding = { ...app, at: entry };
+    if (app !== undefined) learner.active_version = { ...app, at: entry };
     if (skip !== undefined) markSkipped(learner, skip, entry);
   }
   if (no > learner.membership.no) return;

@@ -39,7 +39,7 @@ export interface LearnerState {
   /** The cluster's name and format; undefined until the first configuration entry. */
   configuration: Configuration | undefined;
   /** The active application version; undefined if the log names none. */
-  deciding: ActiveVersion | undefined;
+  active_version: ActiveVersion | undefined;
   /** The entries that are skipped because they crash the application. */
   skips: readonly Skip[];
   /** The logged time; undefined until the first time entry. */
@@ -96,7 +96,7 @@ export function newLearner(
     sessions: newSessionTable(),
     skipped: new EntrySet(),
     configuration: cluster === undefined ? undefined : { cluster, format: FORMAT },
-    deciding: undefined,
+    active_version: undefined,
     skips: [],
     time: undefined,
     configured: 0,

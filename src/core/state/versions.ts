@@ -6,7 +6,7 @@ import type { AgentState } from './state.js';
  * neither admit requests nor respond to them. An unknown version counts as active.
  */
 export function runsActiveVersion({ learner, clients }: Pick<AgentState, 'learner' | 'clients'>): boolean {
-  return isActiveVersion(learner.deciding, clients.answers.version);
+  return isActiveVersion(learner.active_version, clients.answers.version);
 }
 
 /**

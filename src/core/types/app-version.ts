@@ -23,10 +23,10 @@ export interface ActiveVersion extends VersionChange {
 
 /** Whether version `own` is the active one. An unknown version counts as active. */
 export function isActiveVersion(
-  deciding: Pick<VersionChange, 'version'> | undefined,
+  active_version: Pick<VersionChange, 'version'> | undefined,
   own: string | undefined,
 ): boolean {
-  return deciding === undefined || own === undefined || own === deciding.version;
+  return active_version === undefined || own === undefined || own === active_version.version;
 }
 
 /**

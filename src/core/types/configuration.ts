@@ -80,14 +80,14 @@ export function formatFor(decree: Decree): number {
  * formats would not see the configuration that it contains.
  */
 export function formatAfterSnapshot({
-  deciding,
+  active_version,
   skips = [],
   time_ms,
   membership,
   configuration,
 }: SnapshotFeatures): number {
   if (membership?.tiebreaker !== undefined || configuration?.format === NEWEST_FORMAT) return NEWEST_FORMAT;
-  return deciding?.from === undefined && skips.length === 0 && time_ms === undefined
+  return active_version?.from === undefined && skips.length === 0 && time_ms === undefined
     ? FORMAT
     : VERSIONS_FORMAT;
 }
@@ -96,7 +96,7 @@ export function formatAfterSnapshot({
 interface SnapshotFeatures {
   readonly configuration?: Configuration | undefined;
   readonly membership?: Membership;
-  readonly deciding?: VersionChange | undefined;
+  readonly active_version?: VersionChange | undefined;
   readonly skips?: readonly Skip[];
   readonly time_ms?: number | undefined;
 }

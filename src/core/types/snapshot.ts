@@ -12,7 +12,7 @@ export interface Snapshot {
   readonly entry: Entry;
   readonly configuration: Configuration;
   /** The active application version from `entry` on; absent if the log names none. */
-  readonly deciding?: ActiveVersion | undefined;
+  readonly active_version?: ActiveVersion | undefined;
   /** The entries that were skipped because they crash the application, if any. */
   readonly skips?: readonly Skip[];
   /** The highest time logged before `entry`, if any. */

@@ -620,14 +620,14 @@ function onPolled(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
   round.is_partial = is_partial;
   const has_later_bytes = is_latest && round.ends < output;
   if (is_latest) round.output = round.ends = output;
-  const waits = !is_blocked && round.output > primary.released;
-  if (waits) primary.is_reading = parts === 0 && !has_later_bytes;
+  const is_waiting = !is_blocked && round.output > primary.released;
+  if (is_waiting) primary.is_reading = parts === 0 && !has_later_bytes;
   if (parts !== 'blocked' && parts > 0) {
     round.parts = parts;
     return sendPart(state, out, primary, round);
   }
   const isConfirmed = ++primary.polls < POLLS_PER_EPOCH_CHECK && primary.stage !== 'confirming';
-  if (!waits && (isConfirmed || (round.is_last && !isStaging(polled)))) return endRound(out, primary);
+  if (!is_waiting && (isConfirmed || (round.is_last && !isStaging(polled)))) return endRound(out, primary);
   round.type = 'ask';
   const early_check = has_later_bytes ? undefined : round.early_check;
   if (early_check === 'confirmed') return onAcknowledged(state, out, primary, false);

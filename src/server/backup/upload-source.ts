@@ -46,7 +46,7 @@ export function uploadSource(
         first: learner.first,
         committed: learner.committed,
         time_ms: node.time_ms(),
-        version_from: learner.deciding?.from ?? 0,
+        version_from: learner.active_version?.from ?? 0,
         ...known(),
       }),
     cluster: () =>

@@ -91,7 +91,7 @@ function addClusterConditions(state: AgentState, inputs: ConditionInputs, add: A
   add(inputs.backup_sync, 'serve');
   if (is_leader) {
     add(inputs.version, 'serve');
-    add(!config.has_app && learner.deciding !== undefined && CONDITIONS.app_missing, 'serve');
+    add(!config.has_app && learner.active_version !== undefined && CONDITIONS.app_missing, 'serve');
     add(inputs.app.condition, 'serve');
   } else {
     const text = `the leader is not ready: ${leader_reason}`;
@@ -149,7 +149,10 @@ export function publicText({ code, text }: Condition): string {
 /** Whether the log has an active application version, and this node has neither `--app` nor a connected application. */
 export function lacksApplication({ config, learner }: AgentState, app: AppSummary): boolean {
   return (
-    !config.has_app && config.is_witness !== true && learner.deciding !== undefined && app.state === 'none'
+    !config.has_app &&
+    config.is_witness !== true &&
+    learner.active_version !== undefined &&
+    app.state === 'none'
   );
 }
 

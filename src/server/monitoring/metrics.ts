@@ -197,8 +197,8 @@ function info(name: string, help: string, version: string | null | undefined): M
   return [{ type: 'gauge', name: `paxosd_${name}`, help, values }];
 }
 
-function application({ app, deciding = null, rollout, entries }: AgentStatus): Metric[] {
-  const waits = deciding !== null && app.version !== undefined && app.version !== deciding;
+function application({ app, deciding: active = null, rollout, entries }: AgentStatus): Metric[] {
+  const is_standby = active !== null && app.version !== undefined && app.version !== active;
   const isHindered = 'obstacle' in app && app.obstacle !== null;
   const differs = 'differs_at' in app && app.differs_at !== undefined;
   return [
@@ -210,9 +210,9 @@ function application({ app, deciding = null, rollout, entries }: AgentStatus): M
     ...info(
       'application_deciding_info',
       'Always 1. The label contains the active application version.',
-      deciding,
+      active,
     ),
-    gauge('application_waits', 'Whether the application version on this node is a standby.', waits),
+    gauge('application_waits', 'Whether the application version on this node is a standby.', is_standby),
     gauge(
       'application_unfit',
       'Whether the standby version on this node is unable to become active.',

@@ -165,7 +165,7 @@ export function statusOf(state: AgentState, sources: StatusSources): AgentStatus
     journal: sources.journal,
     snapshots: { log_from: learner.first, ...sources.snapshots },
     app,
-    deciding: learner.deciding?.version ?? null,
+    deciding: learner.active_version?.version ?? null,
     versions: sources.versions,
     ...(rollout !== undefined && { rollout: { state: rollout.state, reason: rollout.reason } }),
     ...(kept !== undefined && { kept }),

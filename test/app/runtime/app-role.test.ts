@@ -10,7 +10,7 @@ import { MemoryRecord } from './memory-record.js';
 /** An `AppRole` for an application of version `old` by default, which records its actions. */
 class Harness {
   readonly done: string[] = [];
-  deciding: ActiveVersion | undefined;
+  active_version: ActiveVersion | undefined;
   version: string | undefined = 'old';
   readonly role: AppRole;
 
@@ -21,7 +21,7 @@ class Harness {
     const common = { driver, reload, version: () => this.version, done: () => entry(20) };
     this.role = new AppRole({
       ...common,
-      deciding: () => this.deciding,
+      active_version: () => this.active_version,
       skips: () => [],
       next: () => entry(20),
       divergence: new DivergenceHandler({
@@ -36,7 +36,7 @@ class Harness {
   /** Applies these activations in order, then polls once. Returns the resulting actions. */
   read(...named: readonly ActiveVersion[]): string[] {
     this.done.length = 0;
-    for (const one of named) this.deciding = one;
+    for (const one of named) this.active_version = one;
     this.role.poll();
     return this.done;
   }
@@ -52,12 +52,12 @@ describe('the role of an application version', () => {
     harness.role.attached(entry(0), true);
     expect(harness.read(first)).to.deep.equal([]);
     expect(harness.read(next)).to.deep.equal([]);
-    expect(harness.role.waits).to.equal(true);
+    expect(harness.role.is_standby).to.equal(true);
   });
 
   it('restarts an application that has executed entries for which another version is active', () => {
     const harness = new Harness();
-    harness.deciding = first;
+    harness.active_version = first;
     harness.role.attached(entry(0), true);
     expect(harness.read({ version: 'new', from: entry(10), at: entry(25) })).to.deep.equal(['restarts']);
     // Any version may respond until the node has read the first activation in the log.
@@ -68,22 +68,22 @@ describe('the role of an application version', () => {
 
   it('re-evaluates the role when the version is detected after the application has connected', () => {
     const harness = new Harness();
-    harness.deciding = first;
+    harness.active_version = first;
     harness.role.attached(entry(0), true);
     harness.version = 'new';
     expect(harness.read(), 'it has responded to clients').to.deep.equal(['restarts']);
     harness.role.detached();
     harness.role.attached(entry(0), true);
-    expect(harness.role.waits).to.equal(true);
+    expect(harness.role.is_standby).to.equal(true);
     harness.version = undefined;
     expect(harness.read(), 'an unknown version counts as the active one').to.include('app-attached');
-    expect(harness.role.waits).to.equal(false);
+    expect(harness.role.is_standby).to.equal(false);
   });
 
   it('restarts a reactivated version, even if both activations are read in one poll', () => {
     for (const groups of [[[next], [back]], [[next, back]]]) {
       const harness = new Harness();
-      harness.deciding = first;
+      harness.active_version = first;
       harness.role.attached(entry(0), true);
       expect(groups.map((named) => [...harness.read(...named)]).at(-1)).to.deep.equal(['restarts']);
     }

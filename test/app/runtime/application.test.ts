@@ -43,7 +43,7 @@ describe('Application', () => {
       const application = new Application({ command, note, place: 'all', hang_ms: 1, log: () => undefined });
       await application.check();
       const driver = { dispatch: () => undefined } as unknown as Dispatcher;
-      const logged = { deciding: { version: released, at: entry(0) }, skips: [] };
+      const logged = { active_version: { version: released, at: entry(0) }, skips: [] };
       application.attach(new MemoryLog(), driver, () => entry(0), logged);
       return application.version;
     };
@@ -138,7 +138,7 @@ describe('Application', () => {
       },
       after: () => () => undefined,
     });
-    const logged = { deciding: { version: active_version, at: entry(0) }, skips: [] };
+    const logged = { active_version: { version: active_version, at: entry(0) }, skips: [] };
     application.attach(log, driver, () => log.committed(), logged);
     application.start();
     return application.can_save;

@@ -105,7 +105,7 @@ class Harness {
     this.#voters = all;
     this.#cutover.poll();
     await new Promise((resolve) => setImmediate(resolve));
-    return this.#one.state.learner.deciding?.version;
+    return this.#one.state.learner.active_version?.version;
   }
 }
 

@@ -33,7 +33,7 @@ describe('the snapshots that an application should restart from', () => {
   const defaults = { is_fresh: false, next: undefined, life: undefined, lacks_state: false, skips: [] };
   const wanted = (changes: Partial<Parameters<typeof wantedStates>[0]>): number[] | undefined => {
     const kept = [entry(1576), entry(2028)];
-    const isWanted = wantedStates({ ...defaults, kept, deciding: active, decides: true, ...changes });
+    const isWanted = wantedStates({ ...defaults, kept, active_version: active, is_active: true, ...changes });
     return isWanted && [1576, 2028, 2608, 2700].filter((state) => isWanted(entry(state)));
   };
 
@@ -46,6 +46,6 @@ describe('the snapshots that an application should restart from', () => {
   });
 
   it('are any that are later than the loaded one for a standby version', () => {
-    expect(wanted({ decides: false, life: entry(2028) })).to.deep.equal([2608, 2700]);
+    expect(wanted({ is_active: false, life: entry(2028) })).to.deep.equal([2608, 2700]);
   });
 });

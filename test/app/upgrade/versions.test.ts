@@ -33,7 +33,7 @@ class Harness {
     const one = new OneAgent(0, 3, { has_app: true, app_follows: true });
     one.step({ type: 'app-version', version: 'old' }).lead();
     const state = (this.state = one.state);
-    state.learner.deciding = { version: 'old', at: entry(0) };
+    state.learner.active_version = { version: 'old', at: entry(0) };
     one.step({ type: 'app-version', version: 'new' });
     const { standby } = this;
     standby.begin(entry(0), true);
@@ -42,7 +42,7 @@ class Harness {
     this.versions = new Versions({
       state,
       application: {
-        ...{ version: 'new', is_version_sure: true, waits: true, standby, is_fresh: false },
+        ...{ version: 'new', is_version_sure: true, is_standby: true, standby, is_fresh: false },
         ...{
           summary: { ...CONNECTED, obstacle: null },
           is_replica: false,
@@ -157,7 +157,7 @@ describe("a leader whose version is active, but has started from its predecessor
       const conditions = conditionsOf(state, { app, is_compared: true, version: harness.versions.condition });
       return whyNotReady(conditions, undefined)?.text;
     };
-    state.learner.deciding = { version: 'new', from: entry(1), at: entry(1) };
+    state.learner.active_version = { version: 'new', from: entry(1), at: entry(1) };
     kept.push(entry(1));
     expect(whyUnready()).to.equal('the application has to restart from a snapshot of the active version');
     expect([harness.reloads, log]).to.eql([1, []]);

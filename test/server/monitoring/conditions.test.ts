@@ -144,7 +144,7 @@ describe('the conditions of a node', () => {
 
   it('make a leader without an application unready once the log has an active version', () => {
     const change = (state: AgentState): void => {
-      state.learner.deciding = { version: 'v1', at: entry(0) };
+      state.learner.active_version = { version: 'v1', at: entry(0) };
     };
     expect(decideLocally(original, { role: 'leader' }).reason).to.equal(undefined);
     expect(decideLocally(original, { role: 'leader', change }).reason?.text).to.include(

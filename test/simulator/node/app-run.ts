@@ -45,8 +45,8 @@ export class AppRun implements AppRunner {
       counts: () => {
         // A node accepts any version until it has applied the entry that names one.
         const isNamed = world.checker.model.responses.version !== undefined;
-        if (isNamed && this.core.state.learner.deciding === undefined) return false;
-        return !application.waits && application.answers.difference === undefined;
+        if (isNamed && this.core.state.learner.active_version === undefined) return false;
+        return !application.is_standby && application.answers.difference === undefined;
       },
       diesOf: (value) => isPoison(value, deadly_one_of),
       choose: saves ? chooseState : undefined,

@@ -193,17 +193,17 @@ export class Standby {
 const MAX_TEXT_LENGTH = 60;
 
 /** Describes how the responses of version `own` compare with those of the active version. */
-export function describe({ compared, different, first }: Comparisons, deciding = '', own = ''): string {
+export function describe({ compared, different, first }: Comparisons, active_version = '', own = ''): string {
   const count = (n: number): string => n.toLocaleString('en');
   const alike = `matches ${count(compared - different)} of ${count(compared)} responses`;
   if (first === undefined) return alike;
   const { entry, asked = '', told = '', answer } = first;
-  const width = Math.max(deciding.length, own.length);
+  const width = Math.max(active_version.length, own.length);
   const line = (version: string, text: string): string => `  ${version.padEnd(width)}  ${short(text)}`;
   const what = `${alike}; the first difference is at entry ${count(entry)}${asked === '' ? '' : `: ${short(asked)}`}`;
   if (told === answer && told !== '')
     return `${what}\n  The responses are equal, but their alarms or calls differ.`;
-  return [what, ...(told === '' ? [] : [line(deciding, told)]), line(own, answer)].join('\n');
+  return [what, ...(told === '' ? [] : [line(active_version, told)]), line(own, answer)].join('\n');
 }
 
 /** Escapes and truncates a request or response for display. */
