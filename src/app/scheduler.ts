@@ -81,7 +81,7 @@ export class Scheduler {
       log,
       round: () => ownRound(state),
       open: () => {
-        const calls = this.due.wishes?.calls;
+        const calls = this.due.pending_actions?.calls;
         // The idempotency key of a call includes the cluster name, so that must be logged first.
         return calls === undefined || calls.size === 0 || name.isLogged() ? calls : undefined;
       },
@@ -100,7 +100,7 @@ export class Scheduler {
   }
 
   get status(): AlarmsStatus {
-    const pending_bytes = this.due.wishes?.bytes ?? 0;
+    const pending_bytes = this.due.pending_actions?.bytes ?? 0;
     const time_ahead_ms = this.time.excess_ms;
     return {
       ...this.due.status,
@@ -127,7 +127,7 @@ export class Scheduler {
     this.due.poll();
     this.calls.poll();
     const was_full = this.#is_full;
-    this.#is_full = (this.due.wishes?.bytes ?? 0) >= this.#max_pending_bytes;
+    this.#is_full = (this.due.pending_actions?.bytes ?? 0) >= this.#max_pending_bytes;
     if (!was_full && this.whyFull !== undefined) this.#log('warn', 'pending-limit', this.whyFull);
   }
 

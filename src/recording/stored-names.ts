@@ -10,6 +10,7 @@ type Row = readonly [name: string, stored: string, parent?: string];
 const FIELDS: readonly Row[] = [
   ['term', 'reign'],
   ['active_version', 'deciding'],
+  ['actions_digest', 'wishes'],
 ];
 
 const EVENT_TYPES: readonly Row[] = [];

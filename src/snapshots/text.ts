@@ -71,8 +71,9 @@ export function* linesOf({ snapshot, app_bytes, parts, objects }: Contents): Gen
     ...app,
   });
   for (const session of sessions) yield line('session', session);
-  for (const [at, value, wishes] of answers) yield line('answer', { entry: at, value, wishes });
-  for (const wish of open) yield line('open', wish);
+  for (const [at, value, actions_digest] of answers)
+    yield line('answer', { entry: at, value, wishes: actions_digest });
+  for (const action of open) yield line('open', action);
   if (objects !== undefined) yield line('objects', objects);
   for (let i = 0; i < parts.length; i += PARTS_PER_LINE) {
     yield line('parts', parts.slice(i, i + PARTS_PER_LINE));
@@ -134,12 +135,16 @@ export class SnapshotReader {
         this.#sessions.push(JSON.parse(json) as SavedSession);
         return undefined;
       case 'answer': {
-        const { entry, value, wishes } = JSON.parse(json) as {
+        const {
+          entry,
+          value,
+          wishes: actions_digest,
+        } = JSON.parse(json) as {
           entry: Entry;
           value?: string;
           wishes?: number;
         };
-        this.#answers.push(wishes === undefined ? [entry, value] : [entry, value, wishes]);
+        this.#answers.push(actions_digest === undefined ? [entry, value] : [entry, value, actions_digest]);
         return undefined;
       }
       case 'open':

@@ -34,7 +34,7 @@ describe('faults: alarms', function () {
     for (let kill = 0; kill < KILLS; kill++) {
       const before = heard.late_ms.size;
       const wishes = Array.from({ length: ANSWERS }, (_, i) => `in 500 ${kill}.${i} ${AT_ONCE}`);
-      await Promise.all(wishes.map((wish) => client.request(wish)));
+      await Promise.all(wishes.map((action) => client.request(action)));
       // Now before the first one, now in their midst.
       const leader = await all.leader();
       if (kill % 4 !== 0) await heard.until(before + 1);

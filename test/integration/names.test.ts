@@ -123,7 +123,7 @@ describe('integration: members that go by names', function () {
     const agents = await Promise.all(NAMES.map((name) => machines.start(name)));
     await complete(agents);
     const credentials = await readCredentials(undefined);
-    const ask = (wish: string): Promise<unknown> => requestMembers(homes[0], wish, 10_000, credentials);
+    const ask = (action: string): Promise<unknown> => requestMembers(homes[0], action, 10_000, credentials);
     expect(await ask(`move 2 127.0.0.4:${machines.port}`)).to.deep.include({
       ok: false,
       error: `change-refused: 127.0.0.4:${machines.port} is the address of member 3`,

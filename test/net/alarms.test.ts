@@ -89,7 +89,7 @@ class Program implements ReaderConnection {
   }
 
   get open(): readonly PendingAction[] {
-    return [...(this.readers.wishes?.open.values() ?? [])];
+    return [...(this.readers.pending_actions?.open.values() ?? [])];
   }
 }
 

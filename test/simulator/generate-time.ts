@@ -25,6 +25,10 @@ export function generateTime(random: Random, plan: Plan): Partial<Plan> {
     jumps.push({ kind: 'clock', node: random.pick(wrong), ahead_ms, at_ms });
   }
   // The log does not determine the alarms of another version or of an out-of-order response.
-  const wishes = plan.versions === undefined && random.chance(0.8);
-  return { time: { is_right, wishes }, actions: [...actions, ...jumps], ...(wishes && { odd_answers: 0 }) };
+  const pending_actions = plan.versions === undefined && random.chance(0.8);
+  return {
+    time: { is_right, pending_actions },
+    actions: [...actions, ...jumps],
+    ...(pending_actions && { odd_answers: 0 }),
+  };
 }

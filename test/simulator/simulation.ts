@@ -115,7 +115,7 @@ class Simulation {
     network.machines = this.#nodes;
     checker.nodes = this.#nodes;
     checker.older = () => world.older;
-    if (plan.time?.wishes === true) checker.model.alarms = new Alarms();
+    if (plan.time?.pending_actions === true) checker.model.alarms = new Alarms();
     if (plan.time?.is_right === true) checker.right_ms = () => world.time_ms;
     this.#history = new History(
       () => checker.model,

@@ -415,7 +415,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   wishes_not_saved: [
     "Pending alarms and calls are not saved with the application's state.",
-    ['net/log/app-stream', '[...this.wishes.open', '$on ? [] : $&'],
+    ['net/log/app-stream', '[...this.pending_actions.open', '$on ? [] : $&'],
   ],
   silent_entries_unanswered: [
     'Responses that no client waits for are not requested again, although they scheduled actions.',

@@ -103,12 +103,12 @@ export class AppRole {
   }
 
   /**
-   * Returns whether a response may be forwarded to the core. `wishes` is the digest of its scheduled actions.
+   * Returns whether a response may be forwarded to the core. `actions_digest` is the digest of its scheduled actions.
    */
-  passes(entry: Entry, answer: Value | undefined, wishes = 0): boolean {
+  passes(entry: Entry, answer: Value | undefined, actions_digest = 0): boolean {
     const { standby, divergence } = this.#options;
-    if (!this.is_standby) return divergence.passes(entry, answer, wishes);
-    standby.take(entry, answer, wishes);
+    if (!this.is_standby) return divergence.passes(entry, answer, actions_digest);
+    standby.take(entry, answer, actions_digest);
     return false;
   }
 

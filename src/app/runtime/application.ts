@@ -44,7 +44,7 @@ export type AppRunner = Pick<
   AppProcess,
   'status' | 'start' | 'stop' | 'hurry' | 'restart' | 'save' | 'wake' | 'read'
 > &
-  Partial<Pick<AppProcess, 'wishes'>>;
+  Partial<Pick<AppProcess, 'pending_actions'>>;
 
 export interface ApplicationOptions extends AppProgramOptions {
   /** Which nodes run the application. */
@@ -362,9 +362,10 @@ export class Application {
         driver.dispatch({ type: 'app-busy', busy });
         if (!busy) void exchange?.removeCopy();
       },
-      onAnswer: (entry, value, wishes) => {
+      onAnswer: (entry, value, actions_digest) => {
         this.#failures.gotPast(entry);
-        if (role.passes(entry, value, wishes)) driver.dispatchSoon(answerEvent(entry, value, wishes));
+        if (role.passes(entry, value, actions_digest))
+          driver.dispatchSoon(answerEvent(entry, value, actions_digest));
       },
       onAnswerTooLarge: (entry) => {
         if (role.passes(entry, undefined))
@@ -393,9 +394,9 @@ export class Application {
   }
 
   /** The pending alarms and calls of the active application; undefined if none is connected. */
-  get wishes(): PendingActions | undefined {
+  get pending_actions(): PendingActions | undefined {
     if (this.is_standby || !this.answers.mayAnswer) return undefined;
-    return this.#process === undefined ? this.#readers?.wishes : this.#process.wishes;
+    return this.#process === undefined ? this.#readers?.pending_actions : this.#process.pending_actions;
   }
 
   /**

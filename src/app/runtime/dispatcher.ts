@@ -52,7 +52,8 @@ export function readerCallbacks(driver: Dispatcher, log: Log): Omit<ReaderCallba
   const limited = limitedLog(log, () => performance.now());
   return {
     onDetached: () => driver.dispatch({ type: 'app-detached', expected: false }),
-    onAnswer: (entry, value, wishes) => driver.dispatchSoon(answerEvent(entry, value, wishes)),
+    onAnswer: (entry, value, actions_digest) =>
+      driver.dispatchSoon(answerEvent(entry, value, actions_digest)),
     onAnswerTooLarge: (entry) => driver.dispatchSoon({ type: 'app-response', entry, value: undefined }),
     onReadAnswered: (ticket, value) => driver.dispatchSoon({ type: 'read-answered', ticket, value }),
     onTrouble: ({ kind, text, entry }) => {
@@ -61,7 +62,7 @@ export function readerCallbacks(driver: Dispatcher, log: Log): Omit<ReaderCallba
   };
 }
 
-/** `wishes` is the digest of the response's scheduled actions; 0 if there are none. */
-export function answerEvent(entry: Entry, value: Value, wishes: number): Event {
-  return { type: 'app-response', entry, value, ...(wishes !== 0 && { wishes }) };
+/** `actions_digest` is the digest of the response's scheduled actions; 0 if there are none. */
+export function answerEvent(entry: Entry, value: Value, actions_digest: number): Event {
+  return { type: 'app-response', entry, value, ...(actions_digest !== 0 && { actions_digest }) };
 }

@@ -35,7 +35,7 @@ export interface AlarmSchedulerOptions {
   /** The local application. */
   readonly app: {
     /** Its pending alarms and calls; undefined if no active application is connected. */
-    readonly wishes: PendingActions | undefined;
+    readonly pending_actions: PendingActions | undefined;
     /**
      * It has processed all entries below this one. Undefined during replay, when its pending actions are out
      * of date.
@@ -88,9 +88,9 @@ export class AlarmScheduler {
    * The pending actions that this node must execute. Undefined unless it leads and its application has
    * processed all entries from earlier terms.
    */
-  get wishes(): PendingActions | undefined {
-    const { wishes } = this.#options.app;
-    return wishes?.is_heard === true && this.#is_ready ? wishes : undefined;
+  get pending_actions(): PendingActions | undefined {
+    const { pending_actions } = this.#options.app;
+    return pending_actions?.is_enabled === true && this.#is_ready ? pending_actions : undefined;
   }
 
   get #is_ready(): boolean {
@@ -102,11 +102,11 @@ export class AlarmScheduler {
   /** A follower reports no alarms. */
   get status(): AlarmsStatus {
     const { app, time_ms } = this.#options;
-    const { wishes } = app;
-    if (wishes === undefined || wishes.alarms === 0 || !this.#is_ready) return NO_ALARMS;
-    const { alarms: open, next_alarm_ms: next_ms = null, is_heard } = wishes;
+    const { pending_actions } = app;
+    if (pending_actions === undefined || pending_actions.alarms === 0 || !this.#is_ready) return NO_ALARMS;
+    const { alarms: open, next_alarm_ms: next_ms = null, is_enabled } = pending_actions;
     const late_ms = next_ms === null ? 0 : Math.max(0, time_ms() - next_ms);
-    return { open, next_ms, late_ms, is_heard };
+    return { open, next_ms, late_ms, is_heard: is_enabled };
   }
 
   /** Proposes a system entry about a scheduled action. The proposal may be lost. */
@@ -130,26 +130,26 @@ export class AlarmScheduler {
 
   /** Call after each batch of events. */
   poll(): void {
-    const { wishes } = this;
+    const { pending_actions } = this;
     const round = this.#options.term()?.round;
     // Proposals of an earlier term may have been lost.
-    if (this.#is_stopped || wishes === undefined || round !== this.#round) this.#reset();
+    if (this.#is_stopped || pending_actions === undefined || round !== this.#round) this.#reset();
     this.#round = round;
-    if (this.#is_stopped || wishes === undefined) return;
+    if (this.#is_stopped || pending_actions === undefined) return;
     const { app, time_ms, now_ms } = this.#options;
-    if (app.done !== this.#done) this.#removeDelivered(wishes, 1);
+    if (app.done !== this.#done) this.#removeDelivered(pending_actions, 1);
     this.#done = app.done;
-    const { next_ms } = wishes;
+    const { next_ms } = pending_actions;
     if (next_ms === undefined) return this.#reset();
     const look_ms = Math.max(next_ms - time_ms(), this.#gathered_ms + GATHER_MS - now_ms());
-    this.#pollAfter(look_ms > 0 ? look_ms : this.#proposeDue(wishes));
+    this.#pollAfter(look_ms > 0 ? look_ms : this.#proposeDue(pending_actions));
   }
 
   /** Stops after `most` actions that are still pending, because later ones are usually pending too. */
-  #removeDelivered(wishes: PendingActions, most: number): void {
+  #removeDelivered(pending_actions: PendingActions, most: number): void {
     let open = 0;
     for (const [key, { at_ms, is_alarm }] of this.#proposed) {
-      if (wishes.open.has(key)) {
+      if (pending_actions.open.has(key)) {
         if (++open === most) return;
         continue;
       }
@@ -159,21 +159,21 @@ export class AlarmScheduler {
   }
 
   /** Proposes the due actions. Returns the delay until the next poll. */
-  #proposeDue(wishes: PendingActions): number {
+  #proposeDue(pending_actions: PendingActions): number {
     const { time_ms, now_ms, dispatch } = this.#options;
     this.#gathered_ms = now_ms();
-    if (this.#proposed.size > REFILL_THRESHOLD) this.#removeDelivered(wishes, Infinity);
+    if (this.#proposed.size > REFILL_THRESHOLD) this.#removeDelivered(pending_actions, Infinity);
     const [oldest] = this.#proposed.values();
     const mayBeLost = oldest !== undefined && now_ms() - oldest.proposed_ms >= RETRY_MS;
     if (this.#proposed.size > REFILL_THRESHOLD && !mayBeLost) return GATHER_MS;
     const events: Event[] = [];
-    const { due, next_ms = Infinity } = wishes.due(time_ms(), MAX_PROPOSED);
-    for (const wish of due) {
-      const said = this.#proposed.get(wish.key);
+    const { due, next_ms = Infinity } = pending_actions.due(time_ms(), MAX_PROPOSED);
+    for (const action of due) {
+      const said = this.#proposed.get(action.key);
       if (said !== undefined && now_ms() - said.proposed_ms < RETRY_MS) continue;
-      const about = { at_ms: deadlineOf(wish), is_alarm: isAlarm(wish) };
-      this.#proposed.set(wish.key, { ...about, proposed_ms: now_ms() });
-      events.push(this.#eventOf({ of: wish.key }));
+      const about = { at_ms: deadlineOf(action), is_alarm: isAlarm(action) };
+      this.#proposed.set(action.key, { ...about, proposed_ms: now_ms() });
+      events.push(this.#eventOf({ of: action.key }));
     }
     // One event, so that they share one journal write.
     if (events.length > 0) dispatch({ type: 'several', events });

@@ -41,7 +41,7 @@ export function alarmsText(
 export function alarmProblems({
   open,
   late_ms,
-  is_heard,
+  is_heard: is_enabled,
   pending_bytes = 0,
   max_pending_bytes = 0,
 }: AlarmsStatus): { readonly text: string; readonly advice: string }[] {
@@ -51,7 +51,7 @@ export function alarmProblems({
     const advice = 'Writes resume when enough of them have completed, or with a higher --max-pending-bytes.';
     return [{ text, advice }];
   }
-  if (open > 0 && !is_heard) {
+  if (open > 0 && !is_enabled) {
     const text =
       `${open === 1 ? 'An alarm is' : `${open.toLocaleString('en')} alarms are`} ` +
       'waiting for another version of the application.';

@@ -177,7 +177,8 @@ function failEvicted(
  */
 export function restoreResponses(agent: ResponseContext, answers: Snapshot['answers']): void {
   const { given } = agent.clients.answers;
-  for (const [entry, answer, wishes] of answers) if (!given.has(entry)) given.keep(entry, answer, wishes);
+  for (const [entry, answer, actions_digest] of answers)
+    if (!given.has(entry)) given.keep(entry, answer, actions_digest);
 }
 
 function refuseReused(
@@ -284,13 +285,13 @@ function matchesWaiter(
 export function onAppResponse(
   agent: ResponseContext,
   out: Outbox,
-  { entry, value, wishes }: Event & { readonly type: 'app-response' },
+  { entry, value, actions_digest }: Event & { readonly type: 'app-response' },
 ): void {
   const { answers } = agent.clients;
   if (answers.app !== 'attached') return;
   answers.answered = entryOf(Math.max(answers.answered, entry + 1));
   if (answers.given.has(entry)) return; // the first response is final, and all waiters have it
-  answers.given.keep(entry, value, wishes);
+  answers.given.keep(entry, value, actions_digest);
   const waiters = answers.waiters.get(entry) ?? [];
   answers.waiters.delete(entry);
   for (const { connection, asked } of waiters)

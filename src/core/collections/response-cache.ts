@@ -17,13 +17,13 @@ export class ResponseCache {
    * Digests of the alarms and calls that responses scheduled, where there are any. Nodes compare them to
    * detect divergence.
    */
-  #wishes = new EntryMap<number>();
+  #actions_digest = new EntryMap<number>();
   #length = 0;
   #from = entryOf(0);
   #to = entryOf(0);
 
   constructor(answers: Iterable<readonly [Entry, Value | undefined, number?]> = []) {
-    for (const [entry, answer, wishes] of answers) this.keep(entry, answer, wishes);
+    for (const [entry, answer, actions_digest] of answers) this.keep(entry, answer, actions_digest);
   }
 
   get size(): number {
@@ -56,8 +56,8 @@ export class ResponseCache {
   }
 
   /** Digest of the actions that the response scheduled; 0 if there are none. */
-  wishesOf(entry: Entry): number {
-    return this.#wishes.get(entry) ?? 0;
+  actionsDigestOf(entry: Entry): number {
+    return this.#actions_digest.get(entry) ?? 0;
   }
 
   /** The JSON text of a response that is cached as raw bytes; undefined for any other. */
@@ -67,8 +67,8 @@ export class ResponseCache {
   }
 
   /** Caches the response to an entry that has none yet, and evicts the oldest responses beyond the limit. */
-  keep(entry: Entry, answer: Value | undefined, wishes = 0): void {
-    if (wishes !== 0) this.#wishes.set(entry, wishes);
+  keep(entry: Entry, answer: Value | undefined, actions_digest = 0): void {
+    if (actions_digest !== 0) this.#actions_digest.set(entry, actions_digest);
     const kept = typeof answer === 'object' && answer.length > MAX_TEXT_BYTES ? answer.text : answer;
     this.#answers.set(entry, typeof kept === 'object' ? this.#texts.put(kept) : (kept ?? null));
     this.#length += ANSWER_OVERHEAD_LENGTH + (kept?.length ?? 0);
@@ -86,7 +86,7 @@ export class ResponseCache {
     const view = new ResponseCache();
     view.#answers = this.#answers;
     view.#texts = this.#texts;
-    view.#wishes = this.#wishes;
+    view.#actions_digest = this.#actions_digest;
     view.#length = this.#length;
     view.#from = this.#from;
     view.#to = this.#to;
@@ -127,8 +127,8 @@ export class ResponseCache {
   }
 
   #at(entry: Entry): CachedResponse {
-    const wishes = this.#wishes.get(entry);
-    return wishes === undefined ? [entry, this.get(entry)] : [entry, this.get(entry), wishes];
+    const actions_digest = this.#actions_digest.get(entry);
+    return actions_digest === undefined ? [entry, this.get(entry)] : [entry, this.get(entry), actions_digest];
   }
 
   /** Used when an entire state is serialized. */
@@ -142,7 +142,7 @@ export class ResponseCache {
     const length = typeof kept === 'number' ? this.#texts.drop(kept) : (kept?.length ?? 0);
     this.#length -= ANSWER_OVERHEAD_LENGTH + length;
     this.#answers.delete(entry);
-    this.#wishes.delete(entry);
+    this.#actions_digest.delete(entry);
   }
 }
 

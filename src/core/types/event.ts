@@ -116,13 +116,13 @@ export type Event =
   | { readonly type: 'app-detached'; readonly expected: boolean }
   /**
    * The application's response to an entry, in log order. `value` is undefined if it is too large to send.
-   * `wishes` is a digest of the actions that it scheduled, if any.
+   * `actions_digest` is a digest of the actions that it scheduled, if any.
    */
   | {
       readonly type: 'app-response';
       readonly entry: Entry;
       readonly value: Value | undefined;
-      readonly wishes?: number;
+      readonly actions_digest?: number;
     }
   /** The application's response to a read. `value` is undefined if it is too large to send. */
   | { readonly type: 'read-answered'; readonly ticket: ReadTicket; readonly value: Value | undefined }

@@ -29,10 +29,10 @@ export interface Snapshot {
 }
 
 /**
- * A response; undefined if it was too large to send. `wishes` is a digest of the actions that it scheduled,
+ * A response; undefined if it was too large to send. `actions_digest` is a digest of the actions that it scheduled,
  * if any.
  */
-export type CachedResponse = readonly [entry: Entry, answer: string | undefined, wishes?: number];
+export type CachedResponse = readonly [entry: Entry, answer: string | undefined, actions_digest?: number];
 
 export interface SavedSession {
   readonly id: ClientId;

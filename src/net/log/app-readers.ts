@@ -87,8 +87,8 @@ export class LogReaders {
   }
 
   /** The application's pending alarms and calls; undefined while none is registered. */
-  get wishes(): PendingActions | undefined {
-    return this.#app?.wishes;
+  get pending_actions(): PendingActions | undefined {
+    return this.#app?.pending_actions;
   }
 
   handle(connection: ReaderConnection, message: ClientApp | AppResponse): void {

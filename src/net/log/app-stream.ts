@@ -111,7 +111,7 @@ export class AppStream {
   #outcomes_from: number;
   readonly #time: LogTime | undefined;
   /** The application's pending alarms and calls. */
-  readonly wishes: PendingActions;
+  readonly pending_actions: PendingActions;
   /** Caches the last result of `#read`. */
   #seen: { readonly entry: Entry; readonly content: SystemContent } | undefined;
 
@@ -130,7 +130,7 @@ export class AppStream {
   ) {
     this.#suspects = suspects;
     this.#time = time;
-    this.wishes = new PendingActions(open, time !== undefined);
+    this.pending_actions = new PendingActions(open, time !== undefined);
     this.#first = first;
     this.#outcomes_from = first;
     this.#next = first;
@@ -172,7 +172,7 @@ export class AppStream {
 
   /** The actions pending at `next`, to be stored with a snapshot. */
   get open(): readonly PendingAction[] {
-    return [...this.wishes.open.values()];
+    return [...this.pending_actions.open.values()];
   }
 
   /**
@@ -206,7 +206,7 @@ export class AppStream {
     this.#next = toEntry(entry + 1);
     const { own, void_from } = this.#read(stored);
     if (own !== undefined) return this.#offerSystemEntry(entry, own);
-    if (void_from !== undefined) this.wishes.markCallsUncertain(void_from);
+    if (void_from !== undefined) this.pending_actions.markCallsUncertain(void_from);
     if (isNoOp(decree) || !this.#source.isExecuted(entry, decree)) {
       this.#remember(entry, 'gap');
       return undefined;
@@ -223,7 +223,7 @@ export class AppStream {
   /** Consumes a system entry: the time, an alarm or a call result. */
   #offerSystemEntry(entry: Entry, own: SystemEntry): LogResponse | undefined {
     this.#time?.pass(own);
-    const event = this.#time && this.wishes.applySystemEntry(own, this.#time.entry_ms);
+    const event = this.#time && this.pending_actions.applySystemEntry(own, this.#time.entry_ms);
     if (event === undefined || this.#source.isMarkedSkipped?.(entry) === true) {
       this.#remember(entry, 'gap');
       return undefined;
@@ -270,7 +270,7 @@ export class AppStream {
     if (text !== undefined)
       return { verdict: 'refused', text: `the application's response to entry ${entry} ${text}` };
     const { later = [], call = [] } = response;
-    this.wishes.answered(entry, { later, call: this.#time?.mayCall(entry) === true ? call : [] });
+    this.pending_actions.answered(entry, { later, call: this.#time?.mayCall(entry) === true ? call : [] });
     return { verdict: 'answered' };
   }
 

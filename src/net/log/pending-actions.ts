@@ -57,12 +57,12 @@ export class PendingActions {
   #sequence = 0;
 
   /**
-   * `open` lists the actions pending in the loaded snapshot. If `is_heard` is false, this application does
+   * `open` lists the actions pending in the loaded snapshot. If `is_enabled` is false, this application does
    * not receive their events, and they stay pending for another version.
    */
   constructor(
     open: Iterable<PendingAction> = [],
-    readonly is_heard = true,
+    readonly is_enabled = true,
   ) {
     for (const action of open) this.#add(action);
   }

@@ -126,8 +126,8 @@ export class RegisteredApp {
   }
 
   /** Its pending alarms and calls. */
-  get wishes(): PendingActions {
-    return this.#bookkeeping.wishes;
+  get pending_actions(): PendingActions {
+    return this.#bookkeeping.pending_actions;
   }
 
   /** Whether a response is outstanding. */
@@ -140,7 +140,7 @@ export class RegisteredApp {
     if (this.#owes) this.#fault ??= why;
     this.#options.callbacks.onTrouble(refusal(code, why));
     // With alarms or calls, later entries may be blocked until this response is accounted for.
-    if (code === 'line-too-long' || this.wishes.is_heard) this.#spendAnswer(code);
+    if (code === 'line-too-long' || this.pending_actions.is_enabled) this.#spendAnswer(code);
   }
 
   /** Handles an object without a type, which the application may have intended as a response. */
@@ -161,7 +161,7 @@ export class RegisteredApp {
       this.#bookkeeping.forfeit();
       if (code === 'line-too-long') this.#answerTooLarge(entry);
       else this.#options.callbacks.onAnswerTooLarge(entry);
-      if (code === 'line-too-long' && this.wishes.is_heard)
+      if (code === 'line-too-long' && this.pending_actions.is_enabled)
         this.#reportIgnoredActions(
           { entry },
           'together with the response they exceed the line limit; ' +
@@ -223,7 +223,7 @@ export class RegisteredApp {
     // Before the time was logged, responses could not request actions, so only their values are compared.
     if (this.#time?.mayCall(message.entry) === false) return 0;
     if (repeatsCall(message)) this.#reportRepeatedCall(message);
-    if (this.wishes.is_heard) return digestOfActions(message);
+    if (this.pending_actions.is_enabled) return digestOfActions(message);
     this.#reportIgnoredActions(message, 'the application did not set "later" in its ClientApp');
     return 0;
   }

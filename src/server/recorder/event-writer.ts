@@ -150,7 +150,7 @@ export class EventWriter {
       case 'client':
         return this.#request(event);
       case 'app-response':
-        if (event.wishes !== undefined) return this.#json(event);
+        if (event.actions_digest !== undefined) return this.#json(event);
         this.#byte(RecordKind.Answer);
         this.number(event.entry);
         return this.#value(event.value);

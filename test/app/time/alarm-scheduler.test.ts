@@ -9,7 +9,7 @@ import { Schedule } from '../../simulator/world/schedule.js';
 /** A leader whose application receives the logged alarms when the test calls `deliver`. */
 class Leader {
   readonly #schedule = new Schedule();
-  readonly wishes = new PendingActions();
+  readonly pending_actions = new PendingActions();
   /** The values of the logged alarms, in order. */
   readonly logged: string[] = [];
   term: { round: ReturnType<typeof round>; gap: Entry; inherited: [] } | undefined = {
@@ -24,7 +24,7 @@ class Leader {
     this.due = new AlarmScheduler({
       term: () => this.term,
       app: {
-        wishes: this.wishes,
+        pending_actions: this.pending_actions,
         get done() {
           return getDone();
         },
@@ -33,7 +33,7 @@ class Leader {
         for (const one of event.type === 'several' ? event.events : [event]) {
           const { of = '', time_ms = 0 } = (one.type === 'say' && systemEntryOf(one.decree)) || {};
           expect(time_ms).to.equal(now_ms());
-          this.logged.push(this.wishes.open.get(of)?.value ?? of);
+          this.logged.push(this.pending_actions.open.get(of)?.value ?? of);
         }
         // The driver also polls after each event.
         this.due.poll();
@@ -47,7 +47,7 @@ class Leader {
   }
 
   setAlarm(value: string, at_ms: number): this {
-    this.wishes.answered(entry(this.wishes.alarms), { later: [{ value, at_ms }] });
+    this.pending_actions.answered(entry(this.pending_actions.alarms), { later: [{ value, at_ms }] });
     this.due.poll();
     return this;
   }
@@ -55,8 +55,8 @@ class Leader {
   /** Delivers `count` alarms to the application. */
   deliver(count = 1): void {
     const time_ms = this.#schedule.now_ms;
-    for (const { key: of } of this.wishes.due(time_ms, count).due)
-      this.wishes.applySystemEntry({ time_ms, of }, time_ms);
+    for (const { key: of } of this.pending_actions.due(time_ms, count).due)
+      this.pending_actions.applySystemEntry({ time_ms, of }, time_ms);
     this.done = entry((this.done ?? 0) + count);
     this.due.poll();
   }

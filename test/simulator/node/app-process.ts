@@ -150,7 +150,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
 
   /** Its pending alarms and calls; undefined until it attaches. */
   get pending_actions(): PendingActions | undefined {
-    return this.#stream?.wishes;
+    return this.#stream?.pending_actions;
   }
 
   /** Whether it is saving or loading. */
@@ -393,7 +393,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     value: string,
     ...verdicts: AnswerVerdict['verdict'][]
   ): void {
-    const sets_alarms = this.process.world.plan.time?.wishes === true && time_ms !== undefined;
+    const sets_alarms = this.process.world.plan.time?.pending_actions === true && time_ms !== undefined;
     const later = sets_alarms ? alarmsOf(this.#program.draw, time_ms) : [];
     const response = {
       type: MessageType.AppResponse,

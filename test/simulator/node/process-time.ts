@@ -41,7 +41,7 @@ export class ProcessTime {
     this.#due = new AlarmScheduler({
       term: () => core.state.proposer.term,
       app: {
-        get wishes() {
+        get pending_actions() {
           return program()?.pending_actions;
         },
         get done() {
@@ -59,10 +59,11 @@ export class ProcessTime {
   /** Logs alarms early or twice. Even so, none may fire early or twice. */
   #err(): void {
     const { world } = this.process;
-    const { wishes } = this.#due;
-    if (wishes === undefined || world.calm) return;
-    for (const of of wishes.open.keys()) if (world.random.chance(EARLY_ALARM_RATE)) this.#due.propose({ of });
-    this.#last.push(...wishes.open.keys());
+    const { pending_actions } = this.#due;
+    if (pending_actions === undefined || world.calm) return;
+    for (const of of pending_actions.open.keys())
+      if (world.random.chance(EARLY_ALARM_RATE)) this.#due.propose({ of });
+    this.#last.push(...pending_actions.open.keys());
     for (const of of this.#last.splice(0, this.#last.length - REMEMBERED)) this.#due.propose({ of });
   }
 

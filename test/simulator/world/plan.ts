@@ -192,7 +192,7 @@ export interface TimePlan {
   /** Whether a majority of the clocks is always correct, in which case the logged time must be too. */
   readonly is_right: boolean;
   /** Whether the application sets alarms. */
-  readonly wishes: boolean;
+  readonly pending_actions: boolean;
 }
 
 /** Each flaw leaves one of the two guarantees that a claim can rely on. */

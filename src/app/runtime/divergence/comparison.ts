@@ -153,7 +153,7 @@ export class Comparison {
     else {
       const entry = entryOf(first + at);
       const { given } = answers;
-      const difference = differenceAt(entry, given.get(entry) ?? '', given.wishesOf(entry));
+      const difference = differenceAt(entry, given.get(entry) ?? '', given.actionsDigestOf(entry));
       this.#differ(difference, first === this.#agreed);
     }
     const isMore = length > 0 && this.#next < answers.answered;

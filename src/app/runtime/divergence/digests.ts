@@ -87,8 +87,8 @@ const EMPTY = 1;
 export const TOO_LARGE = 2;
 
 /** CRC-32 of the unescaped response text, seeded with the digest of its scheduled actions. */
-export function digestOf(answer: Value, wishes = 0): number {
-  return crc32(textOf(answer), wishes) || EMPTY;
+export function digestOf(answer: Value, actions_digest = 0): number {
+  return crc32(textOf(answer), actions_digest) || EMPTY;
 }
 
 /** Lookup table for bytewise CRC-32. Signed integers are faster in V8. */
@@ -106,11 +106,11 @@ const SLASH = 0x2f;
 
 /** Returns the digest of the cached response to an entry; 0 if there is none. */
 export function digestAt(given: ResponseCache, entry: Entry): number {
-  const wishes = given.wishesOf(entry);
-  const sum = wishes === 0 ? rawSum(given.textOf(entry)) : undefined;
+  const actions_digest = given.actionsDigestOf(entry);
+  const sum = actions_digest === 0 ? rawSum(given.textOf(entry)) : undefined;
   if (sum !== undefined) return sum || EMPTY;
   const answer = given.get(entry);
-  if (answer !== undefined) return digestOf(answer, wishes);
+  if (answer !== undefined) return digestOf(answer, actions_digest);
   return given.has(entry) ? TOO_LARGE : 0;
 }
 

@@ -87,11 +87,11 @@ export class DivergenceHandler {
   }
 
   /**
-   * Returns whether a response may be forwarded to the core. `wishes` is the digest of its scheduled actions.
+   * Returns whether a response may be forwarded to the core. `actions_digest` is the digest of its scheduled actions.
    */
-  passes(entry: Entry, answer: Value | undefined, wishes = 0): boolean {
+  passes(entry: Entry, answer: Value | undefined, actions_digest = 0): boolean {
     const { check } = this.#options;
-    this.#conclude(check.verify(entry, answer, wishes));
+    this.#conclude(check.verify(entry, answer, actions_digest));
     // This run has matched at the entry where the previous one diverged.
     if (!this.#isOffered && check.difference === undefined) this.turn();
     return check.mayAnswer;

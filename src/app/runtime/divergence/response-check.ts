@@ -19,10 +19,10 @@ function beginningOf(text: string): string {
 }
 
 /** Describes a response of the local application. */
-export function differenceAt(entry: Entry, answer: Value, wishes = 0): Difference {
+export function differenceAt(entry: Entry, answer: Value, actions_digest = 0): Difference {
   const text = textOf(answer);
-  const shown = `${beginningOf(text)}${wishes === 0 ? '' : ' (with alarms or calls)'}`;
-  return { entry, digest: digestOf(text, wishes), answer: shown };
+  const shown = `${beginningOf(text)}${actions_digest === 0 ? '' : ' (with alarms or calls)'}`;
+  return { entry, digest: digestOf(text, actions_digest), answer: shown };
 }
 
 /**
@@ -72,14 +72,15 @@ export class ResponseCheck {
   }
 
   /**
-   * Checks the next response. `wishes` is the digest of its scheduled actions. Returns the verdict if there
+   * Checks the next response. `actions_digest` is the digest of its scheduled actions. Returns the verdict if there
    * is a new one.
    */
-  verify(entry: Entry, answer: Value | undefined, wishes = 0): Verdict | undefined {
+  verify(entry: Entry, answer: Value | undefined, actions_digest = 0): Verdict | undefined {
     if (entry >= this.told.end || this.#isSuppressed || this.#verdict === 'unsteady') return undefined;
     const told = this.told.get(entry);
-    const digest = told === 0 || answer === undefined ? 0 : digestOf(answer, wishes);
-    if (digest !== 0 && digest !== told) return this.differ(differenceAt(entry, answer ?? '', wishes));
+    const digest = told === 0 || answer === undefined ? 0 : digestOf(answer, actions_digest);
+    if (digest !== 0 && digest !== told)
+      return this.differ(differenceAt(entry, answer ?? '', actions_digest));
     // The program has been fixed, or it diverges only intermittently.
     if (this.#difference !== undefined && entry >= this.#difference.entry) this.clear();
     return undefined;

@@ -92,15 +92,15 @@ export class Standby {
     return this.#run;
   }
 
-  /** `wishes` is the digest of the response's scheduled actions. */
-  take(entry: Entry, answer: Value | undefined, wishes = 0): void {
+  /** `actions_digest` is the digest of the response's scheduled actions. */
+  take(entry: Entry, answer: Value | undefined, actions_digest = 0): void {
     const life = this.#run;
     if (life === undefined) return;
-    life.answers.keep(entry, answer, wishes);
+    life.answers.keep(entry, answer, actions_digest);
     const shown = answer === undefined ? { entry, answer: '(too large)' } : differenceAt(entry, answer);
     life.waiting.set(entry, {
       ...shown,
-      digest: answer === undefined ? TOO_LARGE : digestOf(answer, wishes),
+      digest: answer === undefined ? TOO_LARGE : digestOf(answer, actions_digest),
     });
     if (life.waiting.size <= MAX_WAITING) return;
     const [oldest] = life.waiting.keys();

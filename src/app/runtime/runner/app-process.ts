@@ -69,7 +69,7 @@ export interface AppProcessCallbacks extends AppClientCallbacks {
   /**
    * Delivers responses in entry order. `wishes` is the digest of the scheduled actions; 0 if there are none.
    */
-  onAnswer(entry: Entry, answer: Value, wishes: number): void;
+  onAnswer(entry: Entry, answer: Value, actions_digest: number): void;
   /** The entry was executed, but its response is too large to forward. */
   onAnswerTooLarge(entry: Entry): void;
   /** The application failed to load this snapshot. */
@@ -190,8 +190,8 @@ export class AppProcess {
   }
 
   /** The application's pending alarms and calls; undefined if it is not connected. */
-  get wishes(): PendingActions | undefined {
-    return this.#run?.wishes;
+  get pending_actions(): PendingActions | undefined {
+    return this.#run?.pending_actions;
   }
 
   /** Starts the application, after any previous run has ended, and keeps it running until `stop`. */
@@ -282,9 +282,9 @@ export class AppProcess {
           callbacks.onAttached(first, reads, later);
         },
         onDetached: () => callbacks.onDetached(this.#wanted),
-        onAnswer: (entry, answer, wishes) => {
+        onAnswer: (entry, answer, actions_digest) => {
           this.#onExecuted(entry);
-          callbacks.onAnswer(entry, answer, wishes);
+          callbacks.onAnswer(entry, answer, actions_digest);
         },
         onAnswerTooLarge: (entry) => {
           this.#onExecuted(entry);

@@ -202,8 +202,8 @@ export class AppRun {
     return this.#readers.app;
   }
 
-  get wishes(): LogReaders['wishes'] {
-    return this.#readers.wishes;
+  get pending_actions(): LogReaders['pending_actions'] {
+    return this.#readers.pending_actions;
   }
 
   /** Call when the commit index advances. */
