@@ -54,7 +54,7 @@ export async function readRecoverySource(
       agents,
       cluster,
       has_app: false,
-      first_question: 0,
+      first_read_index_request: 0,
     });
     const base = await readBase(disk, directory, members);
     const snapshots: string[] = [];

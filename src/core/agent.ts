@@ -82,7 +82,7 @@ export function newAgent(config: AgentConfig): AgentState {
     proposer: newProposer(),
     election: newElection(),
     catchup: newCatchup(),
-    clients: newClients(newResponses(config.has_app), config.first_question),
+    clients: newClients(newResponses(config.has_app), config.first_read_index_request),
     journal: { appended: position(0), durable: position(0), promised: position(0) },
     seen: -1 as Round,
     loaded: undefined,
@@ -158,9 +158,9 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
       return proposer.configure(agent, out, event.configuration);
     case 'claim':
       return campaignAlone(agent, out, event.generation);
-    case 'say':
+    case 'system-entry':
       return proposeSystemEntry(agent, out, event.decree);
-    case 'way':
+    case 'large-value-transport':
       return onTransportStatus(agent, out, event.refusal);
     case 'saving':
       return out.persistCommitted();

@@ -83,7 +83,7 @@ function isFinished(term: LeaderState): boolean {
 /** Whether any client waits for a response that this agent can still produce. */
 function hasPendingResponses({ clients }: AgentState): boolean {
   const { answers, reads } = clients;
-  return answers.waiters.size > 0 || reads.probe !== undefined || reads.asked.size > 0;
+  return answers.waiters.size > 0 || reads.check !== undefined || reads.submitted.size > 0;
 }
 
 function finish(agent: AgentState, out: Outbox): void {

@@ -3,7 +3,7 @@ import { dropRequests, keepUnproposed, recordProposed } from './clients/clients.
 import * as reads from './clients/reads.js';
 import * as catchup from './liveness/catchup.js';
 import * as election from './liveness/election.js';
-import { onNotice } from './safety/learner.js';
+import { onCommitNotification } from './safety/learner.js';
 import { nameOf } from './types/address.js';
 import { heartbeatOf } from './types/heartbeat.js';
 import type { AgentIndex } from './types/ids.js';
@@ -30,7 +30,7 @@ export function onLeaderAlive(
   m: AcceptRequest | Heartbeat,
 ): void {
   leaderSeen(agent, out, from);
-  onNotice(agent, out, { round: m.round, from, committed: m.committed });
+  onCommitNotification(agent, out, { round: m.round, from, committed: m.committed });
   if (m.committed > 0) catchup.onPeerCommitted(agent, out, from, m.committed);
 }
 
@@ -96,7 +96,7 @@ export function endTermForRenewal(agent: AgentState, out: Outbox): void {
   agent.election.renews = agent.proposer.term?.round;
   proposer.endTerm(agent);
   reads.restartCheck(agent);
-  agent.clients.way.asked = false;
+  agent.clients.transport.requested = false;
   election.scheduleCampaignTimeout(agent, out);
 }
 

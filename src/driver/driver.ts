@@ -63,7 +63,7 @@ export interface DriverCallbacks {
   /** A bug or a disk failure occurred. Nothing may be sent any more. */
   onFatal(error: Error): void;
   /** The leader needs the large-value transport. The node dispatches `way` with the result. */
-  onOpenWay(): void;
+  onOpenTransport(): void;
   /** A peer's snapshot has replaced the start of the log. */
   onInstalled(snapshot: Snapshot): void;
   /** The members or their addresses have changed. */
@@ -303,7 +303,7 @@ export class Driver {
     const { message } = event;
     this.#options.watch?.asked(connection.id, message);
     const ahead = this.#options.ahead?.(message);
-    if (ahead !== undefined) this.dispatchSoon({ type: 'say', decree: ahead });
+    if (ahead !== undefined) this.dispatchSoon({ type: 'system-entry', decree: ahead });
     const age_ms = message.type === MessageType.ClientRequest ? message.age_ms : undefined;
     const fresh = age_ms === undefined ? undefined : this.#staleness.within(age_ms);
     this.dispatchSoon(fresh === undefined ? event : { ...event, fresh });
@@ -431,8 +431,8 @@ export class Driver {
         this.#fetch = undefined;
         this.#fetched = undefined;
         return;
-      case 'open-way':
-        return callbacks.onOpenWay();
+      case 'open-transport':
+        return callbacks.onOpenTransport();
       case 'committed':
         this.#committed = effect.committed;
         return;

@@ -54,7 +54,8 @@ export class LargeValueTransport {
     const isAgreed = state.learner.configuration !== undefined;
     const refusal = isAgreed ? undefined : whyNotAll(FORMAT);
     const reached = this.#reached();
-    if (refusal !== undefined || (isAgreed && reached)) return dispatch({ type: 'way', refusal });
+    if (refusal !== undefined || (isAgreed && reached))
+      return dispatch({ type: 'large-value-transport', refusal });
     this.#cancel = after(POLL_INTERVAL_MS, () => this.#poll());
     if (!isAgreed) dispatch({ type: 'configure', configuration: drawConfiguration() });
   }

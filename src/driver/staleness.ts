@@ -27,16 +27,20 @@ export class Staleness {
 
   /** Called before a Heartbeat is sent. */
   sending({ question: no }: Heartbeat): void {
-    if (no === undefined || no !== this.reads.question?.no || this.#asked.some((one) => one.no === no))
+    if (
+      no === undefined ||
+      no !== this.reads.read_index_request?.no ||
+      this.#asked.some((one) => one.no === no)
+    )
       return;
     this.#asked = [...this.#asked.slice(-1), { no, at_ms: this.now_ms() }];
   }
 
   /** A read index that is at most `age_ms` old; undefined if there is none. */
   within(age_ms: number): Entry | undefined {
-    const { told } = this.reads;
-    if (age_ms >= ANY_AGE_MS) return told?.index ?? entry(0);
-    const asked = this.#asked.find(({ no }) => no === told?.question);
-    return asked !== undefined && this.now_ms() - asked.at_ms <= age_ms ? told?.index : undefined;
+    const { last_response } = this.reads;
+    if (age_ms >= ANY_AGE_MS) return last_response?.index ?? entry(0);
+    const asked = this.#asked.find(({ no }) => no === last_response?.request_no);
+    return asked !== undefined && this.now_ms() - asked.at_ms <= age_ms ? last_response?.index : undefined;
   }
 }

@@ -50,7 +50,7 @@ export interface WatchPollerOptions extends Pick<Ports, 'after' | 'clock'> {
 export class WatchPoller {
   readonly #options: WatchPollerOptions;
   /** For each watched value, the commit index when it was last submitted. Least recently submitted first. */
-  readonly #questions = new Map<string, Entry>();
+  readonly #watched = new Map<string, Entry>();
   /** Reads to submit even if nothing new is committed. */
   readonly #wanted = new Set<string>();
   /** Reads that are pending in the application. */
@@ -70,19 +70,19 @@ export class WatchPoller {
 
   /** Schedules a read, for the first time or again. */
   want(value: string): void {
-    if (!this.#questions.has(value)) this.#questions.set(value, entryOf(0));
+    if (!this.#watched.has(value)) this.#watched.set(value, entryOf(0));
     this.#wanted.add(value);
   }
 
   /** Removes a read that has no watchers left. */
   drop(value: string): void {
-    this.#questions.delete(value);
+    this.#watched.delete(value);
     this.#wanted.delete(value);
   }
 
   /** The application has detached: its pending reads are scheduled again. */
   restart(): void {
-    for (const value of this.#open) if (this.#questions.has(value)) this.#wanted.add(value);
+    for (const value of this.#open) if (this.#watched.has(value)) this.#wanted.add(value);
     this.stop();
   }
 
@@ -105,8 +105,8 @@ export class WatchPoller {
     const round = ++this.#round;
     for (const value of values) {
       this.#wanted.delete(value);
-      this.#questions.delete(value);
-      this.#questions.set(value, committed);
+      this.#watched.delete(value);
+      this.#watched.set(value, committed);
       this.#open.add(value);
     }
     this.#asked_ms = clock.now_ms();
@@ -119,10 +119,10 @@ export class WatchPoller {
 
   #refreshLater(): void {
     const { after, usesTime } = this.#options;
-    if (this.#questions.size === 0 || usesTime?.() !== true) return;
+    if (this.#watched.size === 0 || usesTime?.() !== true) return;
     this.#cancelRefresh ??= after(REFRESH_MS, () => {
       this.#cancelRefresh = undefined;
-      for (const value of this.#questions.keys()) this.#questions.set(value, entryOf(0));
+      for (const value of this.#watched.keys()) this.#watched.set(value, entryOf(0));
       this.proceed();
     });
   }
@@ -133,7 +133,7 @@ export class WatchPoller {
       if (due.length >= this.#batch_size) break;
       due.push(value);
     }
-    for (const [value, asked] of this.#questions) {
+    for (const [value, asked] of this.#watched) {
       if (asked >= committed || due.length >= this.#batch_size) break;
       if (!this.#wanted.has(value)) due.push(value);
     }

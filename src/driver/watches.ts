@@ -117,7 +117,7 @@ export class Watches {
     refuse: () => undefined,
     close: () => undefined,
   };
-  #questions = 0;
+  #requests = 0;
   /** Set while this node cannot serve reads. */
   #cancelTimeout: (() => void) | undefined;
 
@@ -252,7 +252,7 @@ export class Watches {
     this.#new = [];
     const [first] = this.#confirming;
     if (first === undefined) return;
-    const request = { id: NO_CLIENT, no: requestNumber(++this.#questions), noset: false };
+    const request = { id: NO_CLIENT, no: requestNumber(++this.#requests), noset: false };
     const { value } = first.watcher;
     const type = MessageType.ClientRequest;
     const message = { type, request, entry: entryOf(0), value, read: true };

@@ -75,10 +75,17 @@ function messageOf(record: WithDecree): Message {
   const { value } = decree;
   if (record.verdict === 'learnt') return { type: MessageType.LogResponse, request: decree, entry, value };
   const { round } = record;
-  return { type: MessageType.AcceptRequest, request: decree, entry, round, value, committed: NO_NOTICE };
+  return {
+    type: MessageType.AcceptRequest,
+    request: decree,
+    entry,
+    round,
+    value,
+    committed: NO_NOTIFICATION,
+  };
 }
 
-const NO_NOTICE = entryOf(0);
+const NO_NOTIFICATION = entryOf(0);
 
 /** The text of a record: its verdict and its source message. */
 export function encodeRecord(record: JournalRecord, members: Members): string {

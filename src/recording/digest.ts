@@ -25,7 +25,7 @@ const OTHERS = [
   'load',
   'fetch',
   'cancel-fetch',
-  'open-way',
+  'open-transport',
   'committed',
   'read',
   'term-start',
@@ -192,7 +192,7 @@ function sumOfOther(effect: Other): number {
     case 'note':
       return mix(mixText(0, effect.code), effect.text.length);
     case 'cancel-fetch':
-    case 'open-way':
+    case 'open-transport':
     case 'members':
     case 'removed':
       return 0;

@@ -11,9 +11,30 @@ const FIELDS: readonly Row[] = [
   ['term', 'reign'],
   ['active_version', 'deciding'],
   ['actions_digest', 'wishes'],
+  ['commit_notification', 'notice'],
+  ['commit_indexes', 'heard'],
+  ['failed_peers', 'fruitless'],
+  ['waiting_connections', 'patient'],
+  ['system_entries', 'said', 'clients'],
+  ['transport', 'way'],
+  ['result', 'said', 'transport'],
+  ['response', 'said'],
+  ['check', 'probe'],
+  ['checks', 'probes'],
+  ['follower_requests', 'asking'],
+  ['first_read_index_request', 'first_question'],
+  ['read_index_request', 'question'],
+  ['read_index_requests', 'questions'],
+  ['last_response', 'told'],
+  ['request_no', 'question', 'last_response'],
+  ['submitted', 'asked', 'reads'],
+  ['requested', 'asked'],
 ];
 
-const EVENT_TYPES: readonly Row[] = [];
+const EVENT_TYPES: readonly Row[] = [
+  ['system-entry', 'say'],
+  ['large-value-transport', 'way'],
+];
 
 const STORED_FIELDS = new Map(FIELDS.map(([name, stored]) => [name, stored]));
 const FIELD_NAMES = new Map(FIELDS.map(([name, stored, parent = '']) => [`${parent}.${stored}`, name]));

@@ -437,7 +437,7 @@ export class Node implements StatusSource {
         snapshots.poll();
         this.#callbacks.onCommitted(committed);
       },
-      onOpenWay: () => this.#large_values.open(),
+      onOpenTransport: () => this.#large_values.open(),
       onInstalled: () => application.reload(),
       onRead: (index, reads) => application.read(index, reads),
       onHandled: () => {

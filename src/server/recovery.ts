@@ -83,7 +83,7 @@ export interface Recovered {
 }
 
 /** The largest range that `randomInt` supports. */
-const MAX_FIRST_QUESTION = 2 ** 48 - 1;
+const MAX_FIRST_READ_INDEX_REQUEST = 2 ** 48 - 1;
 
 /** Reads the data directory and all other files that a node needs. Sends and receives no messages. */
 export async function recover(deps: RecoveryOptions): Promise<Recovered> {
@@ -181,7 +181,7 @@ function firstState(identity: Identity, options: AgentOptions): AgentState {
     ...(options.retained_length !== undefined && { retained_length: options.retained_length }),
     app_follows: has_app && appPlace(identity, options) === 'all',
     // Random, so that a collision with the request numbers of another incarnation is negligible.
-    first_question: randomInt(MAX_FIRST_QUESTION),
+    first_read_index_request: randomInt(MAX_FIRST_READ_INDEX_REQUEST),
   });
 }
 

@@ -20,10 +20,10 @@ import { OneAgent } from '../support/one-agent.js';
 
 /** Asserts that the agent retains no client state. */
 function expectNoTrace(one: OneAgent): void {
-  const { connections, bound, proposed, queue, patient, answers } = one.state.clients;
+  const { connections, bound, proposed, queue, waiting_connections, answers } = one.state.clients;
   expect(connections.size, 'connections').to.equal(0);
   expect(bound.size, 'bound').to.equal(0);
-  expect(patient.size, 'patient').to.equal(0);
+  expect(waiting_connections.size, 'patient').to.equal(0);
   expect(proposed.size, 'proposed').to.equal(0);
   expect(queue.length, 'queue').to.equal(0);
   expect(answers.waiters.size, 'waiters').to.equal(0);
@@ -163,7 +163,10 @@ describe('core, clients (spec.md, "Clients")', () => {
       const from = term!.round * CLIENT_IDS_PER_ROUND;
       expect(ids).to.deep.equal([from + CLIENT_IDS_PER_ROUND - 2, from + CLIENT_IDS_PER_ROUND - 1]);
       expect(one.state.proposer.term, 'the ids are exhausted').to.equal(undefined);
-      expect(one.state.clients.patient.size, 'the remaining clients wait for the next term').to.equal(3);
+      expect(
+        one.state.clients.waiting_connections.size,
+        'the remaining clients wait for the next term',
+      ).to.equal(3);
     });
   });
 

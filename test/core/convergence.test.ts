@@ -79,8 +79,8 @@ function expectHealthy(nodes: readonly CoreNode[]): CoreNode {
 }
 
 function expectNoTraces({ self, state }: CoreNode): void {
-  const { connections, bound, proposed, queue, patient, answers } = state.clients;
-  const left = [connections, bound, proposed, patient, answers.waiters].map(({ size }) => size);
+  const { connections, bound, proposed, queue, waiting_connections, answers } = state.clients;
+  const left = [connections, bound, proposed, waiting_connections, answers.waiters].map(({ size }) => size);
   expect([...left, queue.length], `state of closed connections on ${self}`).to.deep.equal([0, 0, 0, 0, 0, 0]);
   expect(state.proposer.own_votes, `own votes of ${self}`).to.have.length(0);
 }

@@ -27,7 +27,7 @@ import { OneAgent } from '../support/one-agent.js';
 const LARGE = 'x'.repeat(MAX_VALUE_COST + 1);
 const LARGEST = 'x'.repeat(MAX_LARGE_VALUE_COST);
 
-const transportOpen = { type: 'way', refusal: undefined } as const;
+const transportOpen = { type: 'large-value-transport', refusal: undefined } as const;
 
 /** Returns a leader whose first client has submitted a large value. */
 function submitLarge(value = LARGE): OneAgent {
@@ -43,7 +43,7 @@ describe('core, large values (spec.md, "Large values")', () => {
   describe('client requests', () => {
     it('proposes a large value only after the transport is open', () => {
       const one = submitLarge();
-      expect(one.of('open-way')).to.have.length(1);
+      expect(one.of('open-transport')).to.have.length(1);
       expect(one.sent(MessageType.AcceptRequest)).to.be.empty;
       expect(one.step(transportOpen).sent(MessageType.AcceptRequest)).to.have.length(2);
       expect(choose(one, 0, 1).replyTexts()).to.deep.equal([`1: ${LARGE} at 0`]);
@@ -51,7 +51,7 @@ describe('core, large values (spec.md, "Large values")', () => {
 
     it('delays later requests of the same client, but not those of other clients', () => {
       const one = submitLarge().client(1, ask(2, 'small')).client(2, hello()).client(2, ask(1, 'other'));
-      expect(one.of('open-way'), 'the transport is requested only once').to.be.empty;
+      expect(one.of('open-transport'), 'the transport is requested only once').to.be.empty;
       one.step(transportOpen);
       const flights = [...one.state.proposer.term!.in_flight.values()];
       expect(flights.map(({ decree: { value } }) => value)).to.deep.equal(['other', LARGE, 'small']);
@@ -59,13 +59,15 @@ describe('core, large values (spec.md, "Large values")', () => {
 
     it('checks the transport again for each large value', () => {
       const one = submitLarge().step(transportOpen);
-      expect(one.client(1, ask(2, LARGE)).of('open-way')).to.have.length(1);
+      expect(one.client(1, ask(2, LARGE)).of('open-transport')).to.have.length(1);
       expect(one.state.proposer.term!.in_flight.size).to.equal(1);
     });
 
     it('fails with value-too-large, the limit and the cause if the transport is unavailable', () => {
       const one = submitLarge().client(1, ask(2, 'small'));
-      const replies = one.step({ type: 'way', refusal: '10.0.0.1:7002 runs an older release' }).replies();
+      const replies = one
+        .step({ type: 'large-value-transport', refusal: '10.0.0.1:7002 runs an older release' })
+        .replies();
       const text = `the value exceeds the current limit of ${MAX_VALUE_COST} bytes as escaped JSON: 10.0.0.1:7002 runs an older release`;
       expect(replies.map((reply) => 'error' in reply && reply.error)).to.deep.equal([
         errorText('value-too-large', text),
@@ -104,7 +106,7 @@ describe('core, large values (spec.md, "Large values")', () => {
       const one = submitLarge().message(1, acceptRequest(0, 10, decree('of another')));
       expect(one.replyTexts()).to.deep.equal(['redirected to 7002']);
       one.lead();
-      expect(one.client(2, hello()).client(2, ask(1, LARGE)).of('open-way')).to.have.length(1);
+      expect(one.client(2, hello()).client(2, ask(1, LARGE)).of('open-transport')).to.have.length(1);
     });
   });
 

@@ -72,9 +72,9 @@ describe('core, learner (spec.md, "Commit notifications")', () => {
 
   it('keeps the notification with the highest round, and within a round the highest index', () => {
     const one = new OneAgent(1).message(0, heartbeat(0, 0, 9)).message(0, heartbeat(0, 0, 4));
-    expect(one.state.learner.notice).to.include({ round: 0, committed: 9 });
+    expect(one.state.learner.commit_notification).to.include({ round: 0, committed: 9 });
     one.message(2, heartbeat(2, 2, 3)).message(0, heartbeat(0, 0, 99));
-    expect(one.state.learner.notice).to.include({ round: 2, committed: 3 });
+    expect(one.state.learner.commit_notification).to.include({ round: 2, committed: 3 });
   });
 
   it('handles a commit index far beyond its log without iterating up to it (faults 49)', () => {

@@ -13,7 +13,7 @@ describe('core, a condition that prevents service', () => {
     const [error] = one.replies();
     expect(error).to.have.property('error', 'no-leader: 1 of 3 members is reachable');
     expect(one.client(1, hello()).replyTexts()).to.deep.equal(['0: no-leader']);
-    expect(one.state.clients.patient).to.be.empty;
+    expect(one.state.clients.waiting_connections).to.be.empty;
   });
 
   it('makes the leader step down and fail requests in flight with leadership-lost', () => {

@@ -268,7 +268,7 @@ describe('core, reads (spec.md, "Reads")', () => {
 
     /** Returns agent 1, which follows agent 0 and whose application handles reads. */
     function follower(reads = true): OneAgent {
-      return new OneAgent(1, 3, { has_app: true, first_question: 7 })
+      return new OneAgent(1, 3, { has_app: true, first_read_index_request: 7 })
         .step(attached(reads))
         .message(0, beat());
     }

@@ -111,7 +111,7 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
         one.state.proposer.term!.in_flight.get(entry(2))?.decree.value,
         'the queued request is proposed',
       ).to.equal('z');
-      expect(one.state.clients.patient.size).to.equal(0);
+      expect(one.state.clients.waiting_connections.size).to.equal(0);
     });
 
     it('is sent immediately for a session created in the current term', () => {
@@ -128,7 +128,7 @@ describe('core, request numbers (spec.md, "Exactly-once execution")', () => {
       for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++)
         expect(one.timer('requests').replyTexts(77)).to.be.empty;
       expect(one.timer('requests').replyTexts(77)).to.deep.equal(['0: no-leader', '9: no-leader']);
-      expect(one.state.clients.patient.size).to.equal(0);
+      expect(one.state.clients.waiting_connections.size).to.equal(0);
     });
   });
 

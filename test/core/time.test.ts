@@ -24,7 +24,7 @@ function proposed(one: OneAgent): string[] {
 /** Submits the decree to the leader and commits it. */
 function log(one: OneAgent, systemDecree: Decree): void {
   const { next, round: r } = one.state.proposer.term!;
-  one.step({ type: 'say', decree: systemDecree }).message(1, accepted(next, r, systemDecree));
+  one.step({ type: 'system-entry', decree: systemDecree }).message(1, accepted(next, r, systemDecree));
 }
 
 describe('core, time', () => {
@@ -33,7 +33,7 @@ describe('core, time', () => {
     one.step({
       type: 'several',
       events: [
-        { type: 'say', decree: at(1000) },
+        { type: 'system-entry', decree: at(1000) },
         { type: 'client', connection: [...one.state.clients.connections.keys()][0]!, message: ask(1, 'x') },
       ],
     });
@@ -61,18 +61,19 @@ describe('core, time', () => {
   it('queues system entries until it becomes leader, and drops them on a follower', () => {
     const one = new OneAgent();
     const alarm = decreeOfSystemEntry({ time_ms: 800, of: '0.3af4868b88fae430' });
-    for (const systemDecree of [alarm, at(900), at(1000)]) one.step({ type: 'say', decree: systemDecree });
+    for (const systemDecree of [alarm, at(900), at(1000)])
+      one.step({ type: 'system-entry', decree: systemDecree });
     expect(proposed(one)).to.be.empty;
     one.lead();
     expect(proposed(one)).to.deep.equal([`0 ${textOf(alarm.value)}`, '1 {"time_ms":1000}']);
-    const other = new OneAgent().message(1, heartbeat(1, 1)).step({ type: 'say', decree: at(1000) });
-    expect(other.state.clients.said).to.be.empty;
+    const other = new OneAgent().message(1, heartbeat(1, 1)).step({ type: 'system-entry', decree: at(1000) });
+    expect(other.state.clients.system_entries).to.be.empty;
   });
 
   it('queues a time entry at the in-flight limit, ahead of later requests', () => {
     const one = new OneAgent().lead().client(1, hello());
-    for (let i = 0; i < MAX_ENTRIES_IN_FLIGHT; i++) one.step({ type: 'say', decree: at(i) });
-    one.step({ type: 'say', decree: at(5000) }).client(1, ask(1, 'x'));
+    for (let i = 0; i < MAX_ENTRIES_IN_FLIGHT; i++) one.step({ type: 'system-entry', decree: at(i) });
+    one.step({ type: 'system-entry', decree: at(5000) }).client(1, ask(1, 'x'));
     expect(proposed(one)).to.be.empty;
     const { round: r } = one.state.proposer.term!;
     one.message(1, accepted(0, r, at(0)));
@@ -80,8 +81,8 @@ describe('core, time', () => {
     one.message(1, accepted(1, r, at(1)));
     expect(proposed(one)).to.deep.equal([`${MAX_ENTRIES_IN_FLIGHT + 1} x`]);
     // The queue is cleared when the term ends.
-    one.step({ type: 'say', decree: at(6000) }).message(2, heartbeat(2, 50));
-    expect(one.state.clients.said).to.be.empty;
+    one.step({ type: 'system-entry', decree: at(6000) }).message(2, heartbeat(2, 50));
+    expect(one.state.clients.system_entries).to.be.empty;
   });
 
   it('stores the time in a snapshot and restores it', () => {

@@ -56,7 +56,8 @@ describe('core, application versions', () => {
   it('logs the time, but no alarm or request, while the leader runs an inactive version', () => {
     const one = leaderOnOldVersion().step({ type: 'app-version', version: 'new' });
     const submit = (own: SystemEntry): number =>
-      one.step({ type: 'say', decree: decreeOfSystemEntry(own) }).sent(MessageType.AcceptRequest).length;
+      one.step({ type: 'system-entry', decree: decreeOfSystemEntry(own) }).sent(MessageType.AcceptRequest)
+        .length;
     expect(submit({ time_ms: 1000 })).to.be.above(0);
     expect(submit({ time_ms: 1000, of: '0.3af4868b88fae430' })).to.equal(0);
     expect(one.client(1, ask(1, 'x')).sent(MessageType.AcceptRequest)).to.be.empty;
@@ -65,7 +66,7 @@ describe('core, application versions', () => {
   it('logs only the first time entry while the leader runs an inactive version', () => {
     const one = leaderOnOldVersion().step({ type: 'app-version', version: 'new' });
     const submit = (time_ms: number): OneAgent =>
-      one.step({ type: 'say', decree: decreeOfSystemEntry({ time_ms }) });
+      one.step({ type: 'system-entry', decree: decreeOfSystemEntry({ time_ms }) });
     const { next, round } = one.state.proposer.term!;
     submit(1000).message(1, accepted(next, round, decreeOfSystemEntry({ time_ms: 1000 })));
     expect(submit(2000).sent(MessageType.AcceptRequest)).to.be.empty;

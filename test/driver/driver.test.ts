@@ -54,7 +54,7 @@ function stalled(): {
       onRemoved: noop,
       onCommitted: noop,
       onInstalled: noop,
-      onOpenWay: noop,
+      onOpenTransport: noop,
       onRead: noop,
       onHandled: noop,
       onFatal: (error) => {

@@ -47,19 +47,19 @@ describe('driver, large value transport (spec.md, "Large values")', () => {
     peers.reached.add(agent(2));
     poll();
     expect(
-      events.filter(({ type }) => type === 'way'),
+      events.filter(({ type }) => type === 'large-value-transport'),
       'not chosen yet',
     ).to.be.empty;
     one.accept(0, textOf(decreeOfConfiguration(CONFIGURATION).value), 0, 1);
     peers.reached.clear();
     poll();
     expect(
-      events.filter(({ type }) => type === 'way'),
+      events.filter(({ type }) => type === 'large-value-transport'),
       'no peer is connected',
     ).to.be.empty;
     peers.reached.add(agent(1));
     poll();
-    expect(events.at(-1)).to.deep.equal({ type: 'way', refusal: undefined });
+    expect(events.at(-1)).to.deep.equal({ type: 'large-value-transport', refusal: undefined });
     expect(isWaiting()).to.equal(false);
   });
 
@@ -67,7 +67,7 @@ describe('driver, large value transport (spec.md, "Large values")', () => {
     const { one, peers, events, transport } = setUp();
     peers.refusal = 'one is too old';
     transport.open();
-    expect(events).to.deep.equal([{ type: 'way', refusal: 'one is too old' }]);
+    expect(events).to.deep.equal([{ type: 'large-value-transport', refusal: 'one is too old' }]);
     expect(one.state.proposer.term!.in_flight.size).to.equal(0);
   });
 
@@ -77,14 +77,14 @@ describe('driver, large value transport (spec.md, "Large values")', () => {
     peers.refusal = 'a member has not reported yet';
     peers.reached.add(agent(2));
     transport.open();
-    expect(events).to.deep.equal([{ type: 'way', refusal: undefined }]);
+    expect(events).to.deep.equal([{ type: 'large-value-transport', refusal: undefined }]);
   });
 
   it('opens without peers in a single-node cluster', () => {
     const { events, transport, poll } = setUp(1);
     transport.open();
     poll();
-    expect(events.at(-1)).to.deep.equal({ type: 'way', refusal: undefined });
+    expect(events.at(-1)).to.deep.equal({ type: 'large-value-transport', refusal: undefined });
   });
 
   it('stops polling when the term ends or the node stops', () => {
@@ -96,6 +96,6 @@ describe('driver, large value transport (spec.md, "Large values")', () => {
     one.step({ type: 'app-failed', reason: 'test' });
     poll();
     expect(isWaiting()).to.equal(false);
-    expect(events.filter(({ type }) => type === 'way')).to.be.empty;
+    expect(events.filter(({ type }) => type === 'large-value-transport')).to.be.empty;
   });
 });

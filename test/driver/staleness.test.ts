@@ -18,13 +18,13 @@ describe('driver, staleness of a follower\'s log (spec.md, "Follower reads")', (
   });
 
   function sendRequest(no: number): void {
-    reads.question = { no, reads: [], sent: 1 };
+    reads.read_index_request = { no, reads: [], sent: 1 };
     staleness.sending({ ...heartbeatOf(LEADER, round(0)), question: no });
   }
 
-  function receiveResponse(question: number, index: number): void {
-    reads.question = undefined;
-    reads.told = { question, index: entry(index) };
+  function receiveResponse(request_no: number, index: number): void {
+    reads.read_index_request = undefined;
+    reads.last_response = { request_no, index: entry(index) };
   }
 
   it('measures the age from the first transmission of the read index request', () => {

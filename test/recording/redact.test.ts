@@ -45,7 +45,9 @@ describe('recordings, redaction of values', () => {
       outcome: 'done',
       answer: 'ch_1',
     });
-    const { value } = (pack({ type: 'say', decree }, newRedaction()) as { decree: { value: string } }).decree;
+    const { value } = (
+      pack({ type: 'system-entry', decree }, newRedaction()) as { decree: { value: string } }
+    ).decree;
     const own = systemEntryOf({ ...decree, value });
     expect(own).to.deep.include({ time_ms: 1797935468031, of: '2.3af4868b88fae430', outcome: 'done' });
     expect(own?.answer).to.have.length(4).and.not.equal('ch_1');

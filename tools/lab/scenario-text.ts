@@ -136,7 +136,7 @@ export function showEffect(
       return names.timers ? `${self} stops its ${effect.timer} timer` : undefined;
     case 'fetch':
       return `${self} fetches the log of ${effect.peer} from entry ${effect.first}`;
-    case 'open-way':
+    case 'open-transport':
       return `${self} requests a connection for large values`;
     case 'cancel-fetch':
       return `${self} has caught up and closes the stream`;

@@ -61,8 +61,8 @@ export const PROTOCOL_MUTANTS = {
     'A merged vote also covers entries in between that were not accepted.',
     [
       'core/state/outbox',
-      'asked.entry === joint.last.entry + 1',
-      '($on ? asked.entry > joint.last.entry : $&)',
+      'requested.entry === joint.last.entry + 1',
+      '($on ? requested.entry > joint.last.entry : $&)',
     ],
   ],
   duplicates_counted: [
@@ -195,8 +195,8 @@ export const PROTOCOL_MUTANTS = {
             const decree = chosenDecree(agent, entry);
             if (decree === undefined) continue;
             agent.clients.answers.waiters.delete(entry);
-            for (const { connection, asked } of waiters)
-              respond(agent, out, connection, requestOf(asked), entry, decree.value);
+            for (const { connection, requested } of waiters)
+              respond(agent, out, connection, requestOf(requested), entry, decree.value);
           }
         }`,
     ],
@@ -221,7 +221,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   other_value_answered: [
     'A different value with a used request number gets the original response.',
-    ['core/clients/responses', 'sameDecree(asked, executed)', '$on || $&'],
+    ['core/clients/responses', 'sameDecree(requested, executed)', '$on || $&'],
     ['core/clients/responses', '|| sameDecree(', '|| $on $&'],
   ],
   numbers_begin_anew: [
@@ -230,15 +230,15 @@ export const PROTOCOL_MUTANTS = {
   ],
   probe_number_reused: [
     'A leadership check for later reads reuses the previous number.',
-    ['core/clients/reads', 'reads.probes++', 'if (!$on) $&'],
+    ['core/clients/reads', 'reads.checks++', 'if (!$on) $&'],
   ],
   probe_votes_per_message: [
     'A duplicate response to a leadership check counts twice.',
     ['core/clients/reads', '', "import { MAX_AGENTS as BITS } from '../types/limits.js';"],
     [
       'core/clients/reads',
-      'probe.votes =',
-      '$& $on ? ((probe.votes | (probe.votes + 1)) % 2 ** BITS) as Voters :',
+      'check.votes =',
+      '$& $on ? ((check.votes | (check.votes + 1)) % 2 ** BITS) as Voters :',
     ],
   ],
   nack_confirms_probe: [
@@ -263,13 +263,13 @@ export const PROTOCOL_MUTANTS = {
   ],
   question_number_reused: [
     'A read index request for later reads reuses the previous number.',
-    ['core/clients/read-index', 'reads.questions++', 'if (!$on) $&'],
+    ['core/clients/read-index', 'reads.read_index_requests++', 'if (!$on) $&'],
   ],
   question_unprobed: [
     'A leader responds to a read index request without a leadership check.',
     [
       'core/clients/read-index',
-      'agent.clients.reads.asking.set(',
+      'agent.clients.reads.follower_requests.set(',
       'if ($on) return sendReadIndex(agent, out, from, no); $&',
     ],
   ],
@@ -294,7 +294,7 @@ export const PROTOCOL_MUTANTS = {
       'Kept[] = queue.splice(0);',
       `$& if ($on) {
           const { waiters } = agent.clients.answers;
-          for (const waiter of [...waiters.values()].flat()) asked.push({ ...waiter, decree: waiter.asked });
+          for (const waiter of [...waiters.values()].flat()) requested.push({ ...waiter, decree: waiter.requested });
           waiters.clear();
         }`,
     ],

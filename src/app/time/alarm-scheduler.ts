@@ -125,7 +125,10 @@ export class AlarmScheduler {
   }
 
   #eventOf(own: Omit<SystemEntry, 'time_ms'>): Event {
-    return { type: 'say', decree: decreeOfSystemEntry({ ...own, time_ms: this.#options.time_ms() }) };
+    return {
+      type: 'system-entry',
+      decree: decreeOfSystemEntry({ ...own, time_ms: this.#options.time_ms() }),
+    };
   }
 
   /** Call after each batch of events. */

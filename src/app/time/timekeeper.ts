@@ -166,7 +166,7 @@ export class Timekeeper implements TimeSource {
     if (why !== undefined || term === undefined) return;
     const calls_from = this.#callsFrom(term);
     const decree = this.#timeEntry(RETRY_MS, calls_from > 0 ? { calls_from } : {});
-    if (decree !== undefined) dispatch({ type: 'say', decree });
+    if (decree !== undefined) dispatch({ type: 'system-entry', decree });
   }
 
   /**
@@ -189,7 +189,7 @@ export class Timekeeper implements TimeSource {
   #catchUp(): void {
     this.#owes = false;
     const decree = this.#timeEntry(0);
-    if (decree !== undefined) this.#options.dispatch({ type: 'say', decree });
+    if (decree !== undefined) this.#options.dispatch({ type: 'system-entry', decree });
   }
 
   #warn(why: string | undefined): void {

@@ -128,7 +128,7 @@ function requestOnce(
       if (decoded !== undefined) finish(decoded.ok ? decoded.message : { failure: NOT_A_NODE });
     };
     const request = { ...NO_REQUEST, noset: true };
-    const question = {
+    const query = {
       type: MessageType.ClientRequest,
       request,
       entry: entry(0),
@@ -136,7 +136,7 @@ function requestOnce(
       members,
       ...tokenOf(credentials),
     };
-    onceConnected(socket, () => socket.write(`${encodeMessage(question, undefined)}\n`));
+    onceConnected(socket, () => socket.write(`${encodeMessage(query, undefined)}\n`));
     socket
       .once('error', (error) => {
         const tls_failure = credentials?.explain(error);

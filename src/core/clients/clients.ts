@@ -320,8 +320,13 @@ function failQueued(
 }
 
 function enqueue(agent: ClientContext, out: Outbox, term: LeaderState, queued: Queued): void {
-  const { queue, said } = agent.clients;
-  if (queue.length + said.length === 0 && isSettled(term) && hasCapacity(term) && !isProposingPaused(agent))
+  const { queue, system_entries } = agent.clients;
+  if (
+    queue.length + system_entries.length === 0 &&
+    isSettled(term) &&
+    hasCapacity(term) &&
+    !isProposingPaused(agent)
+  )
     return proposeRequest(agent, out, term, queued);
   if (queue.length >= MAX_REQUESTS_QUEUED) {
     const text = `${MAX_REQUESTS_QUEUED} requests are already queued for the log; try again later`;
@@ -383,9 +388,9 @@ export function drainQueue(agent: ClientContext, out: Outbox): void {
 
 /** Handles the waiting messages of each connection, in order, once a leader is known. */
 export function releaseWaiting(agent: ClientContext, out: Outbox): void {
-  const { patient } = agent.clients;
-  if (patient.size === 0 || lacksLeader(agent)) return;
-  for (const connection of [...patient]) {
+  const { waiting_connections } = agent.clients;
+  if (waiting_connections.size === 0 || lacksLeader(agent)) return;
+  for (const connection of [...waiting_connections]) {
     for (let next = connection.waiting[0]; next !== undefined; next = connection.waiting[0]) {
       const { term } = agent.proposer;
       if (term !== undefined && hasExhaustedIds(term)) return; // the next term continues from here
@@ -394,26 +399,26 @@ export function releaseWaiting(agent: ClientContext, out: Outbox): void {
       connection.waiting.shift();
       handle(agent, out, connection, next.message);
     }
-    if (connection.waiting.length === 0) patient.delete(connection);
+    if (connection.waiting.length === 0) waiting_connections.delete(connection);
   }
 }
 
 /** The large-value transport is ready or was refused: resumes the requests that wait for it. */
 export function onTransportStatus(agent: ClientContext, out: Outbox, refusal: string | undefined): void {
-  const { way } = agent.clients;
-  way.asked = false;
-  way.said = { refusal };
+  const { transport } = agent.clients;
+  transport.requested = false;
+  transport.result = { refusal };
   releaseWaiting(agent, out);
-  way.said = undefined;
+  transport.result = undefined;
 }
 
 /** Fails every message that waits for a leader, when none can be expected. */
 export function refuseWaiting(agent: ClientContext, out: Outbox, text: string): void {
-  const { patient } = agent.clients;
-  for (const connection of [...patient]) {
+  const { waiting_connections } = agent.clients;
+  for (const connection of [...waiting_connections]) {
     for (const { message } of connection.waiting.splice(0))
       refuse(agent, out, connection, message, 'no-leader', text);
-    patient.delete(connection);
+    waiting_connections.delete(connection);
   }
 }
 
@@ -422,9 +427,9 @@ export function refuseWaiting(agent: ClientContext, out: Outbox, text: string): 
  * proposed, so the failure is definite unless an earlier copy was. Returns whether any were waiting.
  */
 export function expireUnproposed(agent: ClientContext, out: Outbox): boolean {
-  const { patient, queue } = agent.clients;
-  const any = queue.length > 0 || patient.size > 0;
-  for (const connection of [...patient]) {
+  const { waiting_connections, queue } = agent.clients;
+  const any = queue.length > 0 || waiting_connections.size > 0;
+  for (const connection of [...waiting_connections]) {
     while ((connection.waiting[0]?.ticks ?? 0) >= TICKS_PER_TIMEOUT) {
       const old = connection.waiting.shift();
       if (old === undefined) break;
@@ -433,7 +438,7 @@ export function expireUnproposed(agent: ClientContext, out: Outbox): boolean {
       refuse(agent, out, connection, old.message, code, text);
     }
     for (const waiting of connection.waiting) waiting.ticks++;
-    if (connection.waiting.length === 0) patient.delete(connection);
+    if (connection.waiting.length === 0) waiting_connections.delete(connection);
   }
   while ((queue[0]?.ticks ?? 0) >= TICKS_PER_TIMEOUT) {
     const old = queue.shift();
@@ -474,16 +479,16 @@ function whyUnproposed(
  * then redirects them. The redirect is definite for each of them (spec.md, "Leadership transfer").
  */
 export function keepUnproposed(agent: ClientContext, out: Outbox): void {
-  const { queue, reads, said } = agent.clients;
-  said.length = 0;
-  const asked: Kept[] = queue.splice(0);
+  const { queue, reads, system_entries } = agent.clients;
+  system_entries.length = 0;
+  const requested: Kept[] = queue.splice(0);
   // Prepend in reverse, so that they stay in order and ahead of the messages already waiting on the
   // connection.
-  for (const { connection, decree, ticks } of asked.reverse())
+  for (const { connection, decree, ticks } of requested.reverse())
     keep(agent, connection, requestOf(decree), ticks);
   for (const { connection, request, ticks } of reads.waiting.splice(0).reverse())
     keep(agent, connection, request, ticks);
-  if (agent.clients.patient.size > 0) startTicking(agent, out);
+  if (agent.clients.waiting_connections.size > 0) startTicking(agent, out);
 }
 
 type Kept = Pick<Queued, 'connection' | 'decree' | 'ticks'>;
@@ -495,7 +500,7 @@ function keep({ clients }: ClientContext, name: ConnectionId, request: Request, 
   const message = { type: MessageType.ClientRequest, request, entry: entryOf(0), value: '' };
   connection.waiting.unshift({ message, ticks });
   connection.redirected = true;
-  clients.patient.add(connection);
+  clients.waiting_connections.add(connection);
 }
 
 /**
@@ -510,8 +515,8 @@ export function dropRequests(agent: ClientContext, out: Outbox): void {
     const text = `${where} stopped leading before it proposed this; connect again`;
     failQueued(agent, out, queued, ['no-leader', 'leadership-lost'], text);
   }
-  clients.said.length = 0;
-  clients.way.asked = false;
+  clients.system_entries.length = 0;
+  clients.transport.requested = false;
   clients.proposed.clear();
   clients.bound.clear();
   for (const connection of clients.connections.values())

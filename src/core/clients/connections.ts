@@ -78,7 +78,7 @@ export function wait(
     return refuse(agent, out, connection, message, 'too-many-requests', text);
   }
   connection.waiting.push({ message: withoutChunk(message), ticks: 0 });
-  agent.clients.patient.add(connection);
+  agent.clients.waiting_connections.add(connection);
   startTicking(agent, out);
 }
 
@@ -149,8 +149,8 @@ export function onClientClosed(agent: Connected, name: ConnectionId): void {
   const connection = agent.clients.connections.get(name);
   if (connection === undefined) return;
   unbind(agent, connection);
-  const { patient, reads, connections } = agent.clients;
-  patient.delete(connection);
+  const { waiting_connections, reads, connections } = agent.clients;
+  waiting_connections.delete(connection);
   reads.waiting = reads.waiting.filter((read) => read.connection !== name);
   connections.delete(name);
 }

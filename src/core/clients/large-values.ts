@@ -25,14 +25,15 @@ export function awaitsTransport(
   { session }: Connection,
   message: ClientConnectRequest | ClientRequest,
 ): boolean {
-  const { way } = agent.clients;
-  if (agent.proposer.term === undefined || way.said !== undefined || !isLargeRequest(message)) return false;
+  const { transport } = agent.clients;
+  if (agent.proposer.term === undefined || transport.result !== undefined || !isLargeRequest(message))
+    return false;
   // A read is not sent to other agents.
   if (message.read === true && servesReads(agent)) return false;
   // Neither is a duplicate: it gets the original response, possibly after its entry is loaded.
   if (lookUpRequest(agent.learner.sessions, session, message.request.no).kind !== 'new') return false;
-  if (!way.asked) out.push({ type: 'open-way' });
-  way.asked = true;
+  if (!transport.requested) out.push({ type: 'open-transport' });
+  transport.requested = true;
   return true;
 }
 
@@ -49,7 +50,7 @@ export function whyTooLarge(
 ): string | undefined {
   if (!fitsLog(decree.value))
     return `the value exceeds the limit of ${MAX_LARGE_VALUE_COST} bytes as escaped JSON`;
-  const refusal = clients.way.said?.refusal;
+  const refusal = clients.transport.result?.refusal;
   if (refusal === undefined || !isLargeRequest(message)) return undefined;
   return `the value exceeds the current limit of ${MAX_VALUE_COST} bytes as escaped JSON: ${refusal}`;
 }

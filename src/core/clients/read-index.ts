@@ -24,13 +24,17 @@ const MAX_READ_INDEX_ATTEMPTS = 5;
 /** Requests a read index for the waiting reads, if a leader is known and no request is in flight. */
 export function requestReadIndex(agent: ReadIndexContext, out: Outbox): void {
   const { reads } = agent.clients;
-  if (reads.question !== undefined || reads.waiting.length === 0 || reads.asked.size >= MAX_READS_SUBMITTED)
+  if (
+    reads.read_index_request !== undefined ||
+    reads.waiting.length === 0 ||
+    reads.submitted.size >= MAX_READS_SUBMITTED
+  )
     return;
   if (knownLeader(agent) === undefined) return;
-  reads.questions++;
-  const ready = reads.waiting.splice(0, MAX_READS_SUBMITTED - reads.asked.size);
-  reads.question = { no: reads.questions, reads: ready, sent: 0 };
-  sendReadIndexRequest(agent, out, reads.question);
+  reads.read_index_requests++;
+  const ready = reads.waiting.splice(0, MAX_READS_SUBMITTED - reads.submitted.size);
+  reads.read_index_request = { no: reads.read_index_requests, reads: ready, sent: 0 };
+  sendReadIndexRequest(agent, out, reads.read_index_request);
 }
 
 /**
@@ -39,12 +43,12 @@ export function requestReadIndex(agent: ReadIndexContext, out: Outbox): void {
  */
 export function onReadIndexTimer(agent: ReadIndexContext, out: Outbox): void {
   const { reads } = agent.clients;
-  const { question } = reads;
-  if (question === undefined) return;
-  if (question.sent < MAX_READ_INDEX_ATTEMPTS || lacksLeader(agent))
-    return sendReadIndexRequest(agent, out, question);
-  reads.question = undefined;
-  for (const { connection: name } of question.reads) {
+  const { read_index_request: request } = reads;
+  if (request === undefined) return;
+  if (request.sent < MAX_READ_INDEX_ATTEMPTS || lacksLeader(agent))
+    return sendReadIndexRequest(agent, out, request);
+  reads.read_index_request = undefined;
+  for (const { connection: name } of request.reads) {
     const connection = agent.clients.connections.get(name);
     if (connection === undefined) continue;
     connection.outstanding--;
@@ -52,15 +56,15 @@ export function onReadIndexTimer(agent: ReadIndexContext, out: Outbox): void {
   }
 }
 
-function sendReadIndexRequest(agent: ReadIndexContext, out: Outbox, question: ReadIndexRequest): void {
+function sendReadIndexRequest(agent: ReadIndexContext, out: Outbox, request: ReadIndexRequest): void {
   const leader = knownLeader(agent);
   const { agents, retransmit_ms } = agent.config;
   out.setTimer('probe', retransmit_ms);
   if (leader === undefined) return;
-  question.sent++;
+  request.sent++;
   // The Heartbeat names the leader instead of its sender and carries no round, so an agent without follower
   // reads ignores it.
-  out.send(leader, { ...heartbeatOf(nameOf(agents, leader), round(0)), question: question.no });
+  out.send(leader, { ...heartbeatOf(nameOf(agents, leader), round(0)), question: request.no });
 }
 
 /**
@@ -69,9 +73,9 @@ function sendReadIndexRequest(agent: ReadIndexContext, out: Outbox, question: Re
  */
 export function cancelReadIndexRequest({ clients }: ReadIndexContext): void {
   const { reads } = clients;
-  if (reads.question === undefined) return;
-  reads.waiting.unshift(...reads.question.reads);
-  reads.question = undefined;
+  if (reads.read_index_request === undefined) return;
+  reads.waiting.unshift(...reads.read_index_request.reads);
+  reads.read_index_request = undefined;
 }
 
 /** Handles a follower's request. Like local reads, it is confirmed by the next leadership check. */
@@ -81,7 +85,7 @@ export function onReadIndexRequest(agent: ReadIndexContext, out: Outbox, from: A
     return out.ignore('not-leading', 'ignoring a read index request because this node is not the leader', {
       from,
     });
-  agent.clients.reads.asking.set(from, no);
+  agent.clients.reads.follower_requests.set(from, no);
 }
 
 /**
@@ -91,14 +95,14 @@ export function onReadIndexRequest(agent: ReadIndexContext, out: Outbox, from: A
 export function sendReadIndexResponses(
   agent: ReadIndexContext,
   out: Outbox,
-  { asking }: LeadershipCheck,
+  { follower_requests }: LeadershipCheck,
 ): void {
-  for (const [to, no] of asking) sendReadIndex(agent, out, to, no);
+  for (const [to, no] of follower_requests) sendReadIndex(agent, out, to, no);
 }
 
-function sendReadIndex(agent: ReadIndexContext, out: Outbox, to: AgentIndex, question: number): void {
+function sendReadIndex(agent: ReadIndexContext, out: Outbox, to: AgentIndex, request_no: number): void {
   const { config, proposer, learner } = agent;
   if (proposer.term === undefined) return;
   const heartbeat = heartbeatOf(nameOf(config.agents, config.self), proposer.term.round);
-  out.send(to, { ...heartbeat, committed: learner.committed, question });
+  out.send(to, { ...heartbeat, committed: learner.committed, question: request_no });
 }

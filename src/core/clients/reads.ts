@@ -36,7 +36,7 @@ import {
 
 /**
  * Linearizable reads that write no log entry (spec.md, "Reads"). Neither local state nor a clock can prove
- * that a leader still leads, so it runs a leadership check (`probe` in the state): it asks the voters whether
+ * that a leader still leads, so it runs a leadership check (`check` in the state): it asks the voters whether
  * its round is still their highest promise. If a majority confirms after the reads arrived, no other leader
  * has completed a request that these reads would miss.
  */
@@ -105,14 +105,19 @@ export function admitRead(
   }
   const ticket = readTicket(++reads.tickets);
   const read = { ticket, connection, request, value, index: entryOf(0), ticks: 0 };
-  if (fresh === undefined || reads.asked.size >= MAX_READS_SUBMITTED) reads.waiting.push(read);
+  if (fresh === undefined || reads.submitted.size >= MAX_READS_SUBMITTED) reads.waiting.push(read);
   else confirm(agent, out, fresh, [read]);
   startTicking(agent, out);
 }
 
 /** Number of admitted reads that have no response yet. */
-export function openReads({ waiting, probe, question, asked }: ReadsState): number {
-  return waiting.length + (probe?.reads.size ?? 0) + (question?.reads.length ?? 0) + asked.size;
+export function openReads({
+  waiting,
+  check,
+  read_index_request: index_request,
+  submitted,
+}: ReadsState): number {
+  return waiting.length + (check?.reads.size ?? 0) + (index_request?.reads.length ?? 0) + submitted.size;
 }
 
 /* --- leadership checks ---------------------------------------------------------------------------------- */
@@ -124,10 +129,10 @@ export function advanceReads(agent: ReadContext, out: Outbox): void {
   const { term } = proposer;
   if (term === undefined) return requestReadIndex(agent, out);
   cancelReadIndexRequest(agent);
-  while (reads.probe === undefined || isConfirmed(agent, term, reads.probe)) {
-    if (reads.probe !== undefined) completeCheck(agent, out, reads.probe);
-    const isReady = reads.waiting.length > 0 && reads.asked.size < MAX_PENDING_READS_AT_CHECK;
-    if ((!isReady && reads.asking.size === 0) || isHandingOver(agent)) return;
+  while (reads.check === undefined || isConfirmed(agent, term, reads.check)) {
+    if (reads.check !== undefined) completeCheck(agent, out, reads.check);
+    const isReady = reads.waiting.length > 0 && reads.submitted.size < MAX_PENDING_READS_AT_CHECK;
+    if ((!isReady && reads.follower_requests.size === 0) || isHandingOver(agent)) return;
     startCheck(agent, out, term);
   }
 }
@@ -147,22 +152,22 @@ function isConfirmed(
 function startCheck(agent: ReadContext, out: Outbox, term: LeaderState): void {
   const { config, clients } = agent;
   const { reads } = clients;
-  reads.probes++;
+  reads.checks++;
   const index = indexOf(agent, term);
-  const ready = reads.waiting.splice(0, MAX_READS_SUBMITTED - reads.asked.size);
+  const ready = reads.waiting.splice(0, MAX_READS_SUBMITTED - reads.submitted.size);
   const isAhead = ready.length > 0 && servesReads(agent) && agent.learner.committed >= index;
-  reads.probe = {
-    entry: entryOf(FIRST_CHECK_ENTRY + reads.probes),
+  reads.check = {
+    entry: entryOf(FIRST_CHECK_ENTRY + reads.checks),
     index,
     reads: new Map(ready.map((read) => [read.ticket, read])),
     isAhead,
-    asking: reads.asking,
+    follower_requests: reads.follower_requests,
     few: fastQuorum(agent, term),
     // The local acceptor's vote is implied: the term ends as soon as it promises a higher round.
     votes: withVoteOf(NO_VOTES, term.electorate, config.self),
   };
-  reads.asking = new Map();
-  if (term.electorate.voters.length > 1) sendCheck(agent, out, reads.probe, term, false);
+  reads.follower_requests = new Map();
+  if (term.electorate.voters.length > 1) sendCheck(agent, out, reads.check, term, false);
   if (isAhead) submitReads(out, index, ready);
 }
 
@@ -180,8 +185,8 @@ function indexOf({ learner }: ReadContext, { gap, inherited }: LeaderState): Ent
  * and periodically to all, since others may have become faster.
  */
 function fastQuorum({ clients }: ReadContext, { round }: LeaderState): Voters | undefined {
-  const { quick, probes } = clients.reads;
-  return quick?.round === round && probes % FULL_CHECK_INTERVAL !== 0 ? quick.votes : undefined;
+  const { quick, checks } = clients.reads;
+  return quick?.round === round && checks % FULL_CHECK_INTERVAL !== 0 ? quick.votes : undefined;
 }
 
 function sendCheck(
@@ -208,11 +213,11 @@ function sendCheck(
  */
 export function onCheckTimer(agent: ReadContext, out: Outbox): void {
   const { term } = agent.proposer;
-  const { probe } = agent.clients.reads;
+  const { check } = agent.clients.reads;
   if (term === undefined) onReadIndexTimer(agent, out);
-  else if (probe !== undefined) {
-    sendCheck(agent, out, probe, term, true);
-    probe.few = undefined;
+  else if (check !== undefined) {
+    sendCheck(agent, out, check, term, true);
+    check.few = undefined;
   }
 }
 
@@ -225,10 +230,10 @@ export function onCheckResponse(
   from: AgentIndex,
   { entry, round }: Omit<Prepare, 'type'>,
 ): void {
-  const { probe } = agent.clients.reads;
+  const { check } = agent.clients.reads;
   const { term } = agent.proposer;
-  if (probe?.entry !== entry || term?.round !== round) return;
-  probe.votes = withVoteOf(probe.votes, term.electorate, from);
+  if (check?.entry !== entry || term?.round !== round) return;
+  check.votes = withVoteOf(check.votes, term.electorate, from);
 }
 
 /**
@@ -236,24 +241,28 @@ export function onCheckResponse(
  */
 export function restartCheck({ clients }: Pick<ReadContext, 'clients'>): void {
   const { reads } = clients;
-  if (reads.probe === undefined) return;
+  if (reads.check === undefined) return;
   // A response that the application has produced or will produce may be stale in the new term. A new ticket
   // discards it.
-  const reissue = (read: Read): Read => ({ ...read, ticket: readTicket(++reads.tickets), said: undefined });
-  reads.waiting.unshift(...[...reads.probe.reads.values()].map(reissue));
-  reads.asking = new Map([...reads.probe.asking, ...reads.asking]);
-  reads.probe = undefined;
+  const reissue = (read: Read): Read => ({
+    ...read,
+    ticket: readTicket(++reads.tickets),
+    response: undefined,
+  });
+  reads.waiting.unshift(...[...reads.check.reads.values()].map(reissue));
+  reads.follower_requests = new Map([...reads.check.follower_requests, ...reads.follower_requests]);
+  reads.check = undefined;
 }
 
 /* --- the application ------------------------------------------------------------------------------------ */
 
-function completeCheck(agent: ReadContext, out: Outbox, probe: LeadershipCheck): void {
+function completeCheck(agent: ReadContext, out: Outbox, check: LeadershipCheck): void {
   const { term } = agent.proposer;
-  agent.clients.reads.probe = undefined;
-  agent.clients.reads.quick = term && { round: term.round, votes: probe.votes };
+  agent.clients.reads.check = undefined;
+  agent.clients.reads.quick = term && { round: term.round, votes: check.votes };
   out.clearTimer('probe');
-  sendReadIndexResponses(agent, out, probe);
-  confirm(agent, out, probe.index, [...probe.reads.values()], probe.isAhead);
+  sendReadIndexResponses(agent, out, check);
+  confirm(agent, out, check.index, [...check.reads.values()], check.isAhead);
 }
 
 /** Handles the leader's response to a read index request. */
@@ -263,12 +272,12 @@ export function onReadIndexResponse(
   { question: no, committed }: Heartbeat,
 ): void {
   const { reads } = agent.clients;
-  const { question } = reads;
-  if (question === undefined || question.no !== no) return;
-  reads.question = undefined;
-  reads.told = { question: no, index: committed };
+  const { read_index_request: index_request } = reads;
+  if (index_request === undefined || index_request.no !== no) return;
+  reads.read_index_request = undefined;
+  reads.last_response = { request_no: no, index: committed };
   out.clearTimer('probe');
-  confirm(agent, out, committed, question.reads);
+  confirm(agent, out, committed, index_request.reads);
 }
 
 /** Marks reads as confirmed: an application that has received every entry below `index` may serve them. */
@@ -277,17 +286,17 @@ function confirm(
   out: Outbox,
   index: Entry,
   confirmed: readonly Read[],
-  isAsked = false,
+  is_submitted = false,
 ): void {
   const { reads, connections } = agent.clients;
   reads.index = entryOf(Math.max(reads.index, index));
   const wanted = confirmed.filter(({ connection }) => connections.has(connection));
   for (const read of wanted) {
     read.index = index;
-    if (read.said === undefined) reads.asked.set(read.ticket, read);
-    else respondToRead(agent, out, read, read.said.answer);
+    if (read.response === undefined) reads.submitted.set(read.ticket, read);
+    else respondToRead(agent, out, read, read.response.answer);
   }
-  if (!isAsked && servesReads(agent)) submitReads(out, index, wanted);
+  if (!is_submitted && servesReads(agent)) submitReads(out, index, wanted);
 }
 
 function submitReads(out: Outbox, index: Entry, wanted: readonly Read[]): void {
@@ -301,13 +310,13 @@ export function onReadAnswered(
   ticket: ReadTicket,
   answer: Value | undefined,
 ): void {
-  const { asked, probe } = agent.clients.reads;
-  const read = asked.get(ticket);
-  const early = probe?.reads.get(ticket);
+  const { submitted, check } = agent.clients.reads;
+  const read = submitted.get(ticket);
+  const early = check?.reads.get(ticket);
   if (read !== undefined) {
-    asked.delete(ticket);
+    submitted.delete(ticket);
     respondToRead(agent, out, read, answer);
-  } else if (early !== undefined) early.said = { answer };
+  } else if (early !== undefined) early.response = { answer };
   // Otherwise the read has timed out, or the term has ended.
 }
 
@@ -337,10 +346,10 @@ export function onReaderAttached(
   const { reads } = agent.clients;
   reads.known = known;
   reads.is_suspended = is_suspended;
-  const { asked, probe } = reads;
-  const early = probe?.isAhead === true ? [...probe.reads.values()] : [];
-  const open = [...asked.values(), ...early.filter((read) => read.said === undefined)];
-  if (known) submitReads(out, entryOf(Math.max(reads.index, probe?.index ?? 0)), open);
+  const { submitted, check } = reads;
+  const early = check?.isAhead === true ? [...check.reads.values()] : [];
+  const open = [...submitted.values(), ...early.filter((read) => read.response === undefined)];
+  if (known) submitReads(out, entryOf(Math.max(reads.index, check?.index ?? 0)), open);
   else
     failReads(
       agent,
@@ -378,11 +387,16 @@ export function dropReads(agent: ReadContext, out: Outbox): void {
 
 function failReads(agent: ReadContext, out: Outbox, code: ErrorCode, text: string): void {
   const { reads } = agent.clients;
-  const { asked, probe, question, waiting } = reads;
-  const open = [...asked.values(), ...(probe?.reads.values() ?? []), ...(question?.reads ?? []), ...waiting];
-  asked.clear();
-  reads.probe = undefined;
-  reads.question = undefined;
+  const { submitted, check, read_index_request: index_request, waiting } = reads;
+  const open = [
+    ...submitted.values(),
+    ...(check?.reads.values() ?? []),
+    ...(index_request?.reads ?? []),
+    ...waiting,
+  ];
+  submitted.clear();
+  reads.check = undefined;
+  reads.read_index_request = undefined;
   reads.waiting = [];
   for (const { connection, request } of open) fail(agent, out, connection, request, code, text);
 }
@@ -394,17 +408,19 @@ export function expireReads(agent: ReadContext, out: Outbox): boolean {
   const isUnexpired = (read: Read): boolean => {
     if (read.ticks++ < TICKS_PER_TIMEOUT) return true;
     const missing =
-      reads.asked.has(read.ticket) && answers.app === 'attached' ? 'the application' : 'a majority';
+      reads.submitted.has(read.ticket) && answers.app === 'attached' ? 'the application' : 'a majority';
     const text = `no response from ${missing} within ${agent.config.request_timeout_ms} ms; the read had no effect: retry`;
     fail(agent, out, read.connection, read.request, 'timeout', text);
     return false;
   };
-  for (const read of [...reads.asked.values()]) if (!isUnexpired(read)) reads.asked.delete(read.ticket);
-  if (reads.probe !== undefined) {
-    const young = [...reads.probe.reads].filter(([, read]) => isUnexpired(read));
-    reads.probe = { ...reads.probe, reads: new Map(young) };
+  for (const read of [...reads.submitted.values()])
+    if (!isUnexpired(read)) reads.submitted.delete(read.ticket);
+  if (reads.check !== undefined) {
+    const young = [...reads.check.reads].filter(([, read]) => isUnexpired(read));
+    reads.check = { ...reads.check, reads: new Map(young) };
   }
-  if (reads.question !== undefined) reads.question.reads = reads.question.reads.filter(isUnexpired);
+  if (reads.read_index_request !== undefined)
+    reads.read_index_request.reads = reads.read_index_request.reads.filter(isUnexpired);
   reads.waiting = reads.waiting.filter(isUnexpired);
   return any;
 }

@@ -41,11 +41,11 @@ export function awaitEntry(
   agent: ResponseContext,
   out: Outbox,
   connection: ConnectionId,
-  asked: Decree,
+  requested: Decree,
   entry: Entry,
 ): void {
   const { waiters } = agent.clients.answers;
-  const waiter = { connection, asked, ticks: 0 };
+  const waiter = { connection, requested, ticks: 0 };
   const others = waiters.get(entry);
   if (others === undefined) waiters.set(entry, [waiter]);
   else others.push(waiter);
@@ -94,26 +94,26 @@ export function respondToDuplicate(
   agent: ResponseContext,
   out: Outbox,
   connection: ConnectionId,
-  asked: Decree,
+  requested: Decree,
   entry: Entry,
 ): void {
   // A skipped entry had no effect, whichever value the request carries.
   if (isMarkedSkipped(agent.learner, entry))
-    return failSkipped(agent, out, connection, requestOf(asked), entry);
-  if (isCompacted(agent, entry)) return respondFromCache(agent, out, connection, requestOf(asked), entry);
+    return failSkipped(agent, out, connection, requestOf(requested), entry);
+  if (isCompacted(agent, entry)) return respondFromCache(agent, out, connection, requestOf(requested), entry);
   if (mustBeLoaded(agent, entry)) {
-    const value = textOf(asked.value);
+    const value = textOf(requested.value);
     return load(out, entry, connection, {
       type: MessageType.ClientRequest,
-      request: requestOf(asked),
+      request: requestOf(requested),
       entry,
       value,
     });
   }
   const executed = chosenDecree(agent, entry);
   assertInvariant(executed !== undefined, 'an executed entry is in memory, or was loaded', { entry });
-  if (sameDecree(asked, executed)) respondFromEntry(agent, out, connection, executed, entry);
-  else refuseReused(agent, out, connection, asked, entry);
+  if (sameDecree(requested, executed)) respondFromEntry(agent, out, connection, executed, entry);
+  else refuseReused(agent, out, connection, requested, entry);
 }
 
 function failSkipped(
@@ -136,7 +136,8 @@ export function onSkipped(agent: ResponseContext, out: Outbox, entry: Entry): vo
   answers.given.cut(entry);
   const waiters = answers.waiters.get(entry) ?? [];
   answers.waiters.delete(entry);
-  for (const { connection, asked } of waiters) failSkipped(agent, out, connection, requestOf(asked), entry);
+  for (const { connection, requested } of waiters)
+    failSkipped(agent, out, connection, requestOf(requested), entry);
 }
 
 /** Whether the local application has executed `entry`, in this run or an earlier one. */
@@ -185,14 +186,14 @@ function refuseReused(
   agent: ResponseContext,
   out: Outbox,
   connection: ConnectionId,
-  asked: Decree,
+  requested: Decree,
   entry: Entry,
 ): void {
-  const { id, no } = asked;
+  const { id, no } = requested;
   const text =
     `number ${no} of session ${id} was used for another value, at entry ${entry}, so this request had no effect; ` +
     `continue from number ${unusedNumber(agent, id)}`;
-  fail(agent, out, connection, requestOf(asked), 'number-reused', text, entry);
+  fail(agent, out, connection, requestOf(requested), 'number-reused', text, entry);
 }
 
 /** Sends the response for the request executed at `entry`, or waits for it. */
@@ -233,7 +234,7 @@ export function onApplied(agent: ResponseContext, out: Outbox, folded: AppliedEn
   const all = answers.waiters.get(entry);
   if (all === undefined) return;
   // Fast path: the waiters almost always hold the same decree object that was chosen.
-  const waiters = all.every(({ asked }) => asked === decree)
+  const waiters = all.every(({ requested }) => requested === decree)
     ? all
     : all.filter((waiter) => matchesWaiter(agent, out, folded, waiter));
   if (verdict.kind === 'new' && answers.app !== 'none' && entry >= answers.answered) {
@@ -242,19 +243,19 @@ export function onApplied(agent: ResponseContext, out: Outbox, folded: AppliedEn
     return;
   }
   answers.waiters.delete(entry);
-  for (const { connection, asked } of waiters) {
+  for (const { connection, requested } of waiters) {
     switch (verdict.kind) {
       case 'new':
         if (answers.app === 'none') respond(agent, out, connection, requestOf(decree), entry, decree.value);
         else respondFromEntry(agent, out, connection, decree, entry);
         break;
       case 'executed':
-        respondToDuplicate(agent, out, connection, asked, verdict.entry);
+        respondToDuplicate(agent, out, connection, requested, verdict.entry);
         break;
       case 'forgotten':
       case 'no-op': {
-        const text = `request ${asked.no} is too old for duplicate detection and was not executed this time`;
-        fail(agent, out, connection, requestOf(asked), 'session-expired', text, entry);
+        const text = `request ${requested.no} is too old for duplicate detection and was not executed this time`;
+        fail(agent, out, connection, requestOf(requested), 'session-expired', text, entry);
       }
     }
   }
@@ -268,16 +269,16 @@ function matchesWaiter(
   agent: ResponseContext,
   out: Outbox,
   folded: AppliedEntry,
-  { connection, asked }: Waiter,
+  { connection, requested }: Waiter,
 ): boolean {
   const { entry, decree, verdict } = folded;
-  if (!sameRequest(asked, decree)) {
+  if (!sameRequest(requested, decree)) {
     const text = `another leader chose a different value for entry ${entry}; retry with the same "id" and "no"`;
-    fail(agent, out, connection, requestOf(asked), 'leadership-lost', text);
+    fail(agent, out, connection, requestOf(requested), 'leadership-lost', text);
     return false;
   }
-  if (verdict.kind !== 'new' || sameDecree(asked, decree)) return true;
-  refuseReused(agent, out, connection, asked, entry);
+  if (verdict.kind !== 'new' || sameDecree(requested, decree)) return true;
+  refuseReused(agent, out, connection, requested, entry);
   return false;
 }
 
@@ -294,8 +295,8 @@ export function onAppResponse(
   answers.given.keep(entry, value, actions_digest);
   const waiters = answers.waiters.get(entry) ?? [];
   answers.waiters.delete(entry);
-  for (const { connection, asked } of waiters)
-    sendResponse(agent, out, connection, requestOf(asked), entry, value);
+  for (const { connection, requested } of waiters)
+    sendResponse(agent, out, connection, requestOf(requested), entry, value);
 }
 
 /**
@@ -309,7 +310,8 @@ export function onAppAttached(agent: ResponseContext, out: Outbox, first: Entry)
   for (const [entry, waiters] of [...answers.waiters]) {
     if (entry >= first || !isCommitted(agent, entry)) continue;
     answers.waiters.delete(entry);
-    for (const { connection, asked } of waiters) respondFromEntry(agent, out, connection, asked, entry);
+    for (const { connection, requested } of waiters)
+      respondFromEntry(agent, out, connection, requested, entry);
   }
 }
 
@@ -331,8 +333,8 @@ export function onAppDetached(agent: ResponseContext, out: Outbox, expected: boo
     if (!isCommitted(agent, entry)) continue;
     answers.waiters.delete(entry);
     const text = 'the application disconnected before it responded';
-    for (const { connection, asked } of waiters)
-      fail(agent, out, connection, requestOf(asked), 'app-left', text, entry);
+    for (const { connection, requested } of waiters)
+      fail(agent, out, connection, requestOf(requested), 'app-left', text, entry);
   }
 }
 
@@ -344,8 +346,8 @@ export function dropWaiters(agent: ResponseContext, out: Outbox): void {
   const all = [...answers.waiters.values()].flat();
   answers.waiters.clear();
   const text = 'this node lost its leadership; retry on the new leader with the same "id" and "no"';
-  for (const { connection, asked } of all)
-    fail(agent, out, connection, requestOf(asked), 'leadership-lost', text);
+  for (const { connection, requested } of all)
+    fail(agent, out, connection, requestOf(requested), 'leadership-lost', text);
 }
 
 /**
@@ -361,9 +363,9 @@ export function expireWaiters(agent: ResponseContext, out: Outbox): boolean {
     const young = list.filter((waiter) => !old.includes(waiter));
     if (young.length > 0) waiters.set(entry, young);
     else waiters.delete(entry);
-    for (const { connection, asked } of old) {
+    for (const { connection, requested } of old) {
       const text = `no response within ${agent.config.request_timeout_ms} ms; retry with the same "id" and "no"`;
-      fail(agent, out, connection, requestOf(asked), 'timeout', text);
+      fail(agent, out, connection, requestOf(requested), 'timeout', text);
     }
   }
   return any;

@@ -21,13 +21,13 @@ export function isProposingPaused(agent: AgentState): boolean {
  * ahead of later client requests. It is dropped on a follower, or if too many are queued.
  */
 export function proposeSystemEntry(agent: AgentState, out: Outbox, decree: Decree): void {
-  const { said } = agent.clients;
+  const { system_entries } = agent.clients;
   const leader = knownLeader(agent);
   if (leader !== undefined && leader !== agent.config.self) return;
   // Of consecutive time entries, only the latest is needed.
-  const last = said.at(-1);
-  if (last !== undefined && isTime(last) && isTime(decree)) said.pop();
-  if (said.length < MAX_ENTRIES_IN_FLIGHT) said.push(decree);
+  const last = system_entries.at(-1);
+  if (last !== undefined && isTime(last) && isTime(decree)) system_entries.pop();
+  if (system_entries.length < MAX_ENTRIES_IN_FLIGHT) system_entries.push(decree);
   drainSystemEntries(agent, out);
 }
 
@@ -38,17 +38,17 @@ function isTime(decree: Decree): boolean {
 
 /** Proposes queued system entries while there is capacity. */
 export function drainSystemEntries(agent: AgentState, out: Outbox): void {
-  const { said } = agent.clients;
+  const { system_entries } = agent.clients;
   const { term } = agent.proposer;
-  if (said.length === 0 || term === undefined || !isSettled(term) || isHandingOver(agent)) return;
+  if (system_entries.length === 0 || term === undefined || !isSettled(term) || isHandingOver(agent)) return;
   const isHeld = isProposingPaused(agent);
   while (hasCapacity(term)) {
-    const [decree] = said;
+    const [decree] = system_entries;
     // The first time entry is proposed even while paused, since it needs no response. A version that is about
     // to become active may wait for that entry and receives no part of the log until then.
     const isFirst = agent.learner.time === undefined;
     if (decree === undefined || (isHeld && !(isFirst && isTime(decree)))) return;
-    said.shift();
+    system_entries.shift();
     proposeNew(agent, out, term, decree);
   }
 }

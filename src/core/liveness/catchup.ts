@@ -20,7 +20,7 @@ export function onPeerCommitted(
   committed: Entry,
 ): void {
   const { catchup } = agent;
-  if (committed > (catchup.heard.get(from) ?? 0)) catchup.heard.set(from, committed);
+  if (committed > (catchup.commit_indexes.get(from) ?? 0)) catchup.commit_indexes.set(from, committed);
   scheduleFetch(agent, out);
 }
 
@@ -40,7 +40,7 @@ export function onNewerMembership(
 /** The highest commit index known from any agent. */
 export function target(agent: CatchupContext): Entry {
   let highest: number = agent.proposer.term?.gap ?? 0;
-  for (const committed of agent.catchup.heard.values()) highest = Math.max(highest, committed);
+  for (const committed of agent.catchup.commit_indexes.values()) highest = Math.max(highest, committed);
   return entryOf(highest);
 }
 
@@ -81,13 +81,13 @@ export function startFetch(agent: CatchupContext, out: Outbox): void {
 function bestSource(agent: CatchupContext): AgentIndex | undefined {
   const { catchup, config, learner } = agent;
   // This includes members that this agent does not know from its log yet.
-  const candidates = [...catchup.heard.keys()]
+  const candidates = [...catchup.commit_indexes.keys()]
     .sort((a, b) => a - b)
-    .filter((peer) => peer !== config.self && (catchup.heard.get(peer) ?? 0) > learner.committed);
-  if (candidates.every((peer) => catchup.fruitless.has(peer))) catchup.fruitless.clear();
-  const worth = (peer: AgentIndex): number => catchup.heard.get(peer) ?? 0;
+    .filter((peer) => peer !== config.self && (catchup.commit_indexes.get(peer) ?? 0) > learner.committed);
+  if (candidates.every((peer) => catchup.failed_peers.has(peer))) catchup.failed_peers.clear();
+  const worth = (peer: AgentIndex): number => catchup.commit_indexes.get(peer) ?? 0;
   return candidates
-    .filter((peer) => !catchup.fruitless.has(peer))
+    .filter((peer) => !catchup.failed_peers.has(peer))
     .reduce<AgentIndex | undefined>((a, b) => (a === undefined || worth(b) > worth(a) ? b : a), undefined);
 }
 
@@ -140,7 +140,7 @@ export function settleFetch(agent: CatchupContext, out: Outbox): void {
   if (!isVoter(agent)) return;
   catchup.source = undefined;
   catchup.installs = false;
-  catchup.fruitless.clear();
+  catchup.failed_peers.clear();
   out.push({ type: 'cancel-fetch' });
 }
 
@@ -154,6 +154,6 @@ export function onFetchEnded(agent: CatchupContext, out: Outbox, peer: AgentInde
   });
   catchup.source = undefined;
   catchup.installs = false;
-  if (catchup.received === 0) catchup.fruitless.add(peer);
+  if (catchup.received === 0) catchup.failed_peers.add(peer);
   scheduleFetch(agent, out);
 }

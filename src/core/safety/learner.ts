@@ -10,7 +10,7 @@ import type { Outbox } from '../state/outbox.js';
 import { outranks } from '../types/round.js';
 import { applyRequest, type RequestLookup } from '../collections/sessions.js';
 import type { AgentState } from '../state/state.js';
-import type { LearnerState, Notice } from '../state/learner-state.js';
+import type { LearnerState, CommitNotification } from '../state/learner-state.js';
 import { arm } from '../types/tiebreaker.js';
 
 /** The result of applying an entry. */
@@ -78,30 +78,30 @@ export function learnChosen(learner: LearnerState, entry: Entry, decree: Decree)
  * round. Entries below its index that were accepted in exactly that round are chosen (spec.md, "Learning and
  * catch-up").
  */
-export function onNotice(agent: Learning, out: Outbox, notice: Notice): void {
+export function onCommitNotification(agent: Learning, out: Outbox, notification: CommitNotification): void {
   const { promised } = agent.acceptor;
-  if (outranks(promised.round, notice.round)) return;
-  if (promised.round === notice.round && promised.owner !== notice.from) {
+  if (outranks(promised.round, notification.round)) return;
+  if (promised.round === notification.round && promised.owner !== notification.from) {
     out.ignore('foreign-notice', 'a notice came from an agent that does not own its round', {
-      from: notice.from,
+      from: notification.from,
     });
     return;
   }
   const { learner } = agent;
-  const before = learner.notice;
-  if (before !== undefined && outranks(before.round, notice.round)) return;
-  const isSameLeader = before?.round === notice.round && before.from === notice.from;
-  if (isSameLeader && notice.committed <= before.committed) return;
-  learner.notice = notice;
+  const before = learner.commit_notification;
+  if (before !== undefined && outranks(before.round, notification.round)) return;
+  const isSameLeader = before?.round === notification.round && before.from === notification.from;
+  if (isSameLeader && notification.committed <= before.committed) return;
+  learner.commit_notification = notification;
   markAccepted(agent, isSameLeader ? before.committed : learner.committed);
 }
 
 /** Applies the commit notification to the accepted entries from `first` up to its index. */
 function markAccepted(agent: Learning, first: Entry): void {
   const { learner, acceptor } = agent;
-  if (learner.notice === undefined) return;
+  if (learner.commit_notification === undefined) return;
   const start = Math.max(first, learner.committed);
-  const end = Math.min(learner.notice.committed, acceptor.length);
+  const end = Math.min(learner.commit_notification.committed, acceptor.length);
   if (end - start > acceptor.accepted.size) {
     for (const entry of acceptor.accepted.keys())
       if (entry >= start && entry < end) markIfNotified(agent, entry);
@@ -115,11 +115,11 @@ function markAccepted(agent: Learning, first: Entry): void {
  */
 export function markIfNotified(agent: Learning, entry: Entry): void {
   const { learner, acceptor } = agent;
-  const { notice } = learner;
-  if (notice === undefined || entry >= notice.committed || entry < learner.retained) return;
+  const { commit_notification: notification } = learner;
+  if (notification === undefined || entry >= notification.committed || entry < learner.retained) return;
   const acceptance = acceptor.accepted.get(entry);
   if (acceptance === undefined) return;
-  const isCovered = acceptance.round === notice.round && acceptance.owner === notice.from;
+  const isCovered = acceptance.round === notification.round && acceptance.owner === notification.from;
   if (!isCovered) return;
   learnChosen(learner, entry, acceptance.decree);
 }

@@ -38,8 +38,8 @@ import type { AgentState } from '../state/state.js';
 import type { Report, Candidate, LeaderState, InflightProposal } from '../state/proposer-state.js';
 import { mayLog } from './claim.js';
 
-function newReport(asked: Entry): Report {
-  return { values: new Map(), length: 0, committed: entryOf(0), missing: asked, asked, drawn: 0 };
+function newReport(requested: Entry): Report {
+  return { values: new Map(), length: 0, committed: entryOf(0), missing: requested, requested, drawn: 0 };
 }
 
 /**
@@ -101,7 +101,7 @@ function sendPrepare(out: Outbox, to: AgentIndex, candidate: Candidate): void {
   const { round, first, reports } = candidate;
   const known = reports.get(to);
   const entry = known === undefined ? first : firstMissing(candidate, known);
-  if (known !== undefined) Object.assign(known, { asked: entry, drawn: 0 });
+  if (known !== undefined) Object.assign(known, { requested: entry, drawn: 0 });
   out.send(to, prepareOf({ entry, round }, candidate.electorate), true);
 }
 
@@ -148,7 +148,7 @@ export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex,
   const length = Math.max(m.length, accepted_here ? m.entry + 1 : 0);
   reported.length = Math.max(reported.length, length);
   if (m.committed > reported.committed) reported.committed = m.committed;
-  if (isNew && m.entry !== reported.asked) reported.drawn += promiseCost(m.roundvalue.value);
+  if (isNew && m.entry !== reported.requested) reported.drawn += promiseCost(m.roundvalue.value);
 
   recountComplete(candidate);
   // One Prepare yields at most MAX_PROMISE_BYTES, so request the rest of a long tail immediately.

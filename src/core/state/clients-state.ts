@@ -11,7 +11,7 @@ export interface ClientsState {
   /** The connection to which each session is bound. */
   readonly bound: Map<ClientId, ConnectionId>;
   /** The connections whose `waiting` list is not empty. */
-  readonly patient: Set<Connection>;
+  readonly waiting_connections: Set<Connection>;
   /**
    * Requests proposed in this term and not yet applied. A bound session keeps its empty map for its next
    * requests.
@@ -20,20 +20,20 @@ export interface ClientsState {
   /** Requests that wait for capacity to be proposed, oldest first. */
   readonly queue: Queued[];
   /** System entries that wait to be proposed, ahead of `queue`. */
-  readonly said: Decree[];
+  readonly system_entries: Decree[];
   readonly answers: ResponsesState;
   readonly reads: ReadsState;
   /** State of the large-value transport. */
-  readonly way: LargeTransportState;
+  readonly transport: LargeTransportState;
   /** Whether the `requests` timer is running. */
   ticking: boolean;
 }
 
 export interface LargeTransportState {
-  /** Whether `open-way` was emitted in this term and has no result yet. */
-  asked: boolean;
-  /** The result. Set only while the `way` event is handled, because it may be outdated afterwards. */
-  said: { readonly refusal: string | undefined } | undefined;
+  /** Whether `open-transport` was emitted in this term and has no result yet. */
+  requested: boolean;
+  /** The result. Set only while the `transport` event is handled, because it may be outdated afterwards. */
+  result: { readonly refusal: string | undefined } | undefined;
 }
 
 export interface Connection {
@@ -63,17 +63,17 @@ export interface Queued {
   ticks: number;
 }
 
-export function newClients(answers: ResponsesState, first_question = 0): ClientsState {
+export function newClients(answers: ResponsesState, first_read_index_request = 0): ClientsState {
   return {
     connections: new Map(),
     bound: new Map(),
-    patient: new Set(),
+    waiting_connections: new Set(),
     proposed: new Map(),
     queue: [],
-    said: [],
+    system_entries: [],
     answers,
-    reads: newReads(first_question),
-    way: { asked: false, said: undefined },
+    reads: newReads(first_read_index_request),
+    transport: { requested: false, result: undefined },
     ticking: false,
   };
 }

@@ -31,7 +31,7 @@ export interface LearnerState {
    * The commit notification of the highest round: its leader reports that every entry below `committed` is
    * chosen.
    */
-  notice: Notice | undefined;
+  commit_notification: CommitNotification | undefined;
   /** The exactly-once table at `committed`. */
   sessions: SessionTable;
   /** Entries in [`first`, `committed`) that are not executed: no-ops, duplicates and those in `skips`. */
@@ -70,7 +70,7 @@ export interface LoggedTime {
   readonly now_ms: number;
 }
 
-export interface Notice {
+export interface CommitNotification {
   readonly round: Round;
   readonly from: AgentIndex;
   readonly committed: Entry;
@@ -92,7 +92,7 @@ export function newLearner(
     chosen: new EntryMap(),
     retained: entryOf(0),
     retained_length: 0,
-    notice: undefined,
+    commit_notification: undefined,
     sessions: newSessionTable(),
     skipped: new EntrySet(),
     configuration: cluster === undefined ? undefined : { cluster, format: FORMAT },

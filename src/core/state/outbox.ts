@@ -79,19 +79,23 @@ export class Outbox {
    * Votes for an AcceptRequest. Votes for consecutive entries within one step are merged into one Accepted,
    * which is sent at the end of the step (spec.md, "On AcceptRequest(e, r, d) from p").
    */
-  vote(to: AgentIndex, asked: AcceptRequest): void {
+  vote(to: AgentIndex, requested: AcceptRequest): void {
     const { joint } = this;
-    if (joint?.to === to && joint.last.round === asked.round && asked.entry === joint.last.entry + 1) {
-      joint.last = asked;
+    if (
+      joint?.to === to &&
+      joint.last.round === requested.round &&
+      requested.entry === joint.last.entry + 1
+    ) {
+      joint.last = requested;
       return;
     }
     this.endVote();
-    this.joint = { to, first: asked.entry, last: asked };
+    this.joint = { to, first: requested.entry, last: requested };
   }
 
   /** Repeats a vote, in its own datagram. */
-  voteAgain(to: AgentIndex, asked: AcceptRequest): void {
-    this.send(to, this.accepted(to, asked), true);
+  voteAgain(to: AgentIndex, requested: AcceptRequest): void {
+    this.send(to, this.accepted(to, requested), true);
   }
 
   /**
@@ -99,8 +103,8 @@ export class Outbox {
    * leader supports that; the round identifies it, since a round has one value per entry. A vote therefore
    * always fits in a datagram.
    */
-  private accepted(to: AgentIndex, asked: AcceptRequest, preceding = 0): Accepted {
-    const { request, entry, round, value } = asked;
+  private accepted(to: AgentIndex, requested: AcceptRequest, preceding = 0): Accepted {
+    const { request, entry, round, value } = requested;
     const isLeftOut = !fitsDatagram(value) || (value.length > MAX_VOTED_LENGTH && this.#leavesOut(to));
     const voted = isLeftOut ? '' : value;
     return { type: MessageType.Accepted, request: requestOf(request), entry, round, value: voted, preceding };

@@ -43,7 +43,7 @@ export interface Report {
   /** The report is complete from C up to this entry. Never decreases. */
   missing: Entry;
   /** The entry named by the last Prepare, and the total cost of the additional Promises received for it. */
-  asked: Entry;
+  requested: Entry;
   drawn: number;
 }
 

@@ -19,22 +19,22 @@ export interface ReadsState {
   /** Reads that wait for the next leadership check or read index request, oldest first. */
   waiting: Read[];
   /** The leadership check in flight. */
-  probe: LeadershipCheck | undefined;
+  check: LeadershipCheck | undefined;
   /** The voters that confirmed the last check, and its round. The next check goes only to them at first. */
   quick: { readonly round: Round; readonly votes: Voters } | undefined;
   /** The number of each follower's latest read index request, to be confirmed by the next check. */
-  asking: Map<AgentIndex, number>;
-  /** This follower's read index request in flight, and (`told`) the last response. */
-  question: ReadIndexRequest | undefined;
-  told: { readonly question: number; readonly index: Entry } | undefined;
+  follower_requests: Map<AgentIndex, number>;
+  /** This follower's read index request in flight, and (`last_response`) the last response. */
+  read_index_request: ReadIndexRequest | undefined;
+  last_response: { readonly request_no: number; readonly index: Entry } | undefined;
   /** The number of the last read index request. */
-  questions: number;
+  read_index_requests: number;
   /** Counters that give each check and each read of this incarnation a unique number. */
-  probes: number;
+  checks: number;
   tickets: number;
   /** Confirmed reads that are pending in the application, or wait for it to restart. */
-  readonly asked: Map<ReadTicket, Read>;
-  /** The highest confirmed read index. From there on, all of `asked` may be served. */
+  readonly submitted: Map<ReadTicket, Read>;
+  /** The highest confirmed read index. From there on, all of `submitted` may be served. */
   index: Entry;
 }
 
@@ -43,7 +43,7 @@ export interface Read extends AppRead {
   /** The read index, once confirmed. The response reflects every entry below it. */
   index: Entry;
   /** The application's response, if it arrived before the check completed. */
-  said?: { readonly answer: Value | undefined } | undefined;
+  response?: { readonly answer: Value | undefined } | undefined;
   ticks: number;
 }
 
@@ -59,7 +59,7 @@ export interface LeadershipCheck {
   /** Whether the reads were submitted to the application when the check was sent. */
   readonly isAhead: boolean;
   /** The followers' read index requests that had arrived when the check was sent. */
-  readonly asking: ReadonlyMap<AgentIndex, number>;
+  readonly follower_requests: ReadonlyMap<AgentIndex, number>;
   /** The only voters that it has been sent to so far; undefined for all. */
   few: Voters | undefined;
   /** The voters that confirmed, after the check was sent, that this round is their highest promise. */
@@ -74,19 +74,19 @@ export interface ReadIndexRequest {
   sent: number;
 }
 
-export function newReads(first_question: number): ReadsState {
+export function newReads(first_read_index_request: number): ReadsState {
   return {
     known: false,
     waiting: [],
-    probe: undefined,
+    check: undefined,
     quick: undefined,
-    asking: new Map(),
-    question: undefined,
-    told: undefined,
-    questions: first_question,
-    probes: 0,
+    follower_requests: new Map(),
+    read_index_request: undefined,
+    last_response: undefined,
+    read_index_requests: first_read_index_request,
+    checks: 0,
     tickets: 0,
-    asked: new Map(),
+    submitted: new Map(),
     index: entryOf(0),
   };
 }

@@ -28,7 +28,7 @@ export interface ResponsesState {
 export interface Waiter {
   readonly connection: ConnectionId;
   /** The client's request. The client never gets the response to a different decree. */
-  readonly asked: Decree;
+  readonly requested: Decree;
   ticks: number;
 }
 

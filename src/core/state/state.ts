@@ -36,7 +36,7 @@ export interface AgentConfig {
    * Starting number for read index requests. It must differ between incarnations, because responses to an
    * earlier one may still arrive.
    */
-  readonly first_question?: number;
+  readonly first_read_index_request?: number;
   readonly heartbeat_ms: number;
   /**
    * A leader is presumed dead after this long without a message. Also the unit of the campaign and stall

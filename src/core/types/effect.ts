@@ -54,7 +54,7 @@ export type Effect =
   | { readonly type: 'fetch'; readonly peer: AgentIndex; readonly first: Entry }
   | { readonly type: 'cancel-fetch' }
   /** Open the large-value transport, then dispatch `way` when it is ready or has been refused. */
-  | { readonly type: 'open-way' }
+  | { readonly type: 'open-transport' }
   /**
    * Every entry below `committed` is chosen, known locally and applied. Applications and log readers may
    * receive it.

@@ -74,11 +74,11 @@ export type Event =
   /** This agent has won the tiebreaker's claim of this generation, and should continue alone. */
   | { readonly type: 'claim'; readonly generation: number }
   /** Propose this system entry (time, alarm or call) if this agent leads. */
-  | { readonly type: 'say'; readonly decree: Decree }
+  | { readonly type: 'system-entry'; readonly decree: Decree }
   /**
-   * The result of `open-way`: large values can reach a majority, or `refusal` explains why they are rejected.
+   * The result of `open-transport`: large values can reach a majority, or `refusal` explains why they are rejected.
    */
-  | { readonly type: 'way'; readonly refusal: string | undefined }
+  | { readonly type: 'large-value-transport'; readonly refusal: string | undefined }
   /** A snapshot is being taken at the commit index, which must be journaled first. */
   | { readonly type: 'saving' }
   /** A local snapshot is durable, and the entries below `first` are about to be removed from the journal. */

@@ -23,7 +23,7 @@ const MAX_LINE_BYTES = 16 * 1024;
 export function queryAgent(
   self: LocalEndpoint,
   peer: Address,
-  question: Message,
+  query: Message,
   onAnswer: (answer: Message | undefined) => void,
   { timeout_ms = ANSWER_TIMEOUT_MS, max_line_bytes = MAX_LINE_BYTES } = {},
 ): () => void {
@@ -41,7 +41,7 @@ export function queryAgent(
   };
   const timer = setTimeout(() => answer(undefined), timeout_ms);
   const socket = connectTo(self, peer);
-  onceConnected(socket, () => socket.write(`${encodeMessage(question, signatureOf(self))}\n`));
+  onceConnected(socket, () => socket.write(`${encodeMessage(query, signatureOf(self))}\n`));
   socket.on('data', (chunk: Buffer) => {
     input.put(chunk);
     const first = input.take()?.decoded;
@@ -55,9 +55,9 @@ export function queryAgent(
 /** Fetches the response of an agent's application to an entry. Resolves to undefined if it is unavailable. */
 export function queryResponse(self: LocalEndpoint, peer: Address, entry: Entry): Promise<string | undefined> {
   const request = { ...NO_REQUEST, noset: true };
-  const question = { type: MessageType.ClientRequest, request, entry, value: '', answer: true };
+  const query = { type: MessageType.ClientRequest, request, entry, value: '', answer: true };
   return new Promise((resolve) => {
-    queryAgent(self, peer, question, (reply) => {
+    queryAgent(self, peer, query, (reply) => {
       // An agent without this extension returns the entry's value instead.
       const isMeant = reply?.type === MessageType.ClientResponse && reply.answer === true;
       resolve(isMeant ? textOf(reply.value) || undefined : undefined);
@@ -76,8 +76,8 @@ export function queryDigests(
   onAnswer: (digests: string | undefined) => void,
 ): () => void {
   const request = { ...NO_REQUEST, noset: true };
-  const question = { type: MessageType.ClientRequest, request, entry, value: '', digests };
-  return queryAgent(self, peer, question, (answer) => {
+  const query = { type: MessageType.ClientRequest, request, entry, value: '', digests };
+  return queryAgent(self, peer, query, (answer) => {
     // An agent without this extension returns the entry's value instead.
     const isMeant = answer?.type === MessageType.ClientResponse && answer.digests !== undefined;
     onAnswer(isMeant ? textOf(answer.value) : undefined);
@@ -112,10 +112,10 @@ export function queryGreeting(
   onAnswer: (greeting: Greeting | undefined) => void,
   timeout_ms?: number,
 ): () => void {
-  const question = { type: MessageType.Empty, greeting };
+  const query = { type: MessageType.Empty, greeting };
   const answered = (answer?: { readonly type: number; readonly greeting?: Greeting }): void =>
     onAnswer(answer?.type === MessageType.Empty ? answer.greeting : undefined);
-  return queryAgent(self, peer, question, answered, { timeout_ms });
+  return queryAgent(self, peer, query, answered, { timeout_ms });
 }
 
 /** The `members` value of a membership query (spec.md, "Cluster administration"). */
@@ -138,11 +138,11 @@ export function queryMembership(
   const prove: LocalEndpoint['prove'] =
     credentials && ((socket, to) => credentials.connect({ socket, host: to.address, port: Number(to.port) }));
   const request = { ...NO_REQUEST, noset: true };
-  const question = { type: MessageType.ClientRequest, request, entry: entry(0), value: '', members: LOG };
+  const query = { type: MessageType.ClientRequest, request, entry: entry(0), value: '', members: LOG };
   return queryAgent(
     { address, port, prove },
     peer,
-    { ...question, ...tokenOf(credentials) },
+    { ...query, ...tokenOf(credentials) },
     (answer) => {
       const isMeant = answer?.type === MessageType.ClientResponse && answer.members === LOG;
       onAnswer(isMeant ? textOf(answer.value) : undefined);
@@ -167,11 +167,11 @@ export function queryReport(
   onAnswer: (report: string | undefined) => void,
 ): () => void {
   const request = { ...NO_REQUEST, noset: true };
-  const question = { type: MessageType.ClientRequest, request, entry: entry(0), value: '', members: REPORT };
+  const query = { type: MessageType.ClientRequest, request, entry: entry(0), value: '', members: REPORT };
   return queryAgent(
     self,
     peer,
-    question,
+    query,
     (answer) => {
       const isMeant = answer?.type === MessageType.ClientResponse && answer.members === REPORT;
       onAnswer(isMeant ? textOf(answer.value) : undefined);

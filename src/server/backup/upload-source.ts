@@ -79,7 +79,7 @@ async function logAndAwait({ state, dispatch }: UploadSourceOptions, decree: Dec
   const { learner, proposer } = state;
   let next: number = learner.committed;
   if (proposer.term === undefined) throw new Error('cannot log a timestamp: this node is not the leader');
-  dispatch({ type: 'say', decree });
+  dispatch({ type: 'system-entry', decree });
   for (let waited_ms = 0; waited_ms < BARRIER_TIMEOUT_MS; waited_ms += BARRIER_POLL_MS) {
     await setTimeout(BARRIER_POLL_MS, undefined, { ref: false });
     for (; next < learner.committed; next++) {

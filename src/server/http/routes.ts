@@ -26,7 +26,7 @@ export interface Route {
   readonly methods: readonly string[];
   /** The role required if the node has a key; `everybody` needs no token. */
   readonly open_to: Role | 'everybody';
-  readonly answer: (question: RouteRequest) => Answer | Promise<Answer>;
+  readonly answer: (request: RouteRequest) => Answer | Promise<Answer>;
 }
 
 export type Routes = Readonly<Record<string, Route>>;

@@ -208,7 +208,7 @@ function peerStatus(
     address,
     last_message: heard?.message ?? null,
     last_heard_ms_ago: heard?.ms_ago ?? null,
-    committed: state.catchup.heard.get(index) ?? 0,
+    committed: state.catchup.commit_indexes.get(index) ?? 0,
     refused: sources.refusal(index) ?? null,
   };
 }

@@ -30,7 +30,11 @@ export function copyState(agent: AgentState): AgentState {
       own_votes: [...own_votes],
     },
     election: { ...agent.election },
-    catchup: { ...catchup, heard: new Map(catchup.heard), fruitless: new Set(catchup.fruitless) },
+    catchup: {
+      ...catchup,
+      commit_indexes: new Map(catchup.commit_indexes),
+      failed_peers: new Set(catchup.failed_peers),
+    },
     clients: copyClients(agent.clients),
     journal: { ...agent.journal },
   };
@@ -50,7 +54,7 @@ function copyTerm(term: LeaderState): LeaderState {
 }
 
 function copyClients(clients: ClientsState): ClientsState {
-  const { connections, bound, patient, proposed, queue, answers, reads, way } = clients;
+  const { connections, bound, waiting_connections, proposed, queue, answers, reads, transport } = clients;
   const copies = new Map([...connections].map(([name, connection]) => [name, copyConnection(connection)]));
   const waiters = answers.waiters.copy();
   for (const [entry, waiting] of waiters) {
@@ -62,12 +66,14 @@ function copyClients(clients: ClientsState): ClientsState {
     connections: copies,
     bound: new Map(bound),
     // Must be the same objects as in `connections`.
-    patient: new Set([...patient].map((each) => copies.get(each.name) ?? copyConnection(each))),
+    waiting_connections: new Set(
+      [...waiting_connections].map((each) => copies.get(each.name) ?? copyConnection(each)),
+    ),
     proposed: new Map([...proposed].map(([id, numbers]) => [id, numbers.copy()])),
     queue: queue.map((queued) => ({ ...queued })),
     answers: { ...answers, waiters, given: answers.given.view() },
     reads: copyReads(reads),
-    way: { ...way },
+    transport: { ...transport },
   };
 }
 
@@ -76,16 +82,16 @@ function copyConnection(connection: Connection): Connection {
 }
 
 function copyReads(reads: ReadsState): ReadsState {
-  const { waiting, probe, asking, question, asked } = reads;
+  const { waiting, check, follower_requests, read_index_request: index_request, submitted } = reads;
   const copy = (some: readonly Read[]): Read[] => some.map((read) => ({ ...read }));
   const copyMap = (some: ReadonlyMap<ReadTicket, Read>): Map<ReadTicket, Read> =>
     new Map([...some].map(([ticket, read]) => [ticket, { ...read }]));
   return {
     ...reads,
     waiting: copy(waiting),
-    probe: probe && { ...probe, reads: copyMap(probe.reads) },
-    asking: new Map(asking),
-    question: question && { ...question, reads: copy(question.reads) },
-    asked: copyMap(asked),
+    check: check && { ...check, reads: copyMap(check.reads) },
+    follower_requests: new Map(follower_requests),
+    read_index_request: index_request && { ...index_request, reads: copy(index_request.reads) },
+    submitted: copyMap(submitted),
   };
 }

@@ -81,7 +81,7 @@ export class EventReader {
         const [peer, first] = [agentIndex(this.number()), entry(this.number())];
         return [{ type: 'fetched', peer, entry: first, decrees: this.#list(() => this.#decree()) }];
       }
-      case RecordKind.Probe: {
+      case RecordKind.LeadershipCheck: {
         const [from, type] = [agentIndex(this.number()), this.#byte()];
         const probed = { entry: entry(FIRST_CHECK_ENTRY + this.number()), round: round(this.number()) };
         const message = type === MessageType.Prepare ? prepareOf(probed) : confirmationOf(probed);

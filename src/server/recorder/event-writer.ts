@@ -26,7 +26,7 @@ export const RecordKind = {
   Fetched: 9,
   Json: 10,
   /** A leadership check or its confirmation. */
-  Probe: 11,
+  LeadershipCheck: 11,
 } as const;
 
 /** Value encodings: absent, the bytes of its JSON text, or a string. */
@@ -146,7 +146,9 @@ export class EventWriter {
         this.number(TIMER_NAMES.indexOf(event.timer));
         return true;
       case 'message':
-        return isPlainCheck(event.message) ? this.#probe(event.from, event.message) : this.#json(event);
+        return isPlainCheck(event.message)
+          ? this.#leadershipCheck(event.from, event.message)
+          : this.#json(event);
       case 'client':
         return this.#request(event);
       case 'app-response':
@@ -169,8 +171,8 @@ export class EventWriter {
     }
   }
 
-  #probe(from: AgentIndex, { type, entry, round }: Prepare | Promise): true {
-    this.#byte(RecordKind.Probe);
+  #leadershipCheck(from: AgentIndex, { type, entry, round }: Prepare | Promise): true {
+    this.#byte(RecordKind.LeadershipCheck);
     this.number(from);
     this.#byte(type);
     this.number(entry - FIRST_CHECK_ENTRY);

@@ -31,7 +31,7 @@ class Leader {
       },
       dispatch: (event) => {
         for (const one of event.type === 'several' ? event.events : [event]) {
-          const { of = '', time_ms = 0 } = (one.type === 'say' && systemEntryOf(one.decree)) || {};
+          const { of = '', time_ms = 0 } = (one.type === 'system-entry' && systemEntryOf(one.decree)) || {};
           expect(time_ms).to.equal(now_ms());
           this.logged.push(this.pending_actions.open.get(of)?.value ?? of);
         }

@@ -32,7 +32,7 @@ class Fixture {
       whyNotAll: () => this.lacking,
       answered: () => entry(this.answered),
       dispatch: (event) => {
-        if (event.type !== 'say') return;
+        if (event.type !== 'system-entry') return;
         this.last = event.decree;
         this.submitted.push(systemEntryOf(event.decree)?.time_ms);
       },

@@ -9,7 +9,7 @@ import { decreeKey, slotKey, type Item, type ItemTable, type Slot } from './item
 import { PairMap } from './pair-map.js';
 import { votersAt, whyNotInOrder, type Term } from './terms.js';
 
-type Notice = Item & { readonly kind: 'notice' };
+type CommitNotification = Item & { readonly kind: 'notice' };
 
 /** The result of checking a state, with flags that show that the checks are not vacuous. */
 export interface Verdict {
@@ -66,7 +66,7 @@ export class Checks {
   #check(cores: ArrayLike<number>, sets: ArrayLike<number>): Verdict {
     const votes = new Map<string, { slot: Slot; voters: Set<number> }>();
     const proposals: { by: number; slot: Slot }[] = [];
-    const notices: Notice[] = [];
+    const notices: CommitNotification[] = [];
     const terms: Term[] = [];
     const { agents, voters: first } = this.bounds;
     for (let i = 0; i < agents; i++) {
@@ -179,7 +179,7 @@ function whyCompactedOtherwise(learner: LearnerState, chosen: readonly Slot[]): 
  * treat it as chosen.
  */
 function whyUntrue(
-  notices: readonly Notice[],
+  notices: readonly CommitNotification[],
   proposals: readonly { by: number; slot: Slot }[],
   chosen: readonly Slot[],
 ): string | undefined {

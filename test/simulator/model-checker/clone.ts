@@ -16,7 +16,11 @@ export function cloneAgent(agent: AgentState): AgentState {
     learner: cloneLearner(agent.learner),
     proposer: cloneProposer(agent.proposer),
     election: { ...agent.election },
-    catchup: { ...catchup, heard: new Map(catchup.heard), fruitless: new Set(catchup.fruitless) },
+    catchup: {
+      ...catchup,
+      commit_indexes: new Map(catchup.commit_indexes),
+      failed_peers: new Set(catchup.failed_peers),
+    },
     clients: cloneClients(agent.clients),
     journal: { ...agent.journal },
     seen: agent.seen,
@@ -80,25 +84,28 @@ function copyOf(clients: ClientsState): ClientsState {
 
 /** Between two steps there is usually no client, or only a reader, so there is little to copy. */
 function cloneClients(clients: ClientsState): ClientsState {
-  const { connections, bound, proposed, queue, answers, reads, patient, ticking } = clients;
-  const held = bound.size + proposed.size + queue.length + patient.size + reads.asked.size;
+  const { connections, bound, proposed, queue, answers, reads, waiting_connections, ticking } = clients;
+  const held = bound.size + proposed.size + queue.length + waiting_connections.size + reads.submitted.size;
   const owed = answers.waiters.size + answers.given.size + answers.answered;
   if (held + owed > 0) return copyOf(clients);
   const copy = newClients(newResponses(false));
   copy.answers.app = answers.app;
   copy.ticking = ticking;
   for (const [name, connection] of connections) copy.connections.set(name, { ...connection, waiting: [] });
-  const { waiting, probe } = reads;
+  const { waiting, check } = reads;
   Object.assign(copy.reads, {
     ...reads,
     waiting: waiting.map((read) => ({ ...read })),
-    probe: probe && {
-      ...probe,
-      reads: new Map([...probe.reads].map(([ticket, read]) => [ticket, { ...read }])),
+    check: check && {
+      ...check,
+      reads: new Map([...check.reads].map(([ticket, read]) => [ticket, { ...read }])),
     },
-    asked: new Map(),
-    asking: new Map(reads.asking),
-    question: reads.question && { ...reads.question, reads: [...reads.question.reads] },
+    submitted: new Map(),
+    follower_requests: new Map(reads.follower_requests),
+    read_index_request: reads.read_index_request && {
+      ...reads.read_index_request,
+      reads: [...reads.read_index_request.reads],
+    },
   });
   return copy;
 }

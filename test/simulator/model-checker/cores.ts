@@ -134,8 +134,8 @@ export class CoreTable {
   }
 
   #mayProbe({ clients }: AgentState): boolean {
-    const { probe, tickets } = clients.reads;
-    return probe !== undefined || tickets < this.reads;
+    const { check, tickets } = clients.reads;
+    return check !== undefined || tickets < this.reads;
   }
 
   #claimsOf({ learner }: AgentState): number {

@@ -107,8 +107,8 @@ export class FairRun {
       set('progress', config.leader_timeout_ms);
       if (clients.ticking) set('requests', config.retransmit_ms);
     } else set('election', 1, config.election_wait_ms);
-    const { probe, question } = clients.reads;
-    if (probe !== undefined || question !== undefined) set('probe', config.retransmit_ms);
+    const { check, read_index_request } = clients.reads;
+    if (check !== undefined || read_index_request !== undefined) set('probe', config.retransmit_ms);
   }
 
   #later(delay_ms: number, act: () => void): ScheduledEvent {

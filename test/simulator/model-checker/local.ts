@@ -121,7 +121,7 @@ export class Local {
         if (this.reduction !== 'none') actions.push({ kind: 'silent-disk' });
       }
       if (this.bounds.learners) timer('heartbeat');
-      if (core.live.clients.reads.probe !== undefined) timer('probe');
+      if (core.live.clients.reads.check !== undefined) timer('probe');
       if (core.live.clients.ticking) timer('requests');
       if (proposer.term.next < this.bounds.entries) {
         actions.push({ kind: 'client' });
@@ -133,7 +133,7 @@ export class Local {
       ...tiebreakerActions(core.live, this.bounds).filter(({ kind }) => kind === 'arm' || may_campaign),
     );
     const awaits_read_index =
-      proposer.candidate === undefined && core.live.clients.reads.question !== undefined;
+      proposer.candidate === undefined && core.live.clients.reads.read_index_request !== undefined;
     if (awaits_read_index) actions.push(...readIndexRetries(core.self, this.bounds.agents));
     return actions;
   }
@@ -275,7 +275,7 @@ export class Local {
       if (core.disk === undefined) throw new RangeError('a restart needs a disk');
       const live = cloneAgent(core.disk);
       // Read index requests never reuse the numbers of an earlier incarnation.
-      live.clients.reads.questions = core.live.clients.reads.questions;
+      live.clients.reads.read_index_requests = core.live.clients.reads.read_index_requests;
       return {
         live,
         disk: core.disk,
@@ -380,7 +380,7 @@ export class Local {
     const { live, pending } = draft;
     const { proposer, journal } = live;
     const { reads_anywhere, reads = 0, rounds } = this.bounds;
-    if (reads_anywhere && live.clients.reads.probes > reads) return false;
+    if (reads_anywhere && live.clients.reads.checks > reads) return false;
     if (proposer.used < rounds) return true;
     if (pending.findLastIndex(({ verdict }) => verdict === 'used') !== pending.length - 1) return false;
     proposer.used = core.live.proposer.used;

@@ -27,7 +27,7 @@ function show(checker: ModelChecker, id: number): string {
     [acceptor.promised, acceptor.fence, learner.membership.voters],
     sorted(acceptor.accepted, ({ round, owner, decree }) => [round, owner, decreeKey(decree)]),
     sorted(learner.chosen, decreeKey),
-    learner.notice,
+    learner.commit_notification,
     [proposer.used, seen],
     candidate && [
       candidate.round,

@@ -48,11 +48,11 @@ function settleSeen(agent: AgentState, { rounds, voters }: Bounds): Round {
  */
 export function settle(agent: AgentState, bounds: Bounds, sees_disk: boolean): AgentState {
   const { learner, acceptor, proposer, config, election } = agent;
-  const { notice } = learner;
+  const { commit_notification } = learner;
   const isNoticeSpent =
-    notice === undefined ||
-    notice.round < acceptor.promised.round ||
-    notice.committed <= learner.committed ||
+    commit_notification === undefined ||
+    commit_notification.round < acceptor.promised.round ||
+    commit_notification.committed <= learner.committed ||
     !bounds.learners;
   return {
     config,
@@ -61,7 +61,7 @@ export function settle(agent: AgentState, bounds: Bounds, sees_disk: boolean): A
       ...learner,
       recorded: sees_disk ? learner.recorded : learner.committed,
       retained_length: 0,
-      notice: isNoticeSpent ? undefined : notice,
+      commit_notification: isNoticeSpent ? undefined : commit_notification,
     },
     proposer: {
       used: proposer.used,
@@ -143,9 +143,9 @@ export function stateKey(agent: AgentState): string {
     byEntry(acceptor.accepted, ({ round, owner, decree }) => `${round}/${owner}/${decreeKey(decree)}`),
     `${learner.committed}/${learner.recorded}`,
     compactedKey(learner) + byEntry(learner.chosen, decreeKey),
-    learner.notice === undefined
+    learner.commit_notification === undefined
       ? ''
-      : `${learner.notice.round}/${learner.notice.from}/${learner.notice.committed}`,
+      : `${learner.commit_notification.round}/${learner.commit_notification.from}/${learner.commit_notification.committed}`,
     `${proposer.used}/${agent.seen}/${journal.appended - journal.durable}`,
     candidateKey(proposer.candidate),
     termKey(proposer.term),

@@ -77,21 +77,25 @@ export function isReadSeen(self: AgentIndex, effect: Effect): boolean {
 export function settleReads({ reads }: ClientsState, is_leader: boolean, anywhere: boolean): ClientsState {
   const clients = newClients(newResponses(false));
   clients.answers.app = 'attached';
-  const { waiting, probe, question, questions, asking, tickets } =
+  const { waiting, check, read_index_request, read_index_requests, follower_requests, tickets } =
     is_leader || anywhere ? reads : newReads(0);
-  const probes = is_leader ? reads.probes : 0;
+  const checks = is_leader ? reads.checks : 0;
   const old = (read: Read): Read => ({ ...read, ticks: TICKS_PER_TIMEOUT });
   Object.assign(clients.reads, {
     known: true,
     waiting: waiting.map(old),
-    probe: probe && {
-      ...probe,
-      reads: new Map([...probe.reads].map(([ticket, read]) => [ticket, old(read)])),
+    check: check && {
+      ...check,
+      reads: new Map([...check.reads].map(([ticket, read]) => [ticket, old(read)])),
     },
-    question: question && { ...question, reads: question.reads.map(old), sent: 0 },
-    asking: is_leader ? asking : new Map(),
-    probes,
-    questions,
+    read_index_request: read_index_request && {
+      ...read_index_request,
+      reads: read_index_request.reads.map(old),
+      sent: 0,
+    },
+    follower_requests: is_leader ? follower_requests : new Map(),
+    checks,
+    read_index_requests,
     tickets,
   } satisfies Partial<ReadsState>);
   const outstanding = openReads(clients.reads);
@@ -110,19 +114,28 @@ export function settleReads({ reads }: ClientsState, is_leader: boolean, anywher
 
 /** The key for the reads of a normalized state; empty if reads are not explored. */
 export function readsKey({ clients, journal }: AgentState): string {
-  const { known, waiting, probe, probes, question, questions, asking, tickets } = clients.reads;
+  const {
+    known,
+    waiting,
+    check,
+    checks,
+    read_index_request,
+    read_index_requests,
+    follower_requests,
+    tickets,
+  } = clients.reads;
   if (!known) return '';
   // Only the response to a leadership check waits for this record, and it waits for no other.
   const promised = Math.max(0, journal.promised - journal.durable);
-  if (tickets + probes + asking.size === 0) return `|${promised}`;
+  if (tickets + checks + follower_requests.size === 0) return `|${promised}`;
   const shown = (some: readonly Read[]): string => some.map(knownBefore).join();
   const requests = (of: ReadonlyMap<AgentIndex, number>): string =>
     [...of].sort(([a], [b]) => a - b).join(';');
   const out =
-    probe &&
-    `${probe.entry}/${probe.index}/${probe.votes}/${probe.isAhead}/${shown([...probe.reads.values()])}/${requests(probe.asking)}`;
-  const pending = question && `${question.no}(${shown(question.reads)})`;
-  return `|${promised}/${tickets}/${probes}/${shown(waiting)}/${out ?? ''}/${requests(asking)}/${pending ?? ''}/${questions}`;
+    check &&
+    `${check.entry}/${check.index}/${check.votes}/${check.isAhead}/${shown([...check.reads.values()])}/${requests(check.follower_requests)}`;
+  const pending = read_index_request && `${read_index_request.no}(${shown(read_index_request.reads)})`;
+  return `|${promised}/${tickets}/${checks}/${shown(waiting)}/${out ?? ''}/${requests(follower_requests)}/${pending ?? ''}/${read_index_requests}`;
 }
 
 /** A follower may take any other agent for the leader. The properties must hold whichever it queries. */
@@ -135,6 +148,6 @@ export function readIndexRetries(self: AgentIndex, agents: number): ReadIndexRet
 
 export function knowLeader({ election, clients }: AgentState, { leader, gives_up }: ReadIndexRetry): void {
   Object.assign(election, { leader, confirmed: true });
-  const { question } = clients.reads;
-  if (question !== undefined) question.sent = gives_up ? Infinity : 0;
+  const { read_index_request } = clients.reads;
+  if (read_index_request !== undefined) read_index_request.sent = gives_up ? Infinity : 0;
 }

@@ -264,14 +264,14 @@ export class ScenarioWriter {
   #retryReadIndex(actor: Actor, { leader, gives_up }: Action & { kind: 'ask-again' }): void {
     const { acceptor, config, clients } = actor.state;
     const { reads } = clients;
-    const request = reads.question;
+    const request = reads.read_index_request;
     const heartbeat = this.#sent.find(({ from, to, message }) => {
       const isCurrent = message.type === MessageType.Heartbeat && message.round >= acceptor.promised.round;
       return from === leader && to === config.self && isCurrent;
     });
     if (heartbeat !== undefined) this.#hand(actor, heartbeat);
     this.#fire(actor, 'probe');
-    if (gives_up) this.#fireUntil(actor, 'probe', () => reads.question !== request);
+    if (gives_up) this.#fireUntil(actor, 'probe', () => reads.read_index_request !== request);
   }
 
   #read(actor: Actor, known: number): void {

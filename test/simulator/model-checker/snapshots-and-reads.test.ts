@@ -10,7 +10,7 @@ import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
 const hasReadOnce: Waypoint = (agents) => {
   const reads = agents[0]?.clients.reads;
-  return leads(agents, 0) && reads?.tickets === 1 && reads.probe === undefined;
+  return leads(agents, 0) && reads?.tickets === 1 && reads.check === undefined;
 };
 
 /** Agent 0 leads and has committed an entry. */
@@ -30,7 +30,7 @@ const DEPOSED: readonly Waypoint[] = [
 const READING_FROM_DEPOSED: readonly Waypoint[] = [
   ...TAKING_OVER,
   (agents) => leads(agents, 0) && agents[4]?.clients.reads.waiting.length === 1,
-  (agents) => leads(agents, 0) && agents[4]?.clients.reads.question !== undefined,
+  (agents) => leads(agents, 0) && agents[4]?.clients.reads.read_index_request !== undefined,
 ];
 const isCompacted =
   (i: number): Waypoint =>

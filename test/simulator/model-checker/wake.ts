@@ -10,7 +10,7 @@ function neededBy(agent: AgentState): readonly (readonly TimerName[])[] {
   if (isForgotten(agent)) return [];
   const { reads } = agent.clients;
   const needed = neededByPart(agent);
-  if (reads.probe !== undefined || reads.question !== undefined) needed.push(['probe']);
+  if (reads.check !== undefined || reads.read_index_request !== undefined) needed.push(['probe']);
   if (openReads(reads) > 0) needed.push(['requests']);
   return needed;
 }

@@ -416,9 +416,12 @@ export class Incarnation implements Core {
       onFinished: () => this.versioned?.finished(),
       onHandedOver: (leader) => this.#onHandedOver(leader),
       onRead: (first, reads) => this.#app.read(first, reads),
-      onOpenWay: () => {
+      onOpenTransport: () => {
         if (index !== this.#world.older) return this.#large_values.open();
-        this.driver.dispatch({ type: 'way', refusal: 'the first release does not support large values' });
+        this.driver.dispatch({
+          type: 'large-value-transport',
+          refusal: 'the first release does not support large values',
+        });
       },
       onInstalled: (snapshot) => this.#onInstalled(snapshot),
       onMembers: () => this.members?.poll(),

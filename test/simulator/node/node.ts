@@ -69,7 +69,7 @@ export class Node implements Listener, Machine, CheckedNode {
   readonly timerSpeed: number;
   readonly #random: Random;
   readonly #refusing: Random;
-  /** Generates each incarnation's `first_question`. */
+  /** Generates each incarnation's `first_read_index_request`. */
   readonly #questions: Random;
   #identity: Identity;
   /** Whether its data directory is initialised. */
@@ -212,11 +212,20 @@ export class Node implements Listener, Machine, CheckedNode {
     const { has_app, seed } = this.world.plan;
     // Half of the clusters run the application on every node, and half only on the leader.
     const app_follows = has_app && seed % 2 === 0;
-    const first_question = Math.floor(this.#questions.next() * 2 ** 48);
+    const first_read_index_request = Math.floor(this.#questions.next() * 2 ** 48);
     const { joined } = this.#identity;
     const later = joined && { joined: joined.membership };
     const witness = this.world.plan.witness === this.index && { is_witness: true };
-    return { self, agents, ...later, ...witness, has_app, app_follows, first_question, ...DEFAULT_TIMES };
+    return {
+      self,
+      agents,
+      ...later,
+      ...witness,
+      has_app,
+      app_follows,
+      first_read_index_request,
+      ...DEFAULT_TIMES,
+    };
   }
 
   /** Starts the process, which recovers and then takes part. */

@@ -58,7 +58,7 @@ export function traceCalls(harness: AgentHarness): void {
  */
 export async function flushedBetween(
   harness: AgentHarness,
-  question: OutgoingMessage,
+  query: OutgoingMessage,
   answer: number,
   mark: number,
 ): Promise<void> {
@@ -67,7 +67,7 @@ export async function flushedBetween(
     text.includes(`\\"type\\":${type},`) && text.includes(`:${mark}`);
   for (;;) {
     const calls = callsIn(await readFile(join(harness.folder, TRACE_FILE), 'latin1').catch(() => ''));
-    const came = calls.find((call) => RECEIVED.test(call.text) && shows(call, question.type));
+    const came = calls.find((call) => RECEIVED.test(call.text) && shows(call, query.type));
     const left = calls.find(
       (call) => call.begin > (came?.end ?? 0) && SENT.test(call.text) && shows(call, answer),
     );

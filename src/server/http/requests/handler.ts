@@ -267,13 +267,13 @@ async function getKey(context: RequestContext): Promise<Outcome> {
   const key = decodeName(name);
   if (key === undefined) return BAD_NAME;
   const { decodeKvAnswer, encodeKvRequest } = await import('paxosd/client');
-  const question = encodeKvRequest({ op: 'get', key });
+  const query = encodeKvRequest({ op: 'get', key });
   if (since !== undefined)
-    return watch(context, question, ({ value, entry }) => {
+    return watch(context, query, ({ value, entry }) => {
       const answer = decodeKvAnswer(value);
       return answer && { value: answer.ok ? answer.value : null, entry };
     });
-  const outcome = await outcomeOf(() => forwarder.read(question, right, signal), 'read');
+  const outcome = await outcomeOf(() => forwarder.read(query, right, signal), 'read');
   if ('status' in outcome) return outcome;
   const answer = decodeKvAnswer(outcome.value);
   if (answer === undefined) return OTHER_APPLICATION;
