@@ -287,7 +287,7 @@ export function sourceOf(backup: RecoverySource, committed: () => Entry, began_m
   // The log may predate the cluster time. Both versions must still receive the same time.
   const time_ms = learner.time?.now_ms ?? began_ms;
   return {
-    time: { logged: learner.time ?? { began_ms, now_ms: began_ms }, time_ms, obstacle: undefined },
+    time: { logged: learner.time ?? { began_ms, now_ms: began_ms }, time_ms, problem: undefined },
     committed,
     first: () => learner.first,
     isExecuted: (entry) => wasExecuted(learner, entry),

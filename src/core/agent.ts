@@ -86,7 +86,7 @@ export function newAgent(config: AgentConfig): AgentState {
     journal: { appended: position(0), durable: position(0), promised: position(0) },
     seen: -1 as Round,
     loaded: undefined,
-    obstacle: undefined,
+    not_ready: undefined,
     older: undefined,
   };
 }
@@ -191,8 +191,8 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
       return handover.begin(agent, out, event.successor);
     case 'lead-on':
       return handover.resume(agent);
-    case 'obstacle':
-      return onObstacle(agent, out, event.obstacle);
+    case 'not-ready':
+      return onNotReady(agent, out, event.not_ready);
     case 'several':
       for (const one of event.events) handle(agent, out, one);
       return;
@@ -439,19 +439,19 @@ function onAppFailed(agent: AgentState, out: Outbox, reason: string): void {
  * Fails waiting clients with the reason why the node is not ready. An agent that is barred from taking part
  * also forgets its leader.
  */
-function onObstacle(agent: AgentState, out: Outbox, obstacle: NotReadyReason | undefined): void {
-  agent.obstacle = obstacle;
-  if (obstacle === undefined) {
+function onNotReady(agent: AgentState, out: Outbox, not_ready: NotReadyReason | undefined): void {
+  agent.not_ready = not_ready;
+  if (not_ready === undefined) {
     if (election.liveLeader(agent) === undefined) election.scheduleElection(agent, out);
     return;
   }
   const led = election.ownRound(agent) !== undefined;
-  stepDown(agent, out, obstacle.text);
-  if (obstacle.bars) {
+  stepDown(agent, out, not_ready.text);
+  if (not_ready.bars) {
     if (agent.proposer.candidate !== undefined) dropCampaign(agent, out);
     election.forgetLeader(agent, out);
   } else if (led) out.setTimer('leader', agent.config.leader_timeout_ms);
-  refuseWaiting(agent, out, obstacle.text);
+  refuseWaiting(agent, out, not_ready.text);
 }
 
 /* --- timers --------------------------------------------------------------------------------------------- */

@@ -215,7 +215,7 @@ export class Watches {
     const canAnswer = servesReads(state);
     if (!canAnswer) this.#poller.restart();
     if (!canAnswer && leader !== undefined && leader !== state.config.self) return this.#redirectAll(leader);
-    if (canAnswer && leader !== undefined && state.obstacle === undefined) {
+    if (canAnswer && leader !== undefined && state.not_ready === undefined) {
       this.#cancelTimeout?.();
       this.#cancelTimeout = undefined;
     } else this.#cancelTimeout ??= after(WATCH_UNAVAILABLE_TIMEOUT_MS, () => this.#expire());
@@ -368,7 +368,7 @@ export class Watches {
   #expire(): void {
     this.#cancelTimeout = undefined;
     const { state } = this.#options;
-    if (knownLeader(state) !== undefined && state.obstacle === undefined) {
+    if (knownLeader(state) !== undefined && state.not_ready === undefined) {
       this.#endAll(
         'app-left',
         `no application on this node has served reads for ${WATCH_UNAVAILABLE_TIMEOUT_MS} ms`,

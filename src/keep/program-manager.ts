@@ -173,7 +173,7 @@ export class ProgramManager {
         const path = (await this.#peers?.credentials()) ?? '';
         return path && resolve(path);
       },
-      obstacle: () =>
+      problem: () =>
         this.#state.primary?.is_frozen === true
           ? 'paused, because this node cannot reach a majority'
           : this.#epoch?.source.problem,

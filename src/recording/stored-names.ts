@@ -11,6 +11,7 @@ const FIELDS: readonly Row[] = [
   ['term', 'reign'],
   ['active_version', 'deciding'],
   ['actions_digest', 'wishes'],
+  ['not_ready', 'obstacle'],
   ['commit_notification', 'notice'],
   ['commit_indexes', 'heard'],
   ['failed_peers', 'fruitless'],
@@ -34,6 +35,7 @@ const FIELDS: readonly Row[] = [
 const EVENT_TYPES: readonly Row[] = [
   ['system-entry', 'say'],
   ['large-value-transport', 'way'],
+  ['not-ready', 'obstacle'],
 ];
 
 const STORED_FIELDS = new Map(FIELDS.map(([name, stored]) => [name, stored]));

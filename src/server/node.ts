@@ -352,7 +352,7 @@ export class Node implements StatusSource {
         ...(this.#tiebreaker && { tiebreaker: this.#tiebreaker.report }),
       }),
       whyNoFailover: () => pairText(this.#tiebreaker?.status, 'waiting'),
-      onBlocked: (obstacle) => this.#driver.dispatch({ type: 'obstacle', obstacle }),
+      onBlocked: (not_ready) => this.#driver.dispatch({ type: 'not-ready', not_ready }),
       onOlder: (members) => this.#driver.dispatch({ type: 'older', members }),
       onOutdated: (peer, committed) => this.#driver.dispatch({ type: 'outdated', peer, committed }),
       onForgotten: (other) => this.#callbacks.onRemoved(removalOf(state, identity, options, other)),
@@ -517,7 +517,7 @@ export class Node implements StatusSource {
         (this.#versions.appReport.standby !== undefined ||
           replacementCondition(application, true) === undefined),
       backup: () => backupCopyText(this.#backup.status, this.#backup.is_sync),
-      syncObstacle: () => this.#backup.sync_obstacle,
+      syncProblem: () => this.#backup.sync_problem,
       command: this.#peers.command,
       drawHex,
       after: afterTimeout,

@@ -142,7 +142,7 @@ describe('log readers on a port (spec.md, "Applications")', () => {
 
   it('sends nothing to an application that requires the time until a time is logged', async () => {
     const { log, readers, events, problems } = fixture();
-    const time = { logged: undefined as LoggedTime | undefined, time_ms: 5_000, obstacle: 'not yet' };
+    const time = { logged: undefined as LoggedTime | undefined, time_ms: 5_000, problem: 'not yet' };
     log.time = time;
     const [named, app] = [new Connection(1), new Connection(2)];
     readers.handle(named, { ...clientApp(1), later: true });

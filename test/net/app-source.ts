@@ -57,7 +57,7 @@ export class MemoryLog implements AppSource {
       return { began_ms, now_ms: Math.max(began_ms, ...own.map(({ time_ms }) => time_ms)), calls_from };
     };
     this.time = {
-      obstacle: undefined,
+      problem: undefined,
       get logged() {
         return logged();
       },

@@ -63,7 +63,7 @@ describe('an application\'s log stream (spec.md, "Applications")', () => {
       Array.from({ length: 7 - stream.next }, () => stream.offer(log.stored(stream.next))).flatMap(
         (response) => (response === undefined ? [] : [response.time_ms]),
       );
-    const source = { logged: undefined as LoggedTime | undefined, time_ms: 2_500, obstacle: undefined };
+    const source = { logged: undefined as LoggedTime | undefined, time_ms: 2_500, problem: undefined };
     const time = new LogTime(source, undefined);
     const stream = new AppStream(entry(0), log, undefined, time);
     expect(stream.lacks_time).to.equal(true);
@@ -93,7 +93,7 @@ describe('an application\'s log stream (spec.md, "Applications")', () => {
     () => {
       const log = new MemoryLog().add('old');
       log.forgotten.add(0);
-      const time = { logged: { began_ms: 1, now_ms: 1 }, time_ms: 1, obstacle: undefined };
+      const time = { logged: { began_ms: 1, now_ms: 1 }, time_ms: 1, problem: undefined };
       const offered = (): boolean | undefined =>
         new AppStream(entry(0), log, undefined, new LogTime(time, undefined)).offer(log.stored(0))?.request
           .noset;

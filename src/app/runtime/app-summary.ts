@@ -88,7 +88,7 @@ export function summaryOfProcess(
 ): AppSummary {
   const { next = null, done = null, busy = null, failing_entry = null, hanging_entry = null } = status;
   const { replay_to, state_bytes, differs_at } = about;
-  const obstacle = about.condition?.text ?? null;
+  const reason = about.condition?.text ?? null;
   return {
     ...status,
     next,
@@ -96,7 +96,7 @@ export function summaryOfProcess(
     busy,
     failing_entry,
     hanging_entry,
-    obstacle,
+    obstacle: reason,
     ...(busy === 'loading' && { state_bytes }),
     ...(done !== null && done < replay_to && { replay_to }),
     ...(differs_at !== undefined && { differs_at }),
@@ -109,8 +109,16 @@ export function summaryOfConnection(app: LogReaders['app'], about: CommonInputs)
   if (app === undefined) return { state: 'none', ...versionOf(about) };
   const { next, done, unanswered, hanging } = app;
   const state = 'connected';
-  const obstacle = about.condition?.text ?? null;
-  return { state, next, done, unanswered, hanging_entry: hanging ?? null, obstacle, ...versionOf(about) };
+  const reason = about.condition?.text ?? null;
+  return {
+    state,
+    next,
+    done,
+    unanswered,
+    hanging_entry: hanging ?? null,
+    obstacle: reason,
+    ...versionOf(about),
+  };
 }
 
 /** The progress of either kind of application. */

@@ -488,7 +488,7 @@ export class Application {
 
   /** Why the application could not serve a request now; undefined if it could or if there is none. */
   get condition(): Condition | undefined {
-    const text = this.#wants_time === true ? this.#time?.obstacle : undefined;
+    const text = this.#wants_time === true ? this.#time?.problem : undefined;
     const no_time: Condition | undefined = text === undefined ? undefined : { code: 'no-time', text };
     const common = { replay_to: this.#replay_to, is_replica: this.is_replica };
     if (this.#process !== undefined) {

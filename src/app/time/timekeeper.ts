@@ -207,7 +207,7 @@ export class Timekeeper implements TimeSource {
   /**
    * Why an application that requests the time cannot receive the log yet; undefined once the log has a time.
    */
-  get obstacle(): string | undefined {
+  get problem(): string | undefined {
     if (this.logged !== undefined) return undefined;
     const lacking = this.#options.whyNotAll(VERSIONS_FORMAT) ?? 'the first time entry is about to be logged';
     return `the cluster time is not available to the application yet: ${lacking}`;

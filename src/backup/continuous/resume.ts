@@ -46,10 +46,10 @@ export async function planUpload(
   const ids = [...new Set(rivals.map(({ timeline }) => timeline.id))];
   let found = history === undefined ? 'damaged' : await compare(archive, source, history, others);
   if (history !== undefined && typeof found !== 'string') {
-    const obstacle = is_damaged ? 'damaged' : whyAbandoned(catalog, history.timeline, cluster, state);
-    if (obstacle === undefined && (is_writer || (ids.length === 0 && isComplete(history))))
+    const reason = is_damaged ? 'damaged' : whyAbandoned(catalog, history.timeline, cluster, state);
+    if (reason === undefined && (is_writer || (ids.length === 0 && isComplete(history))))
       return { history, next: found, rivals: ids };
-    found = obstacle ?? 'diverged';
+    found = reason ?? 'diverged';
   }
   const is_rebuilt = cluster.cluster !== undefined;
   if (is_rebuilt && !is_writer && !state.is_stored && state.may_replace !== false)

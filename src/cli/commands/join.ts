@@ -36,7 +36,7 @@ export interface JoinFlags extends AddressFlags {
 }
 
 /** Why an attempt failed. `is_refusal` marks a cause that waiting may not remove. */
-interface Obstacle {
+interface JoinFailure {
   readonly waiting: string;
   readonly is_refusal?: true;
 }
@@ -92,7 +92,7 @@ async function tryJoin(
   { dataDir, learner }: JoinFlags,
   { self, listen, others }: OwnAddress,
   credentials: Credentials | undefined,
-): Promise<{ readonly id: number } | Obstacle> {
+): Promise<{ readonly id: number } | JoinFailure> {
   const name = formatAddress(self);
   if (others.length === 0)
     throw new OptionError(
@@ -134,7 +134,7 @@ async function requireBindable(address: Address): Promise<void> {
 async function findCluster(
   nodes: readonly Address[],
   credentials: Credentials | undefined,
-): Promise<{ readonly node: Address; readonly list: MemberList } | Obstacle> {
+): Promise<{ readonly node: Address; readonly list: MemberList } | JoinFailure> {
   const responses = await Promise.all(
     nodes.map((node) => requestMembers(node, 'list', LIST_TIMEOUT_MS, credentials)),
   );

@@ -173,9 +173,9 @@ export class Output {
     for (const text of this.#waiting.splice(0, count)) this.#waiting_length -= text.length;
   }
 
-  #scheduleRetry(obstacle: WriteFailure, any: boolean): void {
+  #scheduleRetry(failure: WriteFailure, any: boolean): void {
     if (this.#failure === undefined) process.once('exit', this.#onExit);
-    this.#failure = obstacle;
+    this.#failure = failure;
     this.#retry_ms = any ? RETRY_MIN_MS : Math.min(2 * this.#retry_ms, RETRY_MAX_MS);
     clearTimeout(this.#retry);
     this.#retry = setTimeout(() => this.#flush(), this.#retry_ms).unref();

@@ -46,7 +46,7 @@ import { VERSION } from '../common/version.js';
 import { afterTimeout } from '../common/platform.js';
 import type { NotReadyReason } from '../../core/types/event.js';
 import { blocking, type BlockingCondition, type Condition } from '../common/condition.js';
-import { unfitFields } from '../common/peer-condition.js';
+import { ineligibleFields } from '../common/peer-condition.js';
 
 /** Upper bound on the wait for a peer to record this incarnation. */
 const MAX_GREETING_TIMEOUT_MS = 400;
@@ -194,8 +194,14 @@ export class Peers {
 
   #ownState(): ReturnType<GreetingsOptions['peerState']> {
     const { committed, membership } = this.#options.state.learner;
-    const unfit = unfitFields(this.#options.ineligible());
-    return { committed, changes: membership.no, release: VERSION, ...unfit, ...this.#options.application() };
+    const ineligible = ineligibleFields(this.#options.ineligible());
+    return {
+      committed,
+      changes: membership.no,
+      release: VERSION,
+      ...ineligible,
+      ...this.#options.application(),
+    };
   }
 
   /** Formats a command addressed to this node. */

@@ -27,7 +27,7 @@ export interface PairFacts {
   /** The result of `backupCopyText`. */
   readonly backup: string;
   /** Why `--backup-sync` would hold all responses of a node that runs alone. */
-  readonly sync_obstacle?: string | undefined;
+  readonly sync_problem?: string | undefined;
   readonly command: CommandLine;
 }
 
@@ -97,9 +97,9 @@ function waiting(facts: PairFacts): PairStatus {
   const { state, own, other, outcome } = facts;
   if (outcome === 'lost') return stale(facts, 'it has claimed the tiebreaker');
   if (outcome === 'no-marker') return stale(facts, "the tiebreaker's marker is missing from the bucket");
-  const obstacle = whyNoClaim(state);
-  if (obstacle === 'pending-change') return stale(facts, 'a change of voters was in progress when it failed');
-  if (obstacle !== undefined) return stale(facts, 'the tiebreaker was not armed when it failed');
+  const reason = whyNoClaim(state);
+  if (reason === 'pending-change') return stale(facts, 'a change of voters was in progress when it failed');
+  if (reason !== undefined) return stale(facts, 'the tiebreaker was not armed when it failed');
   const blocked = (text: string, advice: string): PairStatus => ({
     state: 'waiting',
     text: `Cannot continue without member ${other.id}: ${text}.`,
@@ -131,8 +131,8 @@ function whyUnprotected(facts: PairFacts): readonly [string, string] | undefined
   if (own.problem !== '')
     return [`member ${state.config.self + 1} cannot use the bucket: ${own.problem}`, access];
   if (theirs.problem !== '') return [`member ${other.id} cannot use the bucket: ${theirs.problem}`, access];
-  if (facts.sync_obstacle !== undefined)
-    return [`${facts.sync_obstacle}, and --backup-sync waits for it`, 'See the backup in "paxosd status".'];
+  if (facts.sync_problem !== undefined)
+    return [`${facts.sync_problem}, and --backup-sync waits for it`, 'See the backup in "paxosd status".'];
   const soon =
     'The leader corrects this within seconds, provided that all members are up and run this release.';
   if (is_spent) return ['the claim of the tiebreaker is taken and must be renewed', soon];

@@ -41,8 +41,8 @@ export interface TiebreakerOptions {
   readonly isFit: () => boolean;
   /** See `PairFacts.backup`. */
   readonly backup: () => string;
-  /** See `PairFacts.sync_obstacle`. */
-  readonly syncObstacle?: () => string | undefined;
+  /** See `PairFacts.sync_problem`. */
+  readonly syncProblem?: () => string | undefined;
   readonly command: CommandLine;
   readonly drawHex: (bytes: number) => string;
   readonly after: After;
@@ -174,7 +174,7 @@ export class Tiebreaker {
       is_peer_current:
         this.#applied.no === this.#membership.no && (peer.committed ?? 0) >= this.#applied.committed,
       backup: backup(),
-      sync_obstacle: this.#options.syncObstacle?.(),
+      sync_problem: this.#options.syncProblem?.(),
       command,
     });
   }
@@ -357,7 +357,7 @@ export class Tiebreaker {
     if (!this.#detector.has_failure || this.#phase !== 'running' || isUsingClaim(state)) return;
     const [findings, target, peer] = [this.#findings, this.#target, this.#peer];
     if (target === undefined || peer === undefined || !this.#detector.isDue(peer, isFit())) return;
-    if (whyNoClaim(state) !== undefined || state.obstacle?.bars === true || state.catchup.installs) return;
+    if (whyNoClaim(state) !== undefined || state.not_ready?.bars === true || state.catchup.installs) return;
     if (findings.outcome === 'won') return dispatch({ type: 'claim', generation: target.generation });
     if (findings.outcome === 'lost' || this.#is_claiming || now_ms() < this.#claim_due_ms) return;
     if (findings.outcome === undefined)

@@ -94,8 +94,8 @@ function onSessionlessRead(
   }
   if (connection.outstanding > MAX_REQUESTS_PER_CLIENT)
     return refuseTooManyRequests(agent, out, connection, request);
-  if (agent.obstacle !== undefined && fresh === undefined)
-    return fail(agent, out, connection.name, request, 'no-leader', agent.obstacle.text);
+  if (agent.not_ready !== undefined && fresh === undefined)
+    return fail(agent, out, connection.name, request, 'no-leader', agent.not_ready.text);
   admitRead(agent, out, connection, request, value, fresh);
 }
 

@@ -13,7 +13,7 @@ import type { Connection } from '../state/clients-state.js';
 /** Ticks of the `requests` timer per request timeout. */
 export const TICKS_PER_TIMEOUT = 10;
 
-type Connected = Pick<AgentState, 'clients' | 'config' | 'obstacle'>;
+type Connected = Pick<AgentState, 'clients' | 'config' | 'not_ready'>;
 
 export function connectionOf(agent: Connected, name: ConnectionId): Connection {
   const { connections } = agent.clients;
@@ -71,8 +71,8 @@ export function wait(
   connection: Connection,
   message: ClientConnectRequest | ClientRequest,
 ): void {
-  const { obstacle } = agent;
-  if (obstacle !== undefined) return refuse(agent, out, connection, message, 'no-leader', obstacle.text);
+  const { not_ready } = agent;
+  if (not_ready !== undefined) return refuse(agent, out, connection, message, 'no-leader', not_ready.text);
   if (connection.waiting.length >= MAX_REQUESTS_PER_CLIENT) {
     const text = `${MAX_REQUESTS_PER_CLIENT} messages on this connection are already waiting for a leader`;
     return refuse(agent, out, connection, message, 'too-many-requests', text);

@@ -12,10 +12,10 @@ import { sameTiebreaker } from '../types/tiebreaker.js';
  */
 type ClaimContext = Pick<AgentState, 'config' | 'learner' | 'acceptor'>;
 
-export type ClaimObstacle = 'not-one-of-two' | 'not-armed' | 'pending-change';
+export type ClaimRefusal = 'not-one-of-two' | 'not-armed' | 'pending-change';
 
 /** Why this agent must not use a claim of its current generation; undefined if it may (T2 and T4). */
-export function whyNoClaim(agent: ClaimContext): ClaimObstacle | undefined {
+export function whyNoClaim(agent: ClaimContext): ClaimRefusal | undefined {
   const { membership, is_membership_ahead } = agent.learner;
   const { self } = agent.config;
   if (membership.voters.length !== 2 || !membership.voters.includes(self) || is_membership_ahead)

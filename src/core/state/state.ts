@@ -86,7 +86,7 @@ export interface AgentState {
   /** The entry read from the journal. Set only while a `loaded` event is handled. */
   loaded: StoredEntry | undefined;
   /** Why this agent cannot serve requests; undefined if no reason is known. */
-  obstacle: NotReadyReason | undefined;
+  not_ready: NotReadyReason | undefined;
   /**
    * Members whose release supports neither snapshots nor large values; undefined until the node reports any.
    */

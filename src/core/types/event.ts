@@ -147,7 +147,7 @@ export type Event =
   /** The node runs this application version from now on. */
   | { readonly type: 'app-version'; readonly version: string | undefined }
   /** The node cannot serve requests for this reason or, if undefined, can serve them again. */
-  | { readonly type: 'obstacle'; readonly obstacle: NotReadyReason | undefined }
+  | { readonly type: 'not-ready'; readonly not_ready: NotReadyReason | undefined }
   /**
    * Events that arrived together, in order, such as the messages of one datagram. `afterEvent` runs once,
    * after the last.

@@ -34,7 +34,7 @@ export interface ExecHost {
   /** Resolves to `NotPrimary.client_file`. */
   readonly clientFile: () => Promise<string>;
   /** Why replication does not proceed; undefined if it does. */
-  readonly obstacle: () => string | undefined;
+  readonly problem: () => string | undefined;
   /** Calls `release` once all earlier writes are replicated, and never if the epoch ends first (R4). */
   readonly gate: (release: () => void) => void;
   readonly log: Log;
@@ -158,7 +158,7 @@ export class ExecSession {
 
   #notify(): void {
     const admitted = this.#command === undefined ? this.#host.admission() : undefined;
-    const text = admitted?.type === 'wait' ? admitted.text : this.#host.obstacle();
+    const text = admitted?.type === 'wait' ? admitted.text : this.#host.problem();
     if (text !== undefined && text !== this.#notice) send(this.#socket, { type: 'waiting', text });
     this.#notice = text;
   }

@@ -282,9 +282,9 @@ export class Capture {
   #gainAccess(error: unknown, is_stopped: boolean): boolean {
     if (!(error instanceof AccessError) || !hasCode(error.cause, 'EACCES')) return false;
     try {
-      const obstacle = this.#access.obstacleTo(error.path);
-      if (obstacle !== undefined && is_stopped) this.#access.grant(obstacle);
-      return obstacle !== undefined;
+      const grant = this.#access.missingGrant(error.path);
+      if (grant !== undefined && is_stopped) this.#access.grant(grant);
+      return grant !== undefined;
     } catch {
       return false;
     }

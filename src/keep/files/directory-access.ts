@@ -24,7 +24,7 @@ export class DirectoryAccess {
   }
 
   /** Returns the first directory on the way to `target`, or `target` itself, that needs and can get a grant. */
-  obstacleTo(target: string): Grant | undefined {
+  missingGrant(target: string): Grant | undefined {
     let path = this.#tree.path;
     for (const name of [...target.slice(path.length + 1).split('/'), '']) {
       const stats = lstat(path);

@@ -221,9 +221,9 @@ export class DirectoryService implements Methods, ReplicaListener {
     // A primary sends chunks only after its checkout is complete.
     const was_primary =
       previous.epoch === epochs.epoch - 1 && previous.node === epochs.node && previous.no > 0;
-    const obstacle = was_primary ? whyNotIntact(tree, marker) : 'this node did not replicate the last writes';
+    const reason = was_primary ? whyNotIntact(tree, marker) : 'this node did not replicate the last writes';
     const { path } = tree;
-    if (obstacle === undefined)
+    if (reason === undefined)
       this.#log(
         'info',
         'keep-sends',
@@ -233,9 +233,9 @@ export class DirectoryService implements Methods, ReplicaListener {
       this.#log(
         'warn',
         'keep-aside',
-        `--keep-adopt has no effect on ${shown(path)}, because ${obstacle}. Files that differ from the replica are set aside`,
+        `--keep-adopt has no effect on ${shown(path)}, because ${reason}. Files that differ from the replica are set aside`,
       );
-    return obstacle === undefined;
+    return reason === undefined;
   }
 
   async promote(settings: DirectorySettings & { readonly epoch: number }): Promise<boolean> {

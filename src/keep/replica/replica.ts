@@ -92,7 +92,7 @@ export class Replica {
   #epochs: Epochs = NO_EPOCH;
   /** The final state of the last epoch whose end this process has applied. */
   previous: Epochs = NO_EPOCH;
-  readonly #unfit: Set<string>;
+  readonly #ineligible: Set<string>;
   /** The deferred work for the current entry: the changeset write, and all that `finish` must do. */
   #write: (() => Commit | undefined) | undefined;
   #rest: ((is_followed: boolean) => void) | undefined;
@@ -106,7 +106,7 @@ export class Replica {
     mkdirSync(dirname(this.#path('epoch')), { recursive: true });
     this.store = new Store(folder);
     this.#parts = new ChunkSpool(this.#path('parts'), (number) => this.#database(number));
-    this.#unfit = new Set(linesOf(this.#path('unfit')));
+    this.#ineligible = new Set(linesOf(this.#path('unfit')));
     this.#position = new PositionFile(this.#path('position'), (number) => replicaPath(folder, number), node);
     this.first = this.#resume();
     if (this.first === 0) this.#reset();
@@ -253,7 +253,7 @@ export class Replica {
   #refuse(error: ChangesetError): string {
     const { epoch, no } = this.#epochs;
     const change = `${epoch} ${no + 1}`;
-    if (!this.#unfit.has(change)) {
+    if (!this.#ineligible.has(change)) {
       writeFileSync(this.#path('unfit'), `${change}\n`, { flag: 'a', mode: 0o600 });
       throw error;
     }
@@ -266,7 +266,7 @@ export class Replica {
    */
   #checkRefused(value: string, session: number): void {
     const { epoch, no, session: holder, has_files } = this.#epochs;
-    if (session !== holder || !this.#unfit.has(`${epoch} ${no + 1}`)) return;
+    if (session !== holder || !this.#ineligible.has(`${epoch} ${no + 1}`)) return;
     const part = parseChunk(value);
     // The initial changeset can be rejected at any chunk, with others in flight; a later one only at its last
     // chunk.

@@ -15,7 +15,7 @@ export interface TimeSource {
   /** The current Unix time. */
   readonly time_ms: number;
   /** Explains why no time has been logged yet; undefined once one has. */
-  readonly obstacle: string | undefined;
+  readonly problem: string | undefined;
 }
 
 /**

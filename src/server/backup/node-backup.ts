@@ -192,7 +192,7 @@ export class NodeBackup {
   }
 
   /** Why a node that continued alone now could not respond, because of `--backup-sync`. */
-  get sync_obstacle(): string | undefined {
+  get sync_problem(): string | undefined {
     const { voters } = this.#node.state.learner.membership;
     if (!voters.some((voter) => this.#members.of(voter)?.sync === true)) return undefined;
     if (this.#progress.timeline === '') return 'the backup is not restorable yet';

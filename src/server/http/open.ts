@@ -79,7 +79,7 @@ function newRequests(
     max_open: max_connections,
     streams: new OpenStreams({
       max_streams: Math.floor(WATCH_SHARE * max_connections),
-      isConnected: () => knownLeader(state) !== undefined && state.obstacle === undefined,
+      isConnected: () => knownLeader(state) !== undefined && state.not_ready === undefined,
       after: afterTimeout,
     }),
     forwarder: options.http_requests === true ? forwarder : undefined,

@@ -111,7 +111,7 @@ describe('logging the time (spec.md, "Time")', () => {
     expect(one.logged).to.deep.equal([
       `no-time: the cluster time is not available to the application yet: ${OLD}`,
     ]);
-    expect(one.timekeeper.obstacle).to.equal(
+    expect(one.timekeeper.problem).to.equal(
       `the cluster time is not available to the application yet: ${OLD}`,
     );
     one.lacking = undefined;
@@ -124,7 +124,7 @@ describe('logging the time (spec.md, "Time")', () => {
     expect(one.submitted).to.deep.equal([1_002_000, 1_003_010]);
     one.know({ began_ms: 1_000_000, now_ms: 1_000_000 }).timekeeper.poll();
     expect(one.submitted).to.have.length(2);
-    expect(one.timekeeper.obstacle).to.equal(undefined);
+    expect(one.timekeeper.problem).to.equal(undefined);
   });
 
   it('logs nothing on a follower', () => {

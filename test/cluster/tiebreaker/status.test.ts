@@ -10,7 +10,7 @@ import { OneAgent } from '../../support/one-agent.js';
 const PRESENT: PeerState = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
 
 /** The leader of an armed pair, with a manual clock and a store on which a claim hangs until it is failed. */
-function setUp(peer: PeerState, sync_obstacle?: string) {
+function setUp(peer: PeerState, sync_problem?: string) {
   const { state } = new OneAgent(0, 2).lead();
   const logged = { url: 's3://test', marker: 'm', armed: true } as const;
   state.learner.membership = { ...state.learner.membership, tiebreaker: logged };
@@ -35,7 +35,7 @@ function setUp(peer: PeerState, sync_obstacle?: string) {
     dispatch: () => undefined,
     isFit: () => true,
     backup: () => '',
-    syncObstacle: () => sync_obstacle,
+    syncProblem: () => sync_problem,
     command: (words) => words,
     drawHex: () => 'random',
     after(ms, done) {

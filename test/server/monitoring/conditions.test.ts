@@ -83,7 +83,7 @@ function decideLocally(release: Release, given: Case) {
   const reason = release.whyNotReady(conditions, given.kept as KeptStatus | undefined);
   return {
     reason,
-    greeting: release.unfitFields(handover.ineligible),
+    greeting: release.ineligibleFields(handover.ineligible),
     decisions: {
       serve: reason?.code,
       lead: handover.ineligible?.code,

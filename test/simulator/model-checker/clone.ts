@@ -25,7 +25,7 @@ export function cloneAgent(agent: AgentState): AgentState {
     journal: { ...agent.journal },
     seen: agent.seen,
     loaded: agent.loaded,
-    obstacle: agent.obstacle,
+    not_ready: agent.not_ready,
     older: agent.older,
   };
 }

@@ -77,7 +77,7 @@ export function settle(agent: AgentState, bounds: Bounds, sees_disk: boolean): A
     journal: agent.journal,
     seen: settleSeen(agent, bounds),
     loaded: undefined,
-    obstacle: agent.obstacle,
+    not_ready: agent.not_ready,
     older: agent.older,
   };
 }

@@ -16,7 +16,7 @@ import { REFUSED } from './releases.js';
 import type { Core, Process } from './process.js';
 import { Tiebreaker } from '../../../src/cluster/tiebreaker/tiebreaker.js';
 import { conditionsOf, type ConditionInputs } from '../../../src/server/monitoring/conditions.js';
-import { unfitFields } from '../../../src/cluster/common/peer-condition.js';
+import { ineligibleFields } from '../../../src/cluster/common/peer-condition.js';
 import type { BlockingCondition } from '../../../src/cluster/common/condition.js';
 
 /** A peer is reachable if it sent a greeting within this many heartbeat intervals. */
@@ -145,7 +145,7 @@ export class ClusterMembers {
     const { committed, membership } = this.core.state.learner;
     const app = this.app();
     if (app !== undefined && app.peerState.next_version !== '') world.onTakeover(machine.index);
-    const about = app && { app: { ...app.peerState, ...unfitFields(this.handover.ineligible) } };
+    const about = app && { app: { ...app.peerState, ...ineligibleFields(this.handover.ineligible) } };
     const pair = this.tiebreaker && {
       pair: { tiebreaker: this.tiebreaker.report, ineligible: this.handover.ineligible },
     };
