@@ -367,7 +367,7 @@ export class Driver {
    * Sends the current member addresses to subscribed clients, because all the members that a client knows may
    * eventually be replaced.
    */
-  tellMembers(): void {
+  notifyMembers(): void {
     const { state } = this.#options;
     const { bound, connections } = state.clients;
     for (const [id, name] of bound)

@@ -155,7 +155,7 @@ export class Watches {
     const limit = this.#reachedLimit(watcher);
     if (!canAnswer) this.#end(watcher, ...noApplicationError(state.clients.answers.app === 'expected'));
     else if (limit === undefined) {
-      if (!this.has(port.id)) this.#tellMembers(port);
+      if (!this.has(port.id)) this.#notifyMembers(port);
       this.#add(watcher, entry);
     } else {
       this.#end(watcher, 'overloaded', `${limit} on this node; use another node`);
@@ -179,12 +179,12 @@ export class Watches {
   /**
    * Sends the current member addresses to the watchers, which have no session through which to receive them.
    */
-  tellMembers(): void {
+  notifyMembers(): void {
     for (const watchers of this.#connections.values())
-      for (const { port } of [...watchers.values()].slice(0, 1)) this.#tellMembers(port);
+      for (const { port } of [...watchers.values()].slice(0, 1)) this.#notifyMembers(port);
   }
 
-  #tellMembers(port: WatchPort): void {
+  #notifyMembers(port: WatchPort): void {
     const news = connectResponse(this.#options.state, NO_CLIENT);
     if (news.members !== undefined) port.send(news);
   }

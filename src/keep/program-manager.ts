@@ -717,7 +717,7 @@ export class ProgramManager {
     const { is_unsettled } = this.#data;
     const is_leaving = this.#is_stopping && !isLeaving(this.#state) && !this.#proxy.is_draining;
     const is_overdue = this.#epoch?.health?.is_overdue === true;
-    this.#peers?.tell({
+    this.#peers?.publish({
       session: clientId(session),
       runs: this.#is_serving && this.#state.program === 'running' ? (primary?.epoch ?? 0) : 0,
       fronts: ports.join(),

@@ -36,7 +36,7 @@ export interface ClientPortOptions {
   readonly state: AgentState;
   readonly limits: ListenerLimits;
   readonly application: Application;
-  readonly told: SentResponses;
+  readonly sent_responses: SentResponses;
   readonly driver: Driver;
   readonly watches: Watches;
   readonly members: Members;
@@ -143,7 +143,7 @@ class ClientRequests {
   }
 
   handle(connection: ClientConnection, message: ClientMessage): void {
-    const { state, driver, watches, application, told, options, onDone } = this.#options;
+    const { state, driver, watches, application, sent_responses, options, onDone } = this.#options;
     switch (message.type) {
       case MessageType.ClientRequest:
       case MessageType.ClientConnectRequest:
@@ -154,7 +154,7 @@ class ClientRequests {
           return connection.refuse('not-allowed', text, message.request);
         }
         if (asksForDigests(message)) {
-          connection.send(digestsFor(message, state, told));
+          connection.send(digestsFor(message, state, sent_responses));
           return;
         }
         if (asksForAnswer(message)) {

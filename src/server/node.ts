@@ -489,8 +489,8 @@ export class Node implements StatusSource {
       log,
       reserve: (hosts, places) => this.#listener.reserve(hosts, places),
       notifyClients: () => {
-        this.#driver.tellMembers();
-        this.#watches.tellMembers();
+        this.#driver.notifyMembers();
+        this.#watches.notifyMembers();
       },
       conditions: () => this.#conditions,
       drainCalls: (onDrained) => this.#scheduler.calls.drain(onDrained),
@@ -548,8 +548,8 @@ export class Node implements StatusSource {
     const explain = async (entry: Entry): Promise<{ asked: string; told: string | undefined }> => {
       const { leader } = state.election;
       const peer = leader === undefined ? undefined : peerAddress(state, security.here, leader);
-      const told = peer && (await queryResponse(security.here, peer, entry));
-      return { asked: textOf((await journal.read(entry)).decree.value), told };
+      const sent = peer && (await queryResponse(security.here, peer, entry));
+      return { asked: textOf((await journal.read(entry)).decree.value), told: sent };
     };
     return new Versions({
       state,
@@ -589,7 +589,7 @@ export class Node implements StatusSource {
 
   /** Implements the operator commands `rewrite` and `skip`. */
   #newDecisions(): EntryDecisions {
-    const { state, application, record: told, security } = this.#recovered;
+    const { state, application, record: sent_responses, security } = this.#recovered;
     const hasGotPast = async (member: AgentIndex, entry: Entry): Promise<boolean | undefined> => {
       const peer = peerAddress(state, security.here, member);
       return peer && hasAnswered(security.here, peer, entry);
@@ -597,7 +597,7 @@ export class Node implements StatusSource {
     const skips = new Skips({
       state,
       application,
-      told,
+      sent_responses,
       hasGotPast,
       peers: this.#peers,
       driver: this.#driver,
@@ -612,12 +612,12 @@ export class Node implements StatusSource {
   }
 
   #newListener(): ClientListener {
-    const { options, identity, state, application, record: told, security, log } = this.#recovered;
+    const { options, identity, state, application, record: sent_responses, security, log } = this.#recovered;
     return newClientPort({
       options,
       state,
       application,
-      told,
+      sent_responses,
       security,
       log,
       driver: this.#driver,

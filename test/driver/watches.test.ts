@@ -322,12 +322,12 @@ describe('watched reads (spec.md, "Watches")', () => {
     const [first, second] = [new FakeClient(1), new FakeClient(2)];
     node.take(first, watch('a'));
     node.take(first, watch('b', 2));
-    node.watches.tellMembers();
+    node.watches.notifyMembers();
     expect(first.newMessages, 'the members are unchanged').to.eql([]);
     const { membership } = node.state.learner;
     const members = membership.members.slice(1);
     Object.assign(node.state.learner, { membership: { ...membership, members } });
-    node.watches.tellMembers();
+    node.watches.notifyMembers();
     node.take(second, watch('a'));
     const expected = `members: ${members.map(({ address }) => formatAddress(address)).join()}`;
     expect([first.newMessages, second.newMessages]).to.eql([[expected], [expected]]);

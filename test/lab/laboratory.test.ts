@@ -22,7 +22,9 @@ function until(lab: Laboratory, condition: () => boolean): void {
 }
 
 describe('laboratory', () => {
-  const replies = (lab: Laboratory): string[] => [...(lab.scenario.clients.get('ann')?.told.values() ?? [])];
+  const replies = (lab: Laboratory): string[] => [
+    ...(lab.scenario.clients.get('ann')?.responses.values() ?? []),
+  ];
 
   it('automatically elects a leader, and serves the client from a new leader after a crash', () => {
     const lab = opened(FREE);

@@ -34,7 +34,7 @@ export interface LabClient {
   /** The port from the last redirect. */
   elsewhere: string | undefined;
   /** Received responses, by entry. */
-  readonly told: Map<number, string>;
+  readonly responses: Map<number, string>;
 }
 
 /** A scenario's clients, by name. */
@@ -56,7 +56,7 @@ export class Clients {
     if (known?.at === agent) return known;
     const connection = ++this.#connections;
     const fresh = { at: agent, last: agent, connection, elsewhere: undefined };
-    const client = known ?? { ...fresh, name, id: 0, no: 0, asked: [], told: new Map() };
+    const client = known ?? { ...fresh, name, id: 0, no: 0, asked: [], responses: new Map() };
     Object.assign(client, fresh);
     for (const asked of client.asked) asked.sent = false;
     this.#all.set(name, client);
@@ -96,7 +96,7 @@ export class Clients {
         client.elsewhere = message.leaderport;
         return;
       case MessageType.ClientResponse:
-        if (message.read !== true) client.told.set(message.entry, textOf(message.value));
+        if (message.read !== true) client.responses.set(message.entry, textOf(message.value));
         client.asked = client.asked.filter(({ no }) => no !== message.request.no);
         return;
       case MessageType.Error:

@@ -175,8 +175,8 @@ export class Laboratory implements View {
     const isNext = ahead !== undefined && this.#meaning(ahead.command) === this.#meaning(command);
     // The reader may choose the value of a client request.
     const isOwn = command.startsWith('client');
-    const told: Step = isNext ? ahead : { command, prose: '', yours: false };
-    const step = isOwn ? { ...told, command } : told;
+    const next_step: Step = isNext ? ahead : { command, prose: '', yours: false };
+    const step = isOwn ? { ...next_step, command } : next_step;
     this.#run(step);
     const at = this.#at - 1;
     const { steps, end } = this.#script;

@@ -66,7 +66,7 @@ export class SafetyChecker {
   readonly #checked = new Map<AgentIndex, Set<Entry>>();
   /** The highest entry acknowledged to any client. */
   #answered = -1;
-  readonly #told = new Map<Entry, string>();
+  readonly #responses = new Map<Entry, string>();
   readonly #reads = new Map<string, AskedRead>();
   /** Reads passed to applications, by agent and ticket. */
   readonly #tickets = new Map<string, { readonly read: AskedRead; index: number }>();
@@ -85,7 +85,7 @@ export class SafetyChecker {
   /** Records that a client's request was acknowledged at an entry. */
   answered(entry: Entry, request: Request): void {
     this.#answered = Math.max(this.#answered, entry);
-    if (!request.noset && !this.#told.has(entry)) this.#told.set(entry, nameOf(request));
+    if (!request.noset && !this.#responses.has(entry)) this.#responses.set(entry, nameOf(request));
   }
 
   readAsked(agent: AgentIndex, { id, no }: Request): void {
@@ -134,9 +134,9 @@ export class SafetyChecker {
     }
     if (before !== undefined) return;
     this.chosen.set(entry, { round, decree, key });
-    const told = this.#told.get(entry);
-    if (told !== undefined && told !== nameOf(decree))
-      this.#fail('an acknowledged write is lost', { entry, round, told, key });
+    const response = this.#responses.get(entry);
+    if (response !== undefined && response !== nameOf(decree))
+      this.#fail('an acknowledged write is lost', { entry, round, responses: response, key });
     if (isNoOp(decree)) this.seen.no_ops_chosen++;
     if (round > 0) this.seen.chosen_above_round_0++;
     this.#generations.follow(this.chosen);

@@ -442,16 +442,16 @@ export class Scenario {
     const client = this.#clients.at(name, at);
     const connection = make.connection(client.connection);
     const { id = '0', no = '0', value = '', entry: e = '0' } = settings(words);
-    const tell = (message: ReturnType<typeof make.hello | typeof make.ask>): void => {
+    const send = (message: ReturnType<typeof make.hello | typeof make.ask>): void => {
       this.#passed.push({ kind: 'asked', client: name, agent: at, message });
       this.#event(node, { type: 'client', connection, message });
     };
     const verb = words.find((word) => ['connect', 'request', 'read', 'query', 'end', 'close'].includes(word));
     if (verb === 'request') this.#clients.onRequest(client, Number(no), value);
-    if (verb === 'connect') tell(make.hello(Number(id)));
-    else if (verb === 'request') tell(make.ask(Number(no), value, Number(id)));
-    else if (verb === 'read') tell({ ...make.ask(Number(no), value, Number(id)), read: true });
-    else if (verb === 'query') tell(make.query(Number(e)));
+    if (verb === 'connect') send(make.hello(Number(id)));
+    else if (verb === 'request') send(make.ask(Number(no), value, Number(id)));
+    else if (verb === 'read') send({ ...make.ask(Number(no), value, Number(id)), read: true });
+    else if (verb === 'query') send(make.query(Number(e)));
     else if (verb === 'end') this.#event(node, { type: 'client-ended', connection });
     else if (verb === 'close') {
       this.#event(node, { type: 'client-closed', connection });

@@ -58,7 +58,7 @@ export interface ApplicationOptions extends AppProgramOptions {
   /** The snapshots from which it can start. */
   readonly states?: Pick<SnapshotSelector, 'choose' | 'failed' | 'damaged'>;
   /** The responses that clients received, which the application must reproduce. */
-  readonly told?: SentResponses & { cut(entry: Entry): void };
+  readonly sent_responses?: SentResponses & { cut(entry: Entry): void };
   /** Whether it is paxosd's own replica of a managed program, which operators do not upgrade or roll back. */
   readonly is_replica?: boolean;
   /** Application metadata that persists across restarts of the node. */
@@ -135,9 +135,9 @@ export class Application {
 
   constructor(options: ApplicationOptions) {
     this.#options = options;
-    const { told = NO_SENT_RESPONSES } = options;
-    this.answers = new ResponseCheck(told);
-    this.standby = new Standby(told);
+    const { sent_responses = NO_SENT_RESPONSES } = options;
+    this.answers = new ResponseCheck(sent_responses);
+    this.standby = new Standby(sent_responses);
     this.#batcher = new ApplyBatcher(
       () => this.#source?.committed() ?? entry(0),
       () => this.#process?.wake(),
@@ -202,13 +202,13 @@ export class Application {
 
   /**
    * Connects the application to the log and the driver. `known` returns the highest known commit index, and
-   * `said` is the application state in the log.
+   * `logged` is the application state in the log.
    */
   attach(
     source: AppSource,
     driver: Dispatcher,
     known: () => Entry,
-    said: LoggedAppState = this.#logged,
+    logged: LoggedAppState = this.#logged,
     logEnd: () => number = known,
   ): void {
     const { hang_ms } = this.#options;
@@ -216,7 +216,7 @@ export class Application {
     this.#log_end = logEnd;
     this.#driver = driver;
     this.#time = source.time;
-    this.#logged = said;
+    this.#logged = logged;
     this.#version = this.#versionName;
     const begin = (first: Entry): void => {
       this.#runs++;
@@ -239,17 +239,17 @@ export class Application {
     });
     if (command === undefined) return;
     this.#source = source;
-    this.#role = this.#newRole(driver, said);
+    this.#role = this.#newRole(driver, logged);
     this.#process = this.#newProcess(command, source, driver, begin, this.#role);
   }
 
-  #newRole(driver: Dispatcher, said: LoggedAppState): AppRole {
+  #newRole(driver: Dispatcher, logged: LoggedAppState): AppRole {
     const { log } = this.#options;
     const version = (): string | undefined => this.version;
     const done = (): Entry | undefined => this.#process?.status.done;
     const reload = (): void => this.reload();
     const leads = (): boolean => this.#leads;
-    const forget = (entry: Entry): void => this.#options.told?.cut(entry);
+    const forget = (entry: Entry): void => this.#options.sent_responses?.cut(entry);
     const divergence = new DivergenceHandler({
       check: this.answers,
       driver,
@@ -271,8 +271,8 @@ export class Application {
       done,
       forget,
       reload,
-      active_version: () => said.active_version,
-      skips: () => said.skips,
+      active_version: () => logged.active_version,
+      skips: () => logged.skips,
       next: () => this.#process?.status.next,
     });
   }
@@ -284,7 +284,7 @@ export class Application {
     begin: (first: Entry) => void,
     role: AppRole,
   ): AppRunner {
-    const { told = NO_SENT_RESPONSES, note, log, hang_ms } = this.#options;
+    const { sent_responses = NO_SENT_RESPONSES, note, log, hang_ms } = this.#options;
     const { run = (options: AppProcessOptions) => new AppProcess(options) } = this.#options;
     return run({
       command,
@@ -306,7 +306,7 @@ export class Application {
           role.is_standby ||
           this.features.lacks_save === true ||
           source.isRemembered(at, decree) ||
-          told.get(at) !== 0,
+          sent_responses.get(at) !== 0,
       },
       callbacks: this.#processCallbacks(driver, begin, role),
       watch: this.#program.versions,

@@ -33,7 +33,7 @@ export async function openApplication(
     hang_ms: timesFrom(options).request_timeout_ms,
     states: exchange?.withCopies(states) ?? states,
     exchange,
-    told: record,
+    sent_responses: record,
     note,
     // Only the members of a cluster with a managed program write to the log themselves.
     is_replica: options.members_write === true,

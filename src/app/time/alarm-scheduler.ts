@@ -172,8 +172,8 @@ export class AlarmScheduler {
     const events: Event[] = [];
     const { due, next_ms = Infinity } = pending_actions.due(time_ms(), MAX_PROPOSED);
     for (const action of due) {
-      const said = this.#proposed.get(action.key);
-      if (said !== undefined && now_ms() - said.proposed_ms < RETRY_MS) continue;
+      const proposed = this.#proposed.get(action.key);
+      if (proposed !== undefined && now_ms() - proposed.proposed_ms < RETRY_MS) continue;
       const about = { at_ms: deadlineOf(action), is_alarm: isAlarm(action) };
       this.#proposed.set(action.key, { ...about, proposed_ms: now_ms() });
       events.push(this.#eventOf({ of: action.key }));

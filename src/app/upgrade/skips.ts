@@ -21,7 +21,7 @@ export interface SkipsOptions {
   readonly application: Pick<Application, 'summary' | 'hold'>;
   readonly peers: Pick<Peers, 'peerState' | 'whyNotAll'>;
   /** Digests of the responses that clients received. */
-  readonly told: SentResponses;
+  readonly sent_responses: SentResponses;
   /**
    * Whether a member's application has ever responded to this entry or a later one; undefined if the member
    * does not reply.
@@ -67,7 +67,7 @@ export class Skips {
   }
 
   #whyNot(entry: Entry): string | undefined {
-    const { state, application, peers, told } = this.#options;
+    const { state, application, peers, sent_responses } = this.#options;
     const { summary } = application;
     const failing = 'failing_entry' in summary ? summary.failing_entry : null;
     if (this.#isBusy) return 'another entry is being skipped; try again';
@@ -77,7 +77,7 @@ export class Skips {
         `at it three times in a row, which has not happened at entry ${entry}`
       );
     if (failing !== entry) return `the application crashes at entry ${failing}, not at entry ${entry}`;
-    if (hasExecuted(state, entry) || told.get(entry) !== 0)
+    if (hasExecuted(state, entry) || sent_responses.get(entry) !== 0)
       return `clients have received a response to entry ${entry}; start the program that produced it, or fix this one`;
     return peers.whyNotAll(VERSIONS_FORMAT);
   }

@@ -70,7 +70,7 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
       `of ${note.reached}): its disk was rolled back or truncated. ${ADVICE}`
     );
   const third = others(here, from, greeting).find(
-    ({ noted, told }) => noted !== '' && !isSameJournal(noted, told),
+    ({ noted, reported }) => noted !== '' && !isSameJournal(noted, reported),
   );
   if (third === undefined) return undefined;
   return (
@@ -89,8 +89,8 @@ export function identityConflictOf(
 ): string | undefined {
   if (greeting.members !== listOf(here)) return undefined;
   const peer = nameOf(here, from);
-  const told = greeting.journals.split(',')[here.self] ?? '';
-  if (told !== '' && !isSameJournal(told, here.journal))
+  const reported = greeting.journals.split(',')[here.self] ?? '';
+  if (reported !== '' && !isSameJournal(reported, here.journal))
     return (
       `${peer} has recorded a different journal for this node: this node's disk was ` +
       'replaced, and its votes are lost. Restore the old disk, or run "paxosd replace ' +
@@ -111,22 +111,22 @@ export function newJournalsOf(
   from: AgentIndex,
   greeting: Greeting,
 ): [AgentIndex, string][] {
-  return others(here, from, greeting).flatMap(({ index, noted, told }) =>
-    noted === '' ? [[index, told]] : [],
+  return others(here, from, greeting).flatMap(({ index, noted, reported }) =>
+    noted === '' ? [[index, reported]] : [],
   );
 }
 
 interface ThirdPartyJournal {
   readonly index: AgentIndex;
   readonly noted: string;
-  readonly told: string;
+  readonly reported: string;
 }
 
 function others(here: GreetingContext, from: AgentIndex, greeting: Greeting): ThirdPartyJournal[] {
-  return greeting.journals.split(',').flatMap((told, i) => {
+  return greeting.journals.split(',').flatMap((reported, i) => {
     const index = agentIndex(i);
-    if (told === '' || index === from || index === here.self || i >= here.agents.length) return [];
-    return [{ index, told, noted: here.notes.get(index)?.journal ?? '' }];
+    if (reported === '' || index === from || index === here.self || i >= here.agents.length) return [];
+    return [{ index, reported, noted: here.notes.get(index)?.journal ?? '' }];
   });
 }
 

@@ -153,15 +153,15 @@ export class Handover {
     // Three steps take up to one leader timeout each: draining requests, the successor's election and its
     // announcement.
     const limit_ms = Math.min(3 * state.config.leader_timeout_ms, MAX_HAND_OVER_MS);
-    let tell: (leader: AgentIndex | undefined) => void = () => undefined;
-    const ended = new Promise<AgentIndex | undefined>((resolve) => (tell = resolve));
+    let resolveLeader: (leader: AgentIndex | undefined) => void = () => undefined;
+    const ended = new Promise<AgentIndex | undefined>((resolve) => (resolveLeader = resolve));
     let cancel = (): void => undefined;
     let resumeCalls = (): void => undefined;
     const end = (leader: AgentIndex | undefined): void => {
       this.#attempt = undefined;
       cancel();
       resumeCalls();
-      tell(leader);
+      resolveLeader(leader);
     };
     const attempt = { to, ended, end };
     this.#attempt = attempt;

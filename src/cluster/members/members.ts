@@ -106,12 +106,12 @@ export class Members {
     this.#address_changes.follow(membership);
     peers.follow();
     this.reservePlaces();
-    const told = JSON.stringify(membership.members);
-    if (told !== this.#members_json) {
+    const json = JSON.stringify(membership.members);
+    if (json !== this.#members_json) {
       const voters = list(votersOf(membership).map(({ id }) => id));
       log('info', 'members', `membership changed; the voters are ${voters}`, { changes: membership.no });
     }
-    this.#members_json = told;
+    this.#members_json = json;
     const places = newAddresses(membership, state.config.agents);
     if (places !== this.#addresses) this.options.notifyClients();
     this.#addresses = places;

@@ -100,8 +100,8 @@ export class MembershipPoller {
  */
 export function parseMembershipUpdate(text: string, list: string): MembershipUpdate | undefined {
   try {
-    const said = JSON.parse(text) as Readonly<Record<string, unknown>> | null;
-    const { member, agents, cluster, membership, committed } = said ?? {};
+    const input = JSON.parse(text) as Readonly<Record<string, unknown>> | null;
+    const { member, agents, cluster, membership, committed } = input ?? {};
     const read = readMembership(membership);
     const addresses = Array.isArray(agents) ? agents.flatMap((one) => readAddress(one) ?? []) : [];
     const isOurs = listOf({ agents: addresses, cluster: cluster as string | undefined }) === list;
@@ -112,6 +112,6 @@ export function parseMembershipUpdate(text: string, list: string): MembershipUpd
   }
 }
 
-function isCount(said: unknown): said is number {
-  return Number.isSafeInteger(said) && Number(said) > 0;
+function isCount(input: unknown): input is number {
+  return Number.isSafeInteger(input) && Number(input) > 0;
 }

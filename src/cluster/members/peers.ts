@@ -358,14 +358,14 @@ export class Peers {
   }
 
   peerState(peer: AgentIndex): PeerState {
-    const told = this.#reported.get(peer) ?? NOTHING_REPORTED;
+    const reported = this.#reported.get(peer) ?? NOTHING_REPORTED;
     const is_present = this.#last_received.has(peer) && this.#isPresent(peer);
     const ignoring = is_present ? this.#ignored_configurations.refusal(peer) : undefined;
     return {
       refusal: this.refusal(peer) ?? (is_present ? ignoring : this.#options.trust?.refusalOf(peer)),
       is_present: is_present && ignoring === undefined,
       heard_ms_ago: this.lastHeard(peer)?.ms_ago,
-      ...told,
+      ...reported,
     };
   }
 

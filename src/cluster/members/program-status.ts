@@ -158,7 +158,7 @@ interface Place {
 export class ProgramWatch {
   readonly #options: ProgramWatchOptions;
   /** The epoch in which each member last reported running the program, or 0. */
-  #said: ReadonlyMap<number, number> = new Map();
+  #reported_epochs: ReadonlyMap<number, number> = new Map();
   #last: Place | undefined;
 
   constructor(options: ProgramWatchOptions) {
@@ -174,14 +174,14 @@ export class ProgramWatch {
       const { node: member, runs: epoch, session, heard_ms_ago } = primary;
       const before = this.#last;
       const heard_ms = now - heard_ms_ago;
-      const is_new = this.#said.get(member) !== epoch;
+      const is_new = this.#reported_epochs.get(member) !== epoch;
       if (is_new || before?.member !== member) {
-        const since_ms = member === self || this.#said.has(member) ? now : undefined;
+        const since_ms = member === self || this.#reported_epochs.has(member) ? now : undefined;
         this.#last = { member, epoch, session, heard_ms, since_ms };
         if (member === self) onRuns(movedFrom(before, members, self, now));
       } else before.heard_ms = heard_ms;
     }
-    this.#said = new Map(members.map(({ node, runs }) => [node, runs]));
+    this.#reported_epochs = new Map(members.map(({ node, runs }) => [node, runs]));
   }
 
   /** Returns how long the program has run on `member`; null if the start was not observed. */

@@ -238,7 +238,7 @@ export class ReplicationPeers {
   }
 
   /** Sends this node's report to the other members if it has changed. */
-  tell(report: ReplicationReport): void {
+  publish(report: ReplicationReport): void {
     const own = { ...report, problem: report.problem?.slice(0, MAX_PROBLEM_LENGTH) };
     const text = JSON.stringify(own);
     if (text === this.#last) return;

@@ -468,10 +468,10 @@ export function readReplicaState(folder: string): ReplicaState | undefined {
  * for example because other programs have exhausted the inotify limit.
  */
 export function watchReplicaState(folder: string, onChange: () => void): FSWatcher | undefined {
-  const told = dirname(join(folder, REPLICA_FILES.epoch));
+  const epoch_dir = dirname(join(folder, REPLICA_FILES.epoch));
   try {
-    mkdirSync(told, { recursive: true });
-    return watch(told, onChange).on('error', () => undefined);
+    mkdirSync(epoch_dir, { recursive: true });
+    return watch(epoch_dir, onChange).on('error', () => undefined);
   } catch {
     return undefined;
   }

@@ -54,10 +54,10 @@ export function stateRoutes(status: () => AgentStatus, whyNotReady?: () => Condi
     '/readyz': reading('everybody', () => {
       const { ready, reason, leader, entries, pair } = status();
       const condition = whyNotReady?.();
-      const told = is_guarded
+      const body = is_guarded
         ? { ready, ...(condition && { reason: publicText(condition) }) }
         : { ready, reason, leader, entries, pair };
-      return json(ready ? 200 : 503, told);
+      return json(ready ? 200 : 503, body);
     }),
     '/primary': reading('everybody', () => {
       const { ready, address, role, kept } = status();

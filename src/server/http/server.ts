@@ -184,7 +184,7 @@ function listen(server: Server, { address, port }: Address): Promise<void> {
   });
 }
 
-async function close(server: Server, sayGoodbye: () => void): Promise<void> {
+async function close(server: Server, closeConnections: () => void): Promise<void> {
   const closed = new Promise<boolean>((resolve) => server.close(() => resolve(true)));
   const isClosed = (within_ms: number): Promise<boolean> => {
     const timer = new AbortController();
@@ -192,7 +192,7 @@ async function close(server: Server, sayGoodbye: () => void): Promise<void> {
     return Promise.race([closed, late]).finally(() => timer.abort());
   };
   const isQuiet = await isClosed(CLOSE_GRACE_MS);
-  sayGoodbye();
+  closeConnections();
   if (isQuiet || (await isClosed(FINAL_RESPONSE_MS))) return;
   server.closeAllConnections();
   await closed;

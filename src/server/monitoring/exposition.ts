@@ -102,11 +102,11 @@ function histogram({ name, help, durations }: Metric & { type: 'histogram' }): L
 /** Returns cumulative counts for the exported bucket bounds. */
 function buckets({ counts, count }: Durations): { le: string; count: number }[] {
   let sum = 0;
-  const told = BOUNDS_S.flatMap((bound, place) => {
+  const buckets = BOUNDS_S.flatMap((bound, place) => {
     sum += counts[place] ?? 0;
     const digits = bound.toExponential().split('e', 1)[0]?.replace('.', '') ?? '';
-    const isTold = bound >= SHORTEST_S && bound <= LONGEST_S && EXPORTED_BOUNDS.test(digits);
-    return isTold ? [{ le: String(bound), count: sum }] : [];
+    const is_exported = bound >= SHORTEST_S && bound <= LONGEST_S && EXPORTED_BOUNDS.test(digits);
+    return is_exported ? [{ le: String(bound), count: sum }] : [];
   });
-  return [...told, { le: '+Inf', count }];
+  return [...buckets, { le: '+Inf', count }];
 }

@@ -11,18 +11,18 @@ export function formatEvents(reports: Iterable<Pick<SelfReport, 'member' | 'even
   const all = [...reports]
     .flatMap(({ member, events }) => events.map((event) => ({ member, event, ago_ms: event.ago_ms })))
     .sort((a, b) => a.ago_ms - b.ago_ms);
-  const told: EventView[] = [];
+  const merged: EventView[] = [];
   let slow: Slow[] = [];
   for (const { member, event, ago_ms } of all) {
     const isSlow = event.kind === 'slow-disk';
     slow = isSlow ? [...slow, { member, event }] : [];
     const text = isSlow ? formatSlowDisks(slow) : formatEvent(member, event);
     // Consecutive slow-disk events form one line with the time of the newest.
-    const last = told.at(-1);
-    if (slow.length > 1 && last !== undefined) told[told.length - 1] = { ...last, text };
-    else told.push({ ago_ms: Math.round(ago_ms), kind: event.kind, text });
+    const last = merged.at(-1);
+    if (slow.length > 1 && last !== undefined) merged[merged.length - 1] = { ...last, text };
+    else merged.push({ ago_ms: Math.round(ago_ms), kind: event.kind, text });
   }
-  return told.slice(0, MAX_EVENTS);
+  return merged.slice(0, MAX_EVENTS);
 }
 
 interface Slow {

@@ -102,8 +102,8 @@ export class Monitor {
     const flush_ms = this.#history.slowestFlush_ms(FLUSH_S);
     const { stopwatch } = this;
     const disk = this.#disk;
-    const said = { status: status(), list: list(), kept: kept(), alarm_delay: alarmDelay() };
-    return expose(metricsOf({ ...said, stopwatch, disk, flush_ms }));
+    const report = { status: status(), list: list(), kept: kept(), alarm_delay: alarmDelay() };
+    return expose(metricsOf({ ...report, stopwatch, disk, flush_ms }));
   };
 
   /**

@@ -111,33 +111,33 @@ export function readReport(text: string): SelfReport | undefined {
   } catch {
     return undefined;
   }
-  const said = fieldsOf(value);
-  if (!isNumber(said['member'])) return undefined;
-  const disk = fieldsOf(said['disk']);
-  const seconds = fieldsOf(said['seconds']);
+  const fields = fieldsOf(value);
+  if (!isNumber(fields['member'])) return undefined;
+  const disk = fieldsOf(fields['disk']);
+  const seconds = fieldsOf(fields['seconds']);
   return {
-    member: said['member'],
-    ready: said['ready'] === true,
-    ...reasonIn(said),
-    committed: numberIn(said, 'committed'),
-    uptime_ms: numberIn(said, 'uptime_ms'),
-    connections: numberIn(said, 'connections'),
-    journal_bytes: numberIn(said, 'journal_bytes'),
+    member: fields['member'],
+    ready: fields['ready'] === true,
+    ...reasonIn(fields),
+    committed: numberIn(fields, 'committed'),
+    uptime_ms: numberIn(fields, 'uptime_ms'),
+    connections: numberIn(fields, 'connections'),
+    journal_bytes: numberIn(fields, 'journal_bytes'),
     disk: isNumber(disk['free_bytes'])
       ? { free_bytes: disk['free_bytes'], size_bytes: numberIn(disk, 'size_bytes') }
       : null,
-    flush_ms: numberIn(said, 'flush_ms'),
-    differs_at: numberOrNull(said['differs_at']),
-    is_open: said['is_open'] === true,
-    kept: keptIn(said['kept']),
-    alarms: alarmsIn(said['alarms']),
-    calls: callsIn(said['calls']),
+    flush_ms: numberIn(fields, 'flush_ms'),
+    differs_at: numberOrNull(fields['differs_at']),
+    is_open: fields['is_open'] === true,
+    kept: keptIn(fields['kept']),
+    alarms: alarmsIn(fields['alarms']),
+    calls: callsIn(fields['calls']),
     seconds: {
       answers: figures(seconds['answers']),
       median_ms: figures(seconds['median_ms']),
       p99_ms: figures(seconds['p99_ms']),
       chosen: figures(seconds['chosen']),
     },
-    events: listOf(said['events']).filter(isEvent),
+    events: listOf(fields['events']).filter(isEvent),
   };
 }

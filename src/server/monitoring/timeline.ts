@@ -45,18 +45,18 @@ export class Timeline {
   }
 
   #at(second: number): Omit<Second, 'chosen'> {
-    const said = [...this.#members.values()].flatMap((known) => known.get(second) ?? []);
-    const busiest = said.reduce<Second | undefined>(
+    const samples = [...this.#members.values()].flatMap((known) => known.get(second) ?? []);
+    const busiest = samples.reduce<Second | undefined>(
       (best, one) => ((one.answers ?? 0) > (best?.answers ?? 0) ? one : best),
       undefined,
     );
     if (busiest !== undefined) {
-      const answers = said.reduce((sum, one) => sum + (one.answers ?? 0), 0);
+      const answers = samples.reduce((sum, one) => sum + (one.answers ?? 0), 0);
       return { answers, median_ms: busiest.median_ms, p99_ms: busiest.p99_ms };
     }
     // The member that served requests in that second may be down. Estimate the responses from the chosen
     // entries.
-    const chosen = said.flatMap((one) => one.chosen ?? []);
+    const chosen = samples.flatMap((one) => one.chosen ?? []);
     return { answers: chosen.length === 0 ? null : Math.max(...chosen), median_ms: null, p99_ms: null };
   }
 }

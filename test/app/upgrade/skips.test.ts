@@ -47,7 +47,7 @@ async function skip(
       },
     },
     peers: { peerState: () => ({ is_present: true, ...peerState }) as PeerState, whyNotAll: () => old },
-    told: { ...NO_SENT_RESPONSES, get: () => sent_digest },
+    sent_responses: { ...NO_SENT_RESPONSES, get: () => sent_digest },
     hasGotPast: (member) => Promise.resolve(member === 2 && 'hasGotPast' in about ? about.hasGotPast : false),
     driver: { dispatch },
     drawHex: () => '00',

@@ -97,7 +97,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
     this.#application = new Application({
       hang_ms,
       states: snapshots.states,
-      told: stored.record,
+      sent_responses: stored.record,
       note: stored.note,
       log,
       after,
@@ -153,7 +153,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
       state,
       driver,
       application: this.#application,
-      told: stored.record,
+      sent_responses: stored.record,
       after,
       now_ms,
       drawHex,

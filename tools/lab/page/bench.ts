@@ -71,9 +71,9 @@ function opened({ lesson, text, at }: LinkTarget): Opened {
   const { steps } = lab.script;
   // Run to the end once, so that an invalid command is reported immediately.
   if (text !== undefined) lab.goTo(steps.length);
-  const told = steps.findIndex(({ prose }, i) => i > 0 && prose !== '');
+  const first_prose = steps.findIndex(({ prose }, i) => i > 0 && prose !== '');
   const started = steps.findIndex(({ command }) => command.startsWith('start')) + 1;
-  lab.goTo(Number.isFinite(at) ? at : told < 0 ? started : told);
+  lab.goTo(Number.isFinite(at) ? at : first_prose < 0 ? started : first_prose);
   return { view: lab, lab, lesson: found };
 }
 

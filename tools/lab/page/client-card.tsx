@@ -12,7 +12,9 @@ export function ClientCard({ bench }: { readonly bench: Workbench }): JSX.Elemen
   const [value, setValue] = useState('');
   const { clients, nodes } = bench.lab.scenario;
   const client = clients.get(NAME);
-  const others = clients.all.filter(({ name, asked, told }) => name !== NAME && asked.length + told.size > 0);
+  const others = clients.all.filter(
+    ({ name, asked, responses: response }) => name !== NAME && asked.length + response.size > 0,
+  );
   const awake = nodes.find(({ up, paused }) => up && !paused);
   const text = value === '' ? suggested(bench, client?.no ?? 0) : value;
   const ask = `client ${NAME} request no=${(client?.no ?? 0) + 1} value=${quoted(text)}`;
@@ -49,8 +51,8 @@ export function ClientCard({ bench }: { readonly bench: Workbench }): JSX.Elemen
 function statusText(client: LabClient | undefined): string {
   if (client === undefined) return '';
   if (client.asked.length > 0) return 'waiting for a response';
-  const told = [...client.told.values()].at(-1);
-  return told === undefined ? '' : `received: “${told}”`;
+  const response = [...client.responses.values()].at(-1);
+  return response === undefined ? '' : `received: “${response}”`;
 }
 
 /** Returns the default value: the lesson's, or else successive letters. */

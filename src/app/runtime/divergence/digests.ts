@@ -23,19 +23,19 @@ const BACKSLASH = 0x5c;
 
 /**
  * Returns the concatenated digests of up to `count` responses from entry `first`. The digest is 0 if the
- * entry has no response or it was evicted. `told` supplies the digests recorded by earlier incarnations.
+ * entry has no response or it was evicted. `sent_responses` supplies the digests recorded by earlier incarnations.
  */
 export function digestsOf(
   { given, answered }: Pick<ResponsesState, 'given' | 'answered'>,
   first: Entry,
   count: number,
-  told: SentResponses = NO_SENT_RESPONSES,
+  sent_responses: SentResponses = NO_SENT_RESPONSES,
 ): string {
-  const length = Math.max(0, Math.min(count, MAX_DIGESTS, Math.max(answered, told.end) - first));
+  const length = Math.max(0, Math.min(count, MAX_DIGESTS, Math.max(answered, sent_responses.end) - first));
   const digests = Buffer.alloc((length * DIGEST_LENGTH) / 2);
   for (let i = 0; i < length; i++) {
     const entry = entryOf(first + i);
-    digests.writeUInt32BE(digestAt(given, entry) || told.get(entry), (i * DIGEST_LENGTH) / 2);
+    digests.writeUInt32BE(digestAt(given, entry) || sent_responses.get(entry), (i * DIGEST_LENGTH) / 2);
   }
   return digests.toString('hex');
 }
@@ -63,20 +63,25 @@ export function answerFor({ request, entry }: ClientRequest, { given }: Response
  * Returns the digests that this node reports to peers: those of the responses that clients received, as far
  * as known.
  */
-export function sentDigests(state: AgentState, first: Entry, count: number, told: SentResponses): string {
+export function sentDigests(
+  state: AgentState,
+  first: Entry,
+  count: number,
+  sent_responses: SentResponses,
+): string {
   const answers = hasReadVersion(state)
     ? state.clients.answers
     : { given: new ResponseCache(), answered: first };
-  return digestsOf(answers, first, count, told);
+  return digestsOf(answers, first, count, sent_responses);
 }
 
 /** Serves a peer's request for digests. */
 export function digestsFor(
   { request, entry, digests = 0 }: ClientRequest,
   state: AgentState,
-  told: SentResponses,
+  sent_responses: SentResponses,
 ): ClientResponse {
-  const value = sentDigests(state, entry, digests, told);
+  const value = sentDigests(state, entry, digests, sent_responses);
   return { type: MessageType.ClientResponse, request, entry, value, digests };
 }
 

@@ -48,7 +48,7 @@ export class ResponseCheck {
   /** Whether this run has diverged. Its later responses depend on the incorrect one. */
   #isSuppressed = false;
 
-  constructor(private readonly told: SentResponses) {}
+  constructor(private readonly sent_responses: SentResponses) {}
 
   /** The first known divergent response. */
   get difference(): Difference | undefined {
@@ -76,10 +76,11 @@ export class ResponseCheck {
    * is a new one.
    */
   verify(entry: Entry, answer: Value | undefined, actions_digest = 0): Verdict | undefined {
-    if (entry >= this.told.end || this.#isSuppressed || this.#verdict === 'unsteady') return undefined;
-    const told = this.told.get(entry);
-    const digest = told === 0 || answer === undefined ? 0 : digestOf(answer, actions_digest);
-    if (digest !== 0 && digest !== told)
+    if (entry >= this.sent_responses.end || this.#isSuppressed || this.#verdict === 'unsteady')
+      return undefined;
+    const sent_digest = this.sent_responses.get(entry);
+    const digest = sent_digest === 0 || answer === undefined ? 0 : digestOf(answer, actions_digest);
+    if (digest !== 0 && digest !== sent_digest)
       return this.differ(differenceAt(entry, answer ?? '', actions_digest));
     // The program has been fixed, or it diverges only intermittently.
     if (this.#difference !== undefined && entry >= this.#difference.entry) this.clear();

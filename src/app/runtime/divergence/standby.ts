@@ -63,7 +63,7 @@ export class Standby {
   #confirmed_crash: Entry | undefined;
 
   /** `told` supplies the digests of the responses that clients received. */
-  constructor(private readonly told: Pick<SentResponses, 'get'>) {}
+  constructor(private readonly sent_responses: Pick<SentResponses, 'get'>) {}
 
   /** Call when a standby connects with the state at entry `state`. `reads`: it supports reads. */
   begin(state: Entry, reads: boolean): void {
@@ -118,7 +118,8 @@ export class Standby {
    * starts from a snapshot after that entry proves nothing, so this persists until `forget`.
    */
   get crashed_at(): Entry | undefined {
-    if (this.#crash !== undefined && this.told.get(this.#crash) !== 0) this.#confirmed_crash ??= this.#crash;
+    if (this.#crash !== undefined && this.sent_responses.get(this.#crash) !== 0)
+      this.#confirmed_crash ??= this.#crash;
     return this.#confirmed_crash;
   }
 
@@ -131,7 +132,7 @@ export class Standby {
     if (life === undefined) return;
     const silent = silent_from ?? Infinity;
     for (const [entry, given] of life.waiting) {
-      const digest = this.told.get(entry);
+      const digest = this.sent_responses.get(entry);
       if (digest === 0 && entry < silent) continue;
       life.waiting.delete(entry);
       if (digest === 0) continue;
@@ -197,13 +198,13 @@ export function describe({ compared, different, first }: Comparisons, active_ver
   const count = (n: number): string => n.toLocaleString('en');
   const alike = `matches ${count(compared - different)} of ${count(compared)} responses`;
   if (first === undefined) return alike;
-  const { entry, asked = '', told = '', answer } = first;
+  const { entry, asked: request = '', told: sent = '', answer } = first;
   const width = Math.max(active_version.length, own.length);
   const line = (version: string, text: string): string => `  ${version.padEnd(width)}  ${short(text)}`;
-  const what = `${alike}; the first difference is at entry ${count(entry)}${asked === '' ? '' : `: ${short(asked)}`}`;
-  if (told === answer && told !== '')
+  const what = `${alike}; the first difference is at entry ${count(entry)}${request === '' ? '' : `: ${short(request)}`}`;
+  if (sent === answer && sent !== '')
     return `${what}\n  The responses are equal, but their alarms or calls differ.`;
-  return [what, ...(told === '' ? [] : [line(active_version, told)]), line(own, answer)].join('\n');
+  return [what, ...(sent === '' ? [] : [line(active_version, sent)]), line(own, answer)].join('\n');
 }
 
 /** Escapes and truncates a request or response for display. */

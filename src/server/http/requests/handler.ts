@@ -183,9 +183,9 @@ async function request(context: RequestContext): Promise<Outcome> {
 }
 
 async function read({ forwarder, body, right, signal }: RequestContext): Promise<Outcome> {
-  const said = await body();
-  if ('status' in said) return said;
-  return outcomeOf(() => forwarder.read(said.text, right, signal), 'read');
+  const text = await body();
+  if ('status' in text) return text;
+  return outcomeOf(() => forwarder.read(text.text, right, signal), 'read');
 }
 
 async function readName(context: RequestContext): Promise<Outcome> {
@@ -334,8 +334,8 @@ function refusalOf(error: unknown, kind: Kind): Refused {
   // An error without a certainty occurred before the request was sent.
   if (!isRequestError(error)) return refused(503, 'unreachable', (error as Error).message);
   const { code, certainty, asked, message } = error;
-  const said = message === code ? '' : message.slice(code.length + 2);
-  const text = code === 'closed' ? 'this node is stopping; retry at another node' : said;
+  const detail = message === code ? '' : message.slice(code.length + 2);
+  const text = code === 'closed' ? 'this node is stopping; retry at another node' : detail;
   return {
     status: statusOf(code, certainty, kind === 'keyed'),
     code,
