@@ -115,9 +115,9 @@ class Requests {
     const vote = this.#time('and its Accepted', () => datagramOf(accepted, FOLLOWER, LEADER));
     step(follower, { type: 'durable', position: follower.journal.appended });
     step(leader, { type: 'durable', position: leader.journal.appended });
-    const heard = this.#time('the Accepted is read', () => read(vote));
+    const vote_message = this.#time('the Accepted is read', () => read(vote));
     const answered = this.#time('and handled by the leader, with the answer', () =>
-      deliver(leader, FOLLOWER, heard),
+      deliver(leader, FOLLOWER, vote_message),
     );
     if (answered.filter(({ type }) => type === 'reply').length !== GROUP) {
       throw new BenchError('the core did not respond to every request of a batch');

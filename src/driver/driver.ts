@@ -418,7 +418,7 @@ export class Driver {
       case 'close':
         return this.#reply(effect.connection, undefined);
       case 'set-timer':
-        if (effect.timer === 'leader') this.#probe.heard();
+        if (effect.timer === 'leader') this.#probe.onMessage();
         return this.#timers.set(effect.timer, effect.min_ms, effect.max_ms);
       case 'clear-timer':
         return this.#timers.clear(effect.timer);

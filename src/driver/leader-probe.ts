@@ -35,7 +35,7 @@ export class LeaderProbe {
   #leader: AgentIndex | undefined;
   /** The last result for the leader's port. */
   #port: PortStatus = 'unknown';
-  #heard_ms = -Infinity;
+  #last_seen_ms = -Infinity;
   /** Whether the leader's last two messages were close together. */
   #busy = false;
   #asked_ms = -Infinity;
@@ -58,10 +58,10 @@ export class LeaderProbe {
   }
 
   /** Called for each message from the leader. */
-  heard(): void {
+  onMessage(): void {
     const now_ms = this.#options.now_ms();
-    this.#busy = now_ms - this.#heard_ms < this.#busy_quiet_ms;
-    this.#heard_ms = now_ms;
+    this.#busy = now_ms - this.#last_seen_ms < this.#busy_quiet_ms;
+    this.#last_seen_ms = now_ms;
     if (this.#leader === undefined || this.#port === 'refused') return;
     if (this.#port === 'listens') {
       if (this.#endWait === undefined) this.#wait(this.#quiet_ms);
@@ -92,7 +92,7 @@ export class LeaderProbe {
 
   #poll(): void {
     if (this.#leader === undefined) return;
-    const due_ms = Math.max(this.#heard_ms + this.#quiet_ms, this.#asked_ms + PAUSE_MS);
+    const due_ms = Math.max(this.#last_seen_ms + this.#quiet_ms, this.#asked_ms + PAUSE_MS);
     const wait_ms = due_ms - this.#options.now_ms();
     if (wait_ms > 0) this.#wait(wait_ms);
     else this.#ask(this.#leader);

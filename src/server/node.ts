@@ -298,20 +298,20 @@ export class Node implements StatusSource {
       address: security.here,
       trust: security.trust,
       onMessage: (from, message) => {
-        if (this.#peers.hears(from, message)) this.#driver.receive(from, message);
+        if (this.#peers.accepts(from, message)) this.#driver.receive(from, message);
         else this.#refused.count('peer-refused');
       },
       onGreeting: (from, greeting) => {
         this.#peers.greeted(from, greeting);
-        if (this.#peers.refusal(from) === undefined) this.#scheduler.time.heard(from, greeting);
-        this.#members.heard(from);
+        if (this.#peers.refusal(from) === undefined) this.#scheduler.time.onGreeting(from, greeting);
+        this.#members.onGreeting(from);
         this.#tiebreaker?.poll();
         if (this.#peers.refusal(from) === undefined) this.#backup.greeted(from, greeting);
         this.#backup_sync?.poll();
-        this.#versions.heard(from);
+        this.#versions.onGreeting(from);
         this.replication.onReport(from, greeting.keeps);
       },
-      onStranger: (from, greeting) => this.#peers.met(from, greeting),
+      onStranger: (from, greeting) => this.#peers.onUnknownGreeting(from, greeting),
       onDone: (from) => this.#onPeerDone(from),
       isReady: () => this.#has_begun,
       onDropped: (code) => this.#refused.count(code),

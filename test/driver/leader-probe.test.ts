@@ -41,7 +41,7 @@ class Fixture {
       const due = this.#timers.filter(({ due_ms }) => due_ms <= this.now_ms);
       this.#timers = this.#timers.filter(({ due_ms }) => due_ms > this.now_ms);
       for (const { done } of due) done();
-      if (i % message_interval_ms === 0) this.probe.heard();
+      if (i % message_interval_ms === 0) this.probe.onMessage();
     }
   }
 
@@ -49,7 +49,7 @@ class Fixture {
   follow(leader: number, answer: PortStatus = 'listens'): void {
     this.probe.follow(agent(leader));
     this.checks.at(-1)?.answer(answer);
-    this.probe.heard();
+    this.probe.onMessage();
   }
 
   get waiting(): number {
@@ -148,7 +148,7 @@ describe('driver, leader probe (spec.md, "Liveness")', () => {
   });
 
   it('makes no checks without a leader or after it is stopped', () => {
-    fixture.probe.heard();
+    fixture.probe.onMessage();
     fixture.pass(1_000);
     expect(fixture.checks).to.eql([]);
     fixture.follow(1);
@@ -160,7 +160,7 @@ describe('driver, leader probe (spec.md, "Liveness")', () => {
     fixture.pass(300);
     fixture.probe.stop();
     expect(fixture.checks.at(-1)!.ended).to.equal(true);
-    fixture.probe.heard();
+    fixture.probe.onMessage();
     fixture.pass(5_000);
     expect(fixture.checks).to.have.length(3);
     expect(fixture.waiting).to.equal(0);

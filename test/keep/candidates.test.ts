@@ -6,7 +6,7 @@ import type { ReplicationPeers } from '../../src/cluster/members/replication-pee
 import type { ReplicationMember } from '../../src/cluster/members/program-status.js';
 
 /** Member 2 is the primary. The tests run as member 1. */
-const PRIMARY: Omit<ReplicationMember, 'heard_ms_ago'> = {
+const PRIMARY: Omit<ReplicationMember, 'idle_ms'> = {
   ...{ node: 2, role: 'voter', address: { address: '10.0.0.2', port: '7001' }, behind: 0, is_present: true },
   ...{ session: clientId(9), runs: 3, fronts: '8090', file: '', is_failing: false },
 };
@@ -25,8 +25,8 @@ describe('keep, candidates for primary', () => {
     const handLeadTo = (node: number): Promise<void> => Promise.resolve(void given.push(node));
     const replication = Object.assign(view, { handLeadTo }) as unknown as ReplicationPeers;
     const candidates = new Candidates(replication, () => undefined);
-    const poll = (now_ms: number, heard_ms_ago: number): void => {
-      view.members = [{ ...PRIMARY, heard_ms_ago }];
+    const poll = (now_ms: number, idle_ms: number): void => {
+      view.members = [{ ...PRIMARY, idle_ms }];
       performance.now = () => now_ms;
       try {
         candidates.followPrimary(NO_EPOCH);
@@ -48,7 +48,7 @@ describe('keep, candidates for primary', () => {
   it('transfers the leadership to a primary that cannot reach the log, once the log is idle', () => {
     const transfers = (health: ReplicationMember['health'], growth: number, more = {}): number[] => {
       const given: number[] = [];
-      const members = [{ ...PRIMARY, runs: 0, heard_ms_ago: 0, health }];
+      const members = [{ ...PRIMARY, runs: 0, idle_ms: 0, health }];
       const handLeadTo = (node: number): Promise<void> => Promise.resolve(void given.push(node));
       const peers = { self: 1, leads: true, leader_timeout_ms: 250, committed: 0, members, handLeadTo };
       const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
@@ -75,10 +75,10 @@ describe('keep, candidates for primary', () => {
       [250, 400],
       [2_000, 2_000],
     ] as const) {
-      const member = (node: number, heard_ms_ago: number): ReplicationMember => ({
+      const member = (node: number, idle_ms: number): ReplicationMember => ({
         ...PRIMARY,
         node,
-        heard_ms_ago,
+        idle_ms,
       });
       const members = [member(1, 0), member(2, failover_ms), member(3, failover_ms + 1)];
       const replication = {
@@ -98,8 +98,8 @@ describe('keep, candidates for primary', () => {
 
   it('logs no warning about the first start on a node that joins a running cluster', () => {
     const members = [
-      { ...PRIMARY, node: 1, runs: 0, heard_ms_ago: 0, directory: 'empty' },
-      { ...PRIMARY, heard_ms_ago: 0 },
+      { ...PRIMARY, node: 1, runs: 0, idle_ms: 0, directory: 'empty' },
+      { ...PRIMARY, idle_ms: 0 },
     ];
     const peers = { self: 1, leader_timeout_ms: 400, voters: 2, members, primary: members[1] };
     const logged: string[] = [];
@@ -115,11 +115,11 @@ describe('keep, candidates for primary', () => {
   });
 
   it('waits longer for the source of a migration, until its directory is committed', () => {
-    const eligible = (heard_ms_ago: number, more = {}): number[] => {
-      const members = [0, heard_ms_ago, heard_ms_ago].map((ms, i) => ({
+    const eligible = (idle_ms: number, more = {}): number[] => {
+      const members = [0, idle_ms, idle_ms].map((ms, i) => ({
         ...PRIMARY,
         node: i + 1,
-        heard_ms_ago: ms,
+        idle_ms: ms,
       }));
       const peers = { self: 1, leader_timeout_ms: 400, voters: 3, members } as unknown as ReplicationPeers;
       const epochs = { ...NO_EPOCH, node: 2, has_files: true, is_directory: true, ...more } as const;
@@ -131,7 +131,7 @@ describe('keep, candidates for primary', () => {
   });
 
   it('does not immediately repeat an interrupted migration', () => {
-    const members = [{ ...PRIMARY, heard_ms_ago: 0, directory: 'adopt' }];
+    const members = [{ ...PRIMARY, idle_ms: 0, directory: 'adopt' }];
     const peers = { self: 1, leader_timeout_ms: 400, voters: 1, members, raiseFormat: () => undefined };
     const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
     expect(candidates.migrationTarget()).to.include({ node: 2 });
@@ -141,7 +141,7 @@ describe('keep, candidates for primary', () => {
   });
 
   it('reports a majority only if most voters are reachable', () => {
-    const members = [0, 900, 1_100].map((heard_ms_ago, i) => ({ ...PRIMARY, node: i + 1, heard_ms_ago }));
+    const members = [0, 900, 1_100].map((idle_ms, i) => ({ ...PRIMARY, node: i + 1, idle_ms }));
     const hasMajority = (voters: number): boolean =>
       new Candidates({ voters, members, witnesses: [] } as unknown as ReplicationPeers, () => undefined)
         .hasMajority;
@@ -154,7 +154,7 @@ describe('keep, candidates for primary', () => {
         ...PRIMARY,
         node: i + 1,
         runs: 0,
-        heard_ms_ago: 0,
+        idle_ms: 0,
         ...report,
       }));
       const peers = { self: 1, leads: true, leader_timeout_ms: 250, voters: 3, members };

@@ -27,13 +27,13 @@ describe('net: throttle for unreachable peers', () => {
   it('admits everything for a short time after a message from the peer', () => {
     const clock = new ManualClock();
     const throttle = new UnreachablePeerThrottle(SHARE_BYTES, clock.now_ms);
-    throttle.heard(clock.time_ms);
+    throttle.onMessage(clock.time_ms);
     expect(sentIn(throttle, clock, 1_000)).to.equal((100_000 * MESSAGE_BYTES) / 10);
     expect(throttle.silent).to.equal(false);
     clock.time_ms += 1_000;
     expect(throttle.silent).to.equal(true);
     expect(sentIn(throttle, clock, SEARCH_MS)).to.be.below(SHARE_BYTES);
-    throttle.heard(clock.time_ms);
+    throttle.onMessage(clock.time_ms);
     expect(throttle.admits(1e9)).to.equal(true);
   });
 

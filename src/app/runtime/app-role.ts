@@ -68,7 +68,7 @@ export class AppRole {
 
   /** Whether the connected application is a standby. */
   get is_standby(): boolean {
-    return this.#options.standby.life !== undefined;
+    return this.#options.standby.run !== undefined;
   }
 
   /** Whether the local version is the active one, whether or not it is running. */
@@ -142,29 +142,29 @@ export class AppRole {
     if (added.some(({ entry }) => this.#run === undefined || (next() ?? 0) > entry)) reload();
   }
 
-  #change(life: Run): void {
+  #change(run: Run): void {
     const { standby, divergence, driver, done, reload } = this.#options;
     if (!this.is_active) {
       // The old version keeps running as a standby until it is replaced.
       if (this.is_standby) return;
       divergence.detached();
-      const state = done() ?? life.state;
+      const state = done() ?? run.state;
       const { from = 0 } = this.#active_version ?? {};
       // It has executed entries that now belong to the new version, so its state no longer matches the log.
       if (state > from) reload();
-      else standby.begin(state, life.reads);
+      else standby.begin(state, run.reads);
       return;
     }
     if (!this.is_standby) {
       // If another version was active in between, this application lacks that version's changes.
       const current = this.#active_version;
-      if (current !== undefined && !mayBegin(current, life.state)) reload();
+      if (current !== undefined && !mayBegin(current, run.state)) reload();
       return;
     }
-    if (!this.mayBeginWith(life.state)) return reload();
-    const { answers } = standby.life ?? {};
+    if (!this.mayBeginWith(run.state)) return reload();
+    const { answers } = standby.run ?? {};
     if (answers !== undefined) driver.dispatch({ type: 'recalled', answers });
     standby.end();
-    divergence.attached(done() ?? entryOf(0), life.reads, life.state);
+    divergence.attached(done() ?? entryOf(0), run.reads, run.state);
   }
 }

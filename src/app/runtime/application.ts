@@ -520,7 +520,7 @@ export class Application {
 
   get summary(): AppSummary {
     const { version, standby, condition } = this;
-    const about = { version, standby: standby.life, replay_to: this.#replay_to, condition };
+    const about = { version, standby: standby.run, replay_to: this.#replay_to, condition };
     if (this.#process === undefined) return summaryOfConnection(this.#readers?.app, about);
     const differs_at = this.answers.difference?.entry;
     return summaryOfProcess(this.#process.status, { ...about, differs_at, state_bytes: this.#state_bytes });

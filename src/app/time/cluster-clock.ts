@@ -61,7 +61,7 @@ export class ClusterClock {
   }
 
   /** Records a member's wall clock reading. */
-  hear(member: AgentIndex, time_ms: number): void {
+  record(member: AgentIndex, time_ms: number): void {
     const at_ms = this.#options.now_ms();
     this.#shown.set(member, { ahead_ms: time_ms - at_ms, at_ms });
     this.#set(at_ms);

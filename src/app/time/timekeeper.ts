@@ -117,8 +117,8 @@ export class Timekeeper implements TimeSource {
   }
 
   /** Call for each greeting from an accepted member. */
-  heard(from: AgentIndex, { time_ms, later, answered = entryOf(0) }: ClockReport): void {
-    if (time_ms !== undefined) this.clock.hear(from, time_ms);
+  onGreeting(from: AgentIndex, { time_ms, later, answered = entryOf(0) }: ClockReport): void {
+    if (time_ms !== undefined) this.clock.record(from, time_ms);
     // Older releases send neither field.
     if (time_ms === undefined) this.#answered.delete(from);
     else this.#answered.set(from, answered);

@@ -19,7 +19,7 @@ export interface ReloadInputs {
   /** The snapshot for the cutover, once the leader has announced it. */
   readonly next: Entry | undefined;
   /** The entry from which the local standby started; undefined if there is no standby. */
-  readonly life: Entry | undefined;
+  readonly run: Entry | undefined;
   /** Whether the application cannot start from any local snapshot. */
   readonly lacks_state: boolean;
   readonly kept: readonly Entry[];
@@ -34,15 +34,15 @@ export interface ReloadInputs {
  * node lacks.
  */
 export function wantedStates(situation: ReloadInputs): SnapshotFilter {
-  const { is_fresh, next, life, lacks_state, kept, active_version, is_active, skips } = situation;
+  const { is_fresh, next, run, lacks_state, kept, active_version, is_active, skips } = situation;
   if (is_fresh) return next === undefined ? undefined : (saved) => saved >= next;
   const isRight = (saved: Entry): boolean =>
     respectsSkips(skips, saved) &&
     (!is_active || active_version === undefined || mayBegin(active_version, saved));
-  if (life === undefined) return lacks_state ? (saved) => isRight(saved) && !kept.includes(saved) : undefined;
+  if (run === undefined) return lacks_state ? (saved) => isRight(saved) && !kept.includes(saved) : undefined;
   // If the standby's version is now active, it started from a snapshot of the previous version or one that
   // includes a skipped entry.
-  return is_active ? isRight : (saved) => saved > life && isRight(saved);
+  return is_active ? isRight : (saved) => saved > run && isRight(saved);
 }
 
 export interface StandbyReloaderOptions {

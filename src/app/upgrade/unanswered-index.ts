@@ -108,7 +108,7 @@ export class UnansweredIndex {
    * Adopts the commit index of a leader that knows its own index. It covers every response from earlier
    * incarnations of this node.
    */
-  hear(committed: Entry): void {
+  onCommitted(committed: Entry): void {
     if (!this.#leads) this.#from ??= committed;
   }
 }

@@ -220,15 +220,15 @@ export class Versions {
   /** The current run of the local standby, if one is connected. */
   get #run(): StandbyProgress | undefined {
     const { standby, summary, replay_to } = this.#options.application;
-    const { life, unverified = Infinity } = standby;
-    if (life === undefined) return undefined;
+    const { run, unverified = Infinity } = standby;
+    if (run === undefined) return undefined;
     // While clients are served, the digests of the latest responses are always in transit.
     const isOverdue = unverified < replay_to || !standby.is_alike || !this.#isServed;
     const loads = 'saves' in summary && summary.saves;
     return {
-      state: life.state,
+      state: run.state,
       loads,
-      differs_at: life.first?.entry,
+      differs_at: run.first?.entry,
       unverified: isOverdue ? standby.unverified : undefined,
     };
   }
@@ -246,14 +246,14 @@ export class Versions {
   async rewrite(entry: Entry): Promise<{ readonly version: string; readonly different: number } | string> {
     const { state, application } = this.#options;
     const { version, standby } = application;
-    const { life } = standby;
+    const { run } = standby;
     const differs_from = firstMismatch(this.#run);
     if (runsActiveVersion(state)) return 'the leader runs the active version, so there is nothing to rewrite';
-    if (life === undefined || version === undefined || differs_from === undefined)
+    if (run === undefined || version === undefined || differs_from === undefined)
       return "the leader's application has not finished replaying the log; try again when it has";
     if (entry !== differs_from) return `nothing was changed: the divergence begins at entry ${differs_from}`;
-    const { different } = life;
-    return (await this.#cutover.rewrite(version, life.state, entry)) ?? { version, different };
+    const { different } = run;
+    return (await this.#cutover.rewrite(version, run.state, entry)) ?? { version, different };
   }
 
   /** The next step; undefined if this node does not lead. */
@@ -304,13 +304,13 @@ export class Versions {
   /** Set if the local version is the active one, but has only states of its predecessor to start from. */
   get #missing_snapshot(): Condition | undefined {
     const { state, application, snapshots } = this.#options;
-    const [{ active_version }, { life }] = [state.learner, application.standby];
+    const [{ active_version }, { run }] = [state.learner, application.standby];
     if (active_version === undefined || !runsActiveVersion(state)) return undefined;
     const isUsable = (saved: Entry): boolean => mayBegin(active_version, saved);
     const is_missing =
-      life === undefined
+      run === undefined
         ? application.lacks_state && active_version.from !== undefined && !snapshots.kept.some(isUsable)
-        : !isUsable(life.state);
+        : !isUsable(run.state);
     if (!is_missing) return undefined;
     if (!this.#reloader.is_due)
       return { code: 'app-snapshot-missing', text: missingSnapshotText(active_version) };
@@ -377,7 +377,7 @@ export class Versions {
   /** Fetches the details of the first divergence, for display. */
   async #explain(): Promise<void> {
     const { application, explain, now_ms } = this.#options;
-    const { first } = application.standby.life ?? {};
+    const { first } = application.standby.run ?? {};
     // Retried, because no leader may be known yet or it may not have the response.
     if (first === undefined || first.told !== undefined || now_ms() < this.#explains_from_ms) return;
     this.#explains_from_ms = now_ms() + RETRY_MS;
@@ -414,11 +414,11 @@ export class Versions {
   }
 
   /** Call after each greeting from a member. */
-  heard(from: AgentIndex): void {
+  onGreeting(from: AgentIndex): void {
     const { state, peers, unanswered_index, application } = this.#options;
     const { silent_from, committed, version, standby } = peers.peerState(from);
     const knows = silent_from !== undefined && committed !== undefined;
-    if (from === state.election.leader && knows) unanswered_index.hear(committed);
+    if (from === state.election.leader && knows) unanswered_index.onCommitted(committed);
     // No immediate action is needed if both nodes run the active version.
     const isCalm = version === application.version && standby === undefined && !application.is_standby;
     if (!isCalm || this.#cutover.is_under_way) this.#poll();
@@ -457,13 +457,13 @@ export class Versions {
   get #standbyReport(): AppReport['standby'] {
     const { state, application } = this.#options;
     const { version, standby, summary, is_fresh } = application;
-    const { life } = standby;
+    const { run } = standby;
     if (is_fresh)
       return { state: entryOf(0), agreed: entryOf(0), is_alike: true, loads: true, is_fresh, about: '' };
-    if (life === undefined || !('saves' in summary) || summary.busy === 'loading' || summary.done === null)
+    if (run === undefined || !('saves' in summary) || summary.busy === 'loading' || summary.done === null)
       return undefined;
     return {
-      state: life.state,
+      state: run.state,
       agreed: standby.agreed(entryOf(summary.done)),
       is_alike: standby.is_alike,
       loads: summary.saves,
@@ -533,7 +533,7 @@ export class Versions {
       lacks_state,
       skips,
       next: this.#next?.state,
-      life: standby.life?.state,
+      run: standby.run?.state,
       active_version,
       is_active: runsActiveVersion(state),
       kept: snapshots.kept,

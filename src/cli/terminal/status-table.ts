@@ -191,8 +191,13 @@ function keptRow({ address, kept }: AgentStatus): string[][] {
 }
 
 function peerRow(node: AgentStatus, peer: PeerStatus): string[] {
-  const heard = peer.last_heard_ms_ago;
-  return [node.address, peer.address, heard === null ? 'never' : `${heard} ms ago`, peer.last_message ?? '-'];
+  const idle_ms = peer.last_heard_ms_ago;
+  return [
+    node.address,
+    peer.address,
+    idle_ms === null ? 'never' : `${idle_ms} ms ago`,
+    peer.last_message ?? '-',
+  ];
 }
 
 /** Describes the managed program. The replica process is mentioned only if it does not work. */

@@ -144,8 +144,8 @@ export class MembershipChanges {
     return (member) => {
       const condition = this.#conditionOf(member);
       if (indexOf(member) === state.config.self) return condition;
-      const { heard_ms_ago = Infinity } = peers.peerState(indexOf(member));
-      return { ...condition, answers: condition.answers && heard_ms_ago < now_ms() - since_ms };
+      const { idle_ms = Infinity } = peers.peerState(indexOf(member));
+      return { ...condition, answers: condition.answers && idle_ms < now_ms() - since_ms };
     };
   }
 
@@ -358,8 +358,8 @@ export class MembershipChanges {
   /** Checks that a quorum of the remaining voters is alive before a voter is removed. */
   async #whyNeeded(member: Member): Promise<string | undefined> {
     if (member.role !== 'voter' || member.leaving === true) return undefined;
-    const heard = this.#activeSince(this.#options.now_ms());
-    const why = (): string | undefined => whyNotWithout(this.#membership, member, heard);
+    const conditions = this.#activeSince(this.#options.now_ms());
+    const why = (): string | undefined => whyNotWithout(this.#membership, member, conditions);
     return (await this.#waitFor(() => why() === undefined, LIVENESS_CHECK_MS)) ? undefined : why();
   }
 
@@ -404,8 +404,9 @@ export class MembershipChanges {
   async #whyNoQuorumWithout(member: Member): Promise<string | undefined> {
     const voters = votersOf(this.#membership);
     if (member.role !== 'voter' || voters.length === 1) return undefined;
-    const heard = this.#activeSince(this.#options.now_ms());
-    const answering = (): number => voters.filter((one) => one.id !== member.id && heard(one).answers).length;
+    const conditions = this.#activeSince(this.#options.now_ms());
+    const answering = (): number =>
+      voters.filter((one) => one.id !== member.id && conditions(one).answers).length;
     const enough = quorumSize(voters.length);
     if (await this.#waitFor(() => answering() >= enough, LIVENESS_CHECK_MS)) return undefined;
     return (

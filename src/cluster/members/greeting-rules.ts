@@ -22,7 +22,7 @@ export interface GreetingContext extends Origin {
    * count at its start.
    */
   readonly journal: string;
-  readonly life: string;
+  readonly incarnation: string;
   readonly began: number;
   readonly notes: MemberMetadataMap;
   /** Formats commands that messages suggest to the operator. */
@@ -97,7 +97,8 @@ export function identityConflictOf(
       `${here.self + 1} ${nameOf(here, here.self)}" on another member and create a ` +
       'new data directory here. Until then the cluster continues without this node'
     );
-  if (greeting.known === '' || greeting.known === here.life || greeting.noted <= here.began) return undefined;
+  if (greeting.known === '' || greeting.known === here.incarnation || greeting.noted <= here.began)
+    return undefined;
   return (
     `${peer} has recorded ${greeting.noted} batches in this node's journal, which ` +
     `had only ${here.began} at startup: this node's disk was rolled back or truncated. ` +

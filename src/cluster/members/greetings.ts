@@ -61,7 +61,7 @@ export interface GreetingsOptions extends Omit<GreetingContext, 'notes'> {
   /** Persists the peer metadata. Resolves when it is durable. */
   keep(notes: MemberMetadataMap): Promise<void>;
   /** When the last message from a peer arrived, if any. */
-  heardAt?(peer: AgentIndex): number | undefined;
+  lastSeenAt?(peer: AgentIndex): number | undefined;
   /** Called once per greeting interval. */
   onBeat(): void;
   readonly after: After;
@@ -72,9 +72,9 @@ export interface GreetingsOptions extends Omit<GreetingContext, 'notes'> {
 interface Peer {
   readonly index: AgentIndex;
   /** The last verified incarnation of the peer; empty if there is none. */
-  life: string;
+  incarnation: string;
   /** An unverified incarnation, and the lowest `count` that it must echo to be verified. */
-  unverified: { readonly life: string; readonly since: number } | undefined;
+  unverified: { readonly incarnation: string; readonly since: number } | undefined;
   /** The `count` of its last greeting. */
   count: number;
   greeted_ms: number | undefined;
@@ -87,10 +87,10 @@ interface Peer {
   /** The newest data directory format that the peer supports; 0 is the first. */
   format: number;
   /** The peer's incarnation as durably recorded here, and a lower bound on its journal's batch count. */
-  kept_life: string;
+  stored_incarnation: string;
   kept_reached: number;
   /** Whether its messages are processed, and whether it may be sent messages other than greetings. */
-  may_hear: boolean;
+  may_accept: boolean;
   may_address: boolean;
   readonly answers: TokenBucket;
 }
@@ -142,7 +142,7 @@ export class Greetings {
   #newPeer(index: AgentIndex): Peer {
     return {
       index,
-      life: '',
+      incarnation: '',
       unverified: undefined,
       count: 0,
       greeted_ms: undefined,
@@ -151,9 +151,9 @@ export class Greetings {
       conflict: undefined,
       not_ready_reason: '',
       format: 0,
-      kept_life: this.#notes.get(index)?.life ?? '',
+      stored_incarnation: this.#notes.get(index)?.life ?? '',
       kept_reached: this.#notes.get(index)?.reached ?? 0,
-      may_hear: this.#options.cluster === undefined,
+      may_accept: this.#options.cluster === undefined,
       may_address: false,
       answers: new TokenBucket({ ...ANSWER_RATE, now_ms: this.#options.now_ms }),
     };
@@ -201,11 +201,11 @@ export class Greetings {
   }
 
   /** Whether this peer's messages may be processed. */
-  mayHear(from: AgentIndex): boolean {
-    return this.#peer(from)?.may_hear === true;
+  mayAccept(from: AgentIndex): boolean {
+    return this.#peer(from)?.may_accept === true;
   }
 
-  /** Recomputes `#rejection`, and `may_hear` and `may_address` for every peer. */
+  /** Recomputes `#rejection`, and `may_accept` and `may_address` for every peer. */
   #updatePermissions(): void {
     const { now_ms, timeout_ms, began, cluster } = this.#options;
     this.#rejection = this.#conflict() ?? this.#foreign.whyExcluded(this.#agreeingCount);
@@ -213,12 +213,12 @@ export class Greetings {
     // A node with an empty journal may be a voter whose disk was replaced, so all peers must check it first.
     const isKnown = began > 0 || this.#isKnownToAll();
     for (const peer of this.#peers) {
-      const { refusal, unverified, knows_us, life } = peer;
+      const { refusal, unverified, knows_us, incarnation } = peer;
       // All members of a rebuilt cluster send greetings. A peer that has sent none may belong to the old
       // cluster, which has the same IDs and addresses.
-      const isMet = cluster === undefined || life !== '';
-      const isWanted = this.#rejection === undefined && refusal === undefined && isMet;
-      peer.may_hear = isWanted && unverified === undefined;
+      const is_verified = cluster === undefined || incarnation !== '';
+      const isWanted = this.#rejection === undefined && refusal === undefined && is_verified;
+      peer.may_accept = isWanted && unverified === undefined;
       peer.may_address = isWanted && (isOver || (isKnown && knows_us));
     }
   }
@@ -250,7 +250,7 @@ export class Greetings {
     );
     if (peer === undefined) return undefined;
     if (peer.refusal !== undefined) return peer.refusal;
-    return whyFormatUnsupported(this.#name(peer.index), peer.life !== '');
+    return whyFormatUnsupported(this.#name(peer.index), peer.incarnation !== '');
   }
 
   /**
@@ -258,8 +258,8 @@ export class Greetings {
    * until the voters change again.
    */
   #isRetired({ index, greeted_ms }: Peer): boolean {
-    const heard_ms = this.#options.heardAt?.(index) ?? greeted_ms ?? -Infinity;
-    const isSilent = this.#options.now_ms() - heard_ms > GREETING_TTL_MS;
+    const last_seen_ms = this.#options.lastSeenAt?.(index) ?? greeted_ms ?? -Infinity;
+    const isSilent = this.#options.now_ms() - last_seen_ms > GREETING_TTL_MS;
     return isSilent && this.#options.memberOf(index)?.role === 'gone';
   }
 
@@ -273,7 +273,7 @@ export class Greetings {
     within_ms = SILENT_BEATS * Math.min(this.#options.heartbeat_ms, MAX_BEAT_MS),
   ): boolean {
     const { format: known = 0, greeted_ms = -Infinity } = this.#peer(index) ?? {};
-    return known >= format && (this.#options.heardAt?.(index) ?? greeted_ms) - greeted_ms <= within_ms;
+    return known >= format && (this.#options.lastSeenAt?.(index) ?? greeted_ms) - greeted_ms <= within_ms;
   }
 
   /** Why this node must not participate, if there is a reason. */
@@ -304,11 +304,11 @@ export class Greetings {
   }
 
   #commonFields(): Omit<Greeting, 'known' | 'noted' | 'count' | 'heard'> {
-    const { journal, life, began } = this.#options;
+    const { journal, incarnation, began } = this.#options;
     return {
       members: this.#members,
       journal,
-      life,
+      life: incarnation,
       began,
       reached: this.#options.reached(),
       journals: journalsOf(this.#context),
@@ -319,16 +319,16 @@ export class Greetings {
   }
 
   #greeting(
-    { kept_life, kept_reached, count }: Pick<Peer, 'kept_life' | 'kept_reached' | 'count'>,
+    { stored_incarnation, kept_reached, count }: Pick<Peer, 'stored_incarnation' | 'kept_reached' | 'count'>,
     alike = this.#commonFields(),
   ): Greeting {
     this.#count++;
-    return { ...alike, known: kept_life, noted: kept_reached, count: this.#count, heard: count };
+    return { ...alike, known: stored_incarnation, noted: kept_reached, count: this.#count, heard: count };
   }
 
   /** Returns the greeting with which this node identifies itself over TCP. */
   identify({ count }: Pick<Greeting, 'count'>): Greeting {
-    return this.#greeting({ kept_life: '', kept_reached: 0, count });
+    return this.#greeting({ stored_incarnation: '', kept_reached: 0, count });
   }
 
   /** Handles the TCP greeting of a peer that is unreachable over UDP. Only its member list can be trusted. */
@@ -353,7 +353,7 @@ export class Greetings {
     if (peer === undefined) return;
     peer.count = greeting.count;
     peer.greeted_ms = this.#options.now_ms();
-    const isKnown = greeting.life === peer.life;
+    const isKnown = greeting.life === peer.incarnation;
     if (isKnown || this.#isProven(peer, greeting)) this.#accept(peer, greeting);
     this.#updatePermissions();
     // Reply immediately to a new incarnation, which needs this node's greeting to verify it and to be
@@ -364,13 +364,13 @@ export class Greetings {
   #accept(peer: Peer, greeting: Greeting): void {
     const { index: from } = peer;
     peer.unverified = undefined;
-    peer.life = greeting.life;
+    peer.incarnation = greeting.life;
     peer.not_ready_reason = greeting.obstacle;
     peer.format = greeting.format;
     const { refusal, conflict } = peer;
     peer.refusal = refusalOf(this.#context, from, greeting);
     peer.conflict = identityConflictOf(this.#context, from, greeting);
-    peer.knows_us = greeting.known === this.#options.life;
+    peer.knows_us = greeting.known === this.#options.incarnation;
     this.#report(peer, refusal, conflict);
     const { address } = this.#options.memberOf(from) ?? {};
     if (address !== undefined && !areSeparateClusters(greeting.members, this.#members))
@@ -382,31 +382,31 @@ export class Greetings {
    * An old greeting can be replayed, so a new incarnation must echo a `count` that was sent after it first
    * appeared.
    */
-  #isProven(peer: Peer, { life, heard }: Greeting): boolean {
-    if (peer.unverified?.life !== life) {
-      peer.unverified = { life, since: this.#count + 1 };
+  #isProven(peer: Peer, { life: incarnation, heard: echoed }: Greeting): boolean {
+    if (peer.unverified?.incarnation !== incarnation) {
+      peer.unverified = { incarnation, since: this.#count + 1 };
       return false;
     }
-    return heard >= peer.unverified.since && heard <= this.#count;
+    return echoed >= peer.unverified.since && echoed <= this.#count;
   }
 
   #recordPeer(peer: Peer, greeting: Greeting): void {
-    const { journal, life, reached } = greeting;
+    const { journal, life: incarnation, reached } = greeting;
     const news = newJournalsOf(this.#context, peer.index, greeting);
     for (const [index, name] of news) this.#notes.set(index, { journal: name, life: '', reached: 0 });
     this.#grown ||= news.length > 0;
     const noted = this.#notes.get(peer.index);
-    if (reached > (noted?.reached ?? -1) || life !== noted?.life) {
+    if (reached > (noted?.reached ?? -1) || incarnation !== noted?.life) {
       const isSame = noted !== undefined && journal.startsWith(noted.journal);
       this.#notes.set(peer.index, {
         journal,
-        life,
+        life: incarnation,
         reached: isSame ? Math.max(reached, noted.reached) : reached,
       });
       this.#grown = true;
     }
-    if (life === peer.kept_life) peer.kept_reached = Math.max(reached, peer.kept_reached);
-    if (life !== peer.kept_life || news.length > 0) this.#persist();
+    if (incarnation === peer.stored_incarnation) peer.kept_reached = Math.max(reached, peer.kept_reached);
+    if (incarnation !== peer.stored_incarnation || news.length > 0) this.#persist();
   }
 
   #persist(): void {
@@ -436,9 +436,9 @@ export class Greetings {
   #onPersisted(notes: MemberMetadataMap): void {
     this.#persisted_ms = this.#options.now_ms();
     for (const peer of this.#peers) {
-      const { life = '', reached = 0 } = notes.get(peer.index) ?? {};
-      if (life === peer.kept_life) continue;
-      peer.kept_life = life;
+      const { life: incarnation = '', reached = 0 } = notes.get(peer.index) ?? {};
+      if (incarnation === peer.stored_incarnation) continue;
+      peer.stored_incarnation = incarnation;
       peer.kept_reached = reached;
       if (!this.#stopped) this.#greet(peer);
     }
@@ -473,8 +473,8 @@ export class Greetings {
   get #agreeingCount(): number {
     const now_ms = this.#options.now_ms();
     const others = this.#peers.filter(
-      ({ greeted_ms, refusal, life }) =>
-        life !== '' &&
+      ({ greeted_ms, refusal, incarnation }) =>
+        incarnation !== '' &&
         refusal === undefined &&
         greeted_ms !== undefined &&
         now_ms - greeted_ms <= GREETING_TTL_MS,

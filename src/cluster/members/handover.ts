@@ -134,7 +134,7 @@ export class Handover {
    * Handles a peer's greeting. Aborts a transfer to a peer that has become ineligible, as happens when the
    * entire cluster is being stopped.
    */
-  heard(from: AgentIndex): void {
+  onGreeting(from: AgentIndex): void {
     const { state, peers } = this.#options;
     if (this.#attempt?.to === from && peers.peerState(from).ineligible !== undefined)
       this.#attempt.end(state.config.self);
@@ -188,8 +188,7 @@ export class Handover {
 
   /** Returns the eligible, caught-up voter that sent a message most recently and so is most likely alive. */
   #best(): AgentIndex | undefined {
-    const silenceOf = (peer: AgentIndex): number =>
-      this.#options.peers.peerState(peer).heard_ms_ago ?? Infinity;
+    const silenceOf = (peer: AgentIndex): number => this.#options.peers.peerState(peer).idle_ms ?? Infinity;
     const able = this.#others.filter((peer) => this.#whyNot(peer) === undefined);
     return able.sort((a, b) => silenceOf(a) - silenceOf(b))[0];
   }

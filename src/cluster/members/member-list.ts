@@ -187,7 +187,7 @@ export function memberList(
           programText(there, peerState.ineligible) +
           plan,
         behind: peerState.behind ?? null,
-        last_heard_ms_ago: peerState.heard_ms_ago ?? null,
+        last_heard_ms_ago: peerState.idle_ms ?? null,
         release: peerState.release ?? null,
         ...versionFields(peerState),
         ...primaryFlag(there),
@@ -311,10 +311,10 @@ function failuresToOutage(voters: readonly ReachableVoter[], quorum: number): nu
 
 const ABSENT = { silent: 'silent', unheard: 'never heard', refused: 'refused' } as const;
 
-function presenceOf({ refusal, is_present, heard_ms_ago }: PeerState): Presence {
+function presenceOf({ refusal, is_present, idle_ms }: PeerState): Presence {
   if (refusal !== undefined) return 'refused';
   if (is_present) return 'here';
-  return heard_ms_ago === undefined ? 'unheard' : 'silent';
+  return idle_ms === undefined ? 'unheard' : 'silent';
 }
 
 function activityOf({ ineligible }: PeerState, leads: boolean, role: Role): string {
@@ -332,11 +332,11 @@ export function foreignClusters({ neighbours = [] }: Pick<MemberList, 'neighbour
 
 /** Why leadership cannot be transferred to a member now; undefined if it can. */
 export function whyNoSuccessor(id: number, address: string, peerState: PeerState): string | undefined {
-  const { refusal, is_present, heard_ms_ago, behind = 0, release, ineligible } = peerState;
+  const { refusal, is_present, idle_ms, behind = 0, release, ineligible } = peerState;
   const name = `member ${id}`;
   if (refusal !== undefined) return `the votes of ${name} are ignored: ${refusal}`;
-  if (!is_present && heard_ms_ago === undefined) return `${name} has not responded since this node started`;
-  if (!is_present) return `${name} has not responded for ${Math.round((heard_ms_ago ?? 0) / 1000)} s`;
+  if (!is_present && idle_ms === undefined) return `${name} has not responded since this node started`;
+  if (!is_present) return `${name} has not responded for ${Math.round((idle_ms ?? 0) / 1000)} s`;
   if (release === undefined)
     return `${name} (${address}) runs a release without leadership transfer; upgrade it first`;
   if (ineligible !== undefined) return `${name} cannot lead now: ${ineligible.text}`;

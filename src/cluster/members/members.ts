@@ -126,8 +126,8 @@ export class Members {
   }
 
   /** Call after each greeting from a member. */
-  heard(from: AgentIndex): void {
-    this.handover.heard(from);
+  onGreeting(from: AgentIndex): void {
+    this.handover.onGreeting(from);
     this.handover.transferIfStuck();
     this.changes.poll();
   }

@@ -39,7 +39,7 @@ export interface PeerState {
   /** Whether it can be expected to vote. */
   readonly is_present: boolean;
   /** Undefined if no message has arrived since this node started. */
-  readonly heard_ms_ago: number | undefined;
+  readonly idle_ms: number | undefined;
   /** Its lag in entries at its last report; undefined if it has not reported. */
   readonly behind: number | undefined;
   /** Its commit index. */
@@ -73,7 +73,7 @@ export interface PeerState {
 }
 
 /** The part of `PeerState` that comes from greetings. */
-export type ReportedState = Omit<PeerState, 'refusal' | 'is_present' | 'heard_ms_ago'>;
+export type ReportedState = Omit<PeerState, 'refusal' | 'is_present' | 'idle_ms'>;
 
 export const NOTHING_REPORTED: ReportedState = {
   behind: undefined,

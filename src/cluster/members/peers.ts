@@ -146,7 +146,7 @@ export class Peers {
       command: this.command,
       others: this.#others,
       journal: identity.journal,
-      life: randomBytes(8).toString('hex'),
+      incarnation: randomBytes(8).toString('hex'),
       began,
       notes,
       heartbeat_ms,
@@ -160,7 +160,7 @@ export class Peers {
       peerState: () => this.#ownState(),
       greet: (to, greeting) => socket.greet(to, greeting),
       keep: (kept) => writeMemberMetadata(directory, agents, kept),
-      heardAt: (peer) => this.#last_received.get(peer)?.at_ms,
+      lastSeenAt: (peer) => this.#last_received.get(peer)?.at_ms,
       onBeat: () => {
         this.#checkReleases();
         const others = this.#others.filter(
@@ -318,13 +318,13 @@ export class Peers {
   }
 
   /** Records a message from a peer. Returns whether it may be processed. */
-  hears(from: AgentIndex, message: PeerMessage): boolean {
+  accepts(from: AgentIndex, message: PeerMessage): boolean {
     const { type } = message;
     this.#recordReceived(from, MESSAGE_NAMES[type] ?? '');
     // This may be the first message after a downgrade of the peer. The core must know about the downgrade
     // before it responds.
     if (type === MessageType.Prepare && !isLeadershipCheck(message.entry)) this.#checkReleases();
-    return this.#greetings.mayHear(from);
+    return this.#greetings.mayAccept(from);
   }
 
   #checkReleases(): void {
@@ -341,7 +341,7 @@ export class Peers {
     const { committed } = greeting;
     const { state } = this.#options;
     // A follower may be the only member that still has the entries missing here.
-    if (isBehind(state) && committed > state.learner.committed && this.#greetings.mayHear(from)) {
+    if (isBehind(state) && committed > state.learner.committed && this.#greetings.mayAccept(from)) {
       this.#options.onOutdated(from, committed);
     }
     // Compute the lag now, so that entries chosen after the greeting do not count.
@@ -364,7 +364,7 @@ export class Peers {
     return {
       refusal: this.refusal(peer) ?? (is_present ? ignoring : this.#options.trust?.refusalOf(peer)),
       is_present: is_present && ignoring === undefined,
-      heard_ms_ago: this.lastHeard(peer)?.ms_ago,
+      idle_ms: this.lastSeen(peer)?.ms_ago,
       ...reported,
     };
   }
@@ -382,8 +382,8 @@ export class Peers {
     const { membership } = this.#options.state.learner;
     return this.#others.flatMap((index) => {
       const { role, address = this.#unlogged.get(index) } = memberAt(membership, index) ?? {};
-      const isHeard = this.#isRecentlyActive(index) && this.#greetings.mayHear(index);
-      return address === undefined || role === 'gone' || isHeard ? [] : [{ index, address }];
+      const is_active = this.#isRecentlyActive(index) && this.#greetings.mayAccept(index);
+      return address === undefined || role === 'gone' || is_active ? [] : [{ index, address }];
     });
   }
 
@@ -415,7 +415,7 @@ export class Peers {
    * Handles a greeting from an unknown sender, which may have joined while this node was down. Returns
    * whether the sender is a current or former member of this cluster.
    */
-  met({ name, address }: UnknownSender, greeting: Greeting): boolean {
+  onUnknownGreeting({ name, address }: UnknownSender, greeting: Greeting): boolean {
     const index = indexOfName(this.#options.state.config.agents, name);
     if (index !== undefined) this.#places.claim(index, address);
     if (index === undefined || !this.#isAhead(greeting)) {
@@ -430,11 +430,11 @@ export class Peers {
 
   #recordReceived(from: AgentIndex, message: string): void {
     const at_ms = this.#options.clock.now_ms();
-    const heard = this.#last_received.get(from);
-    if (heard === undefined) this.#last_received.set(from, { message, at_ms });
+    const last = this.#last_received.get(from);
+    if (last === undefined) this.#last_received.set(from, { message, at_ms });
     else {
-      heard.message = message;
-      heard.at_ms = at_ms;
+      last.message = message;
+      last.at_ms = at_ms;
     }
   }
 
@@ -443,10 +443,10 @@ export class Peers {
     if (this.#greetings.mayAddress(to)) this.#options.socket.send(to, message, alone);
   }
 
-  lastHeard(peer: AgentIndex): { readonly message: string; readonly ms_ago: number } | undefined {
-    const heard = this.#last_received.get(peer);
-    if (heard === undefined) return undefined;
-    return { message: heard.message, ms_ago: Math.round(this.#options.clock.now_ms() - heard.at_ms) };
+  lastSeen(peer: AgentIndex): { readonly message: string; readonly ms_ago: number } | undefined {
+    const last = this.#last_received.get(peer);
+    if (last === undefined) return undefined;
+    return { message: last.message, ms_ago: Math.round(this.#options.clock.now_ms() - last.at_ms) };
   }
 
   /** Why this peer's votes are ignored; undefined if they count. */
@@ -519,8 +519,8 @@ export class Peers {
     const { request_timeout_ms } = this.#options.state.config;
     if (this.#greetings.refusal(peer) !== undefined) return false;
     const now_ms = this.#options.clock.now_ms();
-    const heard = this.#last_received.get(peer);
-    if (heard === undefined) return now_ms - this.#started_ms <= request_timeout_ms;
+    const last = this.#last_received.get(peer);
+    if (last === undefined) return now_ms - this.#started_ms <= request_timeout_ms;
     return !this.#greetings.greets(peer) || this.#isRecentlyActive(peer);
   }
 

@@ -35,8 +35,8 @@ export class PendingAddressChanges {
   poll(peers: Pick<Peers, 'peerState'>): Pick<MemberListExtras, 'underWay' | 'waitsFor'> {
     for (const [id, since_ms] of this.#since_ms) {
       const member = memberAt(this.#membership, indexOf({ id }));
-      const { heard_ms_ago = Infinity } = peers.peerState(indexOf({ id }));
-      if (member === undefined || heard_ms_ago < this.#now_ms() - since_ms) this.#since_ms.delete(id);
+      const { idle_ms = Infinity } = peers.peerState(indexOf({ id }));
+      if (member === undefined || idle_ms < this.#now_ms() - since_ms) this.#since_ms.delete(id);
       else
         return {
           underWay: `member ${id} is moving to ${formatAddress(member.address)}`,

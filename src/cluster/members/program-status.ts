@@ -16,7 +16,7 @@ export interface ReplicationMember extends ReplicationReport {
   /** Whether the member is reachable. */
   readonly is_present: boolean;
   /** 0 for this node itself. */
-  readonly heard_ms_ago: number;
+  readonly idle_ms: number;
   /** The number of entries that the member lacked at its last progress report. */
   readonly behind: number;
 }
@@ -149,7 +149,7 @@ interface Place {
   readonly epoch: number;
   readonly session: number;
   /** When the member last reported that it runs the program. */
-  heard_ms: number;
+  last_seen_ms: number;
   /** Undefined if this node did not observe the start. */
   readonly since_ms: number | undefined;
 }
@@ -171,15 +171,15 @@ export class ProgramWatch {
     const now = now_ms();
     const primary = primaryAmong(members);
     if (primary !== undefined) {
-      const { node: member, runs: epoch, session, heard_ms_ago } = primary;
+      const { node: member, runs: epoch, session, idle_ms } = primary;
       const before = this.#last;
-      const heard_ms = now - heard_ms_ago;
+      const last_seen_ms = now - idle_ms;
       const is_new = this.#reported_epochs.get(member) !== epoch;
       if (is_new || before?.member !== member) {
         const since_ms = member === self || this.#reported_epochs.has(member) ? now : undefined;
-        this.#last = { member, epoch, session, heard_ms, since_ms };
+        this.#last = { member, epoch, session, last_seen_ms, since_ms };
         if (member === self) onRuns(movedFrom(before, members, self, now));
-      } else before.heard_ms = heard_ms;
+      } else before.last_seen_ms = last_seen_ms;
     }
     this.#reported_epochs = new Map(members.map(({ node, runs }) => [node, runs]));
   }
@@ -213,7 +213,7 @@ function movedFrom(
   // A different session means that the node has restarted and has not run the program since.
   const has_ended = there?.session === before.session && there.runs === 0;
   const is_over = has_ended || before.member === self;
-  return { from: before.member, after_ms: is_over ? null : Math.round(now_ms - before.heard_ms) };
+  return { from: before.member, after_ms: is_over ? null : Math.round(now_ms - before.last_seen_ms) };
 }
 
 export function keptStatus(

@@ -254,11 +254,11 @@ export class ReplicationPeers {
       if (node === this.self)
         return this.#own === undefined
           ? []
-          : [{ node, address, role, is_present: true, heard_ms_ago: 0, behind: 0, ...this.#own }];
+          : [{ node, address, role, is_present: true, idle_ms: 0, behind: 0, ...this.#own }];
       const peerState = peers.peerState(indexOf(member));
-      const { keeps, refusal, is_present, heard_ms_ago = Infinity, behind = Infinity } = peerState;
+      const { keeps, refusal, is_present, idle_ms = Infinity, behind = Infinity } = peerState;
       if (keeps === undefined || refusal !== undefined) return [];
-      return [{ node, address, role, is_present, heard_ms_ago, behind, ...keeps }];
+      return [{ node, address, role, is_present, idle_ms, behind, ...keeps }];
     });
   }
 

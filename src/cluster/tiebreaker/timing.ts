@@ -57,12 +57,12 @@ export class FailureDetector {
     if (this.state.journal.durable < this.#appended) return false;
     const [first, second] = this.#isSilent(peer) ? SILENT_PEER : STALLED_PEER;
     const usual = this.#led_last || peer.ineligible?.code === 'stopping' ? first : second;
-    const wait = is_fit ? (peer.heard_ms_ago === undefined ? UNSEEN_PEER : usual) : INELIGIBLE;
+    const wait = is_fit ? (peer.idle_ms === undefined ? UNSEEN_PEER : usual) : INELIGIBLE;
     return this.#failed_ticks > wait * TICKS_PER_TIMEOUT;
   }
 
-  #isSilent({ heard_ms_ago = Infinity }: PeerState): boolean {
-    return heard_ms_ago > this.state.config.leader_timeout_ms;
+  #isSilent({ idle_ms = Infinity }: PeerState): boolean {
+    return idle_ms > this.state.config.leader_timeout_ms;
   }
 
   /** Returns whether this node leads and its outstanding entries are not being chosen. */

@@ -62,14 +62,14 @@ export class Candidates {
     const { members, leader_timeout_ms } = this.#peers;
     const { failover_ms } = timeoutsFor(leader_timeout_ms);
     return members.filter(
-      ({ node, heard_ms_ago }) => heard_ms_ago <= failover_ms + (node === source ? MIGRATION_GRACE_MS : 0),
+      ({ node, idle_ms }) => idle_ms <= failover_ms + (node === source ? MIGRATION_GRACE_MS : 0),
     );
   }
 
   /** Whether enough voters are up for the log to respond. */
   get hasMajority(): boolean {
     const { members, voters, witnesses } = this.#peers;
-    const up = members.filter(({ role, heard_ms_ago }) => role === 'voter' && heard_ms_ago <= GONE_MS);
+    const up = members.filter(({ role, idle_ms }) => role === 'voter' && idle_ms <= GONE_MS);
     return (
       up.length + witnesses.filter(({ is_present }) => is_present).length >=
       quorumSize(voters + witnesses.length)
@@ -185,7 +185,7 @@ export class Candidates {
     this.#leads_ms = leads ? (this.#leads_ms ?? now_ms) : undefined;
     if (this.#leads_ms === undefined || primary === undefined || primary.node === self) return;
     // This node may have become the leader because the primary has just failed or is changing its address.
-    if (now_ms - primary.heard_ms_ago < this.#leads_ms + TRANSFER_MS) return;
+    if (now_ms - primary.idle_ms < this.#leads_ms + TRANSFER_MS) return;
     if (now_ms - this.#transferred_ms < TRANSFER_MS) return;
     this.#transferred_ms = now_ms;
     void this.#peers.handLeadTo(primary.node);

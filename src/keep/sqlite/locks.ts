@@ -50,7 +50,7 @@ export class Hold {
   #place = 0;
   #last_place = 0;
   /** The number of consecutive checks that found another process checkpointing. */
-  #met = 0;
+  #checkpoints_seen = 0;
   /** The number of consecutive checks that found the two wal-index headers different. */
   #torn = 0;
 
@@ -90,13 +90,13 @@ export class Hold {
     if (this.#state === 'holding') this.#beginYield(salts, frames, is_logged);
     else if (this.#state === 'aside') this.#endYield(salts);
     if (this.#state === 'returning' && this.#isEnd(salts, frames)) this.readToEnd();
-    return this.#met > 0 || this.#state !== 'holding';
+    return this.#checkpoints_seen > 0 || this.#state !== 'holding';
   }
 
   #beginYield(salts: bigint, frames: number, is_logged: boolean): void {
-    this.#met = this.#isCheckpointRunning() ? this.#met + 1 : 0;
+    this.#checkpoints_seen = this.#isCheckpointRunning() ? this.#checkpoints_seen + 1 : 0;
     // An automatic checkpoint holds the lock briefly and gives up. Only a waiting one is seen twice.
-    if (this.#met < 2 || !is_logged || !this.#takePlace(frames)) return;
+    if (this.#checkpoints_seen < 2 || !is_logged || !this.#takePlace(frames)) return;
     // A checkpoint copies up to the last commit that it knew when it read the marks. If no commit follows
     // this mark yet, the checkpoint either knows of none or reads the marks later.
     if (this.#isEnd(salts, frames)) {
@@ -110,7 +110,7 @@ export class Hold {
     const is_waiting = this.#index.copied < mark && this.#isEnd(salts, mark) && this.#isCheckpointRunning();
     if (is_waiting || !tryLockRange(this.#shm, READ_FILE, 'shared')) return;
     this.#state = 'returning';
-    this.#met = 0;
+    this.#checkpoints_seen = 0;
   }
 
   /** Whether nothing was committed after `frames`. */

@@ -328,10 +328,10 @@ class UdpAgentSocket implements AgentSocket {
   /** Handles a peer's messages, received as a datagram or in datagram format over TCP. */
   #receiveFrom(peer: Peer, bytes: Buffer): void {
     const now_ms = this.#now_ms();
-    peer.throttle.heard(now_ms);
+    peer.throttle.onMessage(now_ms);
     const messages = peer.reader.read(bytes);
     if (messages === undefined) return;
-    if (messages.length > 1) peer.evidence.heard(now_ms);
+    if (messages.length > 1) peer.evidence.onMessage(now_ms);
     this.#batch(() => {
       for (const message of messages) {
         peer.size.onReceived(message, now_ms);

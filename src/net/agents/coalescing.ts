@@ -26,12 +26,12 @@ export const EVIDENCE_REFRESH_MS = 3_000;
 
 /** Coalescing state for one peer. Times are from a monotonic clock. */
 export class CoalescingEvidence {
-  #heard_ms = Number.NEGATIVE_INFINITY;
+  #last_seen_ms = Number.NEGATIVE_INFINITY;
   #shown_ms = Number.NEGATIVE_INFINITY;
 
   /** Records a coalesced datagram from the peer. */
-  heard(now_ms: number): void {
-    this.#heard_ms = now_ms;
+  onMessage(now_ms: number): void {
+    this.#last_seen_ms = now_ms;
   }
 
   /** Records a coalesced datagram to the peer. */
@@ -41,7 +41,7 @@ export class CoalescingEvidence {
 
   /** Whether the peer is known to accept coalesced datagrams. */
   understood(now_ms: number): boolean {
-    return now_ms - this.#heard_ms < EVIDENCE_LIFETIME_MS;
+    return now_ms - this.#last_seen_ms < EVIDENCE_LIFETIME_MS;
   }
 
   /** Whether the next traffic to the peer should include a probe. */

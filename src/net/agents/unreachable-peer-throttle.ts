@@ -24,7 +24,7 @@ const DATAGRAM_OVERHEAD_BYTES = 768;
 export class UnreachablePeerThrottle {
   readonly #now_ms: () => number;
   readonly #allowance: TokenBucket;
-  #heard_ms = -Infinity;
+  #last_seen_ms = -Infinity;
 
   /** `share_bytes` is the peer's share of the socket buffer. The clock must be monotonic. */
   constructor(share_bytes: number, now_ms: () => number) {
@@ -34,13 +34,13 @@ export class UnreachablePeerThrottle {
   }
 
   /** Records input from the peer. */
-  heard(now_ms: number): void {
-    this.#heard_ms = now_ms;
+  onMessage(now_ms: number): void {
+    this.#last_seen_ms = now_ms;
   }
 
   /** Whether the peer has sent nothing recently. */
   get silent(): boolean {
-    return this.#now_ms() - this.#heard_ms >= SILENT_AFTER_MS;
+    return this.#now_ms() - this.#last_seen_ms >= SILENT_AFTER_MS;
   }
 
   /**

@@ -116,7 +116,7 @@ export class Monitor {
     const { self } = state.config;
     if (leader === self && !this.#leads) {
       const before = this.#leader;
-      const after_ms = before === undefined ? undefined : peers.peerState(before).heard_ms_ago;
+      const after_ms = before === undefined ? undefined : peers.peerState(before).idle_ms;
       const from = before === undefined ? null : before + 1;
       this.#event_log.note({ kind: 'took-over', from, after_ms: after_ms ?? null });
     }

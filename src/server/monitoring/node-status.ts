@@ -74,7 +74,7 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
   const kept = replication.status;
   return statusOf(state, {
     pair: list.pair,
-    lastHeard: (peer) => peers.lastHeard(peer),
+    lastSeen: (peer) => peers.lastSeen(peer),
     refusal: (peer) => peers.refusal(peer) ?? trust?.refusalOf(peer),
     journal: { ...journal.size(), unflushed: journal.appended - journal.durable },
     snapshots: snapshots.status,
@@ -111,7 +111,7 @@ export function statusInRecovery(state: AgentState, started_ms: number): AgentSt
     is_replica: false,
   } as const;
   return statusOf(state, {
-    lastHeard: () => undefined,
+    lastSeen: () => undefined,
     refusal: () => undefined,
     journal: { segments: 0, begun: 0, bytes: 0, unflushed: 0 },
     snapshots: { kept: [], coming: null },

@@ -113,7 +113,7 @@ export interface StatusSources {
   /** Why the node is not ready; undefined if it is. */
   readonly reason: string | undefined;
   readonly app: AppSummary;
-  readonly lastHeard: (peer: AgentIndex) => { readonly message: string; readonly ms_ago: number } | undefined;
+  readonly lastSeen: (peer: AgentIndex) => { readonly message: string; readonly ms_ago: number } | undefined;
   /** Why a peer's votes are ignored, if they are. */
   readonly refusal: (peer: AgentIndex) => string | undefined;
   readonly journal: JournalStatus;
@@ -203,11 +203,11 @@ function peerStatus(
   index: AgentIndex,
   address: string,
 ): PeerStatus {
-  const heard = sources.lastHeard(index);
+  const last = sources.lastSeen(index);
   return {
     address,
-    last_message: heard?.message ?? null,
-    last_heard_ms_ago: heard?.ms_ago ?? null,
+    last_message: last?.message ?? null,
+    last_heard_ms_ago: last?.ms_ago ?? null,
     committed: state.catchup.commit_indexes.get(index) ?? 0,
     refused: sources.refusal(index) ?? null,
   };

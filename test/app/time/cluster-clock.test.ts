@@ -28,7 +28,7 @@ class Fixture {
     this.steady_ms += ms;
     this.wall_ms += ms;
     ahead_ms.forEach((ahead, i) => {
-      if (ahead !== undefined) this.clock.hear(agentIndex(i + 1), this.right_ms + ahead);
+      if (ahead !== undefined) this.clock.record(agentIndex(i + 1), this.right_ms + ahead);
     });
     return this.clock.time_ms - this.right_ms;
   }

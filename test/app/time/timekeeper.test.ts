@@ -40,7 +40,7 @@ class Fixture {
       wall_ms: () => 1_000_000 + this.now_ms,
       log: (_level, code, text) => this.logged.push(`${code}: ${text}`),
     });
-    if (has_greeted) this.timekeeper.clock.hear(agentIndex(1), 1_000_000);
+    if (has_greeted) this.timekeeper.clock.record(agentIndex(1), 1_000_000);
   }
 
   /** Returns the time that is logged before this request, if any. */
@@ -75,7 +75,7 @@ describe('logging the time (spec.md, "Time")', () => {
       one.state.proposer.term = term && { ...term, gap: entry(began) };
       one.lacking = OLD;
       for (const [i, greeting] of greetings.entries())
-        one.timekeeper.heard(agentIndex(i + 1), { time_ms: 1_000_000, ...greeting });
+        one.timekeeper.onGreeting(agentIndex(i + 1), { time_ms: 1_000_000, ...greeting });
       one.lacking = undefined;
       one.timekeeper.poll();
       return one.last && systemEntryOf(one.last)?.calls_from;
@@ -161,16 +161,16 @@ describe('logging the time (spec.md, "Time")', () => {
     expect(one.timekeeper.greeting).to.deep.equal({ time_ms: 1_000_000 });
     expect(one.submitted).to.be.empty;
     const greeting = { time_ms: 1_000_000, later: true } as Greeting;
-    one.timekeeper.heard(agentIndex(1), greeting);
+    one.timekeeper.onGreeting(agentIndex(1), greeting);
     expect(one.submitted).to.have.length(1);
     one.know({ began_ms: 0, now_ms: 0 }).now_ms += 10;
     expect(one.ahead()).to.equal(1_000_010);
-    one.timekeeper.heard(agentIndex(1), greeting);
+    one.timekeeper.onGreeting(agentIndex(1), greeting);
     one.now_ms += 20_000;
     expect(one.ahead(), "the peer's report has expired").to.equal(undefined);
-    one.timekeeper.heard(agentIndex(1), greeting);
+    one.timekeeper.onGreeting(agentIndex(1), greeting);
     expect(one.ahead()).to.be.a('number');
-    one.timekeeper.heard(agentIndex(1), { ...greeting, later: false });
+    one.timekeeper.onGreeting(agentIndex(1), { ...greeting, later: false });
     one.now_ms += 10;
     expect(one.ahead()).to.equal(undefined);
   });
@@ -197,7 +197,7 @@ describe('logging the time (spec.md, "Time")', () => {
     one.timekeeper.poll();
     expect(one.submitted).to.be.empty;
     one.now_ms = 500;
-    for (let i = 0; i < 2; i++) one.timekeeper.heard(agentIndex(1), { time_ms: 1_000_500 });
+    for (let i = 0; i < 2; i++) one.timekeeper.onGreeting(agentIndex(1), { time_ms: 1_000_500 });
     expect(one.submitted).to.deep.equal([1_000_500]);
   });
 });

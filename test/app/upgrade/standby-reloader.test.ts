@@ -30,7 +30,7 @@ describe('reloading a standby application', () => {
 
 describe('the snapshots that an application should restart from', () => {
   const active = { version: 'new', from: entry(2608), at: entry(2609) };
-  const defaults = { is_fresh: false, next: undefined, life: undefined, lacks_state: false, skips: [] };
+  const defaults = { is_fresh: false, next: undefined, run: undefined, lacks_state: false, skips: [] };
   const wanted = (changes: Partial<Parameters<typeof wantedStates>[0]>): number[] | undefined => {
     const kept = [entry(1576), entry(2028)];
     const isWanted = wantedStates({ ...defaults, kept, active_version: active, is_active: true, ...changes });
@@ -46,6 +46,6 @@ describe('the snapshots that an application should restart from', () => {
   });
 
   it('are any that are later than the loaded one for a standby version', () => {
-    expect(wanted({ is_active: false, life: entry(2028) })).to.deep.equal([2608, 2700]);
+    expect(wanted({ is_active: false, run: entry(2028) })).to.deep.equal([2608, 2700]);
   });
 });

@@ -93,8 +93,8 @@ describe("a node's index of unanswered entries", () => {
   it('starts at the first commit index that a leader reports, if the node has stored none', () => {
     const unanswered = new UnansweredIndex(new OneAgent(1).state, undefined);
     expect(unanswered.from).to.equal(undefined);
-    unanswered.hear(entry(7));
-    unanswered.hear(entry(9));
+    unanswered.onCommitted(entry(7));
+    unanswered.onCommitted(entry(9));
     expect(unanswered.from).to.equal(7);
   });
 });

@@ -85,7 +85,7 @@ class Harness {
   #peerState(peer: AgentIndex): PeerState {
     const is_present = !this.unreachable.has(peer);
     const version = this.unreported.has(peer) ? undefined : 'new';
-    return { ...NOTHING_REPORTED, refusal: undefined, is_present, heard_ms_ago: 0, version };
+    return { ...NOTHING_REPORTED, refusal: undefined, is_present, idle_ms: 0, version };
   }
 
   /** Advances the clock, and returns the reason that the node cannot serve. */

@@ -26,7 +26,7 @@ function changesOf(
       peerState: (peer) => ({
         refusal: undefined,
         is_present: present.includes(peer),
-        heard_ms_ago: 0,
+        idle_ms: 0,
         behind: 0,
         release: undefined,
         ineligible: undefined,

@@ -99,7 +99,7 @@ export class Member {
       agents,
       cluster,
       journal: disk.journal,
-      life: incarnation,
+      incarnation,
       began: disk.groups,
       notes: disk.notes,
       heartbeat_ms: 200,
@@ -125,7 +125,7 @@ export class Member {
             resolve();
           });
         }),
-      heardAt: () => this.last_message_ms,
+      lastSeenAt: () => this.last_message_ms,
       onBeat: () => undefined,
       after: (ms, done) => network.after(ms, done),
       now_ms: () => network.now_ms,
@@ -154,7 +154,7 @@ export class Member {
   /** Whether this member both accepts messages from the peer at `port` and sends to it. */
   communicatesWith(port: number): boolean {
     const index = this.#index(ADDRESSES[port - 7001]!)!;
-    return this.greetings.mayHear(index) && this.greetings.mayAddress(index);
+    return this.greetings.mayAccept(index) && this.greetings.mayAddress(index);
   }
 
   refusal(port: number): string | undefined {

@@ -297,7 +297,7 @@ describe('greetings (spec.md, "Greetings")', () => {
     it('a rebuilt member never accepts a peer that sends no greetings', async () => {
       const network = new SimulatedNetwork();
       const a = network.start(7001, fresh('aa'), ADDRESSES.slice(0, 3), x);
-      const isAccepted = (port: number): boolean => a.greetings.mayHear(agentIndex(port - 7001));
+      const isAccepted = (port: number): boolean => a.greetings.mayAccept(agentIndex(port - 7001));
       expect(isAccepted(7002)).to.equal(false);
       await network.pass(2 * TIMEOUT_MS);
       expect(isAccepted(7002) || a.greetings.mayAddress(agentIndex(1))).to.equal(false);

@@ -18,7 +18,7 @@ describe('a leader whose application cannot respond', () => {
       state,
       peers: {
         peerState: (peer) => ({
-          ...{ refusal: undefined, is_present: true, heard_ms_ago: peer, behind: 0, release: '0.3.0' },
+          ...{ refusal: undefined, is_present: true, idle_ms: peer, behind: 0, release: '0.3.0' },
           ineligible: readCondition(unfit[peer - 1] ?? '', undefined),
           version: undefined,
         }),
@@ -59,7 +59,7 @@ describe('a planned leadership transfer', () => {
     const events: string[] = [];
     let onDrained = (): void => undefined;
     const { state } = new OneAgent(0, 3).lead();
-    const peer = { refusal: undefined, is_present: true, heard_ms_ago: 0, behind: 0, release: '0.3.0' };
+    const peer = { refusal: undefined, is_present: true, idle_ms: 0, behind: 0, release: '0.3.0' };
     const handover = new Handover({
       state,
       peers: {

@@ -10,7 +10,7 @@ const DISK_FULL: Condition = { code: 'disk-full', text: 'the data volume is full
 /** `may_fail` as reported by a healthy leader with these two peers. */
 function mayFail(...peers: readonly Partial<PeerState>[]): number {
   const { state } = new OneAgent().lead();
-  const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
+  const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, idle_ms: 0 };
   return memberList(state, (peer) => ({ ...present, ...peers[peer - 1] }), undefined).may_fail;
 }
 
@@ -49,7 +49,7 @@ describe('the number of members that may fail', () => {
 
 describe('the state of a replica', () => {
   function stateWith(text: string | undefined, problem: string): string | undefined {
-    const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
+    const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, idle_ms: 0 };
     const keeps = { session: clientId(1), runs: 0, fronts: '', file: '', is_failing: false, problem };
     const ineligible: Condition | undefined = text === undefined ? undefined : { code: 'app-starting', text };
     const peer = { ...present, ineligible, keeps };
@@ -67,7 +67,7 @@ describe('the state of a replica', () => {
 describe('the state of a pair', () => {
   const pair = { state: 'protected', text: 'Either member may fail now.' } as const;
   const listWith = (peer: Partial<PeerState>, ineligible?: Condition) => {
-    const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
+    const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, idle_ms: 0 };
     return memberList(new OneAgent(0, 2).state, () => ({ ...present, ...peer }), ineligible, { pair });
   };
 

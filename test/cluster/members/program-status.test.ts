@@ -28,7 +28,7 @@ const REPORT: ProgramReport = {
 function member(node: number, changes: Partial<ReplicationMember> = {}): ReplicationMember {
   return {
     ...{ node, address: { address: `10.0.0.${node}`, port: '7001' }, role: 'voter' },
-    ...{ is_present: true, heard_ms_ago: 0, behind: 0 },
+    ...{ is_present: true, idle_ms: 0, behind: 0 },
     ...{ session: node as ClientId, runs: 0, fronts: '8090,8091', file: '', is_failing: false },
     ...changes,
   };
@@ -55,7 +55,7 @@ describe('the status of a replicated program', () => {
     const { poll, moves, watch } = watching();
     poll(0, member(1), member(2));
     poll(50, member(1, { runs: 1 }), member(2));
-    poll(600, member(1, { runs: 1, heard_ms_ago: 600 }), member(2));
+    poll(600, member(1, { runs: 1, idle_ms: 600 }), member(2));
     // The machine returns before another member is promoted. It is a new incarnation with a new session.
     poll(20, member(1, { session: 9 as ClientId }), member(2));
     poll(20, member(1, { session: 9 as ClientId }), member(2, { runs: 2 }));

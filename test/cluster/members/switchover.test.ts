@@ -14,7 +14,7 @@ function member(id: number, role: Member['role'] = 'voter'): Member {
 
 function replica(node: number, changes: Partial<ReplicationMember> = {}): ReplicationMember {
   return {
-    ...{ node, address: member(node).address, role: 'voter', is_present: true, heard_ms_ago: 0, behind: 0 },
+    ...{ node, address: member(node).address, role: 'voter', is_present: true, idle_ms: 0, behind: 0 },
     ...{ session: node as ClientId, runs: 0, fronts: '', file: '', is_failing: false },
     ...changes,
   };

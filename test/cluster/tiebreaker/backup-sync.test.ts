@@ -23,7 +23,7 @@ function setUp(voters: number) {
     refuse: () => undefined,
     close: () => seen.push('close'),
   };
-  const peer = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
+  const peer = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, idle_ms: 0 };
   const sync = new BackupSync({
     state,
     backup,

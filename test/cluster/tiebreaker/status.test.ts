@@ -7,7 +7,7 @@ import type { TiebreakerStore } from '../../../src/cluster/tiebreaker/store-prob
 import { Tiebreaker } from '../../../src/cluster/tiebreaker/tiebreaker.js';
 import { OneAgent } from '../../support/one-agent.js';
 
-const PRESENT: PeerState = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
+const PRESENT: PeerState = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, idle_ms: 0 };
 
 /** The leader of an armed pair, with a manual clock and a store on which a claim hangs until it is failed. */
 function setUp(peer: PeerState, sync_problem?: string) {
@@ -60,7 +60,7 @@ function setUp(peer: PeerState, sync_problem?: string) {
 
 describe("the tiebreaker's status", () => {
   it('recovers within seconds from a claim that fails after the peer has returned', async () => {
-    const { tiebreaker, world, claims, run } = setUp({ ...PRESENT, is_present: false, heard_ms_ago: 60_000 });
+    const { tiebreaker, world, claims, run } = setUp({ ...PRESENT, is_present: false, idle_ms: 60_000 });
     await run(2_000);
     expect(claims).to.have.length(1);
     world.peer = PRESENT;

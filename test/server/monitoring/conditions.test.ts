@@ -94,7 +94,7 @@ function decideLocally(release: Release, given: Case) {
   };
 }
 
-const PRESENT = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0, behind: 0 };
+const PRESENT = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, idle_ms: 0, behind: 0 };
 
 /** The decisions of member 2, which runs `sender`, and those of its leader, which runs `receiver`. */
 function decide(sender: Release, receiver: Release, given: Case) {

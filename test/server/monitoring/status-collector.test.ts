@@ -37,7 +37,7 @@ function reportOf(member: number, changes: Partial<SelfReport> = {}): SelfReport
 const PRESENT: PeerState = {
   refusal: undefined,
   is_present: true,
-  heard_ms_ago: 1,
+  idle_ms: 1,
   behind: 0,
   release: '0.1.0',
   ineligible: undefined,

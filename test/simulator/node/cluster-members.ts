@@ -173,7 +173,7 @@ export class ClusterMembers {
     if (isNewer && isRemoved(membership, state.config.self)) return this.process.machine.leave();
     if (isNewer || (isBehind(state) && committed > state.learner.committed))
       driver.dispatch({ type: 'outdated', peer: from, committed });
-    this.handover.heard(from);
+    this.handover.onGreeting(from);
     this.handover.transferIfStuck();
     this.poll();
     this.app()?.onGreeting(from);
@@ -181,10 +181,10 @@ export class ClusterMembers {
 
   #peerState(peer: AgentIndex): PeerState {
     const onGreeting = this.#greetings.get(peer);
-    const heard_ms_ago = onGreeting && this.ports.clock.now_ms() - onGreeting.at_ms;
-    const is_present = (heard_ms_ago ?? Infinity) < PRESENT_BEATS * this.core.state.config.heartbeat_ms;
+    const idle_ms = onGreeting && this.ports.clock.now_ms() - onGreeting.at_ms;
+    const is_present = (idle_ms ?? Infinity) < PRESENT_BEATS * this.core.state.config.heartbeat_ms;
     const { reported = NOTHING_REPORTED, behind } = onGreeting ?? {};
-    return { ...reported, refusal: undefined, is_present, heard_ms_ago, behind };
+    return { ...reported, refusal: undefined, is_present, idle_ms, behind };
   }
 
   /** Advances the pending change. */

@@ -483,7 +483,7 @@ export class Node implements Listener, Machine, CheckedNode {
 
   onClockReading(from: AgentIndex, reading: Parameters<Listener['onClockReading']>[1]): void {
     const { incarnation } = this;
-    incarnation?.arrive(() => incarnation.time?.timekeeper.heard(from, reading));
+    incarnation?.arrive(() => incarnation.time?.timekeeper.onGreeting(from, reading));
   }
 
   digests(first: Entry, count: number): string | undefined {

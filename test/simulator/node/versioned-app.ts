@@ -258,7 +258,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   onGreeting(from: AgentIndex): void {
-    this.#versions.heard(from);
+    this.#versions.onGreeting(from);
   }
 
   read(index: Entry, reads: readonly AppRead[]): void {

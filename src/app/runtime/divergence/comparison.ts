@@ -138,12 +138,12 @@ export class Comparison {
   async #compare(leader: AgentIndex): Promise<boolean> {
     const { state, app } = this.#options;
     const { answers } = state.clients;
-    const { runs: life, has_begun } = app;
+    const { runs: run, has_begun } = app;
     this.#skip(answers.answered);
     const first = this.#next;
     const own = readDigests(digestsOf(answers, first, MAX_DIGESTS));
     const theirs = own.length === 0 ? [] : await this.#ask(leader, first, own.length);
-    if (life !== app.runs || answers.app !== 'attached') return false;
+    if (run !== app.runs || answers.app !== 'attached') return false;
     const length = Math.min(own.length, theirs.length);
     const at = theirs.findIndex(
       (digest, i) => i < length && digest !== 0 && own[i] !== 0 && digest !== own[i],
@@ -157,7 +157,7 @@ export class Comparison {
       this.#differ(difference, first === this.#agreed);
     }
     const isMore = length > 0 && this.#next < answers.answered;
-    if (has_begun && !isMore && this.#suspect === undefined) this.#compared_run = life;
+    if (has_begun && !isMore && this.#suspect === undefined) this.#compared_run = run;
     return isMore;
   }
 

@@ -88,24 +88,24 @@ export class Standby {
   }
 
   /** The current run; undefined if no standby is connected. */
-  get life(): (Comparisons & Pick<StandbyRun, 'state' | 'reads' | 'answers'>) | undefined {
+  get run(): (Comparisons & Pick<StandbyRun, 'state' | 'reads' | 'answers'>) | undefined {
     return this.#run;
   }
 
   /** `actions_digest` is the digest of the response's scheduled actions. */
   take(entry: Entry, answer: Value | undefined, actions_digest = 0): void {
-    const life = this.#run;
-    if (life === undefined) return;
-    life.answers.keep(entry, answer, actions_digest);
+    const run = this.#run;
+    if (run === undefined) return;
+    run.answers.keep(entry, answer, actions_digest);
     const shown = answer === undefined ? { entry, answer: '(too large)' } : differenceAt(entry, answer);
-    life.waiting.set(entry, {
+    run.waiting.set(entry, {
       ...shown,
       digest: answer === undefined ? TOO_LARGE : digestOf(answer, actions_digest),
     });
-    if (life.waiting.size <= MAX_WAITING) return;
-    const [oldest] = life.waiting.keys();
-    if (oldest !== undefined) life.waiting.delete(oldest);
-    life.dropped ??= oldest;
+    if (run.waiting.size <= MAX_WAITING) return;
+    const [oldest] = run.waiting.keys();
+    if (oldest !== undefined) run.waiting.delete(oldest);
+    run.dropped ??= oldest;
   }
 
   /** Call when the standby crashes repeatedly at an entry. */
@@ -128,20 +128,20 @@ export class Standby {
    * received no responses; undefined if unknown.
    */
   compare(silent_from: Entry | undefined): void {
-    const life = this.#run;
-    if (life === undefined) return;
+    const run = this.#run;
+    if (run === undefined) return;
     const silent = silent_from ?? Infinity;
-    for (const [entry, given] of life.waiting) {
+    for (const [entry, given] of run.waiting) {
       const digest = this.sent_responses.get(entry);
       if (digest === 0 && entry < silent) continue;
-      life.waiting.delete(entry);
+      run.waiting.delete(entry);
       if (digest === 0) continue;
-      life.compared++;
+      run.compared++;
       const difference = digest === given.digest ? undefined : given;
       this.#count(entry, difference);
       if (difference === undefined) continue;
-      life.different++;
-      life.first ??= difference;
+      run.different++;
+      run.first ??= difference;
     }
   }
 
@@ -182,11 +182,11 @@ export class Standby {
    * progress.
    */
   agreed(done: Entry): Entry {
-    const life = this.#run;
-    if (life === undefined) return entryOf(0);
-    if (life.dropped !== undefined) return life.state;
-    const [unknown = done] = life.waiting.keys();
-    return entryOf(Math.max(life.state, Math.min(unknown, life.first?.entry ?? done, done)));
+    const run = this.#run;
+    if (run === undefined) return entryOf(0);
+    if (run.dropped !== undefined) return run.state;
+    const [unknown = done] = run.waiting.keys();
+    return entryOf(Math.max(run.state, Math.min(unknown, run.first?.entry ?? done, done)));
   }
 }
 
