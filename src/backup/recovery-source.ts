@@ -74,8 +74,8 @@ export async function readRecoverySource(
     const contents = {
       index,
       base,
-      ledger: new SegmentIndex(),
-      facts: new JournalSummaryBuilder(base.before),
+      segments: new SegmentIndex(),
+      summary: new JournalSummaryBuilder(base.before),
     };
     const onRecord = (record: Parameters<typeof recover>[1]): void => recover(state, record);
     await readRecords({ storage: disk, directory, identity, ...contents, onRecord, onProgress });

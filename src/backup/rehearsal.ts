@@ -184,9 +184,9 @@ export function newProcess(
       onDetached: () => clearTimeout(timer),
       onAnswer: (entry, answer) => take(entry, textOf(answer)),
       onAnswerTooLarge: (entry) => take(entry, 'a response that exceeds the size limit'),
-      onTrouble: (trouble) => {
-        if (trouble.kind === 'answer-too-large') return;
-        fail(new Error(`${flag}: ${describeProblem(trouble, process.status.last_end)}`));
+      onProblem: (problem) => {
+        if (problem.kind === 'answer-too-large') return;
+        fail(new Error(`${flag}: ${describeProblem(problem, process.status.last_end)}`));
       },
     },
   });
@@ -251,7 +251,7 @@ function savingHalfway(
     halfway
       .save((entry, file) => process().save(entry, file))
       .then(onSaved, (error: unknown) => {
-        // `onTrouble` reports an exit in more detail.
+        // `onProblem` reports an exit in more detail.
         if (process().status.state === 'connected')
           fail(new Error(`--app: cannot save a snapshot halfway through the log: ${describeError(error)}`));
       });
@@ -301,7 +301,7 @@ export function sourceOf(backup: RecoverySource, committed: () => Entry, began_m
 const SESSION = clientId(1);
 
 /** A rehearsal has no clients and no reads. */
-const NO_CLIENTS: Omit<AppProcessCallbacks, 'onAnswer' | 'onAnswerTooLarge' | 'onTrouble'> = {
+const NO_CLIENTS: Omit<AppProcessCallbacks, 'onAnswer' | 'onAnswerTooLarge' | 'onProblem'> = {
   onAttached: () => undefined,
   onDetached: () => undefined,
   onReadAnswered: () => undefined,

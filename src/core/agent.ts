@@ -101,8 +101,8 @@ function startsWithLaterMembers({ joined, self }: AgentConfig): boolean {
 }
 
 /** Initializes a new agent at the start of a compacted journal, from the snapshot that precedes it. */
-export function restore(agent: AgentState, facts: JournalSummary, snapshot: Snapshot): void {
-  restoreLog(agent, facts, snapshot);
+export function restore(agent: AgentState, summary: JournalSummary, snapshot: Snapshot): void {
+  restoreLog(agent, summary, snapshot);
   restoreResponses(agent, snapshot.answers);
 }
 

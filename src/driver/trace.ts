@@ -64,7 +64,7 @@ function nameOf(message: { readonly type: number }): string {
 }
 
 /** The fields that correlate log lines: the entry, the round and the client's request. */
-function fieldsOf(thing: object): Details {
+function fieldsOf(data: object): Details {
   const fields: Details = {};
   const take = (source: object, names: readonly string[]): void => {
     for (const name of names) {
@@ -72,7 +72,7 @@ function fieldsOf(thing: object): Details {
       if (typeof value === 'number') fields[name] = value;
     }
   };
-  take(thing, ['entry', 'round', 'committed']);
-  if ('request' in thing) take(thing.request as object, ['id', 'no']);
+  take(data, ['entry', 'round', 'committed']);
+  if ('request' in data) take(data.request as object, ['id', 'no']);
   return fields;
 }

@@ -185,8 +185,8 @@ export class Watches {
   }
 
   #notifyMembers(port: WatchPort): void {
-    const news = connectResponse(this.#options.state, NO_CLIENT);
-    if (news.members !== undefined) port.send(news);
+    const update = connectResponse(this.#options.state, NO_CLIENT);
+    if (update.members !== undefined) port.send(update);
   }
 
   /** Removes the watches of a closed connection. */

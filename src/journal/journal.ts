@@ -121,8 +121,8 @@ export async function openJournal(options: JournalOptions): Promise<Journal> {
   const contents = {
     index: new EntryIndex(),
     base,
-    ledger: new SegmentIndex(),
-    facts: new JournalSummaryBuilder(base.before),
+    segments: new SegmentIndex(),
+    summary: new JournalSummaryBuilder(base.before),
   };
   const { onRecord, onProgress } = options;
   const stamp = stampOf(identity);
@@ -159,8 +159,8 @@ const MAX_SPARES = 4;
 interface Contents {
   readonly base: Base;
   readonly index: EntryIndex;
-  readonly ledger: SegmentIndex;
-  readonly facts: JournalSummaryBuilder;
+  readonly segments: SegmentIndex;
+  readonly summary: JournalSummaryBuilder;
 }
 
 /** Records that become durable together. */
@@ -233,9 +233,9 @@ class GroupCommitJournal implements Journal {
     const group = this.failed ? undefined : this.groupFor(written);
     this.appended = position(this.appended + 1);
     if (group === undefined) return this.appended;
-    const { facts } = this.contents;
-    group.before ??= new JournalSummaryBuilder(facts);
-    facts.add(record);
+    const { summary } = this.contents;
+    group.before ??= new JournalSummaryBuilder(summary);
+    summary.add(record);
     const offset = group.builder.append(written);
     group.last = this.appended;
     const stored = storedEntry(record);
@@ -296,15 +296,15 @@ class GroupCommitJournal implements Journal {
 
   private async removePrefix(first: Entry, format: number): Promise<void> {
     const { storage, directory, log } = this.options;
-    const { base, index, ledger } = this.contents;
+    const { base, index, segments } = this.contents;
     if (first <= this.first) return;
     // If nothing was written yet, as on a new member, the first segment stays the same.
-    const begun = ledger.neededFrom(first) ?? base;
+    const begun = segments.neededFrom(first) ?? base;
     await this.raise(format);
     await writeBase(storage, directory, this.members, { ...begun, first });
     this.first = first;
     index.forgetBelow(first);
-    ledger.forgetBefore(begun.segment);
+    segments.forgetBefore(begun.segment);
     await this.writer.removeBefore(begun.segment);
     await this.reader.closeIdle();
     log('info', 'journal-compacted', 'Compacted the journal.', {
@@ -319,13 +319,13 @@ class GroupCommitJournal implements Journal {
 
   async writeStartRecord(committed: Entry): Promise<void> {
     const builder = new GroupBuilder();
-    const { facts, ledger } = this.contents;
+    const { summary, segments } = this.contents;
     const record: JournalRecord = { verdict: 'committed', committed };
     builder.append(this.records.write(record));
     try {
       const { segment, group } = await this.writer.write(builder.length, (n) => builder.finish(n));
-      ledger.note(segment, group, facts);
-      facts.add(record);
+      segments.note(segment, group, summary);
+      summary.add(record);
     } catch (error) {
       throw await this.mark(error);
     }
@@ -430,11 +430,11 @@ class GroupCommitJournal implements Journal {
   /** Indexes a durable group, so that its entries are read from disk from now on. */
   private place(group: Group, { segment, offset, group: sequence }: Placement): void {
     const { entries, places } = group;
-    const { index, ledger, facts } = this.contents;
-    ledger.note(segment, sequence, group.before ?? facts);
+    const { index, segments, summary } = this.contents;
+    segments.note(segment, sequence, group.before ?? summary);
     entries.forEach((stored, i) => {
       const { entry } = stored;
-      ledger.hold(entry);
+      segments.hold(entry);
       index.set(entry, segment, offset + (places[2 * i] ?? 0), places[2 * i + 1] ?? 0);
       if (this.unflushed.get(entry) === stored) this.unflushed.delete(entry);
     });

@@ -28,9 +28,9 @@ export interface ReadOptions {
   readonly identity: Identity;
   readonly index: EntryIndex;
   readonly base: Base;
-  readonly ledger: SegmentIndex;
+  readonly segments: SegmentIndex;
   /** Summary of the records, initially of those before `base`. */
-  readonly facts: JournalSummaryBuilder;
+  readonly summary: JournalSummaryBuilder;
   readonly onRecord: (record: JournalRecord) => void;
   readonly onProgress?: ((done: number, total: number) => void) | undefined;
 }
@@ -125,10 +125,10 @@ export async function readRecords(options: ReadOptions): Promise<Scanned> {
 function replayGroup(
   group: ScannedGroup,
   reader: RecordReader,
-  { index, ledger, facts, onRecord }: ReadOptions,
+  { index, segments, summary, onRecord }: ReadOptions,
 ): void {
   const body = group.offset + GROUP_HEADER_BYTES;
-  ledger.note(group.segment, group.sequence, facts);
+  segments.note(group.segment, group.sequence, summary);
   for (const line of group.lines) {
     const { start, end } = line;
     const parsed = reader.read(line);
@@ -136,9 +136,9 @@ function replayGroup(
     const { record } = parsed;
     if (record.verdict === 'accepted' || record.verdict === 'learnt') {
       index.set(record.entry, group.segment, body + start, end - start);
-      ledger.hold(record.entry);
+      segments.hold(record.entry);
     }
-    facts.add(record);
+    summary.add(record);
     try {
       onRecord(record);
     } catch (error) {

@@ -56,11 +56,11 @@ export function splitState(state: AgentState): { rest: AgentState; parts: Iterab
 
 function* inParts<Name extends LargeName>(
   name: Name,
-  things: Iterable<Large[Name]>,
+  items: Iterable<Large[Name]>,
 ): Generator<[Name, Large[Name][]], void> {
   let part: Large[Name][] = [];
-  for (const thing of things) {
-    part.push(thing);
+  for (const item of items) {
+    part.push(item);
     if (part.length < MAX_PART_ITEMS) continue;
     yield [name, part];
     part = [];
@@ -77,20 +77,20 @@ export function* answersIn(given: ResponseCache, end: Entry): Generator<Large['a
 
 /** Inserts a part into its collection. */
 export function restorePart({ acceptor, learner, clients }: AgentState, name: string, part: unknown): void {
-  const things = part as never[];
+  const items = part as never[];
   switch (name) {
     case 'accepted':
-      for (const [entry, acceptance] of things as Large['accepted'][])
+      for (const [entry, acceptance] of items as Large['accepted'][])
         acceptor.accepted.set(entry, acceptance);
       return;
     case 'chosen':
-      for (const [entry, decree] of things as Large['chosen'][]) learner.chosen.set(entry, decree);
+      for (const [entry, decree] of items as Large['chosen'][]) learner.chosen.set(entry, decree);
       return;
     case 'sessions':
-      for (const [id, session] of things as Large['sessions'][]) learner.sessions.sessions.set(id, session);
+      for (const [id, session] of items as Large['sessions'][]) learner.sessions.sessions.set(id, session);
       return;
     case 'answers':
-      for (const { entry, value } of things as Large['answers'][]) clients.answers.given.keep(entry, value);
+      for (const { entry, value } of items as Large['answers'][]) clients.answers.given.keep(entry, value);
       return;
     default:
       throw new TypeError(`unknown collection ${name}`);

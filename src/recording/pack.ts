@@ -45,8 +45,8 @@ export type Redact = (value: string) => string;
 const SECRETS: ReadonlySet<string> = new Set(['token']);
 
 /** Packs a state or an event. */
-export function pack(thing: unknown, redact?: Redact): Packed {
-  return new Packer(redact).pack(thing, '');
+export function pack(data: unknown, redact?: Redact): Packed {
+  return new Packer(redact).pack(data, '');
 }
 
 class Packer {
@@ -55,31 +55,31 @@ class Packer {
 
   constructor(private readonly redact: Redact = (value) => value) {}
 
-  /** `name` is the property name under which `thing` is stored. */
-  pack(thing: unknown, name: string): Packed {
-    if (typeof thing === 'string' && name === 'type') return storedType(thing);
-    if (typeof thing === 'string') return name === 'value' ? this.redact(thing) : thing;
-    if (typeof thing !== 'object' || thing === null) return (thing as Packed | undefined) ?? null;
-    if (Array.isArray(thing)) return thing.map((one) => this.pack(one, name));
-    if (name === 'message') return this.#message(thing as Message);
-    if (name === 'request') return requestIn(thing as Request);
-    if (Symbol.iterator in thing) return this.#many(thing as Iterable<unknown>, name);
+  /** `name` is the property name under which `data` is stored. */
+  pack(data: unknown, name: string): Packed {
+    if (typeof data === 'string' && name === 'type') return storedType(data);
+    if (typeof data === 'string') return name === 'value' ? this.redact(data) : data;
+    if (typeof data !== 'object' || data === null) return (data as Packed | undefined) ?? null;
+    if (Array.isArray(data)) return data.map((one) => this.pack(one, name));
+    if (name === 'message') return this.#message(data as Message);
+    if (name === 'request') return requestIn(data as Request);
+    if (Symbol.iterator in data) return this.#many(data as Iterable<unknown>, name);
     // Responses to reads and entries are bare values, not decrees.
-    if (name === 'value') return { $late: this.redact(textOf(thing as Value)) };
-    const known = this.#known.get(thing);
+    if (name === 'value') return { $late: this.redact(textOf(data as Value)) };
+    const known = this.#known.get(data);
     if (known !== undefined) return { $ref: known };
-    this.#known.set(thing, this.#known.size);
-    if ('noset' in thing && 'value' in thing) return this.#decree(thing as Decree);
-    return this.#object(thing);
+    this.#known.set(data, this.#known.size);
+    if ('noset' in data && 'value' in data) return this.#decree(data as Decree);
+    return this.#object(data);
   }
 
-  #object(thing: object): PackedObject {
-    const isReport = 'round' in thing && 'request' in thing;
-    const packed = Object.entries(thing).map(([name, held]: [string, unknown]): [string, Packed] => {
+  #object(data: object): PackedObject {
+    const isReport = 'round' in data && 'request' in data;
+    const packed = Object.entries(data).map(([name, held]: [string, unknown]): [string, Packed] => {
       const isLogged = isReport && name === 'value' && typeof held === 'string';
       return [
         storedField(name),
-        isLogged ? this.#valueOf(thing.request as Request, held) : this.pack(held, name),
+        isLogged ? this.#valueOf(data.request as Request, held) : this.pack(held, name),
       ];
     });
     return Object.fromEntries(packed);
@@ -120,17 +120,17 @@ class Packer {
     return { ...packed, ...lateIn(message) };
   }
 
-  #many(thing: Iterable<unknown>, name: string): Packed {
+  #many(data: Iterable<unknown>, name: string): Packed {
     const pairs = (all: Iterable<readonly [unknown, unknown]>): [Packed, Packed][] =>
       Array.from(all, ([key, held]) => [this.pack(key, ''), this.pack(held, '')]);
-    if (thing instanceof Map) return { $map: pairs(thing) };
-    if (thing instanceof Set) return { $set: Array.from(thing, (one) => this.pack(one, '')) };
-    if (thing instanceof EntryMap) return { $entries: [MAX_SLOTS, ...pairs(thing)] };
-    if (thing instanceof EntrySet) return { $bits: [...thing] };
-    if (thing instanceof ResponseCache) return { $answers: this.#given(thing) };
+    if (data instanceof Map) return { $map: pairs(data) };
+    if (data instanceof Set) return { $set: Array.from(data, (one) => this.pack(one, '')) };
+    if (data instanceof EntryMap) return { $entries: [MAX_SLOTS, ...pairs(data)] };
+    if (data instanceof EntrySet) return { $bits: [...data] };
+    if (data instanceof ResponseCache) return { $answers: this.#given(data) };
     // The iterables of a snapshot, which are read once: sessions, or responses with their entries.
     const isAnswers = name === 'answers';
-    return Array.from(thing, (one) =>
+    return Array.from(data, (one) =>
       isAnswers ? (one as unknown[]).map((part) => this.pack(part, 'value')) : this.pack(one, ''),
     );
   }
@@ -148,6 +148,6 @@ function requestIn({ id, no, noset }: Request): PackedObject {
 }
 
 /** Marks a raw value, because the core measures its length differently. */
-function lateIn(thing: object): { readonly late?: true } {
-  return 'value' in thing && typeof thing.value === 'object' ? { late: true } : {};
+function lateIn(data: object): { readonly late?: true } {
+  return 'value' in data && typeof data.value === 'object' ? { late: true } : {};
 }

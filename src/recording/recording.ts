@@ -22,7 +22,7 @@ export interface Origin {
   /** The human-readable reason for the recording. */
   readonly why: string;
   /** Whether user values are redacted. */
-  readonly is_veiled: boolean;
+  readonly is_redacted: boolean;
 }
 
 export interface RecordedNode {

@@ -19,7 +19,8 @@ export class RecordingError extends Error {
   override readonly name = 'RecordingError';
 }
 
-interface Head extends Origin {
+interface Head extends Omit<Origin, 'is_redacted'> {
+  readonly is_veiled: boolean;
   readonly recording: number;
 }
 
@@ -50,14 +51,14 @@ export class RecordingWriter {
     private readonly redact?: Redact,
   ) {}
 
-  begin({ release, made, why, is_veiled }: Origin): void {
+  begin({ release, made, why, is_redacted }: Origin): void {
     const is_hidden = this.redact !== undefined;
     const head: Head = {
       recording: RECORDING_FORMAT,
       release,
       made,
       why: is_hidden ? withoutValues(why) : why,
-      is_veiled: is_veiled || is_hidden,
+      is_veiled: is_redacted || is_hidden,
     };
     this.write(`${JSON.stringify(head)}\n`);
   }
@@ -173,9 +174,14 @@ export function readRecording(text: string): Recording {
 type Part = Required<Pick<Line, 'more' | 'part'>>;
 
 function readHead(line: string): Origin {
-  const { recording, release, made, why, is_veiled } = parseHead(line);
+  const { recording, release, made, why, is_veiled: is_redacted } = parseHead(line);
   if (recording === RECORDING_FORMAT)
-    return { release: String(release), made: String(made), why: String(why), is_veiled: is_veiled === true };
+    return {
+      release: String(release),
+      made: String(made),
+      why: String(why),
+      is_redacted: is_redacted === true,
+    };
   throw new RecordingError(
     `it was recorded by release ${String(release)} in format ${String(recording)}, but this release reads format ` +
       `${RECORDING_FORMAT} only; use "paxosd replay" of that release`,
@@ -260,8 +266,8 @@ function addMissing(held: object, fresh: object): void {
   }
 }
 
-function isPlain(thing: unknown): thing is object {
-  return typeof thing === 'object' && thing !== null && Object.getPrototypeOf(thing) === Object.prototype;
+function isPlain(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }
 
 function unpackAt(no: number, packed: Packed): unknown {

@@ -75,6 +75,6 @@ function answerIn([entry, held]: readonly [number, Packed]): [Entry, Value | und
 }
 
 /** Copies a decree or message, converting its value to a raw one. */
-export function withRawValue<Thing extends { readonly value: Value }>(thing: Thing): Thing {
-  return { ...thing, value: rawValue(textOf(thing.value)) };
+export function withRawValue<Holder extends { readonly value: Value }>(value: Holder): Holder {
+  return { ...value, value: rawValue(textOf(value.value)) };
 }

@@ -536,7 +536,7 @@ export class Node implements StatusSource {
       check: application.answers,
       record,
       ask: queryDigests,
-      keeper: this.#responses,
+      recorder: this.#responses,
       is_replica: this.#recovered.options.members_write === true,
       newestState: () => snapshots.newest,
     });

@@ -7,7 +7,7 @@ function describedReplies(cluster: string, ...commands: readonly string[]): stri
   lab.goTo(Infinity);
   return commands.flatMap((command) => {
     lab.do(command);
-    return lab.news.filter((line) => line.includes('replies to the client'));
+    return lab.messages.filter((line) => line.includes('replies to the client'));
   });
 }
 

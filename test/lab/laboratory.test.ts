@@ -5,8 +5,8 @@ import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 const FREE = '> cluster 3\n> start all\n';
 
 /** Serializes the visible state and its description. */
-function seen({ agents, packets, news, now_ms }: Laboratory): string {
-  return JSON.stringify([agents, packets, news, now_ms]);
+function seen({ agents, packets, messages, now_ms }: Laboratory): string {
+  return JSON.stringify([agents, packets, messages, now_ms]);
 }
 
 function opened(text: string): Laboratory {

@@ -8,7 +8,7 @@ describe('laboratory: recordings', () => {
   it('shows the same states when stepping forwards and backwards', async () => {
     const { text } = await record({ ...generatePlan(3), duration_ms: 2_000, prehistory: 0 });
     const playback = new Playback(readRecording(text));
-    const seen = (): string => JSON.stringify([playback.at, playback.agents, playback.news]);
+    const seen = (): string => JSON.stringify([playback.at, playback.agents, playback.messages]);
     const moments: string[] = [];
     let arrived = 0;
     while (moments.length < 60 && playback.forward()) {

@@ -39,7 +39,7 @@ class Program implements ReaderConnection {
         onAnswer: (at, answer, actions) => this.responses.push(`${at} ${textOf(answer)} ${actions}`),
         onAnswerTooLarge: (at) => this.responses.push(`${at} too large`),
         onReadAnswered: () => undefined,
-        onTrouble: ({ text }) => this.problems.push(text),
+        onProblem: ({ text }) => this.problems.push(text),
       },
     });
     const registration = { request: NO_REQUEST, entry: entry(0), later: true, ...options };

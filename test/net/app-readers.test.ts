@@ -85,7 +85,7 @@ interface FixtureOptions {
   mayRegister?: () => boolean;
   hang_ms?: number;
   newPace?: () => CatchUpThrottle;
-  onTrouble?: (problem: AppProblem) => void;
+  onProblem?: (problem: AppProblem) => void;
   until?: () => Promise<void> | undefined;
 }
 
@@ -105,9 +105,9 @@ function fixture(options: FixtureOptions = {}): Fixture {
       onAnswer: (at, answer) => events.push(`${at} = ${textOf(answer)}`),
       onAnswerTooLarge: (at) => events.push(`${at} too large`),
       onReadAnswered: (ticket, answer) => events.push(`read ${ticket} = ${textOf(answer ?? 'too large')}`),
-      onTrouble: (problem) => {
+      onProblem: (problem) => {
         problems.push(problem);
-        options.onTrouble?.(problem);
+        options.onProblem?.(problem);
       },
     },
   });
@@ -336,7 +336,7 @@ describe('log readers on a port (spec.md, "Applications")', () => {
     const [first, second] = [signal<AppProblem>(), signal<AppProblem>()];
     const { log, readers, problems } = fixture({
       hang_ms: 15,
-      onTrouble: (problem) => (problem.entry === 0 ? first : second).resolve(problem),
+      onProblem: (problem) => (problem.entry === 0 ? first : second).resolve(problem),
     });
     const app = new Connection(1);
     readers.handle(app, clientApp());

@@ -168,7 +168,7 @@ describePages(browserTitle('pages: laboratory'), function () {
   function recorded(): string {
     const lines: string[] = [];
     const writer = new RecordingWriter((line) => lines.push(line));
-    writer.begin({ release: '1.2.3', made: '2030-01-01T00:00:00.000Z', why: 'A test', is_veiled: false });
+    writer.begin({ release: '1.2.3', made: '2030-01-01T00:00:00.000Z', why: 'A test', is_redacted: false });
     const tape = new StepRecorder(writer);
     const agent = newAgent(config(1));
     tape.step(agent, { type: 'start' }, 0);

@@ -10,7 +10,12 @@ import { RecordingWriter } from '../../src/recording/text.js';
 import type { Plan } from '../simulator/world/plan.js';
 import { simulate } from '../simulator/simulation.js';
 
-export const ORIGIN = { release: '1.2.3', made: '2026-01-01T00:00:00.000Z', why: 'a test', is_veiled: false };
+export const ORIGIN = {
+  release: '1.2.3',
+  made: '2026-01-01T00:00:00.000Z',
+  why: 'a test',
+  is_redacted: false,
+};
 
 /** The recording of a simulation, and the final states by node address. */
 export interface Simulated {

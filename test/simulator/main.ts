@@ -61,7 +61,7 @@ async function record(
 ): Promise<RunResult> {
   const writer = new RecordingWriter(write);
   const why = `seed ${plan.seed} of the simulator`;
-  writer.begin({ release: VERSION, made: new Date().toISOString(), why, is_veiled: false });
+  writer.begin({ release: VERSION, made: new Date().toISOString(), why, is_redacted: false });
   const result = await simulate(plan, print, new StepRecorder(writer));
   writer.end();
   return result;

@@ -83,7 +83,7 @@ export class Laboratory implements View {
   }
 
   /** The effects of the last command, as sentences. */
-  get news(): readonly string[] {
+  get messages(): readonly string[] {
     const lines = describeEffects(this.#scenario.passed, this.#before.agents, this.agents);
     const verb = tokenize(this.#script.steps[this.#at - 1]?.command ?? '')[0] ?? '';
     return lines.length === 0 ? describeAction(verb) : lines;

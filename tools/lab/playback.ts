@@ -104,7 +104,7 @@ export class Playback implements View {
     });
   }
 
-  get news(): readonly string[] {
+  get messages(): readonly string[] {
     const step = this.#last?.step;
     if (step === undefined) return [];
     const who = `Node ${this.names.of(this.#selfOf(step.node))}`;

@@ -19,7 +19,7 @@ export interface View {
   readonly cuts: ReadonlySet<string>;
   readonly passed: readonly Passed[];
   /** The effects of the last step as sentences, and the violations that it caused. */
-  readonly news: readonly string[];
+  readonly messages: readonly string[];
   readonly violations: readonly Violation[];
   /** The steps so far that caused a violation. */
   readonly breaks: readonly number[];

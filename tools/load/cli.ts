@@ -137,13 +137,13 @@ function asText(plan: LoadPlan, result: LoadResult): string {
     ['p99', latency.p99_us],
     ['max', latency.max_us],
   ] as const;
-  const troubles = [...Object.entries(result.refused), ...Object.entries(result.notes)];
+  const problems = [...Object.entries(result.refused), ...Object.entries(result.notes)];
   const unanswered = totals.unanswered > 0 ? [`unanswered ${totals.unanswered}`] : [];
   return [
     `${plan.clients} clients × ${plan.in_flight} in flight, ${plan.reads === true ? 'reads of ' : ''}values of ${plan.value_bytes} bytes, ${result.seconds.toFixed(0)} s`,
     `answers   ${result.answered} (${Math.round(result.per_second)}/s)`,
     `latency   ${quantiles.map(([name, us]) => `${name} ${ms(us)}`).join('  ')}`,
-    ...troubles.map(([name, count]) => `${name} ${count}`),
+    ...problems.map(([name, count]) => `${name} ${count}`),
     ...unanswered,
     '',
   ].join('\n');

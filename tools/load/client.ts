@@ -240,7 +240,7 @@ export class LoadClient {
       ? ERROR_CODES[code as keyof typeof ERROR_CODES]
       : 'unknown';
     // A retry in an expired session would be rejected forever.
-    if (no === 0 || code === 'not-connected' || code === 'session-expired') return this.#onTrouble(code);
+    if (no === 0 || code === 'not-connected' || code === 'session-expired') return this.#onProblem(code);
     if (certainty === 'unknown') return this.#askAgain(no, code);
     const due_ms = this.#release(no);
     if (due_ms !== undefined) this.#options.onRefused(this, code, due_ms, this.#now_ms);
@@ -251,7 +251,7 @@ export class LoadClient {
    * Handles a connection-level error. A lost session cannot be resumed, and its requests have unknown
    * outcomes.
    */
-  #onTrouble(code: string): void {
+  #onProblem(code: string): void {
     this.#options.onNote(code);
     if (code === 'session-expired' || code === 'no-such-session') {
       for (const no of [...this.#numbers].filter((each) => each !== 0)) {

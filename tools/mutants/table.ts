@@ -146,7 +146,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   base_of_now: [
     'The journal base stores the current summary instead of the summary at that point of the journal.',
-    ['journal/journal', '...begun,', '$& ...($on && { before: this.contents.facts }),'],
+    ['journal/journal', '...begun,', '$& ...($on && { before: this.contents.summary }),'],
   ],
   installed_before_base: [
     'An agent continues after an installed snapshot before the journal base is written.',

@@ -52,12 +52,12 @@ function collect(trace: (log: Log) => void): string[] {
 }
 
 /** Fallback for events and effects that the debug log omits. */
-function lineOfPlain(thing: { readonly type: string }): string {
-  const figures = Object.entries(thing).flatMap(([name, held]: [string, unknown]) => {
+function lineOfPlain(data: { readonly type: string }): string {
+  const figures = Object.entries(data).flatMap(([name, held]: [string, unknown]) => {
     const isPlain = typeof held === 'string' || typeof held === 'number' || typeof held === 'boolean';
     return isPlain && name !== 'type' ? [`${name}=${held}`] : [];
   });
-  return [thing.type, ...figures].join(' ');
+  return [data.type, ...figures].join(' ');
 }
 
 /** Steps and the debug log number agents from 0; member ids start at 1. */

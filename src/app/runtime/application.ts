@@ -376,11 +376,11 @@ export class Application {
         this.#reads.onResponse(ticket, value);
         driver.dispatchSoon({ type: 'read-answered', ticket, value });
       },
-      onTrouble: (trouble) => {
-        if (trouble.kind === 'failing' && trouble.entry !== undefined && !role.is_active)
-          this.standby.crashed(trouble.entry);
-        if (this.#failures.isReason(trouble, this.#leads, this.is_everywhere))
-          driver.dispatch({ type: 'app-failed', reason: trouble.text });
+      onProblem: (problem) => {
+        if (problem.kind === 'failing' && problem.entry !== undefined && !role.is_active)
+          this.standby.crashed(problem.entry);
+        if (this.#failures.isReason(problem, this.#leads, this.is_everywhere))
+          driver.dispatch({ type: 'app-failed', reason: problem.text });
       },
     };
   }

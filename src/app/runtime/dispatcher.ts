@@ -56,7 +56,7 @@ export function readerCallbacks(driver: Dispatcher, log: Log): Omit<ReaderCallba
       driver.dispatchSoon(answerEvent(entry, value, actions_digest)),
     onAnswerTooLarge: (entry) => driver.dispatchSoon({ type: 'app-response', entry, value: undefined }),
     onReadAnswered: (ticket, value) => driver.dispatchSoon({ type: 'read-answered', ticket, value }),
-    onTrouble: ({ kind, text, entry }) => {
+    onProblem: ({ kind, text, entry }) => {
       limited('warn', `app-${kind}`, text, entry === undefined ? {} : { entry });
     },
   };

@@ -7,7 +7,7 @@ import { disk } from '../../journal/storage.js';
 import { parseAddress } from '../../cluster/common/options.js';
 import { writeKeyMarker } from '../../cluster/common/security.js';
 import { readSnapshot, snapshotsPath } from '../../snapshots/files.js';
-import type { ClusterFacts } from '../../server/backup/protocol.js';
+import type { ClusterDescription } from '../../server/backup/protocol.js';
 import { NewDirectory } from '../new-directory.js';
 import type { Archive } from './archive.js';
 import { DamagedObject } from './envelope.js';
@@ -79,7 +79,7 @@ export async function download(archive: Archive, directory: string, options: Dow
  * The description in the segment at `end`. It may be newer than that entry, which is harmless: a restored cluster
  * only needs numbers above those in the log.
  */
-async function clusterAt(archive: Archive, history: History, end: number): Promise<ClusterFacts> {
+async function clusterAt(archive: Archive, history: History, end: number): Promise<ClusterDescription> {
   const { id, info } = history.timeline;
   const entry = Math.min(end, history.end - 1);
   try {

@@ -3,7 +3,7 @@
  * restore, so planning costs one listing.
  */
 import { randomBytes } from 'node:crypto';
-import type { ClusterFacts, TimelineReason } from '../../server/backup/protocol.js';
+import type { ClusterDescription, TimelineReason } from '../../server/backup/protocol.js';
 import type { StoredObject } from '../store/object-store.js';
 
 /** Consecutive log entries. */
@@ -35,7 +35,7 @@ export interface Base {
 }
 
 /** The contents of `timeline.json`. The facts are those of the cluster that started the timeline. */
-export interface TimelineInfo extends ClusterFacts {
+export interface TimelineInfo extends ClusterDescription {
   /** Format 1 lacks the optional fields. Only the cluster that started it continues such a timeline. */
   readonly format: 1 | 2;
   readonly reason: TimelineReason;

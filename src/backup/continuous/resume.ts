@@ -1,5 +1,10 @@
 /** Decides whether a node continues a timeline, starts one, or must leave the backup alone. */
-import type { ClusterFacts, LogState, TimelineReason, UploadSource } from '../../server/backup/protocol.js';
+import type {
+  ClusterDescription,
+  LogState,
+  TimelineReason,
+  UploadSource,
+} from '../../server/backup/protocol.js';
 import type { Archive } from './archive.js';
 import { DamagedObject } from './envelope.js';
 import { isFork, type History } from './history.js';
@@ -66,7 +71,7 @@ export async function planUpload(
 /** The timeline in the node's note, or a successor that another leader has completed but not announced. */
 function notedTimeline(
   { timelines, histories }: Catalog,
-  { origin }: ClusterFacts,
+  { origin }: ClusterDescription,
   { timeline: noted = '' }: LogState,
 ): Timeline | undefined {
   const successors = histories
@@ -80,7 +85,7 @@ function notedTimeline(
 async function writtenTimeline(
   archive: Archive,
   { latest }: Catalog,
-  { origin }: ClusterFacts,
+  { origin }: ClusterDescription,
 ): Promise<Timeline | undefined> {
   for (const history of latest) if ((await writerOf(archive, history)) === origin) return history.timeline;
   return undefined;
@@ -90,7 +95,7 @@ async function writtenTimeline(
 function whyAbandoned(
   { timelines }: Catalog,
   { id, info }: Timeline,
-  { origin }: ClusterFacts,
+  { origin }: ClusterDescription,
   state: LogState,
 ): TimelineReason | undefined {
   if (info === undefined) return 'damaged';

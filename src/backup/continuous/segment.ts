@@ -6,7 +6,7 @@
 import { hash } from 'node:crypto';
 import { NO_REQUEST, type Decree, type Request } from '../../core/types/decree.js';
 import type { ClientId, RequestNumber } from '../../core/types/ids.js';
-import type { ClusterFacts, UploadSource } from '../../server/backup/protocol.js';
+import type { ClusterDescription, UploadSource } from '../../server/backup/protocol.js';
 import { timestampOf } from '../../server/backup/timestamp.js';
 import type { Archive } from './archive.js';
 import { DamagedObject } from './envelope.js';
@@ -30,7 +30,7 @@ export interface SegmentContents {
   readonly after: string;
   readonly lines: readonly string[];
   /** The cluster that uploaded it; undefined if that ran release 0.4.0. */
-  readonly cluster: ClusterFacts | undefined;
+  readonly cluster: ClusterDescription | undefined;
 }
 
 export function lineOfDecree({ id, no, noset, value }: Decree): string {
@@ -71,7 +71,7 @@ export async function putSegment(
   timeline: string,
   start: Position,
   lines: readonly string[],
-  cluster: ClusterFacts | undefined,
+  cluster: ClusterDescription | undefined,
 ): Promise<{ readonly segment: Segment; readonly next: Position }> {
   const after = chain(start.hash, lines);
   const description = cluster === undefined ? '' : JSON.stringify(cluster);
@@ -99,7 +99,7 @@ export async function getSegment(archive: Archive, segment: Segment): Promise<Se
     abbreviate(after) === segment.after &&
     lines.length === segment.end - segment.first;
   if (!is_intact) throw new DamagedObject(segment.key, 'does not match the hashes in its name');
-  const cluster = description ? (JSON.parse(description) as ClusterFacts) : undefined;
+  const cluster = description ? (JSON.parse(description) as ClusterDescription) : undefined;
   return { segment, before, after, lines, cluster };
 }
 

@@ -63,7 +63,7 @@ export function addRecord(program: Command): void {
     const written = writeRecording(recording, withoutValues === true ? newRedaction() : undefined);
     const path = out ?? newName(recording);
     await replaceFile(path, written, 0o600);
-    print(describe(recording, path, written.length, withoutValues === true || recording.is_veiled));
+    print(describe(recording, path, written.length, withoutValues === true || recording.is_redacted));
   });
 }
 
@@ -101,10 +101,10 @@ function newName({ nodes, made }: Recording): string {
   return `recording-${whose}-${made.replaceAll(/[^\w.-]/g, '')}.jsonl`;
 }
 
-function describe(recording: Recording, path: string, bytes: number, is_veiled: boolean): string {
+function describe(recording: Recording, path: string, bytes: number, is_redacted: boolean): string {
   const size = (bytes / 1024 / 1024).toFixed(1);
   const replay = commandLine([...ownCommand(), 'replay', path]);
-  const values = is_veiled
+  const values = is_redacted
     ? 'It contains no user values, but does contain node addresses.'
     : 'It contains all user values; add --without-values before sharing it.';
   return `${path} has ${extentOf(recording)} (${size} MiB). ${values}\nTo replay it: ${replay}\n`;

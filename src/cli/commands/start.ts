@@ -188,7 +188,7 @@ async function start(
     onRecovery: (done_bytes, total_bytes) => progress.update(recovery(done_bytes, total_bytes)),
   });
   running.agent = agent;
-  const keeper = programManagerFrom(flags, data_dir, log);
+  const program = programManagerFrom(flags, data_dir, log);
   const ended = endOf(agent);
   if (process.pid === 1 && flags.app !== undefined) {
     log(
@@ -212,9 +212,9 @@ async function start(
   }
   await prepareBackup(flags, backup, log);
   await joinCluster(flags, log);
-  await keeper?.open();
+  await program?.open();
   await agent.start().finally(() => progress.end());
-  if (agent.keepers !== undefined) await keeper?.begin(agent.keepers);
+  if (agent.keepers !== undefined) await program?.begin(agent.keepers);
   stop.started();
   manager?.started();
   progress.follow(() => taskOf(agent.status));

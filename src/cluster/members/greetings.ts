@@ -392,9 +392,9 @@ export class Greetings {
 
   #recordPeer(peer: Peer, greeting: Greeting): void {
     const { journal, life: incarnation, reached } = greeting;
-    const news = newJournalsOf(this.#context, peer.index, greeting);
-    for (const [index, name] of news) this.#notes.set(index, { journal: name, life: '', reached: 0 });
-    this.#grown ||= news.length > 0;
+    const new_journals = newJournalsOf(this.#context, peer.index, greeting);
+    for (const [index, name] of new_journals) this.#notes.set(index, { journal: name, life: '', reached: 0 });
+    this.#grown ||= new_journals.length > 0;
     const noted = this.#notes.get(peer.index);
     if (reached > (noted?.reached ?? -1) || incarnation !== noted?.life) {
       const isSame = noted !== undefined && journal.startsWith(noted.journal);
@@ -406,7 +406,7 @@ export class Greetings {
       this.#grown = true;
     }
     if (incarnation === peer.stored_incarnation) peer.kept_reached = Math.max(reached, peer.kept_reached);
-    if (incarnation !== peer.stored_incarnation || news.length > 0) this.#persist();
+    if (incarnation !== peer.stored_incarnation || new_journals.length > 0) this.#persist();
   }
 
   #persist(): void {

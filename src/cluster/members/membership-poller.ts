@@ -36,7 +36,7 @@ export interface MembershipPollerOptions {
   readonly isAhead: (greeting: Greeting) => boolean;
   /** Called when an unreachable member returns a greeting over TCP. */
   readonly onGreeting: (from: AgentIndex, greeting: Greeting) => void;
-  readonly onNews: (news: MembershipUpdate) => void;
+  readonly onUpdate: (update: MembershipUpdate) => void;
   readonly now_ms: () => number;
 }
 
@@ -83,12 +83,12 @@ export class MembershipPoller {
   }
 
   #askMembership(index: AgentIndex, address: Address): void {
-    const { here, origin, keyring, onNews } = this.#options;
+    const { here, origin, keyring, onUpdate } = this.#options;
     const keys = keyring();
     const end = queryMembership(here, address, keys && ownCredentials(keys), (answer) => {
       this.#pending.delete(index);
-      const news = answer === undefined ? undefined : parseMembershipUpdate(answer, listOf(origin));
-      if (news !== undefined) onNews(news);
+      const update = answer === undefined ? undefined : parseMembershipUpdate(answer, listOf(origin));
+      if (update !== undefined) onUpdate(update);
     });
     this.#pending.set(index, end);
   }

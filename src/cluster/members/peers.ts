@@ -187,7 +187,7 @@ export class Peers {
       identify: () => this.#greetings.identify({ count: 0 }),
       isAhead: (greeting) => this.#isAhead(greeting),
       onGreeting: (from, greeting) => this.#greetings.answered(from, greeting),
-      onNews: (news) => this.#learn(news),
+      onUpdate: (update) => this.#learn(update),
       now_ms: clock.now_ms,
     });
   }

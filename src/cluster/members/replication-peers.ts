@@ -79,7 +79,7 @@ export class ReplicationPeers {
   #own: ReplicationReport | undefined;
   readonly #reports = new Map<AgentIndex, string>();
   readonly #watch: ProgramWatch;
-  #keeper: LocalProgram | undefined;
+  #manager: LocalProgram | undefined;
   #is_moving = false;
   #stopping: Promise<void> | undefined;
 
@@ -90,24 +90,24 @@ export class ReplicationPeers {
   }
 
   /** Registers the component that runs the program on this node. */
-  attach(keeper: LocalProgram): void {
-    this.#keeper = keeper;
+  attach(manager: LocalProgram): void {
+    this.#manager = manager;
   }
 
   /** Stops the component that runs the program, once. Returns undefined if this node has none. */
   stopProgram(): Promise<void> | undefined {
-    return (this.#stopping ??= this.#keeper?.stop());
+    return (this.#stopping ??= this.#manager?.stop());
   }
 
   /** Call when the leader changes. */
   onLeader(): void {
-    this.#keeper?.onChange();
+    this.#manager?.onChange();
   }
 
   /** Call with the report in each greeting. */
   onReport(from: AgentIndex, report: ReplicationReport | undefined): void {
     const text = JSON.stringify(report);
-    if (text !== this.#reports.get(from)) this.#keeper?.onChange();
+    if (text !== this.#reports.get(from)) this.#manager?.onChange();
     this.#reports.set(from, text);
   }
 
@@ -118,7 +118,7 @@ export class ReplicationPeers {
 
   /** The local report; undefined if this node has no managed program. */
   get report(): ProgramReport | undefined {
-    return this.#keeper?.report();
+    return this.#manager?.report();
   }
 
   /** The `kept` section of `/status`; undefined if this node has no managed program. */
@@ -230,7 +230,7 @@ export class ReplicationPeers {
     return dialTunnel(here, (member && peerAddress(state, here, indexOf(member))) ?? address);
   }
 
-  readonly acceptTunnel: AcceptTunnel = (socket) => this.#keeper?.acceptTunnel(socket);
+  readonly acceptTunnel: AcceptTunnel = (socket) => this.#manager?.acceptTunnel(socket);
 
   /** Returns an in-process client that continues `session`. */
   ownClient(session: Session): InProcessClient {
@@ -271,14 +271,14 @@ export class ReplicationPeers {
   async move(wanted: number | undefined): Promise<SwitchoverOutcome> {
     const { self } = this;
     if (wanted === self) return { ok: true, member: self };
-    if (this.#keeper === undefined || this.#is_moving)
+    if (this.#manager === undefined || this.#is_moving)
       return { ok: false, text: 'a switchover is already in progress; try again when it has finished' };
     const { members } = this.#options.state.learner.membership;
     const target = chooseSwitchoverTarget(members, this.members, self, wanted);
     if (!target.ok) return target;
     this.#is_moving = true;
     try {
-      await this.#keeper.moveTo(target);
+      await this.#manager.moveTo(target);
       return await this.#awaitSwitchover(target.node);
     } finally {
       this.#is_moving = false;

@@ -11,7 +11,7 @@ import type { ClaimOutcome } from './claim.js';
 
 export type TiebreakerReport = NonNullable<Greeting['tiebreaker']>;
 
-export interface PairFacts {
+export interface PairInputs {
   readonly state: AgentState;
   readonly own: TiebreakerReport;
   /** The other voter, or the demoted member, or the sole voter if this node is demoted. */
@@ -39,16 +39,16 @@ export function bucketDigest(url: string): string {
 }
 
 /** Describes a cluster of two voters, or of one voter and a demoted member. */
-export function pairStatus(facts: PairFacts): PairStatus {
-  const { state, other, peer, has_failure } = facts;
+export function pairStatus(inputs: PairInputs): PairStatus {
+  const { state, other, peer, has_failure } = inputs;
   const { members, voters } = state.learner.membership;
   if (voters.length === 1) {
     const since_ms = members.find(({ demoted_ms }) => demoted_ms !== undefined)?.demoted_ms ?? 0;
-    if (other.role !== 'voter' || peer.is_present) return alone(facts, since_ms);
-    return stale(facts, `this node was demoted at ${timeText(since_ms)}`);
+    if (other.role !== 'voter' || peer.is_present) return alone(inputs, since_ms);
+    return stale(inputs, `this node was demoted at ${timeText(since_ms)}`);
   }
-  if (has_failure || !peer.is_present || isUsingClaim(state)) return waiting(facts);
-  const risk = whyUnprotected(facts);
+  if (has_failure || !peer.is_present || isUsingClaim(state)) return waiting(inputs);
+  const risk = whyUnprotected(inputs);
   if (risk === undefined) return { state: 'protected', text: 'Either member may fail now.' };
   return { state: 'unprotected', text: `A failure now could stop the service: ${risk[0]}.`, advice: risk[1] };
 }
@@ -69,7 +69,7 @@ function timeText(time_ms: number): string {
   return `${new Date(time_ms).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
 }
 
-function alone({ state, other, backup, command }: PairFacts, since_ms: number): PairStatus {
+function alone({ state, other, backup, command }: PairInputs, since_ms: number): PairStatus {
   const self = state.config.self + 1;
   const [voter, demoted] = other.role === 'voter' ? [other.id, self] : [self, other.id];
   return {
@@ -82,7 +82,7 @@ function alone({ state, other, backup, command }: PairFacts, since_ms: number): 
 }
 
 /** This node may lack acknowledged writes, so only the peer or the operator can end the wait. */
-function stale({ state, other }: PairFacts, cause: string): PairStatus {
+function stale({ state, other }: PairInputs, cause: string): PairStatus {
   return {
     state: 'waiting',
     text: `Waiting for member ${other.id}, which may have newer writes: ${cause}.`,
@@ -93,13 +93,13 @@ function stale({ state, other }: PairFacts, cause: string): PairStatus {
   };
 }
 
-function waiting(facts: PairFacts): PairStatus {
-  const { state, own, other, outcome } = facts;
-  if (outcome === 'lost') return stale(facts, 'it has claimed the tiebreaker');
-  if (outcome === 'no-marker') return stale(facts, "the tiebreaker's marker is missing from the bucket");
+function waiting(inputs: PairInputs): PairStatus {
+  const { state, own, other, outcome } = inputs;
+  if (outcome === 'lost') return stale(inputs, 'it has claimed the tiebreaker');
+  if (outcome === 'no-marker') return stale(inputs, "the tiebreaker's marker is missing from the bucket");
   const reason = whyNoClaim(state);
-  if (reason === 'pending-change') return stale(facts, 'a change of voters was in progress when it failed');
-  if (reason !== undefined) return stale(facts, 'the tiebreaker was not armed when it failed');
+  if (reason === 'pending-change') return stale(inputs, 'a change of voters was in progress when it failed');
+  if (reason !== undefined) return stale(inputs, 'the tiebreaker was not armed when it failed');
   const blocked = (text: string, advice: string): PairStatus => ({
     state: 'waiting',
     text: `Cannot continue without member ${other.id}: ${text}.`,
@@ -117,8 +117,8 @@ function waiting(facts: PairFacts): PairStatus {
 }
 
 /** Returns the cause and the remedy; undefined if either voter could claim successfully now. */
-function whyUnprotected(facts: PairFacts): readonly [string, string] | undefined {
-  const { state, own, other, peer, is_spent, is_peer_current } = facts;
+function whyUnprotected(inputs: PairInputs): readonly [string, string] | undefined {
+  const { state, own, other, peer, is_spent, is_peer_current } = inputs;
   const { tiebreaker } = state.learner.membership;
   const theirs = peer.tiebreaker;
   const same = 'Start both members with the same --tiebreaker, on this release.';
@@ -131,8 +131,8 @@ function whyUnprotected(facts: PairFacts): readonly [string, string] | undefined
   if (own.problem !== '')
     return [`member ${state.config.self + 1} cannot use the bucket: ${own.problem}`, access];
   if (theirs.problem !== '') return [`member ${other.id} cannot use the bucket: ${theirs.problem}`, access];
-  if (facts.sync_problem !== undefined)
-    return [`${facts.sync_problem}, and --backup-sync waits for it`, 'See the backup in "paxosd status".'];
+  if (inputs.sync_problem !== undefined)
+    return [`${inputs.sync_problem}, and --backup-sync waits for it`, 'See the backup in "paxosd status".'];
   const soon =
     'The leader corrects this within seconds, provided that all members are up and run this release.';
   if (is_spent) return ['the claim of the tiebreaker is taken and must be renewed', soon];

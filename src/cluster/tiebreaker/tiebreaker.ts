@@ -39,9 +39,9 @@ export interface TiebreakerOptions {
   readonly dispatch: (event: Event) => void;
   /** Whether this node's application or replica could serve clients. */
   readonly isFit: () => boolean;
-  /** See `PairFacts.backup`. */
+  /** See `PairInputs.backup`. */
   readonly backup: () => string;
-  /** See `PairFacts.sync_problem`. */
+  /** See `PairInputs.sync_problem`. */
   readonly syncProblem?: () => string | undefined;
   readonly command: CommandLine;
   readonly drawHex: (bytes: number) => string;

@@ -104,11 +104,11 @@ export function forbidSuccessor(agent: ElectionContext, out: Outbox): void {
 /** Follows the sender of a Heartbeat or AcceptRequest whose round is not below the promise. */
 export function onLeaderMessage(agent: ElectionContext, out: Outbox, from: AgentIndex): void {
   const { election, config } = agent;
-  const isNews = election.leader !== from || !election.confirmed;
+  const is_new_leader = election.leader !== from || !election.confirmed;
   election.leader = from;
   election.confirmed = true;
   election.failures = 0;
-  if (isNews) {
+  if (is_new_leader) {
     out.clearTimer('election');
     out.push({ type: 'follow', leader: from });
   }

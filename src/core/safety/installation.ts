@@ -59,17 +59,17 @@ export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapsho
 }
 
 /**
- * Initializes a new agent at the start of a compacted journal. `facts` summarizes the removed records; the
+ * Initializes a new agent at the start of a compacted journal. `summary` summarizes the removed records; the
  * remaining records are replayed afterwards.
  */
-export function restore(agent: AgentState, facts: JournalSummary, snapshot: Snapshot): void {
+export function restore(agent: AgentState, summary: JournalSummary, snapshot: Snapshot): void {
   const { acceptor, learner, proposer } = agent;
   assertInvariant(learner.committed === 0 && proposer.used < 0, 'only a new agent is restored');
-  proposer.used = facts.used;
-  acceptor.promised = facts.promised;
-  acceptor.fence = facts.fence;
-  acceptor.length = facts.length;
-  agent.seen = higher(facts.used, facts.promised.round);
+  proposer.used = summary.used;
+  acceptor.promised = summary.promised;
+  acceptor.fence = summary.fence;
+  acceptor.length = summary.length;
+  agent.seen = higher(summary.used, summary.promised.round);
   install(agent, snapshot);
-  learner.recorded = Math.min(facts.committed, snapshot.entry) as Entry;
+  learner.recorded = Math.min(summary.committed, snapshot.entry) as Entry;
 }

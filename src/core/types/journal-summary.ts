@@ -10,8 +10,8 @@ export class JournalSummaryBuilder implements JournalSummary {
   length = 0;
   committed = entryOf(0);
 
-  constructor(facts?: JournalSummary) {
-    if (facts !== undefined) Object.assign(this, facts);
+  constructor(summary?: JournalSummary) {
+    if (summary !== undefined) Object.assign(this, summary);
   }
 
   add(record: JournalRecord): void {

@@ -4,7 +4,7 @@ import { runSliced } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import type { Commit } from '../store/store.js';
 import { Checkout, type CheckoutOptions } from './checkout.js';
-import type { MarkerKeeper } from './state-directory.js';
+import type { MarkerWriter } from './state-directory.js';
 
 /** Changes are collected for this long, so that a page that changes often is copied once. */
 const DELAY_MS = 100;
@@ -13,7 +13,7 @@ const INTERVAL_MS = 500;
 const RETRY_MS = 1_000;
 
 export interface FollowerOptions extends CheckoutOptions {
-  readonly marker: MarkerKeeper;
+  readonly marker: MarkerWriter;
   readonly onDamaged: (error: DamagedReplicaError) => void;
 }
 

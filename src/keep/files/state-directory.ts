@@ -105,7 +105,7 @@ export const TICK_MS = 20;
 const MAX_PERIODS = 8;
 
 /** Records in the marker that changes to the directory come from the checkout or from the primary's program. */
-export class MarkerKeeper {
+export class MarkerWriter {
   readonly #state_path: string;
   readonly #tree: Tree;
   #ignore: string;
@@ -118,7 +118,7 @@ export class MarkerKeeper {
   constructor(
     state_path: string,
     tree: Tree,
-    owner: MarkerKeeper['owner'],
+    owner: MarkerWriter['owner'],
     earlier: DirectoryMarker | undefined,
   ) {
     this.#state_path = state_path;

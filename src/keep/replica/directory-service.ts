@@ -17,7 +17,7 @@ import {
   addKnownFiles,
   isLegacyMarker,
   loadKnownFiles,
-  MarkerKeeper,
+  MarkerWriter,
   readDirectoryMarker,
   resetState,
   saveKnownFiles,
@@ -44,7 +44,7 @@ export interface DirectoryServiceOptions {
 interface Session {
   readonly settings: DirectorySettings;
   readonly tree: Tree;
-  readonly marker: MarkerKeeper;
+  readonly marker: MarkerWriter;
   follower: Follower | undefined;
   primary: Primary | undefined;
   /** When the known files were last saved, in Unix time, and whether any has changed since. */
@@ -195,7 +195,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     if (!is_own) resetState(state_path);
     const found = readDirectoryMarker(state_path);
     const earlier = found?.top === tree.root.identity ? found : undefined;
-    const marker = new MarkerKeeper(state_path, tree, { journal, entry }, earlier);
+    const marker = new MarkerWriter(state_path, tree, { journal, entry }, earlier);
     const known = is_own ? this.#known : new Map<string, string>();
     this.#known = new Map();
     if (is_own) loadKnownFiles(known, state_path);

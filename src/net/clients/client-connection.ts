@@ -451,7 +451,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   #authorize(message: Message): boolean {
     const { access, welcome } = this.#context;
     if (access === undefined) return true;
-    const denial = access.objectionTo(message);
+    const denial = access.denialOf(message);
     if (this.#pre_auth !== undefined && access.isKnown) {
       this.#releasePreAuthShare();
       if (welcome?.(this) === false) return false;

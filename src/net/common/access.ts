@@ -101,7 +101,7 @@ export class Access {
   }
 
   /** Accepts the message's token, if any, and returns a denial if the message is not allowed. */
-  objectionTo(message: Message): Denial | undefined {
+  denialOf(message: Message): Denial | undefined {
     const shown = 'token' in message ? message.token : undefined;
     if (shown !== undefined && shown !== this.#shown) {
       // A connection cannot change its identity.

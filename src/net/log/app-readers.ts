@@ -208,7 +208,7 @@ export class LogReaders {
     } catch (error) {
       if (this.#choosing !== connection.id) return;
       const text = `could not be given its initial snapshot: ${error instanceof Error ? error.message : String(error)}`;
-      this.#options.callbacks.onTrouble({ kind: 'state-file', text: `the application ${text}`, cause: text });
+      this.#options.callbacks.onProblem({ kind: 'state-file', text: `the application ${text}`, cause: text });
       connection.close();
     } finally {
       if (this.#choosing === connection.id) this.#choosing = undefined;
@@ -235,7 +235,7 @@ export class LogReaders {
       `the application requested the log from entry ${first}, but the log starts at entry ${this.#options.source.first()}: ` +
       'it must support loading a snapshot';
     const cause = `has no snapshot to load, and the log starts at entry ${this.#options.source.first()}`;
-    this.#options.callbacks.onTrouble({ kind: 'state-file', text, cause });
+    this.#options.callbacks.onProblem({ kind: 'state-file', text, cause });
   }
 
   /** Handles a request for compacted entries. A peer that supports snapshots receives one instead. */
@@ -290,7 +290,7 @@ export class LogReaders {
     const text =
       'an application that sets "later" cannot resume from an entry: implement save and load, or start at entry 0';
     connection.refuse('not-allowed', text, message.request);
-    this.#options.callbacks.onTrouble({ kind: 'refused', text, cause: `was refused: ${text}` });
+    this.#options.callbacks.onProblem({ kind: 'refused', text, cause: `was refused: ${text}` });
   }
 
   #refuse(connection: ReaderConnection, message: ClientApp): void {
@@ -343,7 +343,7 @@ export class LogReaders {
 
   #onReadFailed(connection: ReaderConnection, reason: string): void {
     const text = `cannot stream the log to ${connection.remote}: ${reason}`;
-    this.#options.callbacks.onTrouble({ kind: 'read-failed', text });
+    this.#options.callbacks.onProblem({ kind: 'read-failed', text });
     connection.close();
     this.closed(connection.id);
   }

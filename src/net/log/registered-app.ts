@@ -37,7 +37,7 @@ export interface ReaderCallbacks {
   onLoadFailed?(state: LoadFile): void;
   /** Receives the response to a read; undefined if it cannot be delivered. */
   onReadAnswered(ticket: ReadTicket, answer: Value | undefined): void;
-  onTrouble(trouble: AppProblem): void;
+  onProblem(problem: AppProblem): void;
 }
 
 /** The progress of the registered application. */
@@ -138,7 +138,7 @@ export class RegisteredApp {
   /** Handles rejected input from the application. */
   refused(code: ClientRefusal, why: string): void {
     if (this.#owes) this.#fault ??= why;
-    this.#options.callbacks.onTrouble(refusal(code, why));
+    this.#options.callbacks.onProblem(refusal(code, why));
     // With alarms or calls, later entries may be blocked until this response is accounted for.
     if (code === 'line-too-long' || this.pending_actions.is_enabled) this.#spendAnswer(code);
   }
@@ -185,7 +185,7 @@ export class RegisteredApp {
     // An application cannot continue after a failed load.
     const isLost = this.files.busy === 'loading';
     const cause = isLost ? { cause: `cannot load its state: ${textOf(message.value)}` } : {};
-    this.#options.callbacks.onTrouble({ kind: 'state-file', text, ...cause });
+    this.#options.callbacks.onProblem({ kind: 'state-file', text, ...cause });
     return !isLost;
   }
 
@@ -200,11 +200,11 @@ export class RegisteredApp {
       // The entry was executed but has no response, identically on every node.
       callbacks.onAnswerTooLarge(entry);
       const text = `${result.text}; the response is discarded with all its alarms and calls`;
-      callbacks.onTrouble({ kind: 'refused', text, entry });
+      callbacks.onProblem({ kind: 'refused', text, entry });
     } else {
       const hint = this.#reads.unanswered > 0 ? '; the response to a read must include "read":true' : '';
       const text = `the application's response is ignored: ${result.text}${hint}`;
-      return callbacks.onTrouble({ kind: result.verdict, text, entry });
+      return callbacks.onProblem({ kind: result.verdict, text, entry });
     }
     this.#onProgress();
   }
@@ -232,19 +232,19 @@ export class RegisteredApp {
     const text =
       `the response to entry ${entry} requests a call with the same name and value more than once, ` +
       'which is one call with one outcome; give each call a distinct value';
-    this.#options.callbacks.onTrouble({ kind: 'refused', text, entry });
+    this.#options.callbacks.onProblem({ kind: 'refused', text, entry });
   }
 
   #reportIgnoredActions({ entry }: Pick<AppResponse, 'entry'>, why: string): void {
     const text = `ignoring the alarms and calls in the response to entry ${entry}: ${why}`;
-    this.#options.callbacks.onTrouble({ kind: 'refused', text, entry });
+    this.#options.callbacks.onProblem({ kind: 'refused', text, entry });
   }
 
   #answerRead(message: AppResponse): void {
     const read = this.#reads.match(message);
     if (read === undefined) {
-      const trouble = { kind: 'never-sent', text: whyNoRead(message), entry: message.entry } as const;
-      return this.#options.callbacks.onTrouble(trouble);
+      const problem = { kind: 'never-sent', text: whyNoRead(message), entry: message.entry } as const;
+      return this.#options.callbacks.onProblem(problem);
     }
     if (countActions(message) > 0) this.#reportIgnoredActions(message, 'a read cannot have side effects');
     this.#passOn(read, fitsLog(message.value) ? message.value : undefined);
@@ -258,7 +258,7 @@ export class RegisteredApp {
   #answerTooLarge(entry: Entry): void {
     const text = `the application's response to entry ${entry} is too large; its client receives an error`;
     this.#options.callbacks.onAnswerTooLarge(entry);
-    this.#options.callbacks.onTrouble({ kind: 'answer-too-large', text, entry });
+    this.#options.callbacks.onProblem({ kind: 'answer-too-large', text, entry });
   }
 
   /** Handles the application's disconnect. */
@@ -294,6 +294,6 @@ export class RegisteredApp {
     const { hang_ms = APP_HANG_MS } = this.#options;
     const instead = this.#fault === undefined ? '' : `; it sent an invalid message instead: ${this.#fault}`;
     const text = `the application has not answered entry ${entry} for ${hang_ms} ms or more${instead}`;
-    this.#options.callbacks.onTrouble({ kind: 'hanging', text, entry });
+    this.#options.callbacks.onProblem({ kind: 'hanging', text, entry });
   }
 }

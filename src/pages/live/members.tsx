@@ -19,7 +19,7 @@ function progressText({ leads, behind, keeps_up, presence, last_heard_ms_ago, re
 
 function Member({ member, isAsked }: { member: MemberView; isAsked: boolean }): JSX.Element {
   const { id, address, state, role, report, release } = member;
-  const facts: readonly (readonly [string, string])[] =
+  const rows: readonly (readonly [string, string])[] =
     report === null
       ? [['release', release ?? 'unknown']]
       : [
@@ -38,7 +38,7 @@ function Member({ member, isAsked }: { member: MemberView; isAsked: boolean }): 
       <p>{progressText(member)}</p>
       <p class="address">{address}</p>
       <dl>
-        {facts.map(([name, value]) => (
+        {rows.map(([name, value]) => (
           <div key={name}>
             <dt>{name}</dt>
             <dd>{value}</dd>

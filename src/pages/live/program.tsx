@@ -19,7 +19,7 @@ const CONDITIONS: Readonly<Record<ProgramCondition, string>> = {
 export function Program({ kept }: { kept: KeptView }): JSX.Element {
   const { program, file, bytes, member, since_ms, epoch, held_back, ports, unkept } = kept;
   const { pid, health, connections, url, primary } = kept;
-  const facts: readonly (readonly [string, string])[] = [
+  const rows: readonly (readonly [string, string])[] = [
     ...(pid === undefined ? [] : [['pid', String(pid)] as const]),
     ...(connections === undefined ? [] : [['connections', number(connections)] as const]),
     [ports.length > 1 ? 'proxy ports' : 'proxy port', ports.join(', ')],
@@ -60,7 +60,7 @@ export function Program({ kept }: { kept: KeptView }): JSX.Element {
           {file}, {size(bytes)}
         </p>
         <dl>
-          {facts.map(([name, value]) => (
+          {rows.map(([name, value]) => (
             <div key={name}>
               <dt>{name}</dt>
               <dd>{value}</dd>

@@ -8,7 +8,7 @@ import type { BackupNote } from './note.js';
 export const VERIFICATION_DIRECTORY = 'backup-verification';
 
 /** The facts about a cluster that a restore needs in addition to its log. */
-export interface ClusterFacts {
+export interface ClusterDescription {
   /** The `members` of its greetings, which distinguish it from a restored cluster. */
   readonly origin: string;
   readonly agents: readonly string[];
@@ -41,7 +41,7 @@ export interface LocalSnapshot {
 /** The calls that the uploader makes to its node. */
 export interface UploadSource {
   state(): Promise<LogState>;
-  cluster(): Promise<ClusterFacts>;
+  cluster(): Promise<ClusterDescription>;
   /** Returns one batch of chosen entries in [`first`, `end`) as LogResponse lines. */
   read(first: number, end: number): Promise<Uint8Array>;
   /** Logs a unique entry and resolves when it is chosen, which proves that this node's log is current. */

@@ -137,10 +137,10 @@ function refusalWithoutKey(
   names: readonly string[],
 ): Answer | undefined {
   if (open_to !== 'operate') return undefined;
-  const objection = isLocal(socket)
+  const denial = isLocal(socket)
     ? (whyNotFromPage(headers) ?? whyNotUnderName(headers.host, names))
     : 'a node without a key serves this path only to its own machine';
-  return objection === undefined ? undefined : json(403, { error: objection });
+  return denial === undefined ? undefined : json(403, { error: denial });
 }
 
 function notFound(path: string, known: readonly string[]): Answer {

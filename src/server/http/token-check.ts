@@ -52,8 +52,8 @@ export class TokenCheck {
       return json(403, { error: OVER_TLS });
     const access = new Access(this.#guard);
     const [, token] = /^Bearer +(\S+)$/i.exec(headers.authorization ?? '') ?? [];
-    const objection = token === undefined ? undefined : access.show(token);
-    if (objection !== undefined) return unknown(objection);
+    const denial = token === undefined ? undefined : access.show(token);
+    if (denial !== undefined) return unknown(denial);
     if (access.whyNotAs(open_to) !== undefined) return unknown(TOKEN_REQUIRED);
     incoming?.know();
     return undefined;

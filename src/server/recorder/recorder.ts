@@ -135,7 +135,7 @@ export class Recorder {
     const parts = this.#parts.map((part) => ({ ...part }));
     this.#readers++;
     try {
-      writer.begin({ release: VERSION, made: made.toISOString(), why, is_veiled: false });
+      writer.begin({ release: VERSION, made: made.toISOString(), why, is_redacted: false });
       const node = 0;
       const take = (): string => {
         length = 0;

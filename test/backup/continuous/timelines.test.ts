@@ -68,7 +68,7 @@ describe('continuous backup: timelines', () => {
       const at_ms = await node.upload('a', 'b');
       node = Object.assign(await node.replacement(), { has_key: true });
       await node.upload('c');
-      const facts: unknown[] = [];
+      const summary: unknown[] = [];
       for (const [name, options] of Object.entries({ past: { at_ms: at_ms - 1 }, latest: {} })) {
         const directory = join(folder, name);
         await download(
@@ -76,9 +76,9 @@ describe('continuous backup: timelines', () => {
           directory,
           await chooseRestorePoint(node.archive, await readCatalog(node.archive), options),
         );
-        facts.push((await readIdentity(directory)).cluster, needsKey(directory));
+        summary.push((await readIdentity(directory)).cluster, needsKey(directory));
       }
-      expect(facts).to.deep.equal([undefined, false, node.name, true]);
+      expect(summary).to.deep.equal([undefined, false, node.name, true]);
     });
 
     it('expires old data although the machine is replaced every day', async () => {

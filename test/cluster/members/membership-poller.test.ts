@@ -70,7 +70,7 @@ describe('polling unreachable members', () => {
         identify: () => identify,
         isAhead: ({ changes }) => changes > 0,
         onGreeting: (_from, greeting) => resolve(greeting),
-        onNews: resolve,
+        onUpdate: resolve,
         now_ms: () => now_ms,
       });
       poller.poll();

@@ -86,7 +86,7 @@ describe('server: the flight recorder', () => {
     const redacted = writeRecording(readRecording(text), newRedaction());
     expect(redacted).to.not.match(/and more of it|put|é/);
     const recording = readRecording(redacted);
-    expect(recording.is_veiled).to.equal(true);
+    expect(recording.is_redacted).to.equal(true);
     expect(replayAll(recording).differences).to.deep.equal([]);
   });
 

@@ -64,7 +64,7 @@ export class AppRun implements AppRunner {
       onEnded: (entry) => {
         const { entry: last, times = 0 } = this.#death ?? {};
         this.#death = entry === undefined ? undefined : { entry, times: entry === last ? times + 1 : 1 };
-        callbacks.onTrouble({
+        callbacks.onProblem({
           kind: 'exited',
           text: 'the application has exited',
           ...(entry !== undefined && { entry }),

@@ -118,7 +118,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
       state: core.state,
       here: this.process.machine.place,
       record: stored.record,
-      keeper: this.#recorder,
+      recorder: this.#recorder,
       app: this.#application,
       check: this.#application.answers,
       ask: this.#queryDigests,

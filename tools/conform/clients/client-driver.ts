@@ -79,8 +79,8 @@ export class JsonDriver implements ClientDriver {
   watch(value: string): (within_ms: number) => Promise<string | undefined> {
     const results = this.#begin({ do: 'watch', value });
     return async (within_ms) => {
-      const { news } = (await results.take(within_ms, undefined, this.#loaded)) ?? {};
-      return typeof news === 'string' ? news : undefined;
+      const { news: event } = (await results.take(within_ms, undefined, this.#loaded)) ?? {};
+      return typeof event === 'string' ? event : undefined;
     };
   }
 

@@ -24,7 +24,7 @@ function Page(): JSX.Element {
           <Controls bench={bench} />
           {isWorkbench(bench) && <Network bench={bench} />}
         </div>
-        <News bench={bench} />
+        <StepMessages bench={bench} />
         <LogTable bench={bench} />
       </main>
     </>
@@ -35,7 +35,7 @@ function Page(): JSX.Element {
 const MAX_BREAKS = 5;
 
 /** Shows the effects and violations of the last step. */
-function News({ bench }: { readonly bench: Bench }): JSX.Element {
+function StepMessages({ bench }: { readonly bench: Bench }): JSX.Element {
   const { view, error_text } = bench;
   const broken = view.violations;
   return (
@@ -62,7 +62,7 @@ function News({ bench }: { readonly bench: Bench }): JSX.Element {
       )}
       <div role="status">
         <ul>
-          {view.news.map((line) => (
+          {view.messages.map((line) => (
             <li key={line}>{line}</li>
           ))}
         </ul>

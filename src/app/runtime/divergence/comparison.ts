@@ -54,7 +54,7 @@ export interface ComparisonOptions {
   readonly is_replica?: boolean;
   readonly ask: typeof queryDigests;
   /** Records the responses while this node leads. */
-  readonly keeper: Pick<ResponseRecorder, 'start' | 'stop'>;
+  readonly recorder: Pick<ResponseRecorder, 'start' | 'stop'>;
   /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
 }
@@ -93,7 +93,7 @@ export class Comparison {
 
   /** Starts periodic comparisons. */
   start(): void {
-    this.#options.keeper.start();
+    this.#options.recorder.start();
     this.#wait(PAUSE_MS);
   }
 
@@ -102,7 +102,7 @@ export class Comparison {
     this.#stopped = true;
     clearTimeout(this.#timer);
     this.#cancelRequest?.();
-    await this.#options.keeper.stop();
+    await this.#options.recorder.stop();
   }
 
   #wait(pause_ms: number): void {

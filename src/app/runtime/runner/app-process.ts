@@ -81,7 +81,7 @@ export interface AppProcessCallbacks extends AppClientCallbacks {
   /** `answer` is undefined if it is too large to forward. */
   onReadAnswered(ticket: ReadTicket, answer: Value | undefined): void;
   /** Reports a problem that has already been logged, subject to rate limiting. */
-  onTrouble(trouble: AppProblem): void;
+  onProblem(problem: AppProblem): void;
 }
 
 export interface AppProcessOptions {
@@ -293,7 +293,7 @@ export class AppProcess {
         onLoadFailed: (state) => callbacks.onLoadFailed?.(state),
         onBusy: (busy) => callbacks.onBusy?.(busy),
         onReadAnswered: (ticket, answer) => callbacks.onReadAnswered(ticket, answer),
-        onTrouble: (trouble) => this.#report(trouble),
+        onProblem: (problem) => this.#report(problem),
         onClientMessage: (connection, message) => callbacks.onClientMessage(connection, message),
         onClientEnded: (connection) => callbacks.onClientEnded(connection),
         onClientClosed: (connection) => callbacks.onClientClosed(connection),
@@ -384,9 +384,9 @@ export class AppProcess {
     this.#report({ kind: 'failing', text, entry });
   }
 
-  #report(trouble: AppProblem): void {
-    const { kind, text, entry } = trouble;
+  #report(problem: AppProblem): void {
+    const { kind, text, entry } = problem;
     this.#log('warn', `app-${kind}`, text, entry === undefined ? {} : { entry });
-    this.#options.callbacks.onTrouble(trouble);
+    this.#options.callbacks.onProblem(problem);
   }
 }

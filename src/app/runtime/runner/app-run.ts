@@ -173,9 +173,9 @@ export class AppRun {
         this.#when = ' while loading a snapshot';
         options.callbacks.onLoadFailed?.(state);
       },
-      onTrouble: (trouble) => {
-        this.#cause ??= trouble.cause;
-        options.callbacks.onTrouble(trouble);
+      onProblem: (problem) => {
+        this.#cause ??= problem.cause;
+        options.callbacks.onProblem(problem);
       },
     };
     const { chooseState } = options;
@@ -251,11 +251,11 @@ export class AppRun {
         this.#onGone('was cancelled before it started');
         return;
       }
-      callbacks.onTrouble({ kind: 'not-started', text: checked.text });
+      callbacks.onProblem({ kind: 'not-started', text: checked.text });
       this.#onGone(`cannot be run: ${checked.text}`);
     } catch (error) {
       const text = `could not be given a listening port: ${error instanceof Error ? error.message : String(error)}`;
-      callbacks.onTrouble({ kind: 'not-started', text: `the application ${text}` });
+      callbacks.onProblem({ kind: 'not-started', text: `the application ${text}` });
       this.#onGone(text);
     }
   }
@@ -316,7 +316,7 @@ export class AppRun {
   #onRefused(code: ClientRefusal, connection: ClientConnection | undefined, why: string): void {
     const { app } = this.#readers;
     if (app !== undefined && app.id === connection?.id) this.#readers.refused(app.id, code, why);
-    else this.#options.callbacks.onTrouble(refusal(code, why));
+    else this.#options.callbacks.onProblem(refusal(code, why));
   }
 
   #onAttached(first: Entry, reads: boolean, later: boolean): void {
@@ -362,7 +362,7 @@ export class AppRun {
     this.#connectTimer = setTimeout(() => {
       const text = `the application did not connect and request the log within ${connect_ms} ms; terminating it`;
       this.#cause = `did not connect within ${connect_ms} ms`;
-      this.#options.callbacks.onTrouble({ kind: 'never-connected', text } satisfies AppProblem);
+      this.#options.callbacks.onProblem({ kind: 'never-connected', text } satisfies AppProblem);
       this.#child?.terminate(this.#options.timing.grace_ms);
     }, connect_ms);
   }

@@ -30,8 +30,8 @@ export class Bodies {
   /** Returns the body as text. `100 Continue` is sent only if the headers are acceptable. */
   async read(request: IncomingMessage, response: ServerResponse): Promise<Body> {
     const { headers } = request;
-    const objection = objectionTo(headers);
-    if (objection !== undefined) return objection;
+    const denial = denialOf(headers);
+    if (denial !== undefined) return denial;
     if (Number(headers['content-length'] ?? 0) > MAX_BODY_BYTES) return TOO_LARGE;
     if (this.#held_bytes >= MAX_BYTES_AT_ONCE)
       return refused(503, 'overloaded', 'too much request data is being uploaded to this node; retry later');
@@ -63,7 +63,7 @@ export class Bodies {
 }
 
 /** Checks the headers that describe the body. Returns the refusal, if any. */
-function objectionTo(headers: IncomingMessage['headers']): Refused | undefined {
+function denialOf(headers: IncomingMessage['headers']): Refused | undefined {
   const type = headers['content-type'] ?? '';
   const charset = /charset="?([\w-]+)/i.exec(type)?.[1] ?? 'utf-8';
   const encoding = headers['content-encoding'] ?? 'identity';

@@ -102,8 +102,8 @@ export class RequestHandler implements RequestRoutes {
     const refusal = refusalTo(action?.role ?? 'read');
     if (refusal !== undefined) return write(asRefusal(refusal), as_text);
     if (action === undefined) return write(wrongMethod(method, actions), as_text);
-    const objection = this.#objectionTo(request);
-    if (objection !== undefined) return write(refused(403, 'not-allowed', objection), as_text);
+    const denial = this.#denialOf(request);
+    if (denial !== undefined) return write(refused(403, 'not-allowed', denial), as_text);
     const { forwarder } = this.#options;
     if (forwarder === undefined) return write(CLOSED, as_text);
     const { max_open = MAX_OPEN } = this.#options;
@@ -138,7 +138,7 @@ export class RequestHandler implements RequestRoutes {
    * Applies the cross-site checks. A request with a token cannot come from another site's page, so its host
    * name is not checked.
    */
-  #objectionTo({ headers }: IncomingMessage): string | undefined {
+  #denialOf({ headers }: IncomingMessage): string | undefined {
     const names = headers.authorization === undefined ? this.#options.names() : undefined;
     return whyNotFromPage(headers) ?? (names && whyNotUnderName(headers.host, names));
   }
@@ -192,7 +192,7 @@ async function readName(context: RequestContext): Promise<Outcome> {
   const { forwarder, name, right, signal, since } = context;
   const value = decodeName(name);
   if (value === undefined) return BAD_NAME;
-  if (since !== undefined) return watch(context, value, (news) => news);
+  if (since !== undefined) return watch(context, value, (event) => event);
   return outcomeOf(() => forwarder.read(value, right, signal), 'read');
 }
 
@@ -203,7 +203,7 @@ async function readName(context: RequestContext): Promise<Outcome> {
 async function watch(
   { forwarder, right, signal, openStream, since = 0 }: RequestContext,
   value: string,
-  read: (news: News) => WatchUpdate | undefined,
+  read: (event: News) => WatchUpdate | undefined,
 ): Promise<Outcome> {
   if (typeof since !== 'number') return since;
   const full = openStream();
@@ -246,10 +246,10 @@ async function* unlessRestored(
 
 async function* mapUpdates(
   all: AsyncIterable<News>,
-  read: (news: News) => WatchUpdate | undefined,
+  read: (event: News) => WatchUpdate | undefined,
 ): AsyncGenerator<WatchUpdate, void> {
-  for await (const news of all) {
-    const update = read(news);
+  for await (const event of all) {
+    const update = read(event);
     if (update === undefined) return;
     yield update;
   }

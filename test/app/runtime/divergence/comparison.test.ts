@@ -49,7 +49,7 @@ class Fixture {
     own.election.leader = agentIndex(1);
     this.comparison = new Comparison({
       ...{ state: own, app: this.app, check: this.check, record: this.record },
-      keeper: { start: () => undefined, stop: () => Promise.resolve() },
+      recorder: { start: () => undefined, stop: () => Promise.resolve() },
       here: { address: '127.0.0.1', port: '7001' },
       newestState: () => entry(this.newest_state),
       ask: (_self, _peer, { entry: first, digests }, onAnswer) => {

@@ -51,7 +51,7 @@ class Harness {
         onAnswerTooLarge: (entry) => this.#record(`${entry} too large`),
         onReadAnswered: (ticket, response) =>
           this.#record(`read ${ticket} = ${textOf(response ?? 'too large')}`),
-        onTrouble: (problem) => this.#note(() => this.problems.push(problem)),
+        onProblem: (problem) => this.#note(() => this.problems.push(problem)),
         onClientMessage: (connection, message) => {
           this.#record(`message of type ${message.type}`);
           const request = { id: clientId(65537), no: requestNumber(1), noset: false };
