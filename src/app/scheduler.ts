@@ -12,7 +12,7 @@ import type { AgentOptions } from '../cluster/common/options.js';
 import { AlarmScheduler } from './time/alarm-scheduler.js';
 import { callKey } from './calls/call-key.js';
 import { Calls } from './calls/calls.js';
-import { afterTimeout, drawHex } from '../cluster/common/platform.js';
+import { afterTimeout, randomHex } from '../cluster/common/platform.js';
 import { ClusterName } from '../cluster/members/cluster-name.js';
 import type { Peers } from '../cluster/members/peers.js';
 import type { AlarmsStatus } from './time/format.js';
@@ -73,7 +73,7 @@ export class Scheduler {
       term: () => state.proposer.term,
       time_ms: () => this.time.time_ms,
     });
-    const name = new ClusterName({ state, dispatch, now_ms, drawHex });
+    const name = new ClusterName({ state, dispatch, now_ms, randomHex });
     this.calls = new Calls({
       programs,
       now_ms,

@@ -119,7 +119,7 @@ export class Driver {
   readonly #events: Event[] = [];
   #running = false;
   /** Whether a batch is open (`together`), which defers the follow-up work. */
-  #together = false;
+  #in_batch = false;
   /** Events of the open batch that are not handled yet. */
   #several: Event[] = [];
   #committed: Entry | undefined;
@@ -196,19 +196,19 @@ export class Driver {
     } finally {
       this.#running = false;
     }
-    if (!this.#together) this.#followUp();
+    if (!this.#in_batch) this.#followUp();
   }
 
   /** Runs `handle` as a batch. The follow-up work runs once, after its last event. */
-  together(handle: () => void): void {
-    if (this.#together) return handle();
-    this.#together = true;
+  batch(handle: () => void): void {
+    if (this.#in_batch) return handle();
+    this.#in_batch = true;
     this.#options.ports.clock.during(() => {
       try {
         handle();
       } finally {
         this.settle();
-        this.#together = false;
+        this.#in_batch = false;
       }
     });
     this.#followUp();
@@ -216,7 +216,7 @@ export class Driver {
 
   /** Like `dispatch`, but within a batch the event may share a step with the following ones. */
   dispatchSoon(event: Event): void {
-    if (!this.#together) return this.dispatch(event);
+    if (!this.#in_batch) return this.dispatch(event);
     this.#several.push(event);
     if (this.#several.length >= MAX_EVENTS_PER_STEP) this.settle();
   }

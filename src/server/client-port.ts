@@ -100,9 +100,9 @@ export function newClientPort(parts: ClientPortOptions): ClientListener {
     isWatching: (connection) => watches.has(connection.id),
     redeem: (connection, ticket) => socket.redeem(connection, ticket),
     acceptTunnel: parts.replication.acceptTunnel,
-    together: (handle) => driver.together(handle),
+    batch: (handle) => driver.batch(handle),
     settle: () => driver.settle(),
-    intake: {
+    admission: {
       openRequests: () => driver.open_requests,
       isHeldUp: () => driver.disk_is_behind,
       isExempt: (connection) => application.reads(connection),

@@ -23,7 +23,7 @@ import { NodeBackup } from './backup/node-backup.js';
 import { newClientPort } from './client-port.js';
 import { logSource } from '../app/log-source.js';
 import { clientServers, peerAddress } from '../cluster/common/listening.js';
-import { afterTimeout, drawHex } from '../cluster/common/platform.js';
+import { afterTimeout, randomHex } from '../cluster/common/platform.js';
 import { shareDescriptors } from '../cluster/common/descriptors.js';
 import { limitSnapshotTransfers } from '../cluster/snapshots/snapshot-transfer-limit.js';
 import { acceptsDone } from '../cluster/common/options.js';
@@ -311,11 +311,11 @@ export class Node implements StatusSource {
         this.#versions.onGreeting(from);
         this.replication.onReport(from, greeting.keeps);
       },
-      onStranger: (from, greeting) => this.#peers.onUnknownGreeting(from, greeting),
+      onUnknownSender: (from, greeting) => this.#peers.onUnknownGreeting(from, greeting),
       onDone: (from) => this.#onPeerDone(from),
       isReady: () => this.#has_begun,
       onDropped: (code) => this.#refused.count(code),
-      together: (handle) => this.#driver.together(handle),
+      batch: (handle) => this.#driver.batch(handle),
       log,
       now_ms: clock.now_ms,
     });
@@ -473,7 +473,7 @@ export class Node implements StatusSource {
       state,
       whyNotAll: (format) => this.#peers.whyNotAll(format),
       reaches: (peer) => this.#socket.reaches(peer),
-      drawConfiguration: () => nextConfiguration(state.learner, drawHex),
+      drawConfiguration: () => nextConfiguration(state.learner, randomHex),
       dispatch: (event) => this.#driver.dispatch(event),
       after: afterTimeout,
     });
@@ -519,7 +519,7 @@ export class Node implements StatusSource {
       backup: () => backupCopyText(this.#backup.status, this.#backup.is_sync),
       syncProblem: () => this.#backup.sync_problem,
       command: this.#peers.command,
-      drawHex,
+      randomHex,
       after: afterTimeout,
       now_ms: () => performance.now(),
       time_ms: Date.now,
@@ -561,7 +561,7 @@ export class Node implements StatusSource {
       explain,
       driver: this.#driver,
       log,
-      drawHex,
+      randomHex,
       after: afterTimeout,
       now_ms: () => performance.now(),
     });
@@ -590,7 +590,7 @@ export class Node implements StatusSource {
   /** Implements the operator commands `rewrite` and `skip`. */
   #newDecisions(): EntryDecisions {
     const { state, application, record: sent_responses, security } = this.#recovered;
-    const hasGotPast = async (member: AgentIndex, entry: Entry): Promise<boolean | undefined> => {
+    const hasProcessed = async (member: AgentIndex, entry: Entry): Promise<boolean | undefined> => {
       const peer = peerAddress(state, security.here, member);
       return peer && hasAnswered(security.here, peer, entry);
     };
@@ -598,10 +598,10 @@ export class Node implements StatusSource {
       state,
       application,
       sent_responses,
-      hasGotPast,
+      hasProcessed,
       peers: this.#peers,
       driver: this.#driver,
-      drawHex,
+      randomHex,
       after: afterTimeout,
       now_ms: () => performance.now(),
     });

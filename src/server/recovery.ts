@@ -23,7 +23,7 @@ import { advertisedAddress, resolveListenAddress } from '../cluster/common/liste
 import { publicClusterName } from '../cluster/common/member-lists.js';
 import { checkOptions } from './check-options.js';
 import { appPlace, OptionError, timesFrom, type AgentOptions } from '../cluster/common/options.js';
-import { drawHex } from '../cluster/common/platform.js';
+import { randomHex } from '../cluster/common/platform.js';
 import type { CleanupStack } from '../cluster/common/cleanup-stack.js';
 import { Security } from '../cluster/common/security.js';
 import { removalOf } from '../cluster/members/commands.js';
@@ -190,7 +190,7 @@ function openSnapshots(data_dir: string, log: Log): Promise<NodeSnapshots> {
     storage: disk,
     // The application receives these paths, and may have changed its working directory.
     directory: resolve(data_dir),
-    drawHex,
+    randomHex,
     random: Math.random,
     now_ms: () => performance.now(),
     copy: copySnapshot,

@@ -112,7 +112,7 @@ describe('driver (spec.md, "Durability")', () => {
 
   it('handles the messages of a datagram in one step, but before any later event', () => {
     const { driver, state, journal, sent, durable } = stalled();
-    driver.together(() => {
+    driver.batch(() => {
       driver.receive(agent(1), acceptRequest(0, 1, decree('a')));
       driver.receive(agent(1), acceptRequest(1, 1, decree('b')));
       expect(journal.appended, 'the messages wait for the end of the batch').to.equal(0);
@@ -131,7 +131,7 @@ describe('driver (spec.md, "Durability")', () => {
     const { driver, journal, sent, durable } = stalled();
     const count = 2 * MAX_EVENTS_PER_STEP + 2;
     const appended: number[] = [];
-    driver.together(() => {
+    driver.batch(() => {
       for (let e = 0; e < count; e++) {
         driver.receive(agent(1), acceptRequest(e, 1, decree(`v${e}`)));
         if (appended.at(-1) !== journal.appended) appended.push(journal.appended);

@@ -38,12 +38,12 @@ function setUp(isExempt: (source: Source) => boolean = () => false) {
     admission.offer(source);
   };
   const source = (name: string, bytes = 100): Source => new Source(name, bytes, handled);
-  return { intake: admission, handled, state, offer, source };
+  return { admission, handled, state, offer, source };
 }
 
 describe('net, admission control (spec.md, "Limits")', () => {
   it('handles the first source of a turn immediately, and the others together at the end of the turn', async () => {
-    const { handled, offer, source, intake: admission } = setUp();
+    const { handled, offer, source, admission } = setUp();
     offer(source('a'), 3);
     offer(source('b'), 1);
     offer(source('c'), 1);
@@ -56,7 +56,7 @@ describe('net, admission control (spec.md, "Limits")', () => {
   });
 
   it('handles a limited number of messages per turn, and shares later turns evenly among the sources', async () => {
-    const { handled, offer, source, intake: admission } = setUp();
+    const { handled, offer, source, admission } = setUp();
     const [a, b] = [source('a'), source('b')];
     offer(a, 5_000);
     const immediately = handled.length;
@@ -73,7 +73,7 @@ describe('net, admission control (spec.md, "Limits")', () => {
   });
 
   it('handles only a few messages in a turn in which a connection was accepted', async () => {
-    const { handled, offer, source, intake: admission } = setUp();
+    const { handled, offer, source, admission } = setUp();
     offer(source('first'), 1);
     for (let i = 0; i < 200; i++) offer(source(`client ${i}`), 1);
     for (let newcomers = 1; newcomers <= 10; newcomers++) {
@@ -93,7 +93,7 @@ describe('net, admission control (spec.md, "Limits")', () => {
   });
 
   it('stops admitting at the limit of open requests, and resumes at a lower threshold', async () => {
-    const { handled, offer, source, state, intake: admission } = setUp();
+    const { handled, offer, source, state, admission } = setUp();
     state.open = 2_048;
     const a = source('a');
     offer(a, 2);
@@ -113,7 +113,7 @@ describe('net, admission control (spec.md, "Limits")', () => {
   });
 
   it('admits nothing while the journal backlog is over its limit', async () => {
-    const { handled, offer, source, state, intake: admission } = setUp();
+    const { handled, offer, source, state, admission } = setUp();
     state.held_up = true;
     offer(source('a'), 2);
     admission.wake();
@@ -147,7 +147,7 @@ describe('net, admission control (spec.md, "Limits")', () => {
   });
 
   it('drops the pending messages of a source that has left', async () => {
-    const { handled, offer, source, state, intake: admission } = setUp();
+    const { handled, offer, source, state, admission } = setUp();
     state.open = 1_000_000;
     const a = source('a');
     offer(a, 1);

@@ -121,7 +121,7 @@ describe('an application\'s log stream (spec.md, "Applications")', () => {
       text: 'entry 3 was not sent; this stream began at entry 0 and continues at 3',
     });
     stream.offer(log.stored(3));
-    stream.forfeit();
+    stream.discardResponse();
     expect(stream.unanswered).to.equal(0);
     expect(stream.check(answer(3))).to.deep.include({ verdict: 'twice' });
   });

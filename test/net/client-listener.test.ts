@@ -274,7 +274,7 @@ describe('net: TCP for clients', () => {
       let open_requests = 0;
       const isExempt = (): boolean => false;
       const { listener, connect, messages } = await open({
-        intake: { openRequests: () => open_requests, isExempt },
+        admission: { openRequests: () => open_requests, isExempt },
       });
       const client = await connect();
       client.write(`${request(1)}\n`);

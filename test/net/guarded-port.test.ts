@@ -257,7 +257,7 @@ describe('a port with a cluster key', () => {
     isOver = true;
     await Promise.all(floods);
     expect(response).to.include({ value: 'received' });
-    expect(listener.speakers?.strangers).to.be.within(1, 200);
+    expect(listener.connection_counts?.unauthenticated).to.be.within(1, 200);
     expect(listener.connections).to.equal(1);
   });
 
@@ -288,7 +288,7 @@ describe('a port with a cluster key', () => {
       value: 'received',
     });
     expect(received).to.have.length(1);
-    expect(listener.speakers?.strangers).to.equal(0);
+    expect(listener.connection_counts?.unauthenticated).to.equal(0);
   });
 
   it('grants the configured anonymous role to a client without a token', async () => {
@@ -359,8 +359,8 @@ describe('a port with a cluster key', () => {
       guard.plain = 'all';
       const plain = await call.plain(listener.address);
       expect(await plain.request(query)).to.include({ value: 'received' });
-      expect(listener.speakers).to.eql({
-        strangers: 0,
+      expect(listener.connection_counts).to.eql({
+        unauthenticated: 0,
         keys: { [guard.keyring.keys[0].name]: 2 },
         plain: ['10.0.0.9'],
         anonymous: [],

@@ -16,7 +16,7 @@ describe('net, large requests (spec.md, "Limits")', () => {
     const harness = await open({
       isBusy: (connection) => !answered.has(connection),
       onEnded: (connection) => connection.close(),
-      intake: { openRequests: () => 0, isExempt: () => false },
+      admission: { openRequests: () => 0, isExempt: () => false },
     });
     const answer = (connection: ClientConnection): void => {
       answered.add(connection);

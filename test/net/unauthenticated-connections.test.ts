@@ -28,9 +28,9 @@ describe('unauthenticated connections', () => {
       Socket,
       Socket,
     ];
-    for (const socket of [first, second, third, first]) connections.give(socket, LONG_MS);
+    for (const socket of [first, second, third, first]) connections.setTimeout(socket, LONG_MS);
     connections.know(second);
-    for (const socket of others) connections.give(socket, LONG_MS);
+    for (const socket of others) connections.setTimeout(socket, LONG_MS);
     expect(await evictions.next()).to.equal('crowded');
     expect([first, second, third].map(({ destroyed }) => destroyed)).to.deep.equal([true, false, false]);
     expect(connections.size).to.equal(3);
@@ -43,9 +43,9 @@ describe('unauthenticated connections', () => {
   it('closes a connection at its deadline unless it has authenticated or got a new deadline', async () => {
     const connections = new UnauthenticatedConnections(9, (why) => evictions.push(why));
     const [slow, known, quick] = [newSocket(), newSocket(), newSocket()];
-    for (const socket of [known, quick, slow]) connections.give(socket, 1);
+    for (const socket of [known, quick, slow]) connections.setTimeout(socket, 1);
     connections.know(known);
-    connections.give(quick, LONG_MS);
+    connections.setTimeout(quick, LONG_MS);
     expect(await evictions.next()).to.equal('silent');
     expect([slow, known, quick].map(({ destroyed }) => destroyed)).to.deep.equal([true, false, false]);
     expect(connections.size).to.equal(1);

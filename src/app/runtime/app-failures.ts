@@ -25,7 +25,7 @@ export class AppFailures {
   }
 
   /** Call when the application has responded to an entry. */
-  gotPast(entry: Entry): void {
+  onProcessed(entry: Entry): void {
     if (this.#failed_at === undefined) return;
     if (this.#failed_at === 'start' || entry >= this.#failed_at) this.#failed_at = undefined;
   }

@@ -363,7 +363,7 @@ export class Application {
         if (!busy) void exchange?.removeCopy();
       },
       onAnswer: (entry, value, actions_digest) => {
-        this.#failures.gotPast(entry);
+        this.#failures.onProcessed(entry);
         if (role.passes(entry, value, actions_digest))
           driver.dispatchSoon(answerEvent(entry, value, actions_digest));
       },

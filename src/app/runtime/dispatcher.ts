@@ -18,7 +18,7 @@ export interface Dispatcher {
   dispatch(event: Event): void;
   /** Like `dispatch`, but may be batched with the events that immediately follow. */
   dispatchSoon(event: Event): void;
-  together(handle: () => void): void;
+  batch(handle: () => void): void;
   dispatchClient(connection: ClientConnection, event: Event & { type: 'client' }): void;
   clientEnded(connection: ClientConnection): void;
   clientClosed(connection: ClientConnection): void;
@@ -37,7 +37,7 @@ export function clientCallbacks(driver: Dispatcher): AppClientCallbacks {
     onClientMessage: (connection, message) => relay(driver, connection, message),
     onClientEnded: (connection) => driver.clientEnded(connection),
     onClientClosed: (connection) => driver.clientClosed(connection),
-    together: (handle) => driver.together(handle),
+    batch: (handle) => driver.batch(handle),
   };
 }
 

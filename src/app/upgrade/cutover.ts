@@ -73,7 +73,7 @@ export interface CutoverOptions {
   readonly drainCalls?: ((onDrained: () => void) => () => void) | undefined;
   /** Whether the running releases of all other members support this format. */
   readonly allKnow: (format: number) => boolean;
-  readonly drawHex: (bytes: number) => string;
+  readonly randomHex: (bytes: number) => string;
   readonly after: After;
   readonly now_ms: () => number;
   readonly log: Log;
@@ -181,9 +181,9 @@ export class Cutover {
   #mayBegin(version: string): boolean {
     const { state, saves } = this.#options;
     if (!runsActiveVersion(state)) return this.#isReady;
-    const isAlike = ({ state: from, is_alike, is_fresh }: StandbyReport): boolean =>
+    const isMatching = ({ state: from, is_alike, is_fresh }: StandbyReport): boolean =>
       from === 0 && is_alike && !is_fresh;
-    return saves() || this.#isMajority(this.#standbys(version).filter(isAlike).length);
+    return saves() || this.#isMajority(this.#standbys(version).filter(isMatching).length);
   }
 
   /** Whether the local standby could execute the next request. */
@@ -385,8 +385,8 @@ export class Cutover {
   }
 
   #propose(app: VersionChange): void {
-    const { state, driver, drawHex } = this.#options;
-    const drawn = nextConfiguration(state.learner, drawHex);
+    const { state, driver, randomHex } = this.#options;
+    const drawn = nextConfiguration(state.learner, randomHex);
     const format = app.from === undefined ? drawn.format : VERSIONS_FORMAT;
     driver.dispatch({ type: 'configure', configuration: { ...drawn, format, app } });
   }

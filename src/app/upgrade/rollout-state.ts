@@ -142,8 +142,8 @@ function besideActiveVersion(inputs: RolloutInputs): Rollout {
 function withoutActiveVersion(inputs: RolloutInputs): RolloutState {
   const { run, voters, active_version } = inputs;
   const entry = firstMismatch(run);
-  const alike = sameVersion(inputs).filter(({ standby }) => standby?.is_alike === true);
-  if (entry === undefined && alike.length + countWitnesses(voters) >= quorumSize(voters.length))
+  const matching = sameVersion(inputs).filter(({ standby }) => standby?.is_alike === true);
+  if (entry === undefined && matching.length + countWitnesses(voters) >= quorumSize(voters.length))
     return cutoverState(inputs);
   const old = voters.find(({ is_here, version }) => is_here && version === active_version);
   if (old !== undefined)

@@ -26,9 +26,9 @@ export interface SkipsOptions {
    * Whether a member's application has ever responded to this entry or a later one; undefined if the member
    * does not reply.
    */
-  readonly hasGotPast: (member: AgentIndex, entry: Entry) => Promise<boolean | undefined>;
+  readonly hasProcessed: (member: AgentIndex, entry: Entry) => Promise<boolean | undefined>;
   readonly driver: { dispatch(event: Event): void };
-  readonly drawHex: (bytes: number) => string;
+  readonly randomHex: (bytes: number) => string;
   readonly after: After;
   readonly now_ms: () => number;
 }
@@ -84,13 +84,13 @@ export class Skips {
 
   /** Why some member's application may have executed the entry; undefined if none has. */
   async #whyExecuted(entry: Entry): Promise<string | undefined> {
-    const { state, peers, hasGotPast } = this.#options;
+    const { state, peers, hasProcessed } = this.#options;
     const { members } = state.learner.membership;
     const others = members.filter(({ id, role }) => role !== 'gone' && id !== state.config.self + 1);
     const found = others.map(async (member) => {
       const index = indexOf(member);
       const { is_present, saved = 0 } = peers.peerState(index);
-      const isPast = saved > entry || (is_present ? await hasGotPast(index, entry) : undefined);
+      const isPast = saved > entry || (is_present ? await hasProcessed(index, entry) : undefined);
       if (isPast === undefined)
         return `member ${member.id} may have executed entry ${entry}: start it, or remove it`;
       return isPast
@@ -102,13 +102,13 @@ export class Skips {
   }
 
   async #log(skip: Entry): Promise<{ readonly entry: Entry } | CommandTimeout | string | undefined> {
-    const { state, driver, drawHex, now_ms } = this.#options;
+    const { state, driver, randomHex, now_ms } = this.#options;
     const { learner, proposer } = state;
     const round = proposer.term?.round;
     const end_ms = now_ms() + MAX_WAIT_MS;
     while (now_ms() < end_ms && proposer.term !== undefined && proposer.term.round === round) {
       // The core ignores the repeated proposal unless another configuration entry was logged first.
-      const configuration = { ...nextConfiguration(learner, drawHex), format: VERSIONS_FORMAT, skip };
+      const configuration = { ...nextConfiguration(learner, randomHex), format: VERSIONS_FORMAT, skip };
       driver.dispatch({ type: 'configure', configuration });
       await this.#pause();
       if (isMarkedSkipped(learner, skip)) return { entry: skip };

@@ -87,7 +87,7 @@ export interface VersionsOptions {
   /** Fetches the request at an entry and the response that clients received. */
   readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
   readonly driver: { dispatch(event: Event): void };
-  readonly drawHex: (bytes: number) => string;
+  readonly randomHex: (bytes: number) => string;
   readonly after: After;
   readonly now_ms: () => number;
   readonly log: Log;
@@ -112,14 +112,14 @@ export class Versions {
   #is_yielding = false;
 
   constructor(options: VersionsOptions) {
-    const { state, application, snapshots, peers, handover, driver, drawHex, after, now_ms, log } = options;
+    const { state, application, snapshots, peers, handover, driver, randomHex, after, now_ms, log } = options;
     this.#options = options;
     this.#crash_snapshot = new CrashSnapshot(options);
     this.#waiter = new ConditionWaiter(after);
     this.#cutover = new Cutover({
       state,
       driver,
-      drawHex,
+      randomHex,
       after,
       now_ms,
       log,
@@ -223,7 +223,7 @@ export class Versions {
     const { run, unverified = Infinity } = standby;
     if (run === undefined) return undefined;
     // While clients are served, the digests of the latest responses are always in transit.
-    const isOverdue = unverified < replay_to || !standby.is_alike || !this.#isServed;
+    const isOverdue = unverified < replay_to || !standby.is_matching || !this.#isServed;
     const loads = 'saves' in summary && summary.saves;
     return {
       state: run.state,
@@ -465,7 +465,7 @@ export class Versions {
     return {
       state: run.state,
       agreed: standby.agreed(entryOf(summary.done)),
-      is_alike: standby.is_alike,
+      is_alike: standby.is_matching,
       loads: summary.saves,
       is_fresh,
       about: describe(standby.seen, state.learner.active_version?.version, version),

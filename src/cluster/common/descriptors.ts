@@ -66,12 +66,12 @@ export function shareDescriptors(
   const left = room - (http === undefined ? 0 : 2 * http_connections);
   const passing = within(room / PASSING_SHARE, MIN_PASSING, MAX_PASSING);
   const max_connections = Math.max(1, Math.min(limits.max_connections, left - passing));
-  const { max_strangers = max_connections } = limits;
+  const { max_strangers: max_unauthenticated = max_connections } = limits;
   return {
     listener: {
       ...limits,
       max_connections,
-      max_strangers: Math.min(max_strangers, Math.max(passing, left - max_connections)),
+      max_strangers: Math.min(max_unauthenticated, Math.max(passing, left - max_connections)),
     },
     http_connections,
     warning:

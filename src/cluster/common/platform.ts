@@ -8,4 +8,4 @@ export const afterTimeout: After = (ms, done) => {
 };
 
 /** Returns `bytes` random bytes in hexadecimal. */
-export const drawHex = (bytes: number): string => randomBytes(bytes).toString('hex');
+export const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');

@@ -43,7 +43,7 @@ export interface MembershipChangesOptions {
   /** Why a demoted member is not promoted yet; undefined if it may be. */
   readonly whyNotReadmit?: ((member: Member) => string | undefined) | undefined;
   /** Returns `bytes` random bytes in hexadecimal. */
-  readonly drawHex: (bytes: number) => string;
+  readonly randomHex: (bytes: number) => string;
   readonly after: After;
   readonly now_ms: () => number;
 }
@@ -209,10 +209,10 @@ export class MembershipChanges {
   }
 
   #log(members: MemberList): void {
-    const { state, driver, drawHex, now_ms } = this.#options;
+    const { state, driver, randomHex, now_ms } = this.#options;
     // Votes for this change prove that their senders are alive for the next step.
     this.#liveness_check = { no: this.#membership.no + 1, since_ms: now_ms() };
-    const configuration = { ...nextConfiguration(state.learner, drawHex), list: members };
+    const configuration = { ...nextConfiguration(state.learner, randomHex), list: members };
     driver.dispatch({ type: 'configure', configuration });
   }
 

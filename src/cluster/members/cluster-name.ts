@@ -10,7 +10,7 @@ export interface ClusterNameOptions {
   readonly dispatch: (event: Event) => void;
   readonly now_ms: () => number;
   /** Returns `bytes` random bytes in hexadecimal. */
-  readonly drawHex: (bytes: number) => string;
+  readonly randomHex: (bytes: number) => string;
 }
 
 /**
@@ -27,11 +27,11 @@ export class ClusterName {
 
   /** Whether the name is in the log. If it is not and this node leads, proposes one. */
   isLogged(): boolean {
-    const { state, dispatch, now_ms, drawHex } = this.#options;
+    const { state, dispatch, now_ms, randomHex } = this.#options;
     if (state.learner.configuration !== undefined) return true;
     if (state.proposer.term === undefined || now_ms() - this.#proposed_ms < RETRY_MS) return false;
     this.#proposed_ms = now_ms();
-    dispatch({ type: 'configure', configuration: nextConfiguration(state.learner, drawHex) });
+    dispatch({ type: 'configure', configuration: nextConfiguration(state.learner, randomHex) });
     return false;
   }
 }

@@ -36,7 +36,7 @@ export class ForeignNodes {
   }
 
   /** Recently active nodes of independent clusters. They affect neither cluster's operation. */
-  get neighbours(): readonly ForeignNode[] {
+  get foreign_nodes(): readonly ForeignNode[] {
     const { members: ours, now_ms } = this.#options;
     return [...this.#seen]
       .filter(
@@ -72,7 +72,7 @@ export class ForeignNodes {
     const { members: ours, now_ms } = this.#options;
     for (const [name, { at_ms }] of this.#seen)
       if (now_ms() - at_ms > GREETING_TTL_MS) this.#seen.delete(name);
-    for (const members of new Set([...this.#seen.values()].map((stranger) => stranger.members))) {
+    for (const members of new Set([...this.#seen.values()].map((foreign) => foreign.members))) {
       // An independent cluster is not a configuration error.
       if (areSeparateClusters(members, ours)) continue;
       const names = [...this.#seen].flatMap(([name, of]) => (of.members === members ? [name] : []));

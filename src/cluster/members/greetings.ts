@@ -161,8 +161,8 @@ export class Greetings {
 
   /** Greets all peers immediately. */
   greetAll(): void {
-    const alike = this.#commonFields();
-    for (const peer of this.#peers) this.#greet(peer, alike);
+    const common = this.#commonFields();
+    for (const peer of this.#peers) this.#greet(peer, common);
   }
 
   /** Starts sending periodic greetings. */
@@ -299,8 +299,8 @@ export class Greetings {
     return { ...this.#options, notes: this.#notes };
   }
 
-  #greet(peer: Peer, alike = this.#commonFields()): void {
-    this.#options.greet(peer.index, this.#greeting(peer, alike));
+  #greet(peer: Peer, common = this.#commonFields()): void {
+    this.#options.greet(peer.index, this.#greeting(peer, common));
   }
 
   #commonFields(): Omit<Greeting, 'known' | 'noted' | 'count' | 'heard'> {
@@ -320,10 +320,10 @@ export class Greetings {
 
   #greeting(
     { stored_incarnation, kept_reached, count }: Pick<Peer, 'stored_incarnation' | 'kept_reached' | 'count'>,
-    alike = this.#commonFields(),
+    common = this.#commonFields(),
   ): Greeting {
     this.#count++;
-    return { ...alike, known: stored_incarnation, noted: kept_reached, count: this.#count, heard: count };
+    return { ...common, known: stored_incarnation, noted: kept_reached, count: this.#count, heard: count };
   }
 
   /** Returns the greeting with which this node identifies itself over TCP. */
@@ -465,8 +465,8 @@ export class Greetings {
   }
 
   /** Nodes of independent clusters that recently addressed this node as one of their members. */
-  get neighbours(): readonly ForeignNode[] {
-    return this.#foreign.neighbours;
+  get foreign_nodes(): readonly ForeignNode[] {
+    return this.#foreign.foreign_nodes;
   }
 
   /** Number of recently active nodes, including this one, that use this node's member list. */

@@ -142,7 +142,7 @@ export function memberList(
   extras: MemberListExtras = {},
 ): MemberList {
   const { version, standby, keeps, clockAhead_ms } = extras;
-  const { unanswered = '', underWay, waitsFor, neighbours = [] } = extras;
+  const { unanswered = '', underWay, waitsFor, neighbours: foreign_nodes = [] } = extras;
   const { config, learner } = state;
   const { members, voters } = learner.membership;
   const leader = knownLeader(state);
@@ -201,7 +201,7 @@ export function memberList(
     waits_for: waitsFor ?? null,
     deciding: learner.active_version?.version ?? null,
     ...(unanswered !== '' && { unanswered }),
-    neighbours,
+    neighbours: foreign_nodes,
   };
 }
 
@@ -299,10 +299,10 @@ function failuresToOutage(voters: readonly ReachableVoter[], quorum: number): nu
       ({ keeps }) => keeps !== undefined && !keeps.is_failing && keeps.problem === undefined,
     ).length;
   // Without the active version, a standby version takes over only with a majority whose responses match.
-  const alike = voters.filter(({ standby }) => standby?.is_alike === true && standby.is_blocked !== true);
+  const matching = voters.filter(({ standby }) => standby?.is_alike === true && standby.is_blocked !== true);
   const largest = Math.max(
     0,
-    ...alike.map((one) => alike.filter(({ version }) => version === one.version).length),
+    ...matching.map((one) => matching.filter(({ version }) => version === one.version).length),
   );
   return (
     voters.filter(({ ineligible }) => ineligible === undefined).length + Math.max(0, largest - quorum + 1)
@@ -323,9 +323,11 @@ function activityOf({ ineligible }: PeerState, leads: boolean, role: Role): stri
 }
 
 /** Groups the addresses of foreign nodes by the description of their cluster. */
-export function foreignClusters({ neighbours = [] }: Pick<MemberList, 'neighbours'>): [string, string[]][] {
+export function foreignClusters({
+  neighbours: foreign_nodes = [],
+}: Pick<MemberList, 'neighbours'>): [string, string[]][] {
   const clusters = new Map<string, string[]>();
-  for (const { address, belongs_to } of neighbours)
+  for (const { address, belongs_to } of foreign_nodes)
     clusters.set(belongs_to, [...(clusters.get(belongs_to) ?? []), address].sort());
   return [...clusters];
 }

@@ -10,7 +10,7 @@ import { memberList, type MemberListExtras, type MemberList, type PairStatus } f
 import { PendingAddressChanges } from './pending-address-changes.js';
 import type { Peers } from './peers.js';
 import { list, votersOf } from './plan.js';
-import { afterTimeout, drawHex } from '../common/platform.js';
+import { afterTimeout, randomHex } from '../common/platform.js';
 
 export interface MembersOptions {
   readonly state: AgentState;
@@ -68,7 +68,7 @@ export class Members {
       command: peers.command,
       whyNotReadmit: options.whyNotReadmit,
       handOver: async () => !this.handover.is_under_way && (await this.handover.transfer(undefined)).ok,
-      drawHex,
+      randomHex,
       after: afterTimeout,
       now_ms: () => performance.now(),
     });
@@ -82,11 +82,11 @@ export class Members {
       underWay === undefined
         ? (this.changes.pendingElection ?? this.#address_changes.poll(peers))
         : { underWay, waitsFor };
-    const { neighbours, version, standby, keeps, unanswered } = peers;
+    const { foreign_nodes, version, standby, keeps, unanswered } = peers;
     const around = {
       ...change,
       pair: this.options.pair?.(),
-      neighbours,
+      foreign_nodes,
       version,
       ...standby,
       keeps,

@@ -212,8 +212,8 @@ export class Peers {
   };
 
   /** Nodes of other clusters that address this node as one of their members. */
-  get neighbours(): readonly ForeignNode[] {
-    return this.#greetings.neighbours;
+  get foreign_nodes(): readonly ForeignNode[] {
+    return this.#greetings.foreign_nodes;
   }
 
   /** The application version that this node reports. */

@@ -170,13 +170,13 @@ export function list(items: readonly (number | string)[]): string {
 }
 
 /**
- * Returns the next configuration entry for a leader to propose. `drawHex` generates the cluster name if there
+ * Returns the next configuration entry for a leader to propose. `randomHex` generates the cluster name if there
  * is none yet.
  */
 export function nextConfiguration(
   { membership, configuration }: Pick<LearnerState, 'membership' | 'configuration'>,
-  drawHex: (bytes: number) => string,
+  randomHex: (bytes: number) => string,
 ): ConfigurationEntry {
-  const { cluster = drawHex(CLUSTER_NAME_BYTES) } = configuration ?? {};
+  const { cluster = randomHex(CLUSTER_NAME_BYTES) } = configuration ?? {};
   return { no: membership.no + 1, cluster, format: FORMAT };
 }

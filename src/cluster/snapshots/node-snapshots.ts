@@ -53,7 +53,7 @@ export interface Host {
   /** The node's data directory. */
   readonly directory: string;
   /** Returns `bytes` random bytes in hexadecimal. */
-  readonly drawHex: (bytes: number) => string;
+  readonly randomHex: (bytes: number) => string;
   readonly random: () => number;
   readonly now_ms: () => number;
   /** How long a snapshot in use is retained; see `SnapshotScheduler`. */
@@ -135,7 +135,7 @@ export class NodeSnapshots {
 
   /** Opens the snapshots in a data directory. */
   static async open(host: Host): Promise<NodeSnapshots> {
-    return new NodeSnapshots(await Snapshots.open({ ...host, draw: () => host.drawHex(4) }), host);
+    return new NodeSnapshots(await Snapshots.open({ ...host, draw: () => host.randomHex(4) }), host);
   }
 
   /** Initialises a new agent from the snapshot that covers the compacted start of its journal. */

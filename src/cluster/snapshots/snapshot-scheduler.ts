@@ -66,7 +66,7 @@ export interface SnapshotSchedulerOptions {
   /** How long a snapshot and the log after it are retained once a node starts from it. */
   readonly hold_ms?: number;
   /** Returns `bytes` random bytes in hexadecimal. */
-  readonly drawHex: (bytes: number) => string;
+  readonly randomHex: (bytes: number) => string;
   readonly log: Log;
 }
 
@@ -84,10 +84,10 @@ export class SnapshotScheduler {
 
   constructor(options: SnapshotSchedulerOptions) {
     this.#options = options;
-    this.#delay = this.#drawDelay();
+    this.#delay = this.#randomDelay();
   }
 
-  #drawDelay(): number {
+  #randomDelay(): number {
     return 1 + this.#options.random() * (MAX_JITTER - 1);
   }
 
@@ -163,9 +163,9 @@ export class SnapshotScheduler {
 
   /** Compaction is allowed only after a configuration entry confirms that all members support snapshots. */
   #configure(): void {
-    const { state, app, allKnow, dispatch, drawHex } = this.#options;
+    const { state, app, allKnow, dispatch, randomHex } = this.#options;
     if (state.proposer.term === undefined || !app.can_save || !allKnow(FORMAT)) return;
-    dispatch({ type: 'configure', configuration: nextConfiguration(state.learner, drawHex) });
+    dispatch({ type: 'configure', configuration: nextConfiguration(state.learner, randomHex) });
   }
 
   #isDue(): boolean {
@@ -202,7 +202,7 @@ export class SnapshotScheduler {
     try {
       if (saves) await this.#save(configuration);
       else await copy(((snapshots.newest?.entry ?? state.learner.first) + 1) as Entry);
-      this.#delay = this.#drawDelay();
+      this.#delay = this.#randomDelay();
       await this.compact();
     } catch (error) {
       this.#delay = this.#growth + (saves ? FAILURE_RETRY_GROWTH : COPY_RETRY_GROWTH);

@@ -22,7 +22,7 @@ export type ClaimTarget = Omit<Claim, 'is_conditional'>;
 
 export interface BucketOptions {
   readonly store: TiebreakerStore;
-  readonly drawHex: (bytes: number) => string;
+  readonly randomHex: (bytes: number) => string;
 }
 
 /** One node's requests to the tiebreaker's store. No method rejects; a failure sets `problem`. */
@@ -71,8 +71,8 @@ export class Bucket {
 
   /** Stores a new marker and resolves to its name; undefined on failure. */
   createMarker(): Promise<string | undefined> {
-    const { store, drawHex } = this.#options;
-    const marker = drawHex(MARKER_BYTES);
+    const { store, randomHex } = this.#options;
+    const marker = randomHex(MARKER_BYTES);
     return this.#attempt(async () => {
       await store.put(markerKey(marker), Buffer.from(marker), this.#request);
       return (await this.#hasMarker(marker)) ? marker : undefined;
@@ -117,9 +117,9 @@ export class Bucket {
 
   /** Runs `operation` only on a store that has passed the probe. A store that has failed it stays refused. */
   async #attempt<T>(operation: (properties: StoreProperties) => Promise<T>): Promise<T | undefined> {
-    const { store, drawHex } = this.#options;
+    const { store, randomHex } = this.#options;
     try {
-      this.#probe ??= probeStore(store, drawHex(MARKER_BYTES), this.#request).catch((error: unknown) => {
+      this.#probe ??= probeStore(store, randomHex(MARKER_BYTES), this.#request).catch((error: unknown) => {
         this.#probe = undefined;
         throw error;
       });

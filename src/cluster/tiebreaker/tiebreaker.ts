@@ -44,7 +44,7 @@ export interface TiebreakerOptions {
   /** See `PairInputs.sync_problem`. */
   readonly syncProblem?: () => string | undefined;
   readonly command: CommandLine;
-  readonly drawHex: (bytes: number) => string;
+  readonly randomHex: (bytes: number) => string;
   readonly after: After;
   readonly now_ms: () => number;
   /** The wall clock. It only dates a demotion for display. */
@@ -345,10 +345,10 @@ export class Tiebreaker {
   }
 
   #configure(fields: Partial<ConfigurationEntry>): void {
-    const { state, dispatch, drawHex } = this.#options;
+    const { state, dispatch, randomHex } = this.#options;
     dispatch({
       type: 'configure',
-      configuration: { ...nextConfiguration(state.learner, drawHex), ...fields },
+      configuration: { ...nextConfiguration(state.learner, randomHex), ...fields },
     });
   }
 

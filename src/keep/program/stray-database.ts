@@ -59,7 +59,7 @@ export class StrayDatabases {
   /** The files found in place of a missing database. Responses wait for them, so no command excuses them. */
   readonly #found = new Set<string>();
   /** The databases that other nodes have used. A node that crashes leaves writes that its marker does not cover. */
-  readonly #neighbours = new Set<string>();
+  readonly #other_databases = new Set<string>();
 
   constructor(options: StrayDatabasesOptions) {
     this.#options = options;
@@ -89,7 +89,7 @@ export class StrayDatabases {
   reset(): void {
     this.#started_ms = this.#served_ms = undefined;
     this.#found.clear();
-    this.#neighbours.clear();
+    this.#other_databases.clear();
   }
 
   /** `unopened` are the resolved paths that the program has not opened. `is_all`: it has opened none. */
@@ -131,8 +131,8 @@ export class StrayDatabases {
         !own.includes(resolveLinks(path)),
     );
     for (const path of databases)
-      if (isUsedByOtherNode(resolveLinks(path), started_ms, own)) this.#neighbours.add(path);
-    this.#others = databases.filter((path) => !this.#neighbours.has(path));
+      if (isUsedByOtherNode(resolveLinks(path), started_ms, own)) this.#other_databases.add(path);
+    this.#others = databases.filter((path) => !this.#other_databases.has(path));
   }
 }
 

@@ -58,7 +58,7 @@ export interface AgentSocketOptions {
   /** Receives a peer's greeting. */
   onGreeting?(from: AgentIndex, greeting: Greeting): void;
   /** Receives a greeting from an unknown sender that considers this agent its peer. */
-  readonly onStranger?: OnUnknownSender;
+  readonly onUnknownSender?: OnUnknownSender;
   /** A peer sent Done. */
   onDone(from: AgentIndex): void;
   /** Datagrams are dropped while this returns false. */
@@ -66,7 +66,7 @@ export interface AgentSocketOptions {
   /** Counts a dropped datagram or message. */
   onDropped(code: DropCode): void;
   /** Wraps the handling of the messages of one datagram. Defaults to `unbatched`. */
-  readonly together?: Batch;
+  readonly batch?: Batch;
   readonly log: Log;
   /** Monotonic clock, replaceable in tests. */
   readonly now_ms?: () => number;
@@ -153,9 +153,9 @@ class UdpAgentSocket implements AgentSocket {
     this.#name = nameOf(options.agents, options.self);
     this.#writer = new MessageWriter(this.#name);
     this.#now_ms = options.now_ms ?? (() => performance.now());
-    this.#batch = options.together ?? unbatched;
+    this.#batch = options.batch ?? unbatched;
     this.#log = limitedLog(options.log, this.#now_ms);
-    this.#unknown_senders = new UnknownSenders(options.onStranger ?? (() => false), this.#now_ms);
+    this.#unknown_senders = new UnknownSenders(options.onUnknownSender ?? (() => false), this.#now_ms);
     const empty = encodeMessage({ type: MessageType.Empty }, this.#name);
     this.#probe = `${empty}\n${empty}`;
     this.#max_bytes = MAX_DATAGRAM_BYTES - (options.trust === undefined ? 0 : SEAL_BYTES);

@@ -10,7 +10,7 @@ const SOCKET_BUFFER_BYTES = 4 * 1024 * 1024;
  * Bytes that the kernel queues, charged to the socket buffer, for each neighbour whose hardware address is
  * unresolved (Linux: `unres_qlen_bytes`). With room for this per peer, offline peers cannot fill the buffer.
  */
-const NEIGHBOUR_BYTES = 212_992;
+const DEFAULT_BUFFER_BYTES = 212_992;
 
 /** Creates a socket for the address's family. DNS is bypassed, because all addresses are already numeric. */
 export function newUdpSocket({ address }: Address): Socket {
@@ -35,7 +35,7 @@ export function enlargeBuffers(socket: Socket): void {
 export function checkSendBuffer(socket: Socket, members: number, log: Log): void {
   const bytes = socket.getSendBufferSize();
   // NEIGHBOUR_BYTES for each member that may be offline (a minority), and once more for all online members.
-  const enough_bytes = Math.ceil(members / 2) * NEIGHBOUR_BYTES;
+  const enough_bytes = Math.ceil(members / 2) * DEFAULT_BUFFER_BYTES;
   if (bytes >= enough_bytes) return;
   log(
     'warn',

@@ -44,7 +44,7 @@ export interface AdmissionControlOptions<Source> {
   readonly isHeldUp?: () => boolean;
   /** Whether a source bypasses backpressure because other requests depend on its input. */
   readonly isExempt: (source: Source) => boolean;
-  readonly together?: Batch | undefined;
+  readonly batch?: Batch | undefined;
 }
 
 /**
@@ -64,7 +64,7 @@ export class AdmissionControl<Source extends InputSource> {
 
   constructor(options: AdmissionControlOptions<Source>) {
     this.#options = options;
-    this.#batch = options.together ?? unbatched;
+    this.#batch = options.batch ?? unbatched;
   }
 
   /** Number of waiting sources. */

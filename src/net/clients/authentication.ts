@@ -16,22 +16,22 @@ import { PreAuthBudget, PreAuthShare } from './pre-auth-budget.js';
 export interface ConnectionAcceptor {
   readonly connect: (
     socket: Socket,
-    known: Pick<ConnectionContext, 'access' | 'pre_auth' | 'welcome'>,
+    known: Pick<ConnectionContext, 'access' | 'pre_auth' | 'onAuthenticated'>,
   ) => ClientConnection;
   /**
    * Assigns a slot to an authenticated client. On false, none was free and the client has received an error.
    */
-  readonly seat: (connection: ClientConnection, isPeer: boolean) => boolean;
+  readonly claimSlot: (connection: ClientConnection, isPeer: boolean) => boolean;
   /** Whether a peer runs on this host. */
   readonly isPeerHost: (host: string) => boolean;
   readonly onRefused: (code: ClientRefusal) => void;
   /** Returns all connections that have a slot. */
-  readonly seated: () => Iterable<ClientConnection>;
+  readonly authenticated: () => Iterable<ClientConnection>;
 }
 
 export interface AuthenticationOptions extends ConnectionAcceptor {
   readonly guard: AuthConfig;
-  readonly max_strangers: number;
+  readonly max_unauthenticated: number;
   readonly log: Log;
 }
 
@@ -54,11 +54,11 @@ export class Authentication {
   readonly #stopRechecking: () => void;
 
   constructor(options: AuthenticationOptions) {
-    const { guard, max_strangers, log, onRefused } = options;
+    const { guard, max_unauthenticated, log, onRefused } = options;
     this.#options = options;
     this.#listener = new AuthListener({
       guard,
-      max_strangers,
+      max_unauthenticated,
       onConnection: (incoming) => this.#onConnection(incoming),
       onAgent: (incoming, agent) => this.#onAgent(incoming, agent),
       onPutOut: (why) => {
@@ -70,7 +70,7 @@ export class Authentication {
   }
 
   /** Connections that have not authenticated yet. */
-  get strangers(): ReadonlySet<ClientConnection> {
+  get unauthenticated(): ReadonlySet<ClientConnection> {
     return this.#unauthenticated;
   }
 
@@ -83,11 +83,11 @@ export class Authentication {
     this.#unauthenticated.delete(connection);
   }
 
-  get speakers(): ConnectionCounts {
+  get connection_counts(): ConnectionCounts {
     const keys = new Map<string, number>();
     const plain = new Set<string>();
     const anonymous = new Set<string>();
-    for (const { access, remote } of this.#options.seated()) {
+    for (const { access, remote } of this.#options.authenticated()) {
       if (access === undefined) continue;
       const { key_name, is_plain } = access;
       if (key_name !== undefined) keys.set(key_name, (keys.get(key_name) ?? 0) + 1);
@@ -95,7 +95,7 @@ export class Authentication {
       if (is_plain) plain.add(hostOf(remote));
     }
     return {
-      strangers: this.#listener.strangers,
+      unauthenticated: this.#listener.unauthenticated,
       keys: Object.fromEntries(keys),
       plain: [...plain].slice(0, MAX_HOSTS),
       anonymous: [...anonymous].slice(0, MAX_HOSTS),
@@ -104,7 +104,7 @@ export class Authentication {
 
   /** Closes connections whose credentials are no longer valid. */
   recheck(): void {
-    for (const connection of [...this.#options.seated()]) connection.recheck();
+    for (const connection of [...this.#options.authenticated()]) connection.recheck();
   }
 
   /** Stops accepting connections. The listener closes those that have a slot. */
@@ -114,7 +114,7 @@ export class Authentication {
   }
 
   #onConnection({ socket, is_plain, know }: IncomingConnection): void {
-    const { guard, connect, seat, isPeerHost } = this.#options;
+    const { guard, connect, claimSlot, isPeerHost } = this.#options;
     const isFar = is_plain && !isLocal(socket);
     const host = plainHost(socket.remoteAddress ?? '');
     const may_be_peer = is_plain && guard.plain === 'all' && isPeerHost(host);
@@ -122,10 +122,10 @@ export class Authentication {
     const connection = connect(socket, {
       access,
       pre_auth: new PreAuthShare(this.#budget),
-      welcome: (one) => {
+      onAuthenticated: (one) => {
         know();
         this.#unauthenticated.delete(one);
-        return seat(one, access.isPeer);
+        return claimSlot(one, access.isPeer);
       },
     });
     this.#unauthenticated.add(connection);
@@ -135,9 +135,9 @@ export class Authentication {
   }
 
   #onAgent({ socket }: IncomingConnection, { call, seal }: AuthenticatedAgent): void {
-    const { guard, connect, seat } = this.#options;
+    const { guard, connect, claimSlot } = this.#options;
     const agent = { name: call.from, key_name: seal.key_name };
-    seat(connect(socket, { access: new Access(guard, { agent }) }), true);
+    claimSlot(connect(socket, { access: new Access(guard, { agent }) }), true);
   }
 }
 

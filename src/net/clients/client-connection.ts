@@ -70,7 +70,7 @@ export interface ConnectionHandlers {
   /** Whether it has a watch. That also suspends the idle timeout, but holds no slot for a large message. */
   isWatching?(connection: ClientConnection): boolean;
   /** Wraps the handling of input that arrived together. Defaults to `unbatched`. */
-  readonly together?: Batch;
+  readonly batch?: Batch;
   /** Processes the current batch, so that an error does not overtake earlier responses. */
   readonly settle?: () => void;
 }
@@ -84,7 +84,7 @@ export interface ConnectionContext {
   readonly allowed: ReadonlySet<MessageType>;
   readonly handlers: ConnectionHandlers;
   readonly budget: OutputBudget;
-  readonly intake: AdmissionControl<ClientConnection>;
+  readonly admission: AdmissionControl<ClientConnection>;
   readonly large_texts: LargeMessageLimiter<ClientConnection>;
   /** Storage for request values that stay in memory. */
   readonly kept: Slab;
@@ -103,7 +103,7 @@ export interface ConnectionContext {
   /** Input budget before authentication; absent if the client is authenticated or need not be. */
   readonly pre_auth?: PreAuthShare;
   /** Called once after authentication to claim a slot. On false, the client has already received an error. */
-  readonly welcome?: (connection: ClientConnection) => boolean;
+  readonly onAuthenticated?: (connection: ClientConnection) => boolean;
 }
 
 /** A connection is `writable` while its buffered output is below this. A stream may add one batch on top. */
@@ -429,13 +429,13 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   #offer(): void {
     if (this.#state !== 'open') return this.#input.clear();
     if (this.waiting === 0) return;
-    this.#context.intake.offer(this);
+    this.#context.admission.offer(this);
     if (this.waiting > MAX_WAITING_TEXTS) this.#socket.pause();
   }
 
   #dropInput(): void {
     this.#input.clear();
-    this.#context.intake.leave(this);
+    this.#context.admission.leave(this);
     this.#context.large_texts.leave(this);
   }
 
@@ -449,12 +449,12 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
 
   /** Authorizes a message if the node has a key. A denied message has no effect. */
   #authorize(message: Message): boolean {
-    const { access, welcome } = this.#context;
+    const { access, onAuthenticated } = this.#context;
     if (access === undefined) return true;
     const denial = access.denialOf(message);
     if (this.#pre_auth !== undefined && access.isKnown) {
       this.#releasePreAuthShare();
-      if (welcome?.(this) === false) return false;
+      if (onAuthenticated?.(this) === false) return false;
     }
     if (denial === undefined) return this.isKnown;
     this.refuse('not-allowed', denial.text, requestOf(message));

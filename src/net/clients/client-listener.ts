@@ -124,10 +124,10 @@ class Listener implements ClientListener {
   constructor(options: ListenerOptions) {
     this.#options = options;
     this.#limits = { ...DEFAULT_LISTENER_LIMITS, ...options.limits };
-    const { max_strangers = Infinity } = this.#limits;
+    const { max_strangers: max_unauthenticated = Infinity } = this.#limits;
     this.#passing = {
-      on_probation: Math.min(MAX_ON_PROBATION, Math.ceil(max_strangers / 3)),
-      turned_away: Math.min(MAX_REJECTED, Math.floor((2 * max_strangers) / 3)),
+      on_probation: Math.min(MAX_ON_PROBATION, Math.ceil(max_unauthenticated / 3)),
+      turned_away: Math.min(MAX_REJECTED, Math.floor((2 * max_unauthenticated) / 3)),
     };
     this.#reserved = { places: 0, addresses: new Set() };
     this.reserve(options.reserved?.addresses ?? [], options.reserved?.places ?? 0);
@@ -136,20 +136,20 @@ class Listener implements ClientListener {
     this.#budget = new OutputBudget(this.#limits.max_total_buffered_bytes);
     this.#tick = new Tick(this.#now_ms);
     this.#admission = new AdmissionControl({
-      openRequests: () => options.intake?.openRequests() ?? 0,
-      isHeldUp: () => options.intake?.isHeldUp?.() === true,
+      openRequests: () => options.admission?.openRequests() ?? 0,
+      isHeldUp: () => options.admission?.isHeldUp?.() === true,
       // A connection's first message is always handled: it may be a catch-up request or Done.
       isExempt: (connection) =>
         connection.fresh ||
         !connection.isKnown ||
         this.#isPeer(connection) ||
-        options.intake?.isExempt(connection) === true,
-      together: options.together,
+        options.admission?.isExempt(connection) === true,
+      batch: options.batch,
     });
     // Without admission options, every connection is an application. Unauthenticated connections have their
     // own budget.
     this.#large_texts = new LargeMessageLimiter(
-      (connection) => !connection.isKnown || options.intake?.isExempt(connection) !== false,
+      (connection) => !connection.isKnown || options.admission?.isExempt(connection) !== false,
     );
     this.#authentication = options.guard && new Authentication(this.#authenticationOptions(options.guard));
     this.#address = options.address;
@@ -161,16 +161,16 @@ class Listener implements ClientListener {
   }
 
   #authenticationOptions(guard: AuthConfig): AuthenticationOptions {
-    const { max_connections, max_strangers = max_connections } = this.#limits;
+    const { max_connections, max_strangers: max_unauthenticated = max_connections } = this.#limits;
     return {
       guard,
-      max_strangers,
+      max_unauthenticated,
       log: this.#log,
       connect: (socket, known) => this.#connect(socket, () => undefined, known),
-      seat: (connection, isPeer) => this.#assignAuthenticatedSlot(connection, isPeer),
+      claimSlot: (connection, isPeer) => this.#assignAuthenticatedSlot(connection, isPeer),
       isPeerHost: (host) => this.#reserved.addresses.has(host),
       onRefused: (code) => this.#options.onRefused(code),
-      seated: () => this.#slots.keys(),
+      authenticated: () => this.#slots.keys(),
     };
   }
 
@@ -185,8 +185,8 @@ class Listener implements ClientListener {
     return true;
   }
 
-  get speakers(): ConnectionCounts | undefined {
-    return this.#authentication?.speakers;
+  get connection_counts(): ConnectionCounts | undefined {
+    return this.#authentication?.connection_counts;
   }
 
   recheck(): void {
@@ -265,8 +265,8 @@ class Listener implements ClientListener {
   }
 
   #allConnections(): ClientConnection[] {
-    const strangers = this.#authentication?.strangers ?? [];
-    return [...this.#slots.keys(), ...this.#probation, ...this.#rejected, ...strangers];
+    const unauthenticated = this.#authentication?.unauthenticated ?? [];
+    return [...this.#slots.keys(), ...this.#probation, ...this.#rejected, ...unauthenticated];
   }
 
   /** Usually caused by the file descriptor limit. Existing connections are unaffected. */
@@ -399,7 +399,7 @@ class Listener implements ClientListener {
   #connect(
     socket: Socket,
     onGone: () => void,
-    more: Pick<ConnectionContext, 'admit' | 'access' | 'pre_auth' | 'welcome'> = {},
+    more: Pick<ConnectionContext, 'admit' | 'access' | 'pre_auth' | 'onAuthenticated'> = {},
   ): ClientConnection {
     const options = this.#options;
     const handlers: ConnectionHandlers = {
@@ -428,7 +428,7 @@ class Listener implements ClientListener {
       allowed: options.allowed ?? CLIENT_TYPES,
       handlers,
       budget: this.#budget,
-      intake: this.#admission,
+      admission: this.#admission,
       large_texts: this.#large_texts,
       kept: this.#kept,
       room: this.#write_buffer,

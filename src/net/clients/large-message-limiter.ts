@@ -69,7 +69,7 @@ export class LargeMessageLimiter<Source extends TextSource> {
 
   /** Grants free slots to waiting sources, at most one each, and returns those sources. */
   #assignSlots(): Source[] {
-    const seated: Source[] = [];
+    const authenticated: Source[] = [];
     for (const source of this.#waiting) {
       if (this.#slots.size >= SLOTS) break;
       if (this.#slots.has(source)) continue;
@@ -78,8 +78,8 @@ export class LargeMessageLimiter<Source extends TextSource> {
         source,
         setTimeout(() => source.endSlowText(TIMEOUT_MS), TIMEOUT_MS),
       );
-      seated.push(source);
+      authenticated.push(source);
     }
-    return seated;
+    return authenticated;
   }
 }

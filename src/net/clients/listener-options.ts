@@ -69,7 +69,7 @@ export interface ListenerOptions extends Omit<ConnectionHandlers, 'onTicket' | '
    */
   readonly reserved?: { readonly places: number; readonly addresses: readonly string[] };
   /** Inputs for admission control. Without them, only the per-tick budget applies. */
-  readonly intake?: {
+  readonly admission?: {
     /** Number of admitted requests without a response. */
     readonly openRequests: () => number;
     /** Whether the disk is too far behind to admit more. */
@@ -90,7 +90,7 @@ export interface ListenerOptions extends Omit<ConnectionHandlers, 'onTicket' | '
 /** Summarizes how clients authenticate, so that an operator can retire an old key or plaintext access. */
 export interface ConnectionCounts {
   /** Number of unauthenticated connections. */
-  readonly strangers: number;
+  readonly unauthenticated: number;
   /** Number of connections per key name. */
   readonly keys: Readonly<Record<string, number>>;
   /**
@@ -109,7 +109,7 @@ export interface ClientListener {
   /** Whether new clients are rejected because no slot is free. */
   readonly isFull: boolean;
   /** Undefined if the node has no key. */
-  readonly speakers?: ConnectionCounts | undefined;
+  readonly connection_counts?: ConnectionCounts | undefined;
   /** Binds the port. Call once; rejects with a `ListenError` on failure. */
   listen(): Promise<void>;
   /** Resumes paused clients if possible. Call when requests complete or the disk catches up. */

@@ -29,7 +29,7 @@ export interface IncomingConnection {
 export interface AuthListenerOptions {
   readonly guard: AuthConfig;
   /** Maximum number of unauthenticated connections. */
-  readonly max_strangers: number;
+  readonly max_unauthenticated: number;
   /** Timeout after a request that needs no authentication. Defaults to `TOKEN_MS`. */
   readonly stay_ms?: number;
   /** Must attach its socket listeners synchronously. */
@@ -53,12 +53,12 @@ export class AuthListener {
 
   constructor(options: AuthListenerOptions) {
     this.#options = options;
-    this.#unauthenticated = new UnauthenticatedConnections(options.max_strangers, options.onPutOut);
+    this.#unauthenticated = new UnauthenticatedConnections(options.max_unauthenticated, options.onPutOut);
     this.#tls = new ClientTls(options.guard);
   }
 
   /** Number of unauthenticated connections. */
-  get strangers(): number {
+  get unauthenticated(): number {
     return this.#unauthenticated.size;
   }
 
@@ -66,11 +66,11 @@ export class AuthListener {
     socket.on('error', () => undefined);
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
-    this.#unauthenticated.give(socket, TOKEN_MS);
+    this.#unauthenticated.setTimeout(socket, TOKEN_MS);
     onFirstByte(socket, (caller) => {
       if (caller === 'agent' && this.#options.onAgent === undefined) return void socket.destroy();
       if (caller === 'plain') return this.#deliver(socket, socket);
-      this.#unauthenticated.give(socket, HANDSHAKE_MS);
+      this.#unauthenticated.setTimeout(socket, HANDSHAKE_MS);
       // A TLS wrapper does not report the end of the stream during the handshake, so a disconnect would go
       // unnoticed.
       socket.once('end', () => socket.destroy());
@@ -90,7 +90,7 @@ export class AuthListener {
 
   #admitClient(socket: Socket): void {
     this.#tls.begin(socket, (secure) => {
-      this.#unauthenticated.give(socket, TOKEN_MS);
+      this.#unauthenticated.setTimeout(socket, TOKEN_MS);
       this.#deliver(secure, socket);
     });
   }
@@ -137,7 +137,7 @@ export class AuthListener {
         this.#handshakes.trust(host);
       },
       stay: () => {
-        if (!isKnown) this.#unauthenticated.give(below, this.#options.stay_ms ?? TOKEN_MS);
+        if (!isKnown) this.#unauthenticated.setTimeout(below, this.#options.stay_ms ?? TOKEN_MS);
       },
     };
   }

@@ -24,7 +24,7 @@ export class UnauthenticatedConnections {
   }
 
   /** Sets the timeout for a connection's next step. Resetting it does not change the eviction order. */
-  give(socket: Socket, timeout_ms: number): void {
+  setTimeout(socket: Socket, timeout_ms: number): void {
     const earlier = this.#timers.get(socket);
     clearTimeout(earlier);
     const timer = setTimeout(() => {

@@ -84,7 +84,7 @@ export class AppReads {
   }
 
   /** Discards the next expected read if it precedes `entry`. Used when a response could not be parsed. */
-  forfeitBefore(entry: Entry | undefined): SentRead | undefined {
+  discardBefore(entry: Entry | undefined): SentRead | undefined {
     const { due } = this;
     if (due === undefined || (entry !== undefined && entry < due.next)) return undefined;
     return this.#sent.shift();

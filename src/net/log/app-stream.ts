@@ -275,15 +275,15 @@ export class AppStream {
   }
 
   /** Stops waiting for the next expected response, which arrived but could not be parsed. */
-  forfeit(): void {
+  discardResponse(): void {
     const awaited = this.#awaited.shift();
     if (awaited !== undefined) this.#remember(awaited.entry, 'ignored');
   }
 
   /** Stops waiting for the responses before that of `entry`, provided that `entry` is awaited. */
-  forfeitBefore(entry: Entry): void {
+  discardBefore(entry: Entry): void {
     if (!this.#awaited.some((one) => one.entry === entry)) return;
-    while (this.firstUnanswered !== entry) this.forfeit();
+    while (this.firstUnanswered !== entry) this.discardResponse();
   }
 
   #checkUnawaited(entry: Entry): AnswerVerdict {

@@ -154,11 +154,11 @@ export class RegisteredApp {
    */
   #spendAnswer(code: ClientRefusal): void {
     const entry = this.#bookkeeping.firstUnanswered;
-    const read = this.#reads.forfeitBefore(entry);
+    const read = this.#reads.discardBefore(entry);
     if (read !== undefined) this.#passOn(read, undefined);
     else if (entry === undefined) return;
     else {
-      this.#bookkeeping.forfeit();
+      this.#bookkeeping.discardResponse();
       if (code === 'line-too-long') this.#answerTooLarge(entry);
       else this.#options.callbacks.onAnswerTooLarge(entry);
       if (code === 'line-too-long' && this.pending_actions.is_enabled)
@@ -193,7 +193,7 @@ export class RegisteredApp {
     const { callbacks } = this.#options;
     const { entry } = message;
     // The rejected input stood for the expected response, so a response to a later entry is not out of order.
-    if (this.#fault !== undefined) this.#bookkeeping.forfeitBefore(entry);
+    if (this.#fault !== undefined) this.#bookkeeping.discardBefore(entry);
     const result = this.#bookkeeping.check(message);
     if (result.verdict === 'answered') this.#passEntry(message);
     else if (result.verdict === 'refused') {

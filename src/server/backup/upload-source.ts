@@ -9,7 +9,7 @@ import type { Identity } from '../../journal/identity.js';
 import type { AppSource } from '../../net/log/app-stream.js';
 import { listOf } from '../../cluster/common/member-lists.js';
 import type { AgentOptions } from '../../cluster/common/options.js';
-import { drawHex } from '../../cluster/common/platform.js';
+import { randomHex } from '../../cluster/common/platform.js';
 import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
 import { spareBytes } from './disk-space.js';
 import type { BackupNote } from './note.js';
@@ -66,7 +66,7 @@ export function uploadSource(
       const limit = { entries: Math.min(end - first, READ_ENTRIES), bytes: READ_BYTES };
       return (await entries.readLines(entryOf(first), limit)).bytes;
     },
-    barrier: () => logAndAwait(node, timestampEntry(node.time_ms(), drawHex(8))),
+    barrier: () => logAndAwait(node, timestampEntry(node.time_ms(), randomHex(8))),
     snapshot: (after, may_save) => snapshots.forBackup(entryOf(after), may_save),
     hold: (entry) => {
       if (spareBytes(options.data_dir) > 0) snapshots.hold(entryOf(entry));

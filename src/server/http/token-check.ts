@@ -25,7 +25,7 @@ export class TokenCheck {
     server.removeAllListeners('connection');
     this.#entrance = new AuthListener({
       guard,
-      max_strangers: MAX_UNAUTHENTICATED,
+      max_unauthenticated: MAX_UNAUTHENTICATED,
       stay_ms: idle_ms,
       onConnection: (incoming) => {
         this.#connections.set(incoming.socket, incoming);

@@ -69,7 +69,7 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
   const { journal, peers, snapshots, listener, watches, replication, due, calls } = sources;
   const { security, refused, started_ms } = sources;
   const { trust, is_open } = security;
-  const { keys = {}, plain = [], anonymous = [] } = listener.speakers ?? {};
+  const { keys = {}, plain = [], anonymous = [] } = listener.connection_counts ?? {};
   const list = sources.list();
   const kept = replication.status;
   return statusOf(state, {

@@ -48,7 +48,7 @@ export function problemsOf(findings: ProblemInputs): Problem[] {
     ...disks(findings),
     ...clocks(list),
     ...logTime(reports.get(list.leader ?? 0)?.alarms.time_ahead_ms),
-    ...neighbours(list, findings.has_key),
+    ...foreignNodeProblems(list, findings.has_key),
     ...stalledChange(list, command),
     ...missingKey(reports.values()),
   ];
@@ -242,7 +242,7 @@ function theDisks(nodes: readonly { readonly member: number }[]): string {
  * Reports independent clusters that share an address. This is not an error, but each of them has an
  * unreachable member.
  */
-function neighbours(known: MemberList, has_key: boolean): Problem[] {
+function foreignNodeProblems(known: MemberList, has_key: boolean): Problem[] {
   const { members, self } = known;
   const own = members.find(({ id }) => id === self)?.address ?? '';
   return foreignClusters(known).map(([cluster, addresses]) => ({

@@ -45,7 +45,7 @@ class Harness {
       greetAll: () => undefined,
       handOver: () => undefined,
       allKnow: () => true,
-      drawHex: () => '00',
+      randomHex: () => '00',
       after: (ms, run) => {
         const timer = { at_ms: this.#now_ms + ms, run };
         this.#timers.push(timer);

@@ -15,7 +15,7 @@ interface ReadinessInputs {
   /** The digest of the response that clients received for entry 0. */
   readonly sent_digest?: number;
   /** Whether member 3 has processed the entry, and the peers' state. */
-  readonly hasGotPast?: boolean | undefined;
+  readonly hasProcessed?: boolean | undefined;
   readonly peerState?: Partial<PeerState>;
   readonly old?: string;
   /** Whether the peers accept the proposal. */
@@ -48,9 +48,10 @@ async function skip(
     },
     peers: { peerState: () => ({ is_present: true, ...peerState }) as PeerState, whyNotAll: () => old },
     sent_responses: { ...NO_SENT_RESPONSES, get: () => sent_digest },
-    hasGotPast: (member) => Promise.resolve(member === 2 && 'hasGotPast' in about ? about.hasGotPast : false),
+    hasProcessed: (member) =>
+      Promise.resolve(member === 2 && 'hasProcessed' in about ? about.hasProcessed : false),
     driver: { dispatch },
-    drawHex: () => '00',
+    randomHex: () => '00',
     after: (ms, act) => {
       now_ms += ms;
       queueMicrotask(act);
@@ -89,10 +90,10 @@ describe('skipping an entry', () => {
       { peerState: { is_present: false } },
       /^member 2 may .*start it, or remove it$/,
     ],
-    ['a member does not report on', { hasGotPast: undefined }, /^member 3 may have executed entry 0/],
+    ['a member does not report on', { hasProcessed: undefined }, /^member 3 may have executed entry 0/],
     [
       'a member has processed',
-      { hasGotPast: true },
+      { hasProcessed: true },
       /^the application on member 3 has already processed entry 0/,
     ],
     [

@@ -70,7 +70,7 @@ class Harness {
       unanswered_index: new UnansweredIndex(state, undefined),
       explain: () => Promise.resolve({}),
       driver: { dispatch: (event) => one.step(event) },
-      drawHex: () => '00',
+      randomHex: () => '00',
       after: (_ms, run) => {
         poll = run;
         return () => undefined;

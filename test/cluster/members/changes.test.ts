@@ -38,7 +38,7 @@ function changesOf(
     driver: { dispatch },
     handOver: () => Promise.resolve(false),
     command: (words) => `paxosd ${words}`,
-    drawHex: () => '00',
+    randomHex: () => '00',
     // Every timeout expires immediately.
     after: (_ms, done) => {
       const timer = setImmediate(done);

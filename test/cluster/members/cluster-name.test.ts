@@ -9,10 +9,10 @@ describe('the name of a cluster', () => {
   }: OneAgent): { name: ClusterName; events: Event[]; pass: (ms: number) => void } => {
     const events: Event[] = [];
     let now_ms = 0;
-    const drawHex = (bytes: number): string => 'ab'.repeat(bytes);
+    const randomHex = (bytes: number): string => 'ab'.repeat(bytes);
     const dispatch = (event: Event): void => void events.push(event);
     return {
-      name: new ClusterName({ state, dispatch, now_ms: () => now_ms, drawHex }),
+      name: new ClusterName({ state, dispatch, now_ms: () => now_ms, randomHex }),
       events,
       pass: (ms) => (now_ms += ms),
     };

@@ -315,7 +315,7 @@ describe('greetings (spec.md, "Greetings")', () => {
       b!.greetings.answered(agentIndex(0), restored.greetings.identify({ count: 0 }));
       expect(b!.refusal(7001)).to.match(/^127\.0\.0\.1:7001 belongs to a cluster that .*"paxosd remove 1"$/);
       restored.greetings.meet(b!.self, sample(b!));
-      expect(restored.greetings.neighbours).to.eql([
+      expect(restored.greetings.foreign_nodes).to.eql([
         { address: '127.0.0.1:7002', belongs_to: 'the cluster from which this one was rebuilt' },
       ]);
     });

@@ -34,7 +34,7 @@ function open(storage: MemoryStorage, clock = { ms: 0 }): Promise<NodeSnapshots>
   return NodeSnapshots.open({
     storage,
     directory: DIRECTORY,
-    drawHex: () => String(names++).padStart(8, '0'),
+    randomHex: () => String(names++).padStart(8, '0'),
     random: () => 0,
     now_ms: () => clock.ms,
     copy: () => Promise.reject(new Error('no peer has a snapshot')),

@@ -81,7 +81,7 @@ class Fixture {
       durable: () => Promise.resolve(),
       now_ms: () => this.now_ms,
       random: () => 0,
-      drawHex: (bytes) => '0'.repeat(2 * bytes),
+      randomHex: (bytes) => '0'.repeat(2 * bytes),
       log: (_level, code) => this.notes.push(code),
     });
   }

@@ -42,7 +42,7 @@ function throttled(store: TiebreakerStore, isThrottling: () => boolean = () => t
 }
 
 function bucketOn(store: TiebreakerStore): Bucket {
-  return new Bucket({ store, drawHex: (bytes) => randomBytes(bytes).toString('hex') });
+  return new Bucket({ store, randomHex: (bytes) => randomBytes(bytes).toString('hex') });
 }
 
 describe("the tiebreaker's store", () => {

@@ -37,7 +37,7 @@ function setUp(peer: PeerState, sync_problem?: string) {
     backup: () => '',
     syncProblem: () => sync_problem,
     command: (words) => words,
-    drawHex: () => 'random',
+    randomHex: () => 'random',
     after(ms, done) {
       world.timer = { ms, done };
       return () => undefined;

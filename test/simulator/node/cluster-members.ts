@@ -61,7 +61,7 @@ export class ClusterMembers {
     private readonly process: Process,
     private readonly core: Core,
     private readonly ports: Ports,
-    drawHex: () => string,
+    randomHex: () => string,
     private readonly app: () => ChangingApp | undefined = () => undefined,
   ) {
     const { state, driver } = core;
@@ -93,16 +93,16 @@ export class ClusterMembers {
       driver,
       after,
       now_ms,
-      drawHex,
+      randomHex,
       journal: process.machine.journal,
       command: (words) => words,
       whyNotReadmit: (member) => this.tiebreaker?.whyNotReadmit(member),
       handOver: async () => !this.handover.is_under_way && (await this.handover.transfer(undefined)).ok,
     });
-    this.tiebreaker = this.#newTiebreaker(drawHex, after);
+    this.tiebreaker = this.#newTiebreaker(randomHex, after);
   }
 
-  #newTiebreaker(drawHex: () => string, after: Ports['after']): Tiebreaker | undefined {
+  #newTiebreaker(randomHex: () => string, after: Ports['after']): Tiebreaker | undefined {
     const { world, machine } = this.process;
     if (world.bucket === undefined) return undefined;
     return new Tiebreaker({
@@ -114,7 +114,7 @@ export class ClusterMembers {
       isFit: () => true,
       backup: () => '',
       command: (words) => words,
-      drawHex,
+      randomHex,
       after,
       now_ms: this.ports.clock.now_ms,
       time_ms: () => world.time_ms,

@@ -106,7 +106,7 @@ export class Connections {
     if (batch.length === 0) return;
     this.#batch = [];
     if (batch.length > 1) this.process.world.counters.add('requests handled together', batch.length);
-    this.core.driver.together(() => {
+    this.core.driver.batch(() => {
       for (const handle of batch) handle();
     });
   }

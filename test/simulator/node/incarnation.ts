@@ -120,7 +120,7 @@ export class Incarnation implements Core {
         this.#process,
         this,
         this.#ports,
-        () => this.#drawHex(),
+        () => this.#randomHex(),
         () => this.versioned,
       );
     if (responses !== undefined && snapshots !== undefined && this.members !== undefined)
@@ -144,7 +144,7 @@ export class Incarnation implements Core {
       members,
       after,
       now_ms: clock.now_ms,
-      drawHex: () => this.#drawHex(),
+      randomHex: () => this.#randomHex(),
       log: (level, code, text) => {
         this.#world.trace.note('application', this.machine.index, code, text);
         this.#note(level, code);
@@ -257,10 +257,10 @@ export class Incarnation implements Core {
   }
 
   #drawConfiguration(): ConfigurationEntry {
-    return nextConfiguration(this.state.learner, () => this.#drawHex());
+    return nextConfiguration(this.state.learner, () => this.#randomHex());
   }
 
-  #drawHex(): string {
+  #randomHex(): string {
     return this.#world.random.below(2 ** 32).toString(16);
   }
 
@@ -315,7 +315,7 @@ export class Incarnation implements Core {
       const isOlder = from === older;
       if (isOlder !== (this.state.older?.includes(from) === true))
         this.driver.dispatch({ type: 'older', members: isOlder ? [from] : [] });
-      this.driver.together(() => {
+      this.driver.batch(() => {
         for (const { message, text } of messages) {
           trace.note('deliver', from, this.machine.index, MESSAGE_NAMES[message.type], text);
           if (older !== this.machine.index || isForOlder(this.state, message))

@@ -41,7 +41,7 @@ export function openSnapshots(
   return NodeSnapshots.open({
     storage,
     directory: DIRECTORY,
-    drawHex: (bytes) => Array.from({ length: 2 * bytes }, drawDigit).join(''),
+    randomHex: (bytes) => Array.from({ length: 2 * bytes }, drawDigit).join(''),
     random: () => random.next(),
     now_ms: () => schedule.now_ms,
     hold_ms: HOLD_MS,

@@ -61,7 +61,7 @@ interface VersionedAppDeps {
   readonly members: ClusterMembers;
   readonly after: After;
   readonly now_ms: () => number;
-  readonly drawHex: () => string;
+  readonly randomHex: () => string;
   readonly log: Log;
 }
 
@@ -127,7 +127,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   #newVersions(): Versions {
-    const { core, stored, snapshots, members, after, now_ms, drawHex, log } = this.deps;
+    const { core, stored, snapshots, members, after, now_ms, randomHex, log } = this.deps;
     const { state, driver } = core;
     const { peers, handover } = members;
     return new Versions({
@@ -138,7 +138,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
       handover,
       after,
       now_ms,
-      drawHex,
+      randomHex,
       log,
       application: this.#application,
       unanswered_index: stored.unanswered_index,
@@ -147,7 +147,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   #newSkips(): Skips {
-    const { core, stored, members, after, now_ms, drawHex } = this.deps;
+    const { core, stored, members, after, now_ms, randomHex } = this.deps;
     const { state, driver } = core;
     return new Skips({
       state,
@@ -156,9 +156,9 @@ export class VersionedApp implements NodeApp, ChangingApp {
       sent_responses: stored.record,
       after,
       now_ms,
-      drawHex,
+      randomHex,
       peers: members.peers,
-      hasGotPast: (member, entry) =>
+      hasProcessed: (member, entry) =>
         new Promise((resolve) => {
           this.#reach(member, (there) => resolve(there?.hasResponded(entry)));
         }),

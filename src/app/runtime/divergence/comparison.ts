@@ -199,11 +199,11 @@ export class Comparison {
     const { app, check, record, newestState } = this.#options;
     if (check.verdict === 'unsteady') return false;
     const [theirs = 0] = await this.#ask(leader, entry, 1);
-    const isAlike = theirs === digest;
+    const is_matching = theirs === digest;
     const state = newestState();
     const isPast = state > Math.max(entry, this.#tried_state);
-    if (check.difference?.entry !== entry || !(isAlike || isPast)) return false;
-    if (isAlike) record.cut(entry);
+    if (check.difference?.entry !== entry || !(is_matching || isPast)) return false;
+    if (is_matching) record.cut(entry);
     else this.#tried_state = state;
     check.clear();
     this.#next = entryOf(Math.min(this.#next, entry));

@@ -167,7 +167,7 @@ export class Standby {
   }
 
   /** Whether this run has no known divergence and no response was dropped from comparison. */
-  get is_alike(): boolean {
+  get is_matching(): boolean {
     return this.#run !== undefined && this.#run.first === undefined && this.#run.dropped === undefined;
   }
 
@@ -196,12 +196,12 @@ const MAX_TEXT_LENGTH = 60;
 /** Describes how the responses of version `own` compare with those of the active version. */
 export function describe({ compared, different, first }: Comparisons, active_version = '', own = ''): string {
   const count = (n: number): string => n.toLocaleString('en');
-  const alike = `matches ${count(compared - different)} of ${count(compared)} responses`;
-  if (first === undefined) return alike;
+  const matching = `matches ${count(compared - different)} of ${count(compared)} responses`;
+  if (first === undefined) return matching;
   const { entry, asked: request = '', told: sent = '', answer } = first;
   const width = Math.max(active_version.length, own.length);
   const line = (version: string, text: string): string => `  ${version.padEnd(width)}  ${short(text)}`;
-  const what = `${alike}; the first difference is at entry ${count(entry)}${request === '' ? '' : `: ${short(request)}`}`;
+  const what = `${matching}; the first difference is at entry ${count(entry)}${request === '' ? '' : `: ${short(request)}`}`;
   if (sent === answer && sent !== '')
     return `${what}\n  The responses are equal, but their alarms or calls differ.`;
   return [what, ...(sent === '' ? [] : [line(active_version, sent)]), line(own, answer)].join('\n');

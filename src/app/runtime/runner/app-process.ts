@@ -297,7 +297,7 @@ export class AppProcess {
         onClientMessage: (connection, message) => callbacks.onClientMessage(connection, message),
         onClientEnded: (connection) => callbacks.onClientEnded(connection),
         onClientClosed: (connection) => callbacks.onClientClosed(connection),
-        ...(callbacks.together && { together: callbacks.together }),
+        ...(callbacks.batch && { batch: callbacks.batch }),
       },
       onOver: (end) => this.#onOver(end),
     });

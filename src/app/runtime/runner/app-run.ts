@@ -97,7 +97,7 @@ export interface AppClientCallbacks {
   onClientEnded(connection: ClientConnection): void;
   /** Called for every connection of the private listener, even one that sent no client message. */
   onClientClosed(connection: ClientConnection): void;
-  readonly together?: Batch;
+  readonly batch?: Batch;
 }
 
 /** How a run ended. */
@@ -308,7 +308,7 @@ export class AppRun {
       onEmpty: (connection) => this.#readers.empty(connection.id),
       // Disable the idle timeout: the application may be idle for as long as there are no entries.
       isBusy: () => true,
-      ...(callbacks.together && { together: callbacks.together }),
+      ...(callbacks.batch && { batch: callbacks.batch }),
     };
   }
 
