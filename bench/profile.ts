@@ -36,8 +36,8 @@ export async function profileSection(folder: string, from_ms = 0): Promise<Secti
   const names = (await readdir(folder)).filter((name) => name.endsWith('.cpuprofile')).sort();
   const tables: Table[] = [];
   for (const name of names) {
-    const whole = JSON.parse(await readFile(join(folder, name), 'utf8')) as CpuProfile;
-    const profile = since(whole, from_ms * US_PER_MS);
+    const cpu_profile = JSON.parse(await readFile(join(folder, name), 'utf8')) as CpuProfile;
+    const profile = since(cpu_profile, from_ms * US_PER_MS);
     tables.push(hottest(name, profile), ...byPlace(profile));
   }
   return {

@@ -14,12 +14,12 @@ const POLL_MS = 20;
 export async function until<T>(
   what: string,
   timeout_ms: number,
-  look: () => T | undefined | Promise<T | undefined>,
+  poll: () => T | undefined | Promise<T | undefined>,
   poll_ms = POLL_MS,
 ): Promise<T> {
   const end_ms = performance.now() + timeout_ms;
   for (;;) {
-    const found = await look();
+    const found = await poll();
     if (found !== undefined) return found;
     if (performance.now() > end_ms)
       throw new BenchError(`timed out after ${timeout_ms} ms waiting for ${what}`);

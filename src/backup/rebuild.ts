@@ -209,8 +209,8 @@ export function predecessorsOf(
  */
 function freshRound(sources: readonly RecoverySource[]): Round {
   const spent = Math.max(...sources.map(({ state }) => Math.max(state.seen, state.proposer.used)), 0);
-  const room = Math.max(MAX_ROUND_JUMP - spent, RECOVERED_ROUND_JUMP);
-  return roundOf(spent + RECOVERED_ROUND_JUMP + randomInt(Math.ceil(room * RECOVERED_ROUND_SHARE)));
+  const capacity = Math.max(MAX_ROUND_JUMP - spent, RECOVERED_ROUND_JUMP);
+  return roundOf(spent + RECOVERED_ROUND_JUMP + randomInt(Math.ceil(capacity * RECOVERED_ROUND_SHARE)));
 }
 
 /**

@@ -210,13 +210,13 @@ async function run(
         answers.take(no, entry, answer);
         if (no === 1) halfway.keep(entry, answer);
         processes[other].wake();
-        look();
+        poll();
       };
       const part = { program: programs[no], source, state, take, fail };
       if (no === 0) return newProcess(part, options);
-      return newProcess({ ...part, ...savingHalfway(part, halfway, () => processes[1], look) }, options);
+      return newProcess({ ...part, ...savingHalfway(part, halfway, () => processes[1], poll) }, options);
     };
-    const look = (): void => {
+    const poll = (): void => {
       if (Math.min(...answers.done) > last && !halfway.is_saving) resolve();
     };
     const processes = [begin(0), begin(1)] as const;

@@ -113,7 +113,7 @@ async function addVersionSnapshot(made: NewDirectory, source: Source): Promise<E
       await copySnapshot({ ...peer, credentials, least, transfer, signal });
       return entryOf(Math.max(...(await entriesOfSnapshots(disk, made.part))));
     } catch {
-      await transfer.giveUp();
+      await transfer.abort();
     }
   }
   return entryOf(0);
@@ -174,7 +174,7 @@ function stream(
       },
       onEnded: (reason) => void taking.then(() => resolve(reason)),
       snapshots: {
-        begun: transfer.begun,
+        partial: transfer.partial,
         onPart: (part) => {
           fetch.pause();
           taking = transfer

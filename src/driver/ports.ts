@@ -25,10 +25,10 @@ export interface SnapshotPart {
 /** Receives a snapshot. The log follows from the snapshot's entry on. */
 export interface SnapshotSink {
   /** The snapshot that an earlier stream delivered partially, and the received length of its last file. */
-  readonly begun?: { readonly snapshot: string; readonly offset: number } | undefined;
+  readonly partial?: { readonly snapshot: string; readonly offset: number } | undefined;
   /** Request only a snapshot, at `first` or later, and no log. */
   readonly only?: boolean;
-  /** Request only these objects, from the offset in `begun`. Gaps between their parts are zeros. */
+  /** Request only these objects, from the offset in `partial`. Gaps between their parts are zeros. */
   readonly objects?: readonly string[];
   /** Called for each part, in order. The sink pauses the stream until it has written the part. */
   onPart(part: SnapshotPart): void;

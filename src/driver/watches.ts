@@ -208,7 +208,7 @@ export class Watches {
    * Called after each batch of events. Polls for changes, and ends the watches if this node can no longer
    * serve them.
    */
-  look(): void {
+  poll(): void {
     if (this.#size === 0) return;
     const { state, after } = this.#options;
     const leader = knownLeader(state);
@@ -260,7 +260,7 @@ export class Watches {
   }
 
   /**
-   * Further work is left to `look`, because the driver is still handling the event that produced this reply.
+   * Further work is left to `poll`, because the driver is still handling the event that produced this reply.
    */
   #onConfirmed(reply: ClientReply): void {
     const confirmed = this.#confirming;

@@ -165,8 +165,8 @@ export class EntryReader {
     const path = segmentPath(this.directory, run.segment);
     const length = run.end - run.start;
     // Only a single large record can exceed READ_AHEAD_BYTES.
-    const room = length > READ_AHEAD_BYTES ? Buffer.allocUnsafe(length) : this.spareBuffer();
-    const bytes = room.subarray(0, length);
+    const buffer = length > READ_AHEAD_BYTES ? Buffer.allocUnsafe(length) : this.spareBuffer();
+    const bytes = buffer.subarray(0, length);
     const damaged = (at: number): JournalError =>
       corruption(path, run.start + at, 'a previously valid record is now damaged');
     const count = await this.fill(path, bytes, run.start);
@@ -174,7 +174,7 @@ export class EntryReader {
     const lines = latestLines(bytes, run.first, run.until, damaged);
     if (lines.length === 0) throw damaged(0);
     const all = lines.every((line) => takeLine(line, bytes, run));
-    if (room.length === READ_AHEAD_BYTES) this.spares.push(room);
+    if (buffer.length === READ_AHEAD_BYTES) this.spares.push(buffer);
     return all;
   }
 

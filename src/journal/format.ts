@@ -292,7 +292,7 @@ export class GroupBuilder {
   /** Appends a record line and returns its offset from the start of the header. */
   append(record: Encoded): number {
     const start = this.length;
-    if (start + mostBytes(record) > this.buffer.length) this.makeRoom(start + lineBytes(record));
+    if (start + mostBytes(record) > this.buffer.length) this.ensureCapacity(start + lineBytes(record));
     const at = start + CHECKSUM_BYTES;
     const end = writeTo(this.buffer, at, record) + 1;
     writeChecksum(this.buffer, start, end - 1);
@@ -315,7 +315,7 @@ export class GroupBuilder {
     this.length = GROUP_HEADER_BYTES;
   }
 
-  private makeRoom(needed: number): void {
+  private ensureCapacity(needed: number): void {
     if (needed <= this.buffer.length) return;
     const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * this.buffer.length));
     this.buffer.copy(larger, 0, 0, this.length);

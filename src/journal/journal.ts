@@ -172,9 +172,9 @@ class Group {
   last = position(0);
   /** The directory format that its records require. */
   format = FIRST_FORMAT;
-  /** The records that contain an entry and, in `places`, alternating offsets within the group and lengths. */
+  /** The records that contain an entry and, in `offsets`, alternating offsets within the group and lengths. */
   entries: StoredEntry[] = [];
-  places: number[] = [];
+  offsets: number[] = [];
 }
 
 /**
@@ -223,8 +223,8 @@ class GroupCommitJournal implements Journal {
     this.records = new RecordWriter(members);
     this.format = options.format;
     this.reader = new EntryReader(storage, directory, members, contents.index, this.unflushed);
-    const room = segment_bytes - MAX_SEGMENT_HEADER_BYTES - GROUP_HEADER_BYTES;
-    this.max_group_bytes = Math.min(MAX_GROUP_BYTES, room);
+    const capacity = segment_bytes - MAX_SEGMENT_HEADER_BYTES - GROUP_HEADER_BYTES;
+    this.max_group_bytes = Math.min(MAX_GROUP_BYTES, capacity);
   }
 
   append(record: JournalRecord): Position {
@@ -242,7 +242,7 @@ class GroupCommitJournal implements Journal {
     if (stored) {
       if (this.format < NEWEST_FORMAT) group.format = Math.max(group.format, formatFor(stored.decree));
       group.entries.push(stored);
-      group.places.push(offset, group.builder.length - offset);
+      group.offsets.push(offset, group.builder.length - offset);
       this.unflushed.set(stored.entry, stored);
     }
     /* All records appended in one iteration of the event loop share a group. */
@@ -348,14 +348,14 @@ class GroupCommitJournal implements Journal {
   /** The group to which a record is added. Throws if the record exceeds MAX_RECORD_BYTES. */
   private groupFor(record: Encoded): Group {
     const last = this.queue[this.queue.length - 1];
-    const room = last ? this.max_group_bytes + GROUP_HEADER_BYTES - last.builder.length : 0;
+    const capacity = last ? this.max_group_bytes + GROUP_HEADER_BYTES - last.builder.length : 0;
     // The upper bound almost always fits, which avoids computing the exact length.
-    if (last && mostBytes(record) <= room) return last;
+    if (last && mostBytes(record) <= capacity) return last;
     const bytes = lineBytes(record);
     if (bytes > MAX_RECORD_BYTES) {
       throw new RangeError(`a record of ${bytes} bytes exceeds the journal's record size limit`);
     }
-    if (last && bytes <= room) return last;
+    if (last && bytes <= capacity) return last;
     const group = this.spares.pop() ?? new Group();
     this.queue.push(group);
     return group;
@@ -403,7 +403,7 @@ class GroupCommitJournal implements Journal {
       this.place(group, placement);
       builder.clear();
       group.entries = [];
-      group.places = [];
+      group.offsets = [];
       group.before = undefined;
       group.format = FIRST_FORMAT;
       if (this.spares.length < MAX_SPARES) this.spares.push(group);
@@ -429,13 +429,13 @@ class GroupCommitJournal implements Journal {
 
   /** Indexes a durable group, so that its entries are read from disk from now on. */
   private place(group: Group, { segment, offset, group: sequence }: Placement): void {
-    const { entries, places } = group;
+    const { entries, offsets } = group;
     const { index, segments, summary } = this.contents;
     segments.note(segment, sequence, group.before ?? summary);
     entries.forEach((stored, i) => {
       const { entry } = stored;
       segments.hold(entry);
-      index.set(entry, segment, offset + (places[2 * i] ?? 0), places[2 * i + 1] ?? 0);
+      index.set(entry, segment, offset + (offsets[2 * i] ?? 0), offsets[2 * i + 1] ?? 0);
       if (this.unflushed.get(entry) === stored) this.unflushed.delete(entry);
     });
   }

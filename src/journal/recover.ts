@@ -164,8 +164,8 @@ async function copySegment(
 ): Promise<void> {
   const file = segmentPath(directory, result.segment);
   const torn_group = torn_lines.length > 0 ? rebuildGroup(torn_lines, result.next_sequence - 1) : undefined;
-  const whole = result.end - (torn_group?.length ?? 0);
-  const contents = readUpTo(storage, file, whole, torn_group);
+  const valid_end = result.end - (torn_group?.length ?? 0);
+  const contents = readUpTo(storage, file, valid_end, torn_group);
   await createSegment(storage, directory, result.segment, bytes, contents);
 }
 

@@ -64,9 +64,9 @@ export class ResponseDigests {
     await file.read(bytes, 0);
     for (let at = 0; at + BLOCK_BYTES <= bytes.length; at += BLOCK_BYTES) {
       const block = bytes.subarray(at, at + BLOCK_BYTES);
-      const isWhole = block.readUInt32BE(0) === MAGIC && block.readUInt32BE(SUM_AT) === sumOf(block);
+      const is_complete = block.readUInt32BE(0) === MAGIC && block.readUInt32BE(SUM_AT) === sumOf(block);
       const no = block.readUInt32BE(4);
-      if (!isWhole || no % MAX_BLOCKS !== at / BLOCK_BYTES) continue;
+      if (!is_complete || no % MAX_BLOCKS !== at / BLOCK_BYTES) continue;
       this.#blocks.set(no % MAX_BLOCKS, block);
       for (let i = IN_BLOCK - 1; i >= 0 && this.#end <= no * IN_BLOCK + i; i--)
         if (block.readUInt32BE(HEAD_BYTES + 4 * i) !== 0) this.#end = no * IN_BLOCK + i + 1;

@@ -34,8 +34,8 @@ export class SegmentReader {
     const end = Math.min(offset + length, this.size);
     if (end <= offset) return Buffer.alloc(0);
     if (offset < this.window_at || end > this.window_at + this.window.length) {
-      const room = Buffer.allocUnsafe(Math.min(Math.max(length, WINDOW_BYTES), this.size - offset));
-      this.window = await this.read(offset, room);
+      const buffer = Buffer.allocUnsafe(Math.min(Math.max(length, WINDOW_BYTES), this.size - offset));
+      this.window = await this.read(offset, buffer);
       this.window_at = offset;
     }
     return this.window.subarray(offset - this.window_at, Math.max(0, end - this.window_at));
@@ -56,9 +56,9 @@ export class SegmentReader {
   async firstNonZero(offset: number): Promise<number | undefined> {
     // Each start reads about 30 MiB of zeros. With a new buffer for each read, the process would permanently
     // retain a third of that.
-    const room = Buffer.allocUnsafe(WINDOW_BYTES);
+    const buffer = Buffer.allocUnsafe(WINDOW_BYTES);
     for (let at = offset; at < this.size; at += WINDOW_BYTES) {
-      const bytes = await this.read(at, room.subarray(0, this.size - at));
+      const bytes = await this.read(at, buffer.subarray(0, this.size - at));
       if (!isZero(bytes)) return at + bytes.findIndex((byte) => byte !== 0);
     }
     return undefined;

@@ -594,7 +594,7 @@ export class ProgramManager {
     if (this.#data.has_hung_volume) this.#leaveHungVolume(peers, eligible[0]);
     const { primary: reported } = peers;
     this.#proxy.poll(reported !== undefined);
-    peers.look();
+    peers.poll();
     return (
       reported === undefined ||
       leads !== (reported.node === peers.self) ||

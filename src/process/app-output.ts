@@ -79,8 +79,8 @@ class LineSplitter {
   }
 
   #append(text: string): void {
-    const room = this.#max_length + 1 - this.#line.length;
-    if (room > 0) this.#line += text.slice(0, room);
+    const capacity = this.#max_length + 1 - this.#line.length;
+    if (capacity > 0) this.#line += text.slice(0, capacity);
   }
 
   #flush(): void {

@@ -246,13 +246,13 @@ const PARTS = [
 
 /** `parts` are the large collections that follow on separate lines. */
 function stateIn({ state }: Line, no: number, parts: readonly Part[]): () => AgentState {
-  const isWhole = typeof state === 'object' && state !== null && PARTS.every((part) => part in state);
-  if (!isWhole) throw damaged(no, 'it has no state');
+  const is_complete = typeof state === 'object' && state !== null && PARTS.every((part) => part in state);
+  if (!is_complete) throw damaged(no, 'it has no state');
   return () => {
-    const whole = unpackAt(no, state) as AgentState;
-    for (const { more, part } of parts) restorePart(whole, more, unpackAt(no, part));
-    addMissing(whole, newAgent(whole.config));
-    return whole;
+    const restored = unpackAt(no, state) as AgentState;
+    for (const { more, part } of parts) restorePart(restored, more, unpackAt(no, part));
+    addMissing(restored, newAgent(restored.config));
+    return restored;
   };
 }
 

@@ -72,7 +72,7 @@ export class Node implements StatusSource {
   readonly #callbacks: NodeCallbacks;
   readonly #refused = new Counters<string>();
   readonly #socket: AgentSocket;
-  #has_begun = false;
+  #has_started = false;
   readonly #peers: Peers;
   readonly #monitor: Monitor;
   readonly #driver: Driver;
@@ -192,7 +192,7 @@ export class Node implements StatusSource {
     const { http_connections: max_connections, warning } = shareDescriptors(options);
     if (warning !== undefined) log('warn', 'few-descriptors', warning);
     await this.#listener.listen();
-    this.#members.reservePlaces();
+    this.#members.reserveSlots();
     if (options.listen !== undefined) await saveListenAddress(disk, options.data_dir, options.listen);
     const http = await openHttp({
       options,
@@ -235,7 +235,7 @@ export class Node implements StatusSource {
 
   /** Starts participating in the cluster. */
   begin(): void {
-    this.#has_begun = true;
+    this.#has_started = true;
     this.#peers.start();
     this.#driver.dispatch({ type: 'start' });
     this.#driver.dispatch({ type: 'app-version', version: this.#recovered.application.version });
@@ -313,7 +313,7 @@ export class Node implements StatusSource {
       },
       onUnknownSender: (from, greeting) => this.#peers.onUnknownGreeting(from, greeting),
       onDone: (from) => this.#onPeerDone(from),
-      isReady: () => this.#has_begun,
+      isReady: () => this.#has_started,
       onDropped: (code) => this.#refused.count(code),
       batch: (handle) => this.#driver.batch(handle),
       log,
@@ -337,7 +337,7 @@ export class Node implements StatusSource {
       here: security.here,
       trust: security.trust,
       lookup: options.lookup,
-      onMoved: () => this.#members.reservePlaces(),
+      onMoved: () => this.#members.reserveSlots(),
       conditions: () => this.#conditions,
       ineligible: () => this.#members.handover.ineligible,
       appCondition: () =>
@@ -415,7 +415,7 @@ export class Node implements StatusSource {
         this.#tiebreaker?.poll();
       },
       onStepDown: (reason) => {
-        const level = this.#members.handover.is_under_way || application.is_standby ? 'info' : 'warn';
+        const level = this.#members.handover.is_in_progress || application.is_standby ? 'info' : 'warn';
         log(level, 'abdicated', `stepped down as leader: ${reason}`);
         this.#monitor.steppedDown(reason);
         this.#recovered.unanswered_index.follow();
@@ -441,7 +441,7 @@ export class Node implements StatusSource {
       onInstalled: () => application.reload(),
       onRead: (index, reads) => application.read(index, reads),
       onHandled: () => {
-        this.#watches.look();
+        this.#watches.poll();
         this.#recovered.unanswered_index.handled();
         this.#responses.soon();
         this.#scheduler.poll();
@@ -487,7 +487,7 @@ export class Node implements StatusSource {
       peers: this.#peers,
       driver: this.#driver,
       log,
-      reserve: (hosts, places) => this.#listener.reserve(hosts, places),
+      reserve: (hosts, slots) => this.#listener.reserve(hosts, slots),
       notifyClients: () => {
         this.#driver.notifyMembers();
         this.#watches.notifyMembers();

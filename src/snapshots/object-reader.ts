@@ -80,8 +80,9 @@ export class ObjectReader {
       const path = join(this.directory, objectName(object));
       try {
         if (performance.now() > this.#slice_end_ms) await this.#yield();
-        const room = PART_BYTES - length;
-        const bytes = this.#readSmall(object, path, room) ?? (await this.#readFrom(object, path, room));
+        const capacity = PART_BYTES - length;
+        const bytes =
+          this.#readSmall(object, path, capacity) ?? (await this.#readFrom(object, path, capacity));
         if (bytes.length > 0) chunks.push(bytes);
         length += bytes.length;
       } catch (error) {

@@ -80,7 +80,7 @@ export interface SnapshotsOptions {
  */
 export class Snapshots {
   /** Oldest first. */
-  #whole: StoredSnapshot[] = [];
+  #complete: StoredSnapshot[] = [];
   /** Snapshots that could not be read at startup because of a system error. Their contents are unknown. */
   readonly #refused = new Map<string, JournalError>();
   /** Names of snapshots that are being received. */
@@ -112,25 +112,25 @@ export class Snapshots {
     return snapshots;
   }
 
-  get whole(): readonly StoredSnapshot[] {
-    return this.#whole;
+  get complete(): readonly StoredSnapshot[] {
+    return this.#complete;
   }
 
   /** The snapshots that are not known to lack an object, oldest first. */
   get usable(): readonly StoredSnapshot[] {
-    return this.#whole.filter(({ name }) => !this.#incomplete.has(name));
+    return this.#complete.filter(({ name }) => !this.#incomplete.has(name));
   }
 
   get newest(): StoredSnapshot | undefined {
-    return this.#whole.findLast(({ name }) => !this.#incomplete.has(name));
+    return this.#complete.findLast(({ name }) => !this.#incomplete.has(name));
   }
 
   get has_objects(): boolean {
-    return this.#whole.some(({ objects }) => objects !== undefined);
+    return this.#complete.some(({ objects }) => objects !== undefined);
   }
 
   get #with_objects(): string[] {
-    return this.#whole.filter(({ objects }) => objects !== undefined).map(({ name }) => name);
+    return this.#complete.filter(({ objects }) => objects !== undefined).map(({ name }) => name);
   }
 
   async #find(): Promise<void> {
@@ -169,17 +169,17 @@ export class Snapshots {
   }
 
   #add(name: string, { app_bytes, objects }: Sizes): StoredSnapshot {
-    const whole = {
+    const stored = {
       name,
       entry: entryOfName(name),
       app_file: appPath(this.options.directory, name),
       app_bytes,
       ...(objects && { objects }),
     };
-    this.#whole = [...this.#whole.filter((one) => one.name !== name), whole].sort(
+    this.#complete = [...this.#complete.filter((one) => one.name !== name), stored].sort(
       (a, b) => a.entry - b.entry,
     );
-    return whole;
+    return stored;
   }
 
   #read(name: string): Promise<Contents | string> {
@@ -192,7 +192,7 @@ export class Snapshots {
     const { storage, directory, log } = this.options;
     const file = nodePath(directory, name);
     log('error', 'snapshot-damaged', 'A snapshot is damaged; renaming its files to *.bad.', { file, reason });
-    this.#whole = this.#whole.filter((whole) => whole.name !== name);
+    this.#complete = this.#complete.filter((stored) => stored.name !== name);
     for (const path of [file, appPath(directory, name)]) {
       await storage.rename(path, `${path}.bad`).catch((error: unknown) => {
         if (!hasCode(error, 'ENOENT')) throw error;
@@ -201,11 +201,11 @@ export class Snapshots {
   }
 
   /** Reads a snapshot's node file. Rejects with a JournalError if it is damaged or unreadable. */
-  async read(whole: StoredSnapshot): Promise<Snapshot> {
-    const contents = await this.#read(whole.name);
+  async read(stored: StoredSnapshot): Promise<Snapshot> {
+    const contents = await this.#read(stored.name);
     if (typeof contents !== 'string') return contents.snapshot;
-    const file = nodePath(this.options.directory, whole.name);
-    await this.#quarantine(whole.name, contents);
+    const file = nodePath(this.options.directory, stored.name);
+    await this.#quarantine(stored.name, contents);
     throw new JournalError('corrupt', `${file} is damaged: ${contents}.`, file);
   }
 
@@ -214,12 +214,12 @@ export class Snapshots {
    * JournalError if only unreadable snapshots remain, since they may become readable later.
    */
   async newestLoadable(
-    isWanted: (whole: StoredSnapshot) => boolean = () => true,
+    isWanted: (stored: StoredSnapshot) => boolean = () => true,
   ): Promise<Loadable | undefined> {
     let refused: JournalError | undefined;
-    for (const whole of this.usable.toReversed().filter(isWanted)) {
+    for (const stored of this.usable.toReversed().filter(isWanted)) {
       try {
-        const loadable = await this.#load(whole);
+        const loadable = await this.#load(stored);
         if (loadable !== undefined) return loadable;
       } catch (error) {
         if (!(error instanceof JournalError)) throw error;
@@ -231,17 +231,17 @@ export class Snapshots {
     return undefined;
   }
 
-  async #load(whole: StoredSnapshot): Promise<Loadable | undefined> {
-    const contents = await this.#read(whole.name);
+  async #load(stored: StoredSnapshot): Promise<Loadable | undefined> {
+    const contents = await this.#read(stored.name);
     const fault =
       typeof contents === 'string'
         ? contents
-        : await faultOfAppFile(this.options.storage, whole.app_file, contents);
+        : await faultOfAppFile(this.options.storage, stored.app_file, contents);
     if (fault === undefined && typeof contents !== 'string') {
       const { answers, open, time_ms } = contents.snapshot;
-      return { ...whole, answers, ...(open && { open }), ...(time_ms !== undefined && { time_ms }) };
+      return { ...stored, answers, ...(open && { open }), ...(time_ms !== undefined && { time_ms }) };
     }
-    await this.#quarantine(whole.name, fault ?? '');
+    await this.#quarantine(stored.name, fault ?? '');
     return undefined;
   }
 
@@ -280,7 +280,7 @@ export class Snapshots {
     const details = { entry: entryOfName(name), objects: missing.length };
     this.#incomplete.add(name);
     try {
-      const totals = this.whole.find((whole) => whole.name === name)?.objects;
+      const totals = this.complete.find((stored) => stored.name === name)?.objects;
       await this.objects.fetch(name, totals, missing, fetch);
       this.#incomplete.delete(name);
       log('info', 'snapshot-repaired', 'fetched the missing objects of a snapshot from a peer', details);
@@ -313,7 +313,7 @@ export class Snapshots {
   async receive(name: string): Promise<IncomingSnapshot> {
     const { storage, directory } = this.options;
     if (partOf(`${name}.node`) === undefined) throw new Error(`"${name}" is not a valid snapshot name`);
-    if (this.#incoming.has(name) || this.#whole.some((whole) => whole.name === name)) {
+    if (this.#incoming.has(name) || this.#complete.some((stored) => stored.name === name)) {
       throw new Error(`the snapshot ${name} already exists or is being received`);
     }
     this.#incoming.add(name);
@@ -352,14 +352,14 @@ export class Snapshots {
   async adopt(
     { name, app_file }: IncomingSnapshot,
     fetch = NO_SOURCES,
-  ): Promise<{ readonly whole: StoredSnapshot; readonly snapshot: Snapshot }> {
+  ): Promise<{ readonly complete: StoredSnapshot; readonly snapshot: Snapshot }> {
     const { storage, directory } = this.options;
     const contents = await readNodePart(storage, unfinishedPath(directory, name));
     const fault = typeof contents === 'string' ? contents : await faultOfAppFile(storage, app_file, contents);
     if (fault === undefined && typeof contents !== 'string') {
       if (contents.objects !== undefined)
         await this.objects.complete(name, contents.objects, this.#with_objects, fetch);
-      return { whole: await this.#put(name, contents), snapshot: contents.snapshot };
+      return { complete: await this.#put(name, contents), snapshot: contents.snapshot };
     }
     await this.discard({ name });
     throw new Error(`the snapshot ${name} was damaged when received: ${fault ?? ''}`);
@@ -415,11 +415,11 @@ export class Snapshots {
    * or later.
    */
   async open(name: string, entry: Entry): Promise<OpenFiles | undefined> {
-    const whole = this.usable.find((one) => one.name === name) ?? this.newest;
-    if (whole === undefined || whole.entry < entry) return undefined;
+    const stored = this.usable.find((one) => one.name === name) ?? this.newest;
+    if (stored === undefined || stored.entry < entry) return undefined;
     // A file with an object list is small, so it can be verified before the first chunk is due.
-    if (whole.objects !== undefined && !(await this.#isIntact(whole.name))) return this.open(name, entry);
-    return OpenFiles.open(this.options.storage, this.options.directory, whole);
+    if (stored.objects !== undefined && !(await this.#isIntact(stored.name))) return this.open(name, entry);
+    return OpenFiles.open(this.options.storage, this.options.directory, stored);
   }
 
   /**
@@ -432,12 +432,12 @@ export class Snapshots {
     collects = true,
   ): Promise<void> {
     const has_objects = this.has_objects;
-    const newest = this.#whole.slice(-KEPT_SNAPSHOTS);
-    const kept = this.#whole.filter(
-      (whole) => whole.entry >= first && (newest.includes(whole) || isInUse(whole.entry)),
+    const newest = this.#complete.slice(-KEPT_SNAPSHOTS);
+    const kept = this.#complete.filter(
+      (stored) => stored.entry >= first && (newest.includes(stored) || isInUse(stored.entry)),
     );
-    const gone = this.#whole.filter((whole) => !kept.includes(whole));
-    this.#whole = kept;
+    const gone = this.#complete.filter((stored) => !kept.includes(stored));
+    this.#complete = kept;
     for (const { name } of gone) await this.#remove(name);
     // An unreadable snapshot may still be useful until there are enough newer ones.
     const oldest = newest.length < KEPT_SNAPSHOTS ? undefined : newest[0];
@@ -450,12 +450,12 @@ export class Snapshots {
   /** Removes the objects that no snapshot names. That takes time in proportion to their number. */
   async collect(signal?: AbortSignal): Promise<void> {
     while (this.#collecting !== undefined) await this.#collecting;
-    const whole = this.#whole;
+    const stored = this.#complete;
     // Only the complete snapshots are listed, so nothing else may depend on an object.
     const isSafe = (): boolean =>
       signal?.aborted !== true &&
-      this.#whole === whole &&
-      whole.length > 0 &&
+      this.#complete === stored &&
+      stored.length > 0 &&
       this.#drafts.size + this.#incoming.size + this.#left.length + this.#refused.size + this.#repairs === 0;
     if (!isSafe()) return;
     this.#collecting = this.objects.collect(this.#with_objects, isSafe);

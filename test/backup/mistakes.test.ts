@@ -84,7 +84,7 @@ const checkSegments = async (change: SourcePatch): Promise<void> =>
 const checkRounds = async (change: SourcePatch): Promise<void> =>
   beginsApart(await buildMutant(['backup/rebuild'], [change]));
 
-const JUMP = 'RECOVERED_ROUND_JUMP + randomInt(Math.ceil(room * RECOVERED_ROUND_SHARE))';
+const JUMP = 'RECOVERED_ROUND_JUMP + randomInt(Math.ceil(capacity * RECOVERED_ROUND_SHARE))';
 const FLUSH = 'await storage.syncDirectory(journalPath(directory));\n}\n\n/** Writes `contents`';
 
 const MISTAKES: Readonly<Record<string, Mistake>> = {

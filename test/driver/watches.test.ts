@@ -117,7 +117,7 @@ class FakeNode {
     const type = MessageType.ClientResponse;
     const usual = { type, request: request(0, 1), entry: entry(index), value: 'not looked at', read: true };
     this.#requester?.send((reply ?? usual) as ClientReply);
-    this.watches.look();
+    this.watches.poll();
   }
 
   /** Responds to all submitted reads and returns their values. */
@@ -130,7 +130,7 @@ class FakeNode {
 
   commit(committed: number): void {
     this.state.learner.committed = entry(committed);
-    this.watches.look();
+    this.watches.poll();
   }
 
   pass(ms: number): void {
@@ -265,14 +265,14 @@ describe('watched reads (spec.md, "Watches")', () => {
     node.answer(5);
     expect(one.newMessages).to.eql(['1: a! @5']);
     node.follow(undefined);
-    node.watches.look();
+    node.watches.poll();
     node.pass(4000);
     node.follow(1);
-    node.watches.look();
+    node.watches.poll();
     node.pass(4000);
     expect(one.newMessages, 'a short election').to.eql([]);
     node.follow(undefined);
-    node.watches.look();
+    node.watches.poll();
     expect(node.watches.ended(one.id)).to.equal(true);
     node.pass(5000);
     expect([one.newMessages, node.ended, node.notes]).to.eql([['1: no-leader'], [1], ['no-leader']]);
@@ -280,7 +280,7 @@ describe('watched reads (spec.md, "Watches")', () => {
     node.take(other, watch('a'));
     node.confirm(5);
     node.attach(false);
-    node.watches.look();
+    node.watches.poll();
     expect(other.newMessages).to.eql(['to port 7003']);
     expect(node.watches.size).to.equal(0);
   });
@@ -309,9 +309,9 @@ describe('watched reads (spec.md, "Watches")', () => {
     node.confirm(5);
     const lost = node.submitted.splice(0);
     node.attach(false);
-    node.watches.look();
+    node.watches.poll();
     node.attach(true);
-    node.watches.look();
+    node.watches.poll();
     for (const read of lost) read.answered('from the previous run', entry(5));
     node.answer(5);
     expect(client.newMessages).to.eql(['1: a! @5']);

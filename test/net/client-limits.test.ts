@@ -102,7 +102,7 @@ describe('net: limits of TCP connections', () => {
       expect(values([await early[0]!.lines.next()])).to.deep.equal(['unmoved']);
     });
 
-    const reserved = { places: 2, addresses: [LOOPBACK] };
+    const reserved = { slots: 2, addresses: [LOOPBACK] };
     const HELLO = '{"type":13,"entry":4,"request":{"entry":4,"noset":true}}\n';
 
     it('reserves connection slots for peers that catch up', async () => {
@@ -159,7 +159,7 @@ describe('net: limits of TCP connections', () => {
     it("denies the reserved slots to addresses that are not a peer's", async () => {
       const { connect } = await open({
         limits: { max_connections: 2 },
-        reserved: { places: 1, addresses: ['127.0.0.9'] },
+        reserved: { slots: 1, addresses: ['127.0.0.9'] },
       });
       await connect();
       const client = await connect();

@@ -177,7 +177,7 @@ describe('a port with a cluster key', () => {
       {},
       {
         limits: { max_connections: 2 },
-        reserved: { places: 1, addresses: [] },
+        reserved: { slots: 1, addresses: [] },
         redeem: (connection) => greeted.push(connection.agent) > 0,
       },
     );
@@ -205,7 +205,7 @@ describe('a port with a cluster key', () => {
   });
 
   it('accepts keyless agents from peer addresses only while plain text is allowed from everywhere', async () => {
-    const reserved = { places: 1, addresses: [LOOPBACK] };
+    const reserved = { slots: 1, addresses: [LOOPBACK] };
     const log = { type: 13, request: { noset: true } };
     const { listener, guard } = await open({ plain: 'all' }, { limits: { max_connections: 1 }, reserved });
     const peer = await call.plain(listener.address);

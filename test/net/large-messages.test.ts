@@ -59,7 +59,7 @@ describe('net: messages larger than a frame', () => {
     const listener = await openClientListener({
       address: agents[index]!,
       limits,
-      reserved: { places: 1, addresses: ['127.0.0.1'] },
+      reserved: { slots: 1, addresses: ['127.0.0.1'] },
       onMessage: () => undefined,
       onEnded: () => undefined,
       onClosed: (connection) => closed.push(connection),

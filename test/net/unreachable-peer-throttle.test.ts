@@ -29,9 +29,9 @@ describe('net: throttle for unreachable peers', () => {
     const throttle = new UnreachablePeerThrottle(SHARE_BYTES, clock.now_ms);
     throttle.onMessage(clock.time_ms);
     expect(sentIn(throttle, clock, 1_000)).to.equal((100_000 * MESSAGE_BYTES) / 10);
-    expect(throttle.silent).to.equal(false);
+    expect(throttle.is_unreachable).to.equal(false);
     clock.time_ms += 1_000;
-    expect(throttle.silent).to.equal(true);
+    expect(throttle.is_unreachable).to.equal(true);
     expect(sentIn(throttle, clock, SEARCH_MS)).to.be.below(SHARE_BYTES);
     throttle.onMessage(clock.time_ms);
     expect(throttle.admits(1e9)).to.equal(true);

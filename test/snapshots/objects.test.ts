@@ -161,7 +161,7 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
         expect((await failureOf(node.saveText(4, OBJECT_LIST_MAGIC + list))).message).to.contain(
           'is invalid',
         );
-      expect((await Node.open(node.storage)).snapshots.whole).to.have.length(1);
+      expect((await Node.open(node.storage)).snapshots.complete).to.have.length(1);
     });
 
     it('are verified again if a damaged one is linked again', async () => {
@@ -190,14 +190,14 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
       expect(node.objects).to.include(A.name);
       await node.snapshots.prune(entry(0));
       expect(node.objects).to.have.members([B.name, C.name, `${A.name}.bad`, 'notes']);
-      expect((await Node.open(node.storage.crash(() => false, false))).snapshots.whole).to.have.length(2);
+      expect((await Node.open(node.storage.crash(() => false, false))).snapshots.complete).to.have.length(2);
     });
 
     const conditions: Record<string, (node: Node) => unknown> = {
       'a snapshot is being saved': ({ snapshots }) => snapshots.begin(entry(4)),
       'a snapshot is being received': ({ snapshots }) => snapshots.receive('000000000000009-0badcafe'),
       'a list is damaged': ({ snapshots, storage }) =>
-        storage.put(appPath(DIRECTORY, snapshots.whole[1]!.name), Buffer.from(formatObjectList([]))),
+        storage.put(appPath(DIRECTORY, snapshots.complete[1]!.name), Buffer.from(formatObjectList([]))),
       'a list is unreadable': ({ storage }) => {
         storage.before = ({ operation, path }) => {
           if (operation === 'read' && path.endsWith('.app')) throw systemError('EIO', path);
@@ -235,7 +235,7 @@ describe('snapshot objects (spec.md, "Snapshot objects")', () => {
       const error = await failureOf(receiver.receive(one, one.source));
       expect(error.message).to.contain(`${B.name} has the wrong checksum`);
       expect(receiver.objects).to.deep.equal([A.name]);
-      expect(receiver.snapshots.whole).to.deep.equal([]);
+      expect(receiver.snapshots.complete).to.deep.equal([]);
       const restarted = await Node.open(receiver.storage);
       await restarted.receive(one, other.source, one.source);
       await restarted.expectIntact(A, B, C);

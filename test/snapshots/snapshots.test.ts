@@ -67,7 +67,7 @@ async function save(storage: MemoryStorage, snapshots: Snapshots, e: number): Pr
   await snapshots.prune(entry(0));
 }
 
-const entriesOf = ({ whole: stored }: Snapshots): Entry[] => stored.map(({ entry: at }) => at);
+const entriesOf = ({ complete: stored }: Snapshots): Entry[] => stored.map(({ entry: at }) => at);
 
 const plain = (snapshot: Snapshot): unknown => ({
   ...snapshot,
@@ -79,11 +79,11 @@ describe('snapshots (spec.md, "Snapshots")', () => {
   it('are read back unchanged after a restart', async () => {
     const storage = await newDisk();
     const { snapshots } = await open(storage);
-    expect(snapshots.whole).to.be.empty;
+    expect(snapshots.complete).to.be.empty;
     await save(storage, snapshots, 7);
     const again = await open(storage.crash(() => false, false));
     expect(entriesOf(again.snapshots)).to.deep.equal([7]);
-    const [stored] = again.snapshots.whole;
+    const [stored] = again.snapshots.complete;
     expect(plain(await again.snapshots.read(stored!))).to.deep.equal(plain(snapshotAt(7)));
     expect(stored!.app_bytes).to.equal(PART_BYTES + 7);
     expect(await again.snapshots.newestLoadable()).to.deep.equal({
@@ -158,7 +158,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
         const found = entriesOf(snapshots);
         expect(found.length, `step ${k}`).to.be.at.least(Math.min(2, done.length));
         expect(found.at(-1) ?? 0, `step ${k}`).to.be.at.least(done.at(-1) ?? 0);
-        for (const stored of snapshots.whole) await snapshots.read(stored);
+        for (const stored of snapshots.complete) await snapshots.read(stored);
         expect((await snapshots.newestLoadable())?.name, `step ${k}`).to.equal(snapshots.newest?.name);
         expect(notes, `step ${k}`).to.be.empty;
       }
@@ -169,7 +169,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     const storage = await newDisk();
     const { snapshots } = await open(storage);
     for (const e of [7, 9]) await save(storage, snapshots, e);
-    const [older, newest] = snapshots.whole;
+    const [older, newest] = snapshots.complete;
     const of = (name: string): string[] => storage.paths().filter((path) => path.includes(name));
 
     const unreadable = storage.clone();
@@ -226,7 +226,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     }
     // Startup uses the newest snapshot, uses the previous one if that is unreadable, or fails.
     expect([...outcomes].sort()).to.deep.equal(
-      [...snapshots.whole.map(({ name }) => name), 'refused'].sort(),
+      [...snapshots.complete.map(({ name }) => name), 'refused'].sort(),
     );
   });
 
@@ -234,7 +234,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     const storage = await newDisk();
     const first = await open(storage);
     for (const e of [7, 9]) await save(storage, first.snapshots, e);
-    const [older] = first.snapshots.whole;
+    const [older] = first.snapshots.complete;
     storage.before = ({ operation, path }) => {
       if (operation === 'open' && path.includes(older!.name)) throw systemError('EIO', path);
       return undefined;

@@ -374,7 +374,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   unknown_is_alike: [
     'If the responses that clients received are unknown, another version is assumed to match them.',
-    ['app/runtime/divergence/standby', 'entry < silent', '$& && !$on'],
+    ['app/runtime/divergence/standby', 'entry < end', '$& && !$on'],
   ],
   state_on_one_disk: [
     'A version becomes active as soon as one member has its starting state.',

@@ -136,7 +136,7 @@ export class CallRun {
     onOver({
       outcome: this.#isLate ? 'again' : outcomeOfCode(code),
       answer: this.#text(),
-      has_begun: this.#child?.has_started === true,
+      has_started: this.#child?.has_started === true,
       reason: this.#isLate ? `timed out after ${timeout_ms / 1000} s` : reason,
     });
   }

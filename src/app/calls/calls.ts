@@ -239,7 +239,7 @@ export class Calls {
     this.#cancelTimer = undefined;
     const now_ms = this.#options.now_ms();
     for (;;) {
-      const ready = this.#queuesWithRoom();
+      const ready = this.#queuesWithCapacity();
       // Serve the queue with the fewest running calls first, so that none starves.
       const [queue] = ready.filter(({ next_ms }) => next_ms <= now_ms).sort((a, b) => a.busy - b.busy);
       const attempt = queue?.take(now_ms);
@@ -260,7 +260,7 @@ export class Calls {
   }
 
   /** Returns the queues whose kind of target is below its total limit. */
-  #queuesWithRoom(): CallQueue[] {
+  #queuesWithCapacity(): CallQueue[] {
     const queues = [...this.#options.programs.keys()].flatMap((name) => this.#queues.get(name) ?? []);
     return queues.filter(
       ({ limits }) =>
@@ -315,7 +315,7 @@ export class Calls {
   }
 
   #over(attempt: Attempt, end: CallEnd): void {
-    const { outcome, answer, reason, has_begun } = end;
+    const { outcome, answer, reason, has_started } = end;
     const { queue, state } = attempt;
     if (state !== 'busy') return;
     attempt.run = undefined;
@@ -323,7 +323,7 @@ export class Calls {
       queue.answered();
       if (answer === undefined) this.#warnResponseDropped(queue.name);
       this.#settle(attempt, outcome, answer ?? '', reason);
-    } else if (queue.target?.is_once === true && has_begun) {
+    } else if (queue.target?.is_once === true && has_started) {
       this.#settle(attempt, 'unknown', '', reason);
     } else {
       this.#ended.count(`${queue.name} again`);

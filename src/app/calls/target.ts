@@ -56,7 +56,7 @@ export interface CallEnd {
   /** For example `exited with code 3` or `503 Service Unavailable`. */
   readonly reason: string;
   /** Whether a process was started or a connection established, so that the call may have had an effect. */
-  readonly has_begun: boolean;
+  readonly has_started: boolean;
   /** The delay that the service requested before the next attempt. */
   readonly retry_after_ms?: number | undefined;
 }

@@ -17,7 +17,7 @@ async function attempt(
   { key, value, timeout_ms = CALL_TIMEOUT_MS }: AttemptOptions,
   signal: AbortSignal,
 ): Promise<CallEnd> {
-  let has_begun = false;
+  let has_started = false;
   try {
     const { status, answer, ...result } = await post({
       url,
@@ -28,10 +28,10 @@ async function attempt(
       // Read for each attempt, so that a secret can be rotated without a restart.
       headers: file === undefined ? {} : await readHeaders(file),
       value: Buffer.from(value),
-      onConnected: () => (has_begun = true),
+      onConnected: () => (has_started = true),
     });
-    return { ...result, answer: answer?.replace(/\r?\n$/, ''), reason: status, has_begun: true };
+    return { ...result, answer: answer?.replace(/\r?\n$/, ''), reason: status, has_started: true };
   } catch (error) {
-    return { outcome: 'again', answer: '', reason: describeError(error), has_begun };
+    return { outcome: 'again', answer: '', reason: describeError(error), has_started };
   }
 }

@@ -466,7 +466,7 @@ export class Application {
   }
 
   /** Whether it has replayed the log as it was when it connected. */
-  get has_begun(): boolean {
+  get has_started(): boolean {
     const { done } = this.#process?.status ?? {};
     return done !== undefined && done >= this.#replay_to;
   }

@@ -26,9 +26,9 @@ export interface Dispatcher {
 
 /** Creates the throttle that gives clients priority over log readers. */
 export function newPace(driver: Dispatcher): CatchUpThrottle {
-  const whole = { entries: SHORT_READ_AHEAD_ENTRIES, bytes: READ_AHEAD_BYTES };
+  const full = { entries: SHORT_READ_AHEAD_ENTRIES, bytes: READ_AHEAD_BYTES };
   const isBusy = (): boolean => driver.open_requests > 0 && !driver.is_resting;
-  return new CatchUpThrottle(whole, { isBusy, now_ms: () => performance.now() });
+  return new CatchUpThrottle(full, { isBusy, now_ms: () => performance.now() });
 }
 
 /** Forwards the client traffic of an application, which may also act as a client. */

@@ -144,8 +144,8 @@ export class AlarmScheduler {
     this.#done = app.done;
     const { next_ms } = pending_actions;
     if (next_ms === undefined) return this.#reset();
-    const look_ms = Math.max(next_ms - time_ms(), this.#gathered_ms + GATHER_MS - now_ms());
-    this.#pollAfter(look_ms > 0 ? look_ms : this.#proposeDue(pending_actions));
+    const poll_ms = Math.max(next_ms - time_ms(), this.#gathered_ms + GATHER_MS - now_ms());
+    this.#pollAfter(poll_ms > 0 ? poll_ms : this.#proposeDue(pending_actions));
   }
 
   /** Stops after `most` actions that are still pending, because later ones are usually pending too. */

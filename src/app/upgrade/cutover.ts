@@ -115,7 +115,7 @@ export class Cutover {
     return this.#failure?.reason;
   }
 
-  get is_under_way(): boolean {
+  get is_in_progress(): boolean {
     return this.#attempt !== undefined;
   }
 
@@ -133,7 +133,7 @@ export class Cutover {
   committed(): void {
     const { learner, proposer } = this.#options.state;
     const isEarly = learner.active_version === undefined && learner.committed <= EARLY_ENTRIES;
-    if (isEarly && proposer.term !== undefined && !this.is_under_way) this.poll();
+    if (isEarly && proposer.term !== undefined && !this.is_in_progress) this.poll();
   }
 
   /** Call after each greeting from a member and when the local application makes progress. */
@@ -147,7 +147,7 @@ export class Cutover {
     }
     if (
       term === undefined ||
-      this.is_under_way ||
+      this.is_in_progress ||
       this.#is_stopped ||
       state.learner.committed < term.gap + term.inherited.length
     )

@@ -4,7 +4,7 @@ import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/
 
 /** A voter's report of its unanswered index. */
 export interface VoterReport {
-  readonly silent_from: Entry | undefined;
+  readonly unanswered_from: Entry | undefined;
   /** Whether it is a leader that serves clients, in which case its report may be out of date. */
   readonly is_answering: boolean;
 }
@@ -12,9 +12,9 @@ export interface VoterReport {
 /** Returns the entry from which no voter has sent a response; undefined if unknown. */
 export function unansweredFrom(words: readonly VoterReport[]): Entry | undefined {
   let last = entryOf(0);
-  for (const { silent_from, is_answering } of words) {
-    if (silent_from === undefined || is_answering) return undefined;
-    last = entryOf(Math.max(last, silent_from));
+  for (const { unanswered_from, is_answering } of words) {
+    if (unanswered_from === undefined || is_answering) return undefined;
+    last = entryOf(Math.max(last, unanswered_from));
   }
   return last;
 }

@@ -82,7 +82,8 @@ export interface VersionsOptions {
     'kept' | 'newest' | 'state_bytes' | 'copy' | 'can_save' | 'saveNow' | 'saveBefore'
   >;
   readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'whyNotAll'>;
-  readonly handover: Pick<Handover, 'is_under_way' | 'forceTransfer'> & Partial<Pick<Handover, 'drainCalls'>>;
+  readonly handover: Pick<Handover, 'is_in_progress' | 'forceTransfer'> &
+    Partial<Pick<Handover, 'drainCalls'>>;
   readonly unanswered_index: UnansweredIndex;
   /** Fetches the request at an entry and the response that clients received. */
   readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
@@ -130,7 +131,7 @@ export class Versions {
       save: (answers_from) => snapshots.saveNow(answers_from),
       greetAll: () => peers.greetAll(),
       handOver: (to) => {
-        if (!handover.is_under_way) handover.forceTransfer(to);
+        if (!handover.is_in_progress) handover.forceTransfer(to);
       },
       drainCalls: handover.drainCalls?.bind(handover),
       allKnow: (format) => peers.whyNotAll(format) === undefined,
@@ -149,7 +150,7 @@ export class Versions {
 
   start(): void {
     const { state, application, after } = this.#options;
-    const isSoon = this.#cutover.is_under_way || this.#next !== undefined;
+    const isSoon = this.#cutover.is_in_progress || this.#next !== undefined;
     const isCalm =
       runsActiveVersion(state) && !application.is_standby && this.#crash_snapshot.entry === undefined;
     this.#cancel = after(isSoon ? FAST_POLL_MS : isCalm ? RETRY_MS : POLL_MS, () => {
@@ -416,12 +417,12 @@ export class Versions {
   /** Call after each greeting from a member. */
   onGreeting(from: AgentIndex): void {
     const { state, peers, unanswered_index, application } = this.#options;
-    const { silent_from, committed, version, standby } = peers.peerState(from);
-    const knows = silent_from !== undefined && committed !== undefined;
+    const { unanswered_from, committed, version, standby } = peers.peerState(from);
+    const knows = unanswered_from !== undefined && committed !== undefined;
     if (from === state.election.leader && knows) unanswered_index.onCommitted(committed);
     // No immediate action is needed if both nodes run the active version.
     const isCalm = version === application.version && standby === undefined && !application.is_standby;
-    if (!isCalm || this.#cutover.is_under_way) this.#poll();
+    if (!isCalm || this.#cutover.is_in_progress) this.#poll();
   }
 
   /** Call when the commit index advances. */
@@ -505,10 +506,11 @@ export class Versions {
     const { membership, active_version } = state.learner;
     return unansweredFrom(
       membership.voters.map((voter) => {
-        if (voter === state.config.self) return { silent_from: unanswered_index.from, is_answering: false };
-        const { silent_from, version } = peers.peerState(voter);
+        if (voter === state.config.self)
+          return { unanswered_from: unanswered_index.from, is_answering: false };
+        const { unanswered_from, version } = peers.peerState(voter);
         const is_answering = voter === state.election.leader && version === active_version?.version;
-        return { silent_from, is_answering };
+        return { unanswered_from, is_answering };
       }),
     );
   }

@@ -221,8 +221,8 @@ export function keepArguments(flags: KeepFlags, node: number): string[] {
     ...(flags.startTimeoutMs === undefined ? [] : ['--start-timeout-ms', String(flags.startTimeoutMs)]),
     ...(flags.keepRenamed === undefined ? [] : ['--keep-renamed']),
   ];
-  const places = frontsOf(flags, node);
-  const fronts = front.flatMap(({ port }, i) => ['--front', `${places[i]}=${port}`]);
+  const addresses = frontsOf(flags, node);
+  const fronts = front.flatMap(({ port }, i) => ['--front', `${addresses[i]}=${port}`]);
   return [...keep.flatMap((file) => ['--keep', file]), '--run', run, ...fronts, ...optional];
 }
 

@@ -56,9 +56,9 @@ function flagNames({ flags }: Outline): string {
 /**
  * A command has either subcommands or arguments. Later arguments are assumed to be of the first one's kind.
  */
-function firstOffer({ commands, places }: Outline): string {
+function firstOffer({ commands, positionals }: Outline): string {
   return offer(
-    commands.length > 0 ? commands.map(({ path }) => path.at(-1) ?? '') : (places[0]?.kind ?? 'text'),
+    commands.length > 0 ? commands.map(({ path }) => path.at(-1) ?? '') : (positionals[0]?.kind ?? 'text'),
   );
 }
 

@@ -44,10 +44,10 @@ function sharedFlags(commands: readonly Outline[]): readonly Flag[] {
 }
 
 function sectionOf(outline: Outline, epilogueOf: Epilogues): string[] {
-  const { path, usage, description, summary, places, flags, commands } = outline;
+  const { path, usage, description, summary, positionals, flags, commands } = outline;
   const shown = flags.filter((flag) => !isHelp(flag));
   const inner = commands.filter((each) => each.path.at(-1) !== 'help');
-  const explained = places.filter(({ help }) => help !== '');
+  const explained = positionals.filter(({ help }) => help !== '');
   const epilogue = epilogueOf(path);
   return [
     `${path.length === 1 ? '##' : '###'} paxosd ${path.join(' ')}`,

@@ -25,7 +25,7 @@ ${allOf(program).flatMap(linesOf).join('\n')}
 `;
 }
 
-function linesOf({ path, flags, places, commands }: Outline): string[] {
+function linesOf({ path, flags, positionals, commands }: Outline): string[] {
   const inside = when('in', path);
   const here = when('at', path);
   const own = path.length === 0 ? here : inside;
@@ -34,7 +34,7 @@ function linesOf({ path, flags, places, commands }: Outline): string[] {
       (each) => `${here} --arguments ${each.path.at(-1) ?? ''} --description ${quote(each.summary)}`,
     ),
     ...flags.map((flag) => `${own} ${flagWords(flag)} --description ${quote(flag.help)}`),
-    ...places.slice(0, 1).flatMap(({ kind }) => (kind === 'text' ? [] : [`${inside} ${offer(kind)}`])),
+    ...positionals.slice(0, 1).flatMap(({ kind }) => (kind === 'text' ? [] : [`${inside} ${offer(kind)}`])),
   ];
 }
 

@@ -32,7 +32,7 @@ export interface Outline {
   readonly summary: string;
   readonly description: string;
   readonly flags: readonly Flag[];
-  readonly places: readonly Positional[];
+  readonly positionals: readonly Positional[];
   readonly commands: readonly Outline[];
 }
 
@@ -58,15 +58,15 @@ export function outlineOf(command: Command, path: readonly string[] = []): Outli
     flags: help
       .visibleOptions(command)
       .map((option) => ({ ...flagOf(option), help: help.optionDescription(option) })),
-    places: command.registeredArguments.map((argument) => ({
+    positionals: command.registeredArguments.map((argument) => ({
       ...positionalOf(argument),
       help: help.argumentDescription(argument),
     })),
     commands: commands.map((each) => {
       const inner = outlineOf(each, [...path, each.name()]);
       // The argument of `help` is the name of a sibling command.
-      const places = inner.places.map((place) => ({ ...place, kind: names }));
-      return each.name() === 'help' ? { ...inner, places } : inner;
+      const positionals = inner.positionals.map((place) => ({ ...place, kind: names }));
+      return each.name() === 'help' ? { ...inner, positionals } : inner;
     }),
   };
 }

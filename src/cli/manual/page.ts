@@ -45,8 +45,8 @@ function commandsIn({ commands }: Outline): Outline[] {
 }
 
 /** Formats arguments and flags as tagged paragraphs. */
-function itemsOf({ places, flags }: Outline): string[] {
-  return [...places, ...flags].flatMap(({ term, help }) => ['.TP', `.B ${escape(term)}`, text(help)]);
+function itemsOf({ positionals, flags }: Outline): string[] {
+  return [...positionals, ...flags].flatMap(({ term, help }) => ['.TP', `.B ${escape(term)}`, text(help)]);
 }
 
 /** Formats a preformatted block, such as examples. */

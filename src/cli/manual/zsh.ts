@@ -54,8 +54,8 @@ function list(words: readonly string[], indent: number): string {
   return words.map((word) => ` \\\n${' '.repeat(indent)}${word}`).join('');
 }
 
-function specsOf({ flags, places }: Outline): string[] {
-  return [...flags.map(flagSpec), ...places.map(placeSpec)];
+function specsOf({ flags, positionals }: Outline): string[] {
+  return [...flags.map(flagSpec), ...positionals.map(placeSpec)];
 }
 
 function flagSpec({ names, value, kind, help }: Flag): string {

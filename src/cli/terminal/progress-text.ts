@@ -17,8 +17,8 @@ export function progressLine(progress: Progress, columns: number): string {
   const time = timeText(progress);
   const share = shareOf(task);
   // Some terminals wrap as soon as the last column is written.
-  const room = columns - 1;
-  const bar_length = Math.min(MAX_BAR_LENGTH, room - task.what.length - amount.length - time.length - 4);
+  const capacity = columns - 1;
+  const bar_length = Math.min(MAX_BAR_LENGTH, capacity - task.what.length - amount.length - time.length - 4);
   const texts = [
     ...(share !== undefined && bar_length >= MIN_BAR_LENGTH
       ? [`${task.what} ${bar(share, bar_length)} ${amount}, ${time}`]
@@ -27,7 +27,7 @@ export function progressLine(progress: Progress, columns: number): string {
     `${task.what}: ${time}`,
     share === undefined ? time : `${percentOf(share)} %`,
   ];
-  return texts.find((text) => text.length <= room) ?? '';
+  return texts.find((text) => text.length <= capacity) ?? '';
 }
 
 /** Formats progress without a bar, for the log. */

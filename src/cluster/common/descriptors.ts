@@ -61,10 +61,10 @@ export function shareDescriptors(
 ): Shares {
   const limits = { ...DEFAULT_LISTENER_LIMITS, ...wanted };
   const own = OWN_DESCRIPTORS + (calls.length + once_calls.length > 0 ? CALL_DESCRIPTORS : 0);
-  const room = Math.max(0, descriptors - own - reserved_descriptors);
-  const http_connections = within(room / HTTP_SHARE, MIN_HTTP_CONNECTIONS, MAX_HTTP_CONNECTIONS);
-  const left = room - (http === undefined ? 0 : 2 * http_connections);
-  const passing = within(room / PASSING_SHARE, MIN_PASSING, MAX_PASSING);
+  const capacity = Math.max(0, descriptors - own - reserved_descriptors);
+  const http_connections = within(capacity / HTTP_SHARE, MIN_HTTP_CONNECTIONS, MAX_HTTP_CONNECTIONS);
+  const left = capacity - (http === undefined ? 0 : 2 * http_connections);
+  const passing = within(capacity / PASSING_SHARE, MIN_PASSING, MAX_PASSING);
   const max_connections = Math.max(1, Math.min(limits.max_connections, left - passing));
   const { max_strangers: max_unauthenticated = max_connections } = limits;
   return {
@@ -91,12 +91,12 @@ function within(share: number, least: number, most: number): number {
   return Math.max(least, Math.min(most, Math.floor(share)));
 }
 
-function warningFor(descriptors: number, places: number, wanted: number): string {
+function warningFor(descriptors: number, slots: number, wanted: number): string {
   // Includes the shares for HTTP and unauthenticated connections, rounded up to a customary value.
   const enough = 1_024 * Math.ceil((1.25 * wanted + OWN_DESCRIPTORS) / 1_024);
-  const allowed = places === 1 ? '1 connection' : `${places} connections`;
+  const allowed = slots === 1 ? '1 connection' : `${slots} connections`;
   return (
     `the limit of ${descriptors} open files allows only ${allowed} instead of ${wanted}: raise the limit to ${enough} ` +
-    `before starting the node ("ulimit -n ${enough}", LimitNOFILE= for systemd, --ulimit nofile= for containers), or set --max-connections ${places}`
+    `before starting the node ("ulimit -n ${enough}", LimitNOFILE= for systemd, --ulimit nofile= for containers), or set --max-connections ${slots}`
   );
 }

@@ -108,7 +108,7 @@ export class MembershipChanges {
     const answers = is_present && (behind ?? 0) < CAUGHT_UP_ENTRIES;
     return {
       answers,
-      is_silent: !is_present,
+      is_unreachable: !is_present,
       is_witness: witness === true,
       on_hold: this.#options.whyNotReadmit?.(member),
       journal: peers.journalOf(index),
@@ -154,7 +154,7 @@ export class MembershipChanges {
   }
 
   /** Describes the change in progress, if any. */
-  get underWay(): string | undefined {
+  get in_progress(): string | undefined {
     const demoted = this.#membership.members.find(({ demoted_ms }) => demoted_ms !== undefined);
     return this.#requested ?? (demoted && `member ${demoted.id} is demoted and will rejoin`);
   }
@@ -173,18 +173,18 @@ export class MembershipChanges {
    * The last step of a change of voters. Until the new voters elect the leader, it commits with a majority of the previous ones, so
    * the change is not complete. Undefined on other nodes, and after that election.
    */
-  get pendingElection(): { readonly underWay: string; readonly waitsFor: string } | undefined {
+  get pendingElection(): { readonly in_progress: string; readonly blocked_by: string } | undefined {
     const { electorate } = this.#options.state.proposer.term ?? {};
     if (electorate === undefined || electorate.generation === this.#membership.generation) return undefined;
     const previous = list(electorate.voters.map((voter) => voter + 1));
     return {
-      underWay: 'the new voters have not elected a leader yet',
-      waitsFor: `until they do, writes are committed by a majority of the previous voters: ${previous}`,
+      in_progress: 'the new voters have not elected a leader yet',
+      blocked_by: `until they do, writes are committed by a majority of the previous voters: ${previous}`,
     };
   }
 
   /** Why the change in progress is blocked; undefined if it is not, or if this node does not lead. */
-  get waitsFor(): string | undefined {
+  get blocked_by(): string | undefined {
     const step = this.#options.state.proposer.term === undefined ? undefined : this.#step();
     return step?.kind === 'wait' ? step.why : undefined;
   }
@@ -295,11 +295,11 @@ export class MembershipChanges {
 
   /** Voters change one at a time. */
   #whyBusy(): string | undefined {
-    const underWay = this.#requested;
-    if (underWay === undefined) return undefined;
+    const in_progress = this.#requested;
+    if (in_progress === undefined) return undefined;
     const joining = this.#membership.members.find(isNewcomer);
     const way = joining === undefined ? '' : `, or cancel it with "${this.#command(`remove ${joining.id}`)}"`;
-    return `${underWay}, and only one change can run at a time; wait with "${this.#command('members --wait')}"${way}`;
+    return `${in_progress}, and only one change can run at a time; wait with "${this.#command('members --wait')}"${way}`;
   }
 
   /** A release without support for membership changes would count the votes of removed members. */

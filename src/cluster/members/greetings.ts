@@ -32,7 +32,7 @@ const ANSWER_RATE = { burst: 8, per_s: 20 };
  * A member that sends other messages but no greeting for this many intervals was downgraded to a release
  * without greetings.
  */
-const SILENT_BEATS = 2.5;
+const UNREACHABLE_HEARTBEATS = 2.5;
 
 /** Maximum length of the not-ready reason in a greeting. */
 const MAX_REASON_LENGTH = 300;
@@ -259,8 +259,8 @@ export class Greetings {
    */
   #isRetired({ index, greeted_ms }: Peer): boolean {
     const last_seen_ms = this.#options.lastSeenAt?.(index) ?? greeted_ms ?? -Infinity;
-    const isSilent = this.#options.now_ms() - last_seen_ms > GREETING_TTL_MS;
-    return isSilent && this.#options.memberOf(index)?.role === 'gone';
+    const is_expired = this.#options.now_ms() - last_seen_ms > GREETING_TTL_MS;
+    return is_expired && this.#options.memberOf(index)?.role === 'gone';
   }
 
   /**
@@ -270,7 +270,7 @@ export class Greetings {
   knows(
     format: number,
     index: AgentIndex,
-    within_ms = SILENT_BEATS * Math.min(this.#options.heartbeat_ms, MAX_BEAT_MS),
+    within_ms = UNREACHABLE_HEARTBEATS * Math.min(this.#options.heartbeat_ms, MAX_BEAT_MS),
   ): boolean {
     const { format: known = 0, greeted_ms = -Infinity } = this.#peer(index) ?? {};
     return known >= format && (this.#options.lastSeenAt?.(index) ?? greeted_ms) - greeted_ms <= within_ms;

@@ -52,7 +52,7 @@ export class Handover {
     this.#options = options;
   }
 
-  get is_under_way(): boolean {
+  get is_in_progress(): boolean {
     return this.#attempt !== undefined;
   }
 
@@ -88,7 +88,7 @@ export class Handover {
       return;
     }
     this.#stuck_ms ??= now_ms();
-    if (now_ms() - this.#stuck_ms < request_timeout_ms || this.is_under_way) return;
+    if (now_ms() - this.#stuck_ms < request_timeout_ms || this.is_in_progress) return;
     this.#stuck_ms = undefined;
     const successor = this.#best();
     // The application could not receive the outcomes of calls.
@@ -99,7 +99,7 @@ export class Handover {
   async transfer(to: AgentIndex | undefined): Promise<Outcome> {
     const { self, leader_timeout_ms } = this.#options.state.config;
     if (to === self) return { ok: true, leader: self };
-    if (this.is_under_way)
+    if (this.is_in_progress)
       return refused('a leadership transfer is already in progress; try again when it has finished');
     const reasons = this.#others.flatMap((peer) => ((to ?? peer) === peer ? (this.#whyNot(peer) ?? []) : []));
     const successor = to ?? this.#best();
@@ -188,9 +188,9 @@ export class Handover {
 
   /** Returns the eligible, caught-up voter that sent a message most recently and so is most likely alive. */
   #best(): AgentIndex | undefined {
-    const silenceOf = (peer: AgentIndex): number => this.#options.peers.peerState(peer).idle_ms ?? Infinity;
+    const idleTime = (peer: AgentIndex): number => this.#options.peers.peerState(peer).idle_ms ?? Infinity;
     const able = this.#others.filter((peer) => this.#whyNot(peer) === undefined);
-    return able.sort((a, b) => silenceOf(a) - silenceOf(b))[0];
+    return able.sort((a, b) => idleTime(a) - idleTime(b))[0];
   }
 }
 

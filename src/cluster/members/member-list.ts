@@ -126,8 +126,8 @@ export interface MemberListExtras {
   readonly keeps?: PeerState['keeps'];
   readonly unanswered?: string | undefined;
   readonly pair?: PairStatus | undefined;
-  readonly underWay?: string | undefined;
-  readonly waitsFor?: string | undefined;
+  readonly in_progress?: string | undefined;
+  readonly blocked_by?: string | undefined;
   readonly neighbours?: readonly ForeignNode[];
   /** Offset of a member's clock from the cluster time; undefined if unknown or if the time is not in use. */
   readonly clockAhead_ms?: (member: AgentIndex) => number | undefined;
@@ -142,7 +142,7 @@ export function memberList(
   extras: MemberListExtras = {},
 ): MemberList {
   const { version, standby, keeps, clockAhead_ms } = extras;
-  const { unanswered = '', underWay, waitsFor, neighbours: foreign_nodes = [] } = extras;
+  const { unanswered = '', in_progress, blocked_by, neighbours: foreign_nodes = [] } = extras;
   const { config, learner } = state;
   const { members, voters } = learner.membership;
   const leader = knownLeader(state);
@@ -197,8 +197,8 @@ export function memberList(
     }),
     answering: reachable.length,
     ...protection(reachable, voters.length, extras.pair),
-    change: underWay ?? null,
-    waits_for: waitsFor ?? null,
+    change: in_progress ?? null,
+    waits_for: blocked_by ?? null,
     deciding: learner.active_version?.version ?? null,
     ...(unanswered !== '' && { unanswered }),
     neighbours: foreign_nodes,

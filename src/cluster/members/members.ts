@@ -67,7 +67,7 @@ export class Members {
       driver,
       command: peers.command,
       whyNotReadmit: options.whyNotReadmit,
-      handOver: async () => !this.handover.is_under_way && (await this.handover.transfer(undefined)).ok,
+      handOver: async () => !this.handover.is_in_progress && (await this.handover.transfer(undefined)).ok,
       randomHex,
       after: afterTimeout,
       now_ms: () => performance.now(),
@@ -77,11 +77,11 @@ export class Members {
   /** Returns this node's view of the members. */
   list(): MemberList {
     const { state, peers, clockAhead_ms } = this.options;
-    const { underWay, waitsFor } = this.changes;
+    const { in_progress, blocked_by } = this.changes;
     const change =
-      underWay === undefined
+      in_progress === undefined
         ? (this.changes.pendingElection ?? this.#address_changes.poll(peers))
-        : { underWay, waitsFor };
+        : { in_progress, blocked_by };
     const { foreign_nodes, version, standby, keeps, unanswered } = peers;
     const around = {
       ...change,
@@ -105,21 +105,21 @@ export class Members {
     const { membership } = state.learner;
     this.#address_changes.follow(membership);
     peers.follow();
-    this.reservePlaces();
+    this.reserveSlots();
     const json = JSON.stringify(membership.members);
     if (json !== this.#members_json) {
       const voters = list(votersOf(membership).map(({ id }) => id));
       log('info', 'members', `membership changed; the voters are ${voters}`, { changes: membership.no });
     }
     this.#members_json = json;
-    const places = newAddresses(membership, state.config.agents);
-    if (places !== this.#addresses) this.options.notifyClients();
-    this.#addresses = places;
+    const addresses = newAddresses(membership, state.config.agents);
+    if (addresses !== this.#addresses) this.options.notifyClients();
+    this.#addresses = addresses;
     this.changes.poll();
   }
 
   /** Reserves connection slots so that peers can connect even when clients have reached the limit. */
-  reservePlaces(): void {
+  reserveSlots(): void {
     const { state, peers, reserve } = this.options;
     const others = state.learner.membership.members.filter(({ id }) => id !== state.config.self + 1);
     reserve(peers.hosts, others.length);

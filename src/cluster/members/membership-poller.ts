@@ -29,7 +29,7 @@ export interface MembershipPollerOptions {
   /** Returns undefined if the cluster has no key. */
   readonly keyring: () => Keyring | undefined;
   /** The unreachable members and their last known addresses. */
-  readonly silent: () => readonly { readonly index: AgentIndex; readonly address: Address }[];
+  readonly unreachable: () => readonly { readonly index: AgentIndex; readonly address: Address }[];
   /** Returns this node's greeting. */
   readonly identify: () => Greeting;
   /** Whether the greeting's sender has applied more membership changes than this node. */
@@ -61,7 +61,7 @@ export class MembershipPoller {
     if (now_ms - this.#polled_ms < POLL_INTERVAL_MS) return;
     this.#polled_ms = now_ms;
     this.stop();
-    for (const { index, address } of this.#options.silent()) this.#ask(index, address);
+    for (const { index, address } of this.#options.unreachable()) this.#ask(index, address);
   }
 
   /** Cancels all open requests. */

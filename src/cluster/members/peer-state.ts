@@ -53,7 +53,7 @@ export interface PeerState {
   /** The entry of its newest snapshot, if it has one. */
   readonly saved?: Entry | undefined;
   /** It has sent no response for this entry or any later one; undefined if unknown. */
-  readonly silent_from?: Entry | undefined;
+  readonly unanswered_from?: Entry | undefined;
   /** Set by a leader during a cutover: the next version and, once saved, the entry of its snapshot. */
   readonly next?: NextVersion | undefined;
   /** Set if it runs a standby version. */
@@ -87,7 +87,16 @@ export function reportedBy(
   greeting: AppReport & Pick<Greeting, 'release' | 'unfit' | 'unfit_code' | 'committed'>,
   behind: number,
 ): ReportedState {
-  const { release, version, saved, silent_from, next_version, next_state, standby, keeps } = greeting;
+  const {
+    release,
+    version,
+    saved,
+    silent_from: unanswered_from,
+    next_version,
+    next_state,
+    standby,
+    keeps,
+  } = greeting;
   const { committed, witness, tiebreaker } = greeting;
   const { cutover_failure, lacks_save, serves_reads } = greeting;
   return {
@@ -106,7 +115,7 @@ export function reportedBy(
     ...(tiebreaker && { tiebreaker }),
     next: next_version === '' ? undefined : { version: next_version, state: entryBefore(next_state) },
     saved: saved > 0 ? saved : undefined,
-    silent_from: entryBefore(silent_from),
+    unanswered_from: entryBefore(unanswered_from),
   };
 }
 

@@ -61,7 +61,7 @@ const KEYED_GREETING_TIMEOUT_MS = 2_000;
  * Minimum time before a peer counts as unreachable. A process on a busy machine can stall this long,
  * regardless of the leader timeout.
  */
-const MIN_SILENCE_MS = 800;
+const MIN_IDLE_MS = 800;
 
 const NOWHERE: Address = { address: '', port: '' };
 
@@ -107,7 +107,7 @@ export interface PeersOptions {
 export class Peers {
   readonly #options: PeersOptions;
   readonly #greetings: Greetings;
-  readonly #places: PeerResolver;
+  readonly #resolver: PeerResolver;
   /** Type and arrival time of the last message from each peer, including greetings. */
   readonly #last_received = new Map<AgentIndex, { message: string; at_ms: number }>();
   /** The state in each peer's last greeting, and its lag at that time. */
@@ -128,10 +128,10 @@ export class Peers {
     const { self, agents, cluster, heartbeat_ms, leader_timeout_ms } = state.config;
     this.#options = options;
     this.#started_ms = clock.now_ms();
-    this.#places = new PeerResolver({
+    this.#resolver = new PeerResolver({
       here: options.here,
       onMoved: () => {
-        socket.follow(this.#places.found);
+        socket.follow(this.#resolver.found);
         options.onMoved();
       },
       lookup: options.lookup,
@@ -166,12 +166,12 @@ export class Peers {
         const others = this.#others.filter(
           (index) => memberAt(state.learner.membership, index)?.role !== 'gone',
         );
-        const silent = others.filter((index) => !this.#isRecentlyActive(index));
+        const unreachable = others.filter((index) => !this.#isRecentlyActive(index));
         // Resolve rejected peers again too, because their name may point to the wrong node.
-        this.#places.seek(
-          others.filter((index) => silent.includes(index) || this.refusal(index) !== undefined),
+        this.#resolver.seek(
+          others.filter((index) => unreachable.includes(index) || this.refusal(index) !== undefined),
         );
-        options.trust?.renew(others, silent);
+        options.trust?.renew(others, unreachable);
         this.#poller.poll();
         void this.#checkReadiness();
       },
@@ -183,7 +183,7 @@ export class Peers {
       here: options.here,
       origin: state.config,
       keyring: () => options.trust?.keyring,
-      silent: () => this.#unreachable,
+      unreachable: () => this.#unreachable,
       identify: () => this.#greetings.identify({ count: 0 }),
       isAhead: (greeting) => this.#isAhead(greeting),
       onGreeting: (from, greeting) => this.#greetings.answered(from, greeting),
@@ -269,11 +269,11 @@ export class Peers {
     const routes = others
       .filter(isThere)
       .map((member) => ({ index: indexOf(member), address: this.#newest(member).address }));
-    this.#places.follow([
+    this.#resolver.follow([
       ...routes,
       ...unread.filter(({ index }) => !routes.some((route) => route.index === index)),
     ]);
-    socket.follow(this.#places.found);
+    socket.follow(this.#resolver.found);
     this.#greetings.follow(this.#others);
     // After a demotion, requests need not wait for the next greeting interval.
     if (this.#condition !== undefined && state.learner.membership.tiebreaker !== undefined)
@@ -290,13 +290,13 @@ export class Peers {
 
   /** The resolved addresses of the other members. */
   get routes(): readonly Route[] {
-    return this.#places.found;
+    return this.#resolver.found;
   }
 
   /** The IP addresses of all members, including this node. */
   get hosts(): string[] {
     const { state, here } = this.#options;
-    const found = this.#places.found.filter(({ index }) => memberAt(state.learner.membership, index));
+    const found = this.#resolver.found.filter(({ index }) => memberAt(state.learner.membership, index));
     return [here, ...found.map(({ address }) => address)].map(({ address }) => address);
   }
 
@@ -417,7 +417,7 @@ export class Peers {
    */
   onUnknownGreeting({ name, address }: UnknownSender, greeting: Greeting): boolean {
     const index = indexOfName(this.#options.state.config.agents, name);
-    if (index !== undefined) this.#places.claim(index, address);
+    if (index !== undefined) this.#resolver.claim(index, address);
     if (index === undefined || !this.#isAhead(greeting)) {
       this.#greetings.meet(address, greeting);
       return greeting.members === listOf(this.#options.state.config);
@@ -527,6 +527,6 @@ export class Peers {
   #isRecentlyActive(peer: AgentIndex): boolean {
     const { leader_timeout_ms } = this.#options.state.config;
     const at_ms = this.#last_received.get(peer)?.at_ms ?? -Infinity;
-    return this.#options.clock.now_ms() - at_ms <= Math.max(2 * leader_timeout_ms, MIN_SILENCE_MS);
+    return this.#options.clock.now_ms() - at_ms <= Math.max(2 * leader_timeout_ms, MIN_IDLE_MS);
   }
 }

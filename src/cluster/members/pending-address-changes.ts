@@ -32,15 +32,15 @@ export class PendingAddressChanges {
   }
 
   /** Describes the first pending address change, if any, as a membership change in progress. */
-  poll(peers: Pick<Peers, 'peerState'>): Pick<MemberListExtras, 'underWay' | 'waitsFor'> {
+  poll(peers: Pick<Peers, 'peerState'>): Pick<MemberListExtras, 'in_progress' | 'blocked_by'> {
     for (const [id, since_ms] of this.#since_ms) {
       const member = memberAt(this.#membership, indexOf({ id }));
       const { idle_ms = Infinity } = peers.peerState(indexOf({ id }));
       if (member === undefined || idle_ms < this.#now_ms() - since_ms) this.#since_ms.delete(id);
       else
         return {
-          underWay: `member ${id} is moving to ${formatAddress(member.address)}`,
-          waitsFor:
+          in_progress: `member ${id} is moving to ${formatAddress(member.address)}`,
+          blocked_by:
             'it has not responded at the new address yet; start it there, with --listen if its listen address differs',
         };
     }

@@ -11,7 +11,7 @@ export interface Condition {
   /** The journal ID that it has presented; empty if there is none yet. */
   readonly journal: string;
   /** True if it is unreachable. */
-  readonly is_silent?: boolean;
+  readonly is_unreachable?: boolean;
   /** Why its release cannot process the log; absent if it can. */
   readonly too_old?: string | undefined;
   /** Why it is not readmitted yet after a demotion; absent if it may be. */
@@ -63,9 +63,9 @@ function isCaughtUp(member: Member, conditions: Conditions): boolean {
   return answers && journal !== '' && too_old === undefined && on_hold === undefined;
 }
 
-function copying({ id, address }: Member, { too_old, on_hold, is_silent, journal }: Condition): Step {
+function copying({ id, address }: Member, { too_old, on_hold, is_unreachable, journal }: Condition): Step {
   const state = journal === '' ? 'has not responded yet' : 'is unreachable';
-  if (is_silent === true)
+  if (is_unreachable === true)
     return { kind: 'wait', why: `member ${id} ${state}; start it at ${formatAddress(address)}` };
   if (too_old !== undefined) return { kind: 'wait', why: `member ${id} cannot become a voter: ${too_old}` };
   if (on_hold !== undefined) return { kind: 'wait', why: `member ${id} is not readmitted yet: ${on_hold}` };
@@ -153,11 +153,11 @@ export function whyNotWithout(
   const others = votersOf(membership).filter(({ id }) => id !== member.id);
   if (others.length > 0 && others.every((voter) => conditions(voter).is_witness === true))
     return `without member ${member.id} only witnesses would vote, and a witness never leads; remove them first, or add another member`;
-  const silent = others.filter((voter) => !conditions(voter).answers);
-  if (others.length - silent.length >= quorumSize(others.length)) return undefined;
+  const unreachable = others.filter((voter) => !conditions(voter).answers);
+  if (others.length - unreachable.length >= quorumSize(others.length)) return undefined;
   const who = list(others.map(({ id }) => id));
-  const which = list(silent.map(({ id }) => id));
-  const [does, them] = silent.length > 1 ? ['do', 'them'] : ['does', 'it'];
+  const which = list(unreachable.map(({ id }) => id));
+  const [does, them] = unreachable.length > 1 ? ['do', 'them'] : ['does', 'it'];
   return (
     `without member ${member.id} the voters are ${who}, and ${which} ${does} not ` +
     `respond: the cluster would lose its quorum; start ${which}, or remove ${them} first`

@@ -166,7 +166,7 @@ export class ProgramWatch {
   }
 
   /** Records any change of the primary. Call it frequently. */
-  look(members: readonly ReplicationMember[]): void {
+  poll(members: readonly ReplicationMember[]): void {
     const { self, now_ms, onRuns } = this.#options;
     const now = now_ms();
     const primary = primaryAmong(members);

@@ -40,7 +40,7 @@ export interface ReplicationPeersOptions {
   readonly journal: string;
   /** The conditions of this node. */
   readonly conditions: () => readonly BlockingCondition[];
-  readonly handover: Pick<Members['handover'], 'transfer' | 'is_under_way'>;
+  readonly handover: Pick<Members['handover'], 'transfer' | 'is_in_progress'>;
   /** The client addresses of the nodes, this node first. */
   readonly servers: () => readonly string[];
   /**
@@ -112,8 +112,8 @@ export class ReplicationPeers {
   }
 
   /** Updates the record of the current primary. */
-  look(): void {
-    this.#watch.look(this.members);
+  poll(): void {
+    this.#watch.poll(this.members);
   }
 
   /** The local report; undefined if this node has no managed program. */
@@ -299,6 +299,6 @@ export class ReplicationPeers {
   async handLeadTo(node: number): Promise<void> {
     const { state, handover } = this.#options;
     const member = state.learner.membership.members.find(({ id }) => id === node);
-    if (member !== undefined && !handover.is_under_way) await handover.transfer(indexOf(member));
+    if (member !== undefined && !handover.is_in_progress) await handover.transfer(indexOf(member));
   }
 }

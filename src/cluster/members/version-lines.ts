@@ -47,11 +47,11 @@ function describeComparison(version: string, waiting: readonly MemberStatus[]): 
 
 /** No version becomes active until every voter has reported its own, which older releases cannot do. */
 function describeUnversioned(known: ReadonlyMap<string, unknown>, { members }: MemberList): string[] {
-  const silent = members.filter(
+  const unreachable = members.filter(
     ({ role, presence, version }) => role === 'voter' && presence === 'here' && version === undefined,
   );
-  if (known.size === 0 || silent.length === 0) return [];
-  const who = `${silent.length > 1 ? 'members' : 'member'} ${listed(silent.map(({ id }) => id))}`;
+  if (known.size === 0 || unreachable.length === 0) return [];
+  const who = `${unreachable.length > 1 ? 'members' : 'member'} ${listed(unreachable.map(({ id }) => id))}`;
   return [
     'No new application version can become active while the version ' +
       `of ${who} is unknown: upgrade paxosd there, or set --app-version.`,

@@ -143,9 +143,9 @@ export class NodeSnapshots {
     const { storage, directory } = this.host;
     const { first, before } = await readBase(storage, directory, membersOf(identity));
     if (first === 0) return;
-    const whole = this.snapshots.whole.find(({ entry }) => entry >= first);
-    if (whole !== undefined) {
-      restore(state, before, await this.snapshots.read(whole));
+    const stored = this.snapshots.complete.find(({ entry }) => entry >= first);
+    if (stored !== undefined) {
+      restore(state, before, await this.snapshots.read(stored));
       return;
     }
     const refused = this.snapshots.refusalFrom(first);
@@ -243,7 +243,7 @@ export class NodeSnapshots {
 
   #openObjects(name: string, { names, offset }: WantedObjects): OpenSnapshot {
     const reader = this.snapshots.objects.files.reader(parseObjectNames(names), offset);
-    const entry = this.snapshots.whole.find((whole) => whole.name === name)?.entry;
+    const entry = this.snapshots.complete.find((stored) => stored.name === name)?.entry;
     const read = (): Promise<Buffer> => {
       if (entry !== undefined) this.#scheduler?.hold(entry, OBJECT_HOLD_MS);
       return reader.read().catch((error: unknown) => {
@@ -322,7 +322,7 @@ export class NodeSnapshots {
       } catch (error) {
         reasons.push(error instanceof Error ? error.message : String(error));
       }
-      await transfer.giveUp();
+      await transfer.abort();
     }
     throw new Error(reasons.join('; '));
   }

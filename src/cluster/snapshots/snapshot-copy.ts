@@ -12,7 +12,7 @@ export interface CopyOptions extends Pick<FetchOptions, 'self' | 'credentials'> 
   readonly members: string;
   /** The lowest acceptable snapshot entry. */
   readonly least: Entry;
-  readonly transfer: Pick<SnapshotTransfer, 'begun' | 'take'>;
+  readonly transfer: Pick<SnapshotTransfer, 'partial' | 'take'>;
   /** Cancels the transfer. */
   readonly signal: AbortSignal;
   /** Opens the stream; replaced by the simulator. */
@@ -39,7 +39,7 @@ export function copySnapshot(options: CopyOptions): Promise<void> {
       // The last part may be complete although the stream has ended.
       onEnded: (reason) => void taking.then(() => reject(new Error(reason))),
       snapshots: {
-        begun: transfer.begun,
+        partial: transfer.partial,
         only: true,
         onPart: (part) => {
           fetch.pause();

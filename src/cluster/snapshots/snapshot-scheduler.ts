@@ -251,13 +251,13 @@ export class SnapshotScheduler {
     for (const [entry, { until_ms }] of this.#held) if (until_ms < now_ms()) this.#held.delete(entry);
     const needed = this.#options.needed?.() ?? Infinity;
     // The log must start at a snapshot, so the backup retains the last one before the entry that it needs.
-    const anchor = snapshots.whole.findLast(({ entry }) => entry <= needed)?.entry;
+    const anchor = snapshots.complete.findLast(({ entry }) => entry <= needed)?.entry;
     await snapshots.prune(
       state.learner.first,
       (entry) => this.#held.has(entry) || entry === anchor,
       collects,
     );
-    const [oldest, newer] = snapshots.whole;
+    const [oldest, newer] = snapshots.complete;
     if (oldest === undefined || newer === undefined) return;
     const { entry: first } = oldest;
     if (first <= state.learner.first || first > needed) return;

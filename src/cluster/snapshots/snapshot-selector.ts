@@ -29,16 +29,16 @@ export class SnapshotSelector {
     mayFallBack = true,
   ): Promise<(LoadFile & Pick<Loadable, 'answers'> & { readonly bytes: number }) | undefined> {
     await this.repair?.beforeLoad();
-    const whole = await this.snapshots.newestLoadable(
+    const stored = await this.snapshots.newestLoadable(
       ({ app_file, entry }) =>
         isRight(entry) && (!mayFallBack || (this.#failures.get(app_file) ?? 0) < MAX_FAILURES),
     );
     // If all have failed, retry them all, because the program may have been replaced.
-    if (whole === undefined) this.#failures.clear();
-    if (whole !== undefined) this.onChosen(whole.entry);
-    if (whole === undefined) return undefined;
-    const { entry, app_file: file, answers, open, time_ms } = whole;
-    return { entry, file, bytes: stateBytes(whole), answers, open, time_ms };
+    if (stored === undefined) this.#failures.clear();
+    if (stored !== undefined) this.onChosen(stored.entry);
+    if (stored === undefined) return undefined;
+    const { entry, app_file: file, answers, open, time_ms } = stored;
+    return { entry, file, bytes: stateBytes(stored), answers, open, time_ms };
   }
 
   /** Call when the application has reported that its state is damaged. */

@@ -51,7 +51,7 @@ export class SnapshotTransfer {
   }
 
   /** The progress of earlier streams. The next stream resumes there if its sender has the same snapshot. */
-  get begun(): SnapshotSink['begun'] {
+  get partial(): SnapshotSink['partial'] {
     const { name: snapshot, app_bytes: offset = 0 } = this.#incoming ?? {};
     return snapshot === undefined || offset === 0 ? undefined : { snapshot, offset };
   }
@@ -78,11 +78,11 @@ export class SnapshotTransfer {
    * turn, so a second request to the same peer for the same entry means that none had the log or that
    * snapshot; then any snapshot is accepted.
    */
-  ask(peer: AgentIndex, first: Entry): Pick<SnapshotSink, 'begun'> | undefined {
-    const { begun } = this;
+  ask(peer: AgentIndex, first: Entry): Pick<SnapshotSink, 'partial'> | undefined {
+    const { partial } = this;
     this.#may_restart = this.#asked.get(peer) === first;
     this.#asked.set(peer, first);
-    return begun !== undefined || this.#may_restart ? { begun } : undefined;
+    return partial !== undefined || this.#may_restart ? { partial } : undefined;
   }
 
   /** Discards a partly received snapshot once the commit index has reached its entry. */
@@ -104,7 +104,7 @@ export class SnapshotTransfer {
   }
 
   async #take({ snapshot, file, offset, bytes }: SnapshotPart): Promise<Snapshot | undefined> {
-    if (this.begun !== undefined && this.begun.snapshot !== snapshot && !this.#may_restart)
+    if (this.partial !== undefined && this.partial.snapshot !== snapshot && !this.#may_restart)
       throw new Error("the peer's snapshot differs from the partly received one");
     try {
       const incoming = await this.#incomingFor(snapshot);
@@ -112,9 +112,9 @@ export class SnapshotTransfer {
       this.#writing = written;
       if (!(await written)) return undefined;
       await this.options.beforeAdopting?.(incoming.entry);
-      const { whole, snapshot: contents } = await this.#adopt(incoming);
+      const { complete: stored, snapshot: contents } = await this.#adopt(incoming);
       this.#incoming = undefined;
-      const details = { entry: whole.entry, bytes: stateBytes(whole) };
+      const details = { entry: stored.entry, bytes: stateBytes(stored) };
       this.log('info', 'snapshot-received', 'received a snapshot from another node', details);
       return contents;
     } catch (error) {
@@ -158,7 +158,7 @@ export class SnapshotTransfer {
   }
 
   /** Abandons the transfer and removes the partial snapshot. */
-  async giveUp(): Promise<void> {
+  async abort(): Promise<void> {
     await this.settled();
     await this.#discard();
   }

@@ -260,7 +260,7 @@ export class Tiebreaker {
     this.#detector.tick(this.#peer);
     const demoted = this.#membership.members.find(({ demoted_ms }) => demoted_ms !== undefined);
     if (demoted !== undefined) this.#readmission.onDemotedTick(peers.peerState(indexOf(demoted)));
-    else if (!isUsingClaim(state)) this.#readmission.onWholeTick();
+    else if (!isUsingClaim(state)) this.#readmission.onUndemotedTick();
     if (!this.#is_checking && now_ms() - this.#findings.checked_ms >= this.#check_interval_ms)
       void this.#check(this.#findings);
     this.poll();

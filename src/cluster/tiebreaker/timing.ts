@@ -11,7 +11,7 @@ import type { PeerState } from '../members/peer-state.js';
 export const TICKS_PER_TIMEOUT = 4;
 
 /** The wait after a failure is detected, for the node that led last and for the other. */
-const SILENT_PEER = [1, 3] as const;
+const UNREACHABLE_PEER = [1, 3] as const;
 /** Longer than an election, which a reachable peer may still complete. */
 const STALLED_PEER = [4, 8] as const;
 /** A starting node first gives its peer time to verify its journal. */
@@ -47,7 +47,8 @@ export class FailureDetector {
     const leader = knownLeader(state);
     if (leader !== undefined) this.#led_last = leader === state.config.self;
     const is_stalled = this.#tickProgress();
-    const has_failed = peer !== undefined && (this.#isSilent(peer) || leader === undefined || is_stalled);
+    const has_failed =
+      peer !== undefined && (this.#isUnreachable(peer) || leader === undefined || is_stalled);
     if (!has_failed || isUsingClaim(state)) this.#failed_ticks = 0;
     else if (this.#failed_ticks++ === 0) this.#appended = state.journal.appended;
   }
@@ -55,13 +56,13 @@ export class FailureDetector {
   /** Whether this node should claim now. One whose own disk has stalled never should. */
   isDue(peer: PeerState, is_fit: boolean): boolean {
     if (this.state.journal.durable < this.#appended) return false;
-    const [first, second] = this.#isSilent(peer) ? SILENT_PEER : STALLED_PEER;
+    const [first, second] = this.#isUnreachable(peer) ? UNREACHABLE_PEER : STALLED_PEER;
     const usual = this.#led_last || peer.ineligible?.code === 'stopping' ? first : second;
     const wait = is_fit ? (peer.idle_ms === undefined ? UNSEEN_PEER : usual) : INELIGIBLE;
     return this.#failed_ticks > wait * TICKS_PER_TIMEOUT;
   }
 
-  #isSilent({ idle_ms = Infinity }: PeerState): boolean {
+  #isUnreachable({ idle_ms = Infinity }: PeerState): boolean {
     return idle_ms > this.state.config.leader_timeout_ms;
   }
 
@@ -107,7 +108,7 @@ export class ReadmissionDelay {
   }
 
   /** Call instead of `onDemotedTick` while no member is demoted. */
-  onWholeTick(): void {
+  onUndemotedTick(): void {
     this.#ticks_since_readmission = this.#is_pending ? 0 : this.#ticks_since_readmission + 1;
     this.#is_pending = false;
   }

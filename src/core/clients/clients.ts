@@ -273,12 +273,12 @@ function onRequest(
 function handleDuplicate(agent: ClientContext, out: Outbox, connection: Connection, decree: Decree): boolean {
   const { id, no } = decree;
   const known = lookUpRequest(agent.learner.sessions, id, no);
-  const underWay = agent.clients.proposed.get(id)?.get(no);
+  const in_progress = agent.clients.proposed.get(id)?.get(no);
   if (known.kind === 'executed') respondToDuplicate(agent, out, connection.name, decree, known.entry);
   else if (known.kind === 'forgotten') {
     const text = `request ${no} of session ${id} is too old to determine whether it was executed`;
     fail(agent, out, connection.name, requestOf(decree), 'session-expired', text);
-  } else if (underWay !== undefined) awaitEntry(agent, out, connection.name, decree, underWay);
+  } else if (in_progress !== undefined) awaitEntry(agent, out, connection.name, decree, in_progress);
   else return false;
   return true;
 }

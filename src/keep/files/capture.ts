@@ -528,7 +528,7 @@ export class Capture {
       // The file may have been empty when it was found, and be recognized as shared memory by now.
       tree.markLinks(node);
     }
-    this.costs.noteOpenSet(this.#open.lasting_files, tree.watches.has_room);
+    this.costs.noteOpenSet(this.#open.lasting_files, tree.watches.has_capacity);
     this.#open.probeAgain();
     this.costs.prune((path) => existsSync(raw(path)));
   }

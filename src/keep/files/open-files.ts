@@ -147,7 +147,7 @@ export class OpenFiles {
   /** A connection to a database that stays open closes the WAL, and the next one must not wait for a lease. */
   #mayProbe(node: Node): boolean {
     const database = this.#databases.of(node);
-    if (database === undefined) return node.watch !== 0 || this.#tree.watches.has_room;
+    if (database === undefined) return node.watch !== 0 || this.#tree.watches.has_capacity;
     return database.wal !== node || !this.isTracked(node);
   }
 

@@ -57,7 +57,7 @@ export class Watches<Node extends Watched> {
   }
 
   /** Whether another file could get a watch. */
-  get has_room(): boolean {
+  get has_capacity(): boolean {
     return this.#nodes.size < this.#budget;
   }
 
@@ -76,7 +76,7 @@ export class Watches<Node extends Watched> {
    */
   add(node: Node, target: string | number, is_urgent = false): void {
     const is_file = node.entries === undefined;
-    if (is_file && node.watch === 0 && !is_urgent && !this.has_room) return;
+    if (is_file && node.watch === 0 && !is_urgent && !this.has_capacity) return;
     let watch: number;
     try {
       watch = this.#queue.add(target, is_file ? FILE_EVENTS : DIRECTORY_EVENTS);

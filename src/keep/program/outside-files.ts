@@ -67,8 +67,8 @@ export function projectDirectory(pid: number | undefined, directory: string): st
 
 /** Returns the `ignored` paths that contain none of the `replicated` paths and none of their link targets. */
 export function withoutParentsOf(replicated: readonly string[], ignored: readonly string[]): string[] {
-  const places = replicated.flatMap((path) => [path, dirname(path)]).map(tryResolveLinks);
-  return ignored.filter((one) => !places.some((place) => isWithin(place, tryResolveLinks(one))));
+  const directories = replicated.flatMap((path) => [path, dirname(path)]).map(tryResolveLinks);
+  return ignored.filter((one) => !directories.some((place) => isWithin(place, tryResolveLinks(one))));
 }
 
 /** Returns the Unix time of the last write to a file or its WAL. An empty WAL may be that of a reader. */

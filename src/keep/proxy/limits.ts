@@ -57,7 +57,7 @@ export class ProxyLimits {
   }
 
   /** Whether a connection that has buffered `bytes` is far enough from the limits to use larger reads. */
-  hasRoom(bytes: number): boolean {
+  hasCapacity(bytes: number): boolean {
     return bytes < MAX_BUFFER_BYTES / 2 && this.buffered_bytes < MAX_TOTAL_BUFFER_BYTES / 4;
   }
 

@@ -51,7 +51,7 @@ export class SocketChannel extends Channel {
       buffer: () => (is_bulk ? READ_BUFFER : SHORT_READ_BUFFER),
       callback: (bytes) => {
         this.#onData(copyChunk(READ_BUFFER, bytes));
-        is_bulk = bytes >= BLOCK_BYTES && gate?.limits.hasRoom(this.#buffered_bytes) === true;
+        is_bulk = bytes >= BLOCK_BYTES && gate?.limits.hasCapacity(this.#buffered_bytes) === true;
         return true;
       },
     });

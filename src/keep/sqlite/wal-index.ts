@@ -87,8 +87,8 @@ export class WalIndex {
 
   /** Overwrites both copies with the valid one. Requires the write lock. */
   repair(): void {
-    const whole = Buffer.from(this.#bytes.subarray(this.#at, this.#at + COPY_BYTES));
-    writeSync(this.#fd, Buffer.concat([whole, whole]), 0, 2 * COPY_BYTES, 0);
+    const copy = Buffer.from(this.#bytes.subarray(this.#at, this.#at + COPY_BYTES));
+    writeSync(this.#fd, Buffer.concat([copy, copy]), 0, 2 * COPY_BYTES, 0);
   }
 
   /** Records an empty WAL. Requires the exclusive lock on the database. */

@@ -242,7 +242,7 @@ class UdpAgentSocket implements AgentSocket {
     if (peer === undefined) return false;
     if (peer.largeSender.isOpen(now_ms)) return true;
     this.#offerTicket(peer, now_ms);
-    if (peer.throttle.silent || !peer.largeSender.isOverdue(now_ms)) return false;
+    if (peer.throttle.is_unreachable || !peer.largeSender.isOverdue(now_ms)) return false;
     const [there, here] = [peer.address, this.#self].map(formatAddress);
     const text = `${there} has not opened a TCP connection to ${here}: large values cannot be replicated to it; allow TCP between the nodes`;
     this.#log('warn', 'no-connection', text);
@@ -285,15 +285,15 @@ class UdpAgentSocket implements AgentSocket {
     return new Promise((resolve) => {
       let rounds = 0;
       let received = this.#received;
-      const look = (): void => {
+      const poll = (): void => {
         rounds++;
         // The first round may start after this tick's poll phase, so only a later quiet round is conclusive.
         const quiet = rounds > 1 && this.#received === received;
         received = this.#received;
         if (quiet || rounds >= MAX_DRAIN_ROUNDS || this.#state === 'closed') resolve();
-        else setImmediate(look);
+        else setImmediate(poll);
       };
-      setImmediate(look);
+      setImmediate(poll);
     });
   }
 

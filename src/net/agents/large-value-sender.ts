@@ -46,7 +46,7 @@ export interface StreamEnd {
   readonly open: boolean;
   /** Bytes not yet accepted by the kernel, and the remaining capacity. */
   readonly buffered_bytes: number;
-  readonly room_bytes: number;
+  readonly capacity_bytes: number;
   sendBytes(lines: Buffer): boolean;
   destroy(): void;
 }
@@ -138,7 +138,7 @@ export class LargeValueSender {
     if (end === undefined) return false;
     const in_flight_bytes = Math.max(end.buffered_bytes, this.#unproven_bytes);
     if (isRetransmission && in_flight_bytes >= MAX_IN_FLIGHT_BYTES) return true;
-    if (end.buffered_bytes + bytes > MAX_WAITING_BYTES || bytes > end.room_bytes) return false;
+    if (end.buffered_bytes + bytes > MAX_WAITING_BYTES || bytes > end.capacity_bytes) return false;
     this.#unproven_ms ??= now_ms;
     this.#unproven_bytes += bytes;
     this.#active_ms = now_ms;

@@ -174,13 +174,13 @@ export class PeerAuth {
    * negotiates if it has no seal or the other is unresponsive, since a restarted peer has lost its seals.
    * During key rotation, renewal continues until the peer has the newest key.
    */
-  renew(others: readonly AgentIndex[], silent: readonly AgentIndex[]): void {
+  renew(others: readonly AgentIndex[], unreachable: readonly AgentIndex[]): void {
     const now_ms = this.#options.now_ms();
     const [newest] = this.#keyring.keys;
     for (const index of others) {
       const peer = this.#peer(index);
       const { seals } = peer;
-      if (seals.key_name === undefined || silent.includes(index)) this.#call(index);
+      if (seals.key_name === undefined || unreachable.includes(index)) this.#call(index);
       else if (this.#options.self < index && now_ms >= peer.renew_ms) {
         if (!seals.isDue(now_ms) && seals.key_name === newest.name) continue;
         peer.renew_ms = now_ms + SLOW_RETRY_MS;

@@ -79,9 +79,9 @@ export class PeerResolver {
   }
 
   /** Looks up the unresponsive members again and marks all others as responsive. */
-  seek(silent: readonly AgentIndex[]): void {
+  seek(unreachable: readonly AgentIndex[]): void {
     for (const [index, named] of this.#named) {
-      named.is_responsive = !silent.includes(index);
+      named.is_responsive = !unreachable.includes(index);
       if (named.is_responsive) named.pause_ms = MIN_BACKOFF_MS;
       else void this.#seek(named);
     }

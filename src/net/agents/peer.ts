@@ -71,7 +71,7 @@ export function newPeer(options: PeerOptions): Peer {
     throttle,
     lane: new Lane(
       { ...address, address: hostFor(self, address.address) },
-      () => !throttle.silent,
+      () => !throttle.is_unreachable,
       trust && ((datagram) => trust.cover(index, datagram)),
     ),
     isLocal: address.address === self.address || isLoopback(address),

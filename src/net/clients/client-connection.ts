@@ -89,7 +89,7 @@ export interface ConnectionContext {
   /** Storage for request values that stay in memory. */
   readonly kept: Slab;
   /** Shared buffer for outgoing lines. */
-  readonly room: WriteBuffer;
+  readonly write_buffer: WriteBuffer;
   readonly log: Log;
   readonly turn: Tick;
   readonly now_ms: () => number;
@@ -226,7 +226,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   }
 
   /** Remaining output capacity before the connection is closed as a slow reader. */
-  get room_bytes(): number {
+  get capacity_bytes(): number {
     return this.#context.limits.max_buffered_bytes - this.buffered_bytes;
   }
 
@@ -278,8 +278,8 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   /** Writes queued output without waiting for the end of the tick. */
   flush(): void {
     if (this.#state !== 'open' || this.#pending.length === 0) return;
-    const { limits, budget, room } = this.#context;
-    const lines = room.lines(this.#pending);
+    const { limits, budget, write_buffer: capacity } = this.#context;
+    const lines = capacity.lines(this.#pending);
     const bytes = lines.length;
     if (bytes > this.#pending_bytes) {
       budget.hold(bytes - this.#pending_bytes);
@@ -291,7 +291,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.#pending = [];
     this.#pending_bytes = 0;
     this.#written_bytes += bytes;
-    room.send(this.#socket, lines, (error) => this.#written(bytes, error));
+    capacity.send(this.#socket, lines, (error) => this.#written(bytes, error));
   }
 
   #written(bytes: number, error: Error | null | undefined): void {

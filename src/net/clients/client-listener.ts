@@ -94,7 +94,7 @@ type SlotKind = 'ordinary' | 'reserved' | 'peer';
 class Listener implements ClientListener {
   readonly #options: ListenerOptions;
   readonly #limits: ListenerLimits;
-  #reserved: { readonly places: number; readonly addresses: ReadonlySet<string> };
+  #reserved: { readonly slots: number; readonly addresses: ReadonlySet<string> };
   readonly #log: Log;
   readonly #now_ms: () => number;
   readonly #server: Server;
@@ -129,8 +129,8 @@ class Listener implements ClientListener {
       on_probation: Math.min(MAX_ON_PROBATION, Math.ceil(max_unauthenticated / 3)),
       turned_away: Math.min(MAX_REJECTED, Math.floor((2 * max_unauthenticated) / 3)),
     };
-    this.#reserved = { places: 0, addresses: new Set() };
-    this.reserve(options.reserved?.addresses ?? [], options.reserved?.places ?? 0);
+    this.#reserved = { slots: 0, addresses: new Set() };
+    this.reserve(options.reserved?.addresses ?? [], options.reserved?.slots ?? 0);
     this.#now_ms = options.now_ms ?? (() => performance.now());
     this.#log = limitedLog(options.log, this.#now_ms);
     this.#budget = new OutputBudget(this.#limits.max_total_buffered_bytes);
@@ -176,7 +176,7 @@ class Listener implements ClientListener {
 
   /** Assigns a slot after authentication. Agents use ordinary slots only when the reserved ones are taken. */
   #assignAuthenticatedSlot(connection: ClientConnection, isPeer: boolean): boolean {
-    if (isPeer && this.#taken.reserved < this.#reserved.places) this.#assignSlot(connection, 'reserved');
+    if (isPeer && this.#taken.reserved < this.#reserved.slots) this.#assignSlot(connection, 'reserved');
     else if (this.#ordinaryLeft() > 0) this.#assignSlot(connection, 'ordinary');
     else {
       this.#refuse(connection);
@@ -194,8 +194,8 @@ class Listener implements ClientListener {
     for (const recheck of this.#tunnels.values()) recheck();
   }
 
-  reserve(addresses: readonly string[], places: number): void {
-    this.#reserved = { places, addresses: new Set(addresses) };
+  reserve(addresses: readonly string[], slots: number): void {
+    this.#reserved = { slots, addresses: new Set(addresses) };
   }
 
   get address(): Address {
@@ -212,7 +212,7 @@ class Listener implements ClientListener {
 
   /** Number of free unreserved slots. */
   #ordinaryLeft(): number {
-    return this.#limits.max_connections - this.#reserved.places - this.#taken.ordinary;
+    return this.#limits.max_connections - this.#reserved.slots - this.#taken.ordinary;
   }
 
   wake(): void {
@@ -293,7 +293,7 @@ class Listener implements ClientListener {
   }
 
   #mayAskForReserved(remote_address: string): boolean {
-    return this.#taken.reserved < this.#reserved.places && this.#reserved.addresses.has(remote_address);
+    return this.#taken.reserved < this.#reserved.slots && this.#reserved.addresses.has(remote_address);
   }
 
   #admitOrdinary(socket: Socket): void {
@@ -352,7 +352,7 @@ class Listener implements ClientListener {
       clearTimeout(timer);
       const wantsLog = message?.type === MessageType.ClientApp && message.request.noset;
       const showsTicket = message?.type === MessageType.Empty && message.ticket !== undefined;
-      if (!(wantsLog || showsTicket) || this.#taken.reserved >= this.#reserved.places) {
+      if (!(wantsLog || showsTicket) || this.#taken.reserved >= this.#reserved.slots) {
         this.#endProbation(connection);
         return false;
       }
@@ -431,7 +431,7 @@ class Listener implements ClientListener {
       admission: this.#admission,
       large_texts: this.#large_texts,
       kept: this.#kept,
-      room: this.#write_buffer,
+      write_buffer: this.#write_buffer,
       turn: this.#tick,
       log: this.#log,
       now_ms: this.#now_ms,

@@ -67,7 +67,7 @@ export interface ListenerOptions extends Omit<ConnectionHandlers, 'onTicket' | '
    * `HELLO_TIMEOUT_MS`, is a ticket or a ClientApp with `request.noset`. Clients and applications need
    * neither. On loopback all addresses are equal, so only the first line decides.
    */
-  readonly reserved?: { readonly places: number; readonly addresses: readonly string[] };
+  readonly reserved?: { readonly slots: number; readonly addresses: readonly string[] };
   /** Inputs for admission control. Without them, only the per-tick budget applies. */
   readonly admission?: {
     /** Number of admitted requests without a response. */
@@ -117,7 +117,7 @@ export interface ClientListener {
   /** Closes connections whose credentials are no longer valid. Call after the keys change. */
   recheck(): void;
   /** Updates the peer addresses and the number of slots reserved for them. */
-  reserve(addresses: readonly string[], places: number): void;
+  reserve(addresses: readonly string[], slots: number): void;
   /** Stops accepting, flushes and closes every connection, and resolves when all are closed. */
   close(grace_ms?: number): Promise<void>;
 }

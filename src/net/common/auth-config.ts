@@ -29,7 +29,7 @@ export interface AuthConfig {
   /** Unix time for checking token and certificate expiry. Defaults to the system clock. */
   readonly now_ms?: () => number;
   /** Schedules periodic revalidation and returns a cancel function. The default interval is ten seconds. */
-  readonly every?: (look: () => void) => () => void;
+  readonly every?: (poll: () => void) => () => void;
 }
 
 /** The purposes of a connection between agents (spec.md, "Agent authentication"). */

@@ -36,7 +36,7 @@ export interface CatchUpThrottleOptions {
  * its start. A peer usually needs only one range, since it receives newly chosen entries directly.
  */
 export class CatchUpThrottle {
-  readonly #whole: ReadBatch;
+  readonly #full: ReadBatch;
   readonly #options: CatchUpThrottleOptions;
   /** The time at which all reads so far would have completed at the throttled rate. */
   #due_ms = -Infinity;
@@ -47,8 +47,8 @@ export class CatchUpThrottle {
   #worth_ms = 0;
   #suffices = true;
 
-  constructor(whole: ReadBatch, options: CatchUpThrottleOptions) {
-    this.#whole = whole;
+  constructor(full: ReadBatch, options: CatchUpThrottleOptions) {
+    this.#full = full;
     this.#options = options;
   }
 
@@ -56,12 +56,12 @@ export class CatchUpThrottle {
    * Returns the delay before the next batch, given the last `read` and the number of entries still missing.
    */
   wait_ms(read: ReadBatch, lacking: number): number {
-    const share = Math.max(read.entries / this.#whole.entries, read.bytes / this.#whole.bytes);
+    const share = Math.max(read.entries / this.#full.entries, read.bytes / this.#full.bytes);
     const now_ms = this.#options.now_ms();
     this.#due_ms = Math.max(this.#due_ms, now_ms - MAX_CREDIT_MS) + share * BATCH_MS;
     this.#worth_ms += share * BATCH_MS;
     this.#left -= read.entries;
-    const isNear = lacking < this.#whole.entries;
+    const isNear = lacking < this.#full.entries;
     if (isNear || this.#left <= 0) this.#startRange(isNear ? 0 : lacking, now_ms);
     if (isNear || !this.#suffices) this.#due_ms = now_ms;
     const owed_ms = this.#due_ms - now_ms;

@@ -193,7 +193,7 @@ class Fetch implements LogFetch {
         ...(members !== undefined && { members }),
         ...(snapshots && {
           snapshot: snapshots.only === true ? NEWEST_SNAPSHOT : ANY_SNAPSHOT,
-          ...snapshots.begun,
+          ...snapshots.partial,
           ...(snapshots.objects && { objects: snapshots.objects.join(','), sparse: true }),
         }),
         ...tokenOf(credentials),

@@ -38,7 +38,7 @@ export function objectsFromPeer(peer: ObjectPeer, snapshot: string): (request: R
         onEntry: () => end('its release does not support snapshot objects'),
         onEnded: resolve,
         snapshots: {
-          begun: { snapshot, offset },
+          partial: { snapshot, offset },
           objects: names,
           onPart: ({ file, offset: at, bytes }) => {
             if (file !== 'objects') return end('its release does not support snapshot objects');

@@ -61,7 +61,7 @@ export class LogStream {
   /** The current batch in `raw` mode, which is sent in one piece. */
   #lines: LogLines | undefined;
   #reading = false;
-  #awaitingRoom = false;
+  #is_awaiting_capacity = false;
   #stopped = false;
 
   constructor(options: LogStreamOptions) {
@@ -81,7 +81,7 @@ export class LogStream {
 
   /** Whether the stream is blocked because the reader is not reading. */
   get stuck(): boolean {
-    return !this.#stopped && this.#awaitingRoom;
+    return !this.#stopped && this.#is_awaiting_capacity;
   }
 
   /** Call when `committed` advances, the application responds, or a read is queued. */
@@ -106,7 +106,7 @@ export class LogStream {
     const { sink, mode } = this.#options;
     if (mode.kind !== 'app' || mode.reads === undefined || mode.stream.lacks_time) return;
     while (!this.#stopped && mode.reads.isReady(this.#next)) {
-      if (!sink.writable) return this.#awaitRoom();
+      if (!sink.writable) return this.#awaitCapacity();
       sink.send(mode.reads.take(this.#next));
     }
   }
@@ -115,7 +115,7 @@ export class LogStream {
     const { sink } = this.#options;
     while (!this.#stopped && !this.#isHeldBack()) {
       if (!sink.writable) {
-        this.#awaitRoom();
+        this.#awaitCapacity();
         return;
       }
       const { mode } = this.#options;
@@ -147,11 +147,11 @@ export class LogStream {
     this.#options.sink.sendBytes(bytes);
   }
 
-  #awaitRoom(): void {
-    if (this.#awaitingRoom) return;
-    this.#awaitingRoom = true;
+  #awaitCapacity(): void {
+    if (this.#is_awaiting_capacity) return;
+    this.#is_awaiting_capacity = true;
     this.#options.sink.onDrain(() => {
-      this.#awaitingRoom = false;
+      this.#is_awaiting_capacity = false;
       this.#pump();
     });
   }

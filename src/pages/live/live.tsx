@@ -29,14 +29,14 @@ function useCluster(): {
     const isRefused = answer?.ok === false && answer.wants_token;
     if (answer === undefined) ask();
     if (isRefused) return undefined;
-    const look = (): void => {
+    const poll = (): void => {
       if (!document.hidden) ask();
     };
-    const timer = setTimeout(look, REFRESH_MS);
-    document.addEventListener('visibilitychange', look);
+    const timer = setTimeout(poll, REFRESH_MS);
+    document.addEventListener('visibilitychange', poll);
     return () => {
       clearTimeout(timer);
-      document.removeEventListener('visibilitychange', look);
+      document.removeEventListener('visibilitychange', poll);
     };
   }, [answer, ask]);
   return { answer, latest, ask };
@@ -122,7 +122,7 @@ function Plots({ view }: { view: ClusterView }): JSX.Element {
     <section class="plots" aria-label="Recent throughput and latency">
       <Plot
         title={view.kept ? 'Replication requests' : 'Responses'}
-        lines={[{ name: 'per second', values: answers, look: 'strong' }]}
+        lines={[{ name: 'per second', values: answers, style: 'strong' }]}
         format={number}
         scale="linear"
         {...shared}
@@ -130,8 +130,8 @@ function Plots({ view }: { view: ClusterView }): JSX.Element {
       <Plot
         title={view.kept ? 'Replication latency' : 'Latency'}
         lines={[
-          { name: 'p50', values: median_ms, look: 'plain' },
-          { name: 'p99', values: p99_ms, look: 'faint' },
+          { name: 'p50', values: median_ms, style: 'plain' },
+          { name: 'p99', values: p99_ms, style: 'faint' },
         ]}
         format={duration}
         scale="powers"

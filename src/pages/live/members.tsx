@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import type { ClusterView, MemberView } from '../../server/monitoring/cluster-view.js';
 import { ago, number, size, span } from './format.js';
 
-function lookOf({ leads, presence, report }: MemberView): string {
+function styleOf({ leads, presence, report }: MemberView): string {
   if (presence !== 'here') return 'gone';
   if (leads) return 'leads';
   return report?.ready === false ? 'busy' : 'follows';
@@ -29,7 +29,7 @@ function Member({ member, isAsked }: { member: MemberView; isAsked: boolean }): 
           ['uptime', span(report.uptime_ms)],
         ];
   return (
-    <li class={`member ${lookOf(member)}`}>
+    <li class={`member ${styleOf(member)}`}>
       <h3>
         <span class="dot" aria-hidden="true" /> Node {id}
         {isAsked && <span class="quiet"> · this node</span>}

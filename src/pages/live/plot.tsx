@@ -6,7 +6,7 @@ interface Line {
   readonly name: string;
   readonly values: Figures;
   /** `strong` also fills the area below the line. */
-  readonly look: 'strong' | 'plain' | 'faint';
+  readonly style: 'strong' | 'plain' | 'faint';
 }
 
 export interface PlotProps {
@@ -90,9 +90,9 @@ function Drawing({ lines, scale: { yOf, ticks }, marks, cursor, format }: Drawin
         {marks.map((ago_s, i) => (
           <line key={i} class="mark" x1={xOf(ago_s)} x2={xOf(ago_s)} y1="0" y2={HEIGHT} />
         ))}
-        {lines.map(({ name, values, look }) => (
-          <g key={name} class={look}>
-            {look === 'strong' && <path class="fill" d={pathOf(values, yOf, true)} />}
+        {lines.map(({ name, values, style }) => (
+          <g key={name} class={style}>
+            {style === 'strong' && <path class="fill" d={pathOf(values, yOf, true)} />}
             <path class="line" d={pathOf(values, yOf, false)} />
           </g>
         ))}
@@ -138,7 +138,7 @@ export function Plot({ title, lines, format, scale, marks, cursor, onCursor }: P
         <h2>{title}</h2>
         <p class="figures">
           {figures.map(({ name, text }, i) => (
-            <span key={name} class={`figure ${lines[i]?.look ?? ''}`}>
+            <span key={name} class={`figure ${lines[i]?.style ?? ''}`}>
               <b>{text}</b> {name}
             </span>
           ))}

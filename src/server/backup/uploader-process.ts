@@ -12,7 +12,7 @@ import type {
 } from './protocol.js';
 
 /** The uploader reports every few seconds, so it is hung after this long without a message. */
-const SILENCE_MS = 120_000;
+const HANG_MS = 120_000;
 
 /** Time for the uploader to exit before it is killed. */
 const EXIT_GRACE_MS = 2_000;
@@ -42,7 +42,7 @@ export class UploaderProcess {
     this.#watchdog = setTimeout(() => {
       is_hung = true;
       child.kill('SIGKILL');
-    }, SILENCE_MS).unref();
+    }, HANG_MS).unref();
     this.#exited = new Promise<string>((resolve) => {
       child.on('error', (error) => child.pid === undefined && resolve(`could not start: ${error.message}`));
       child.once('exit', (code, signal) =>
@@ -50,8 +50,8 @@ export class UploaderProcess {
       );
     }).then((cause) => {
       clearTimeout(this.#watchdog);
-      const silence = is_hung ? `sent no message for ${SILENCE_MS / 1000} s and ` : '';
-      if (!this.#is_stopped) callbacks.onExit(`the uploader process ${silence}${cause}`);
+      const hang = is_hung ? `sent no message for ${HANG_MS / 1000} s and ` : '';
+      if (!this.#is_stopped) callbacks.onExit(`the uploader process ${hang}${cause}`);
     });
     child.on('message', (message: UploaderMessage) => {
       if (this.#is_stopped) return;

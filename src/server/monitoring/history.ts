@@ -24,8 +24,8 @@ export class History {
     const grown = chosen === undefined || this.#chosen === undefined ? null : chosen - this.#chosen;
     this.#seconds.push({
       answers: answers - this.#answers,
-      median_ms: rounded(recent.whole.quantile_ms(0.5)),
-      p99_ms: rounded(recent.whole.quantile_ms(0.99)),
+      median_ms: rounded(recent.total.quantile_ms(0.5)),
+      p99_ms: rounded(recent.total.quantile_ms(0.99)),
       chosen: grown,
       flush_ms: Math.max(flushing_ms, recent.flush.quantile_ms(1) ?? 0),
     });

@@ -95,7 +95,7 @@ function requests({ status, stopwatch }: MetricSources): Metric[] {
   ];
 }
 
-function durations({ whole, quorum, application, flush }: Stopwatch): Metric[] {
+function durations({ total, quorum, application, flush }: Stopwatch): Metric[] {
   const histogram = (name: string, help: string, of: Durations): Metric => ({
     type: 'histogram',
     name: `paxosd_${name}_duration_seconds`,
@@ -103,7 +103,7 @@ function durations({ whole, quorum, application, flush }: Stopwatch): Metric[] {
     durations: of,
   });
   return [
-    histogram('request', 'Time from the arrival of a request to its response.', whole),
+    histogram('request', 'Time from the arrival of a request to its response.', total),
     histogram('quorum', 'Time from proposing an entry until it is durable on a majority.', quorum),
     histogram('application', "Time from the commit of an entry to the application's response.", application),
     histogram('flush', 'Time to write and flush one batch of journal records.', flush),

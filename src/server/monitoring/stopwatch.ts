@@ -37,7 +37,7 @@ export class Stopwatch {
   tries = 0;
   terms = 0;
   /** Latency from the arrival of a request to its response. */
-  readonly whole = new Durations();
+  readonly total = new Durations();
   /**
    * Latency from proposing an entry until it is chosen (`quorum`), and from then to the application's
    * response.
@@ -47,7 +47,7 @@ export class Stopwatch {
   readonly flush = new Durations();
 
   /** Latencies of the current second only. */
-  readonly recent = { whole: new Durations(), flush: new Durations() };
+  readonly recent = { total: new Durations(), flush: new Durations() };
 
   readonly #now_ms: () => number;
   readonly #timed = new Map<ConnectionId, Timed[]>();
@@ -103,8 +103,8 @@ export class Stopwatch {
     else timed.splice(place, 1);
     if (!isAnswer) return;
     const took_ms = this.#now_ms() - one.came_ms;
-    this.whole.note(took_ms, one.weight);
-    this.recent.whole.note(took_ms, one.weight);
+    this.total.note(took_ms, one.weight);
+    this.recent.total.note(took_ms, one.weight);
   }
 
   closed(connection: ConnectionId): void {
@@ -159,7 +159,7 @@ export class Stopwatch {
   /** Starts a new second, which resets sampling and the recent latencies. */
   tick(): void {
     this.#asked = 0;
-    this.recent.whole.clear();
+    this.recent.total.clear();
     this.recent.flush.clear();
   }
 }

@@ -61,7 +61,7 @@ export class EventWriter {
   event(event: Event): boolean {
     if (event.type !== 'several') return this.#next([event], 0) > 0;
     const { events } = event;
-    if (!this.#hasRoom(0)) return false;
+    if (!this.#hasCapacity(0)) return false;
     this.#byte(RecordKind.Several);
     this.number(events.length);
     for (let i = 0; i < events.length;) {
@@ -74,7 +74,7 @@ export class EventWriter {
 
   /** Writes a digest of each effect. Returns whether they fit. */
   digests(effects: readonly Effect[]): boolean {
-    if (!this.#hasRoom(4 * effects.length)) return false;
+    if (!this.#hasCapacity(4 * effects.length)) return false;
     this.number(effects.length);
     let { at } = this;
     for (const effect of effects) {
@@ -100,7 +100,7 @@ export class EventWriter {
     this.bytes[this.at++] = byte;
   }
 
-  #hasRoom(bytes: number): boolean {
+  #hasCapacity(bytes: number): boolean {
     return this.at + bytes + EVENT_BYTES <= this.bytes.length;
   }
 
@@ -111,7 +111,7 @@ export class EventWriter {
   #next(events: readonly Event[], i: number): number {
     const event = events[i];
     const raw = event && rawIn(event);
-    if (event === undefined || !this.#hasRoom(0)) return 0;
+    if (event === undefined || !this.#hasCapacity(0)) return 0;
     if (raw === undefined) return this.#one(event) ? i + 1 : 0;
     const { bytes, message_start: start } = raw;
     const { type } = event;
@@ -127,7 +127,7 @@ export class EventWriter {
       if (behind?.bytes !== bytes || behind.message_start !== end + 1 || bytes[end] !== NEWLINE) break;
       end = behind.message_end;
     }
-    if (!this.#hasRoom(end - start)) return 0;
+    if (!this.#hasCapacity(end - start)) return 0;
     this.#byte(kindOf(event));
     this.number(key);
     this.number(end - start);
@@ -202,7 +202,7 @@ export class EventWriter {
   }
 
   #decree(decree: Decree): boolean {
-    if (!this.#hasRoom(0)) return false;
+    if (!this.#hasCapacity(0)) return false;
     this.number(decree.id);
     this.number(decree.no);
     this.#byte(decree.noset ? 1 : 0);
@@ -211,7 +211,7 @@ export class EventWriter {
 
   #raw(value: RawValue): boolean {
     const { length } = value;
-    if (!this.#hasRoom(length)) return false;
+    if (!this.#hasCapacity(length)) return false;
     this.#byte(ValueKind.Raw);
     this.number(length);
     this.at = value.copyInto(this.bytes, this.at);
@@ -220,7 +220,7 @@ export class EventWriter {
 
   /** Uses UTF-16, so that any string round-trips. */
   #text(text: string): boolean {
-    if (!this.#hasRoom(2 * text.length)) return false;
+    if (!this.#hasCapacity(2 * text.length)) return false;
     this.#byte(ValueKind.Text);
     this.number(2 * text.length);
     this.at += this.bytes.write(text, this.at, 'utf16le');

@@ -118,16 +118,16 @@ export class FlightRecorder {
 
 function write(path: string, parts: Iterable<string>): void {
   const file = openSync(path, 'wx', FILE_MODE);
-  let isWhole = false;
+  let is_complete = false;
   try {
     for (const part of parts) {
       const bytes = Buffer.from(part);
       for (let written = 0; written < bytes.length;) written += writeSync(file, bytes, written);
     }
     fsyncSync(file);
-    isWhole = true;
+    is_complete = true;
   } finally {
     closeSync(file);
-    if (!isWhole) rmSync(path);
+    if (!is_complete) rmSync(path);
   }
 }

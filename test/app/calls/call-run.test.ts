@@ -36,7 +36,7 @@ describe('a call that runs a command', () => {
       outcome: 'done',
       answer: '5.2.3af4868b88fae430: 17 €',
       reason: 'exited with code 0',
-      has_begun: true,
+      has_started: true,
     });
     // The command need not read its input, even if the value exceeds the pipe's capacity.
     expect(await call('exit 3', { value: 'x'.repeat(1_000_000) })).to.include({ outcome: 'again' });
@@ -57,7 +57,7 @@ describe('a call that runs a command', () => {
       outcome: 'refused',
       answer: 'no such card',
       reason: 'exited with code 65',
-      has_begun: true,
+      has_started: true,
     });
     expect(await call('kill -9 $$')).to.include({ outcome: 'again', reason: 'was killed by SIGKILL' });
     const program = { ...options('').program, file: '/no/such/program' };

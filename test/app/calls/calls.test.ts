@@ -81,7 +81,7 @@ class Leader {
   }
 
   finish(run: Run | undefined, end: Partial<CallEnd> = {}): void {
-    run?.onOver({ outcome: 'done', answer: '', reason: 'exited with code 0', has_begun: true, ...end });
+    run?.onOver({ outcome: 'done', answer: '', reason: 'exited with code 0', has_started: true, ...end });
   }
 }
 
@@ -390,7 +390,7 @@ describe('at-most-once calls', () => {
     leader.pass(20);
     leader.request('2.aa', 'pay', { begun: 7 });
     leader.pass(20);
-    leader.finish(leader.runs[0], { ...FAILED, has_begun: false });
+    leader.finish(leader.runs[0], { ...FAILED, has_started: false });
     leader.pass(1000);
     expect([leader.runs.length, leader.proposed]).to.eql([2, [{ of: '2.aa', begins: 7 }]]);
   });

@@ -130,20 +130,24 @@ describe('a call that posts to a URL', () => {
       outcome: 'done',
       answer: 'stored',
       reason: '303 See Other',
-      has_begun: true,
+      has_started: true,
     });
     const cancelled = await attempt(host, (end) => (handler = end));
-    expect(cancelled).to.include({ outcome: 'again', reason: 'the request was cancelled', has_begun: true });
+    expect(cancelled).to.include({
+      outcome: 'again',
+      reason: 'the request was cancelled',
+      has_started: true,
+    });
     expect(await attempt(host, undefined, '/no/such/headers')).to.include({
       outcome: 'again',
-      has_begun: false,
+      has_started: false,
     });
     const closed = createServer().listen(0, LOOPBACK);
     await once(closed, 'listening');
     const { port } = closed.address() as AddressInfo;
     await once(closed.close(), 'close');
     const refused = await attempt(`${LOOPBACK}:${port}`);
-    expect(refused).to.include({ outcome: 'again', has_begun: false });
+    expect(refused).to.include({ outcome: 'again', has_started: false });
     expect(refused.reason).to.include('ECONNREFUSED');
   });
 

@@ -7,7 +7,7 @@ const report = (
   from: number | undefined,
   is_answering = false,
 ): Parameters<typeof unansweredFrom>[0][number] => ({
-  silent_from: from === undefined ? undefined : entry(from),
+  unanswered_from: from === undefined ? undefined : entry(from),
   is_answering,
 });
 

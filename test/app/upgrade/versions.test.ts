@@ -66,7 +66,7 @@ class Harness {
         greetAll: () => undefined,
         whyNotAll: () => undefined,
       },
-      handover: { is_under_way: false, forceTransfer: () => undefined },
+      handover: { is_in_progress: false, forceTransfer: () => undefined },
       unanswered_index: new UnansweredIndex(state, undefined),
       explain: () => Promise.resolve({}),
       driver: { dispatch: (event) => one.step(event) },

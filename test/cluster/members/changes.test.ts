@@ -134,6 +134,6 @@ describe('membership changes', () => {
       next: next + 1,
       members: [...members, voter],
     })!;
-    expect(changes.pendingElection?.waitsFor).to.include('previous voters: 1, 2 and 3');
+    expect(changes.pendingElection?.blocked_by).to.include('previous voters: 1, 2 and 3');
   });
 });

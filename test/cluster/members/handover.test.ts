@@ -76,7 +76,7 @@ describe('a planned leadership transfer', () => {
       },
     });
     const outcome = handover.transfer(agentIndex(1));
-    expect([events, handover.is_under_way]).to.eql([[], true]);
+    expect([events, handover.is_in_progress]).to.eql([[], true]);
     onDrained();
     handover.over(agentIndex(0));
     expect([events, (await outcome).ok]).to.eql([['hand-over', 'resume'], false]);

@@ -66,7 +66,7 @@ describe('polling unreachable members', () => {
         here,
         origin: { agents },
         keyring: () => undefined,
-        silent: () => [{ index: agentIndex(0), address: { address: '127.0.0.1', port: String(port) } }],
+        unreachable: () => [{ index: agentIndex(0), address: { address: '127.0.0.1', port: String(port) } }],
         identify: () => identify,
         isAhead: ({ changes }) => changes > 0,
         onGreeting: (_from, greeting) => resolve(greeting),

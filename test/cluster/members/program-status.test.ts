@@ -45,7 +45,7 @@ function watching(): {
   const watch = new ProgramWatch({ self: SELF, now_ms: () => now_ms, onRuns: (moved) => moves.push(moved) });
   const poll = (after_ms: number, ...members: readonly ReplicationMember[]): void => {
     now_ms += after_ms;
-    watch.look(members);
+    watch.poll(members);
   };
   return { poll, moves, watch };
 }

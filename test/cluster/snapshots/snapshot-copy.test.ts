@@ -23,7 +23,7 @@ describe('copying a snapshot', () => {
         members: '',
         least: entry(1),
         signal,
-        transfer: { begun: undefined, take: () => Promise.resolve(copied) },
+        transfer: { partial: undefined, take: () => Promise.resolve(copied) },
         open: (stream) => {
           const part = {
             snapshot: 's',

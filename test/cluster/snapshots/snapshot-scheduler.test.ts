@@ -174,7 +174,7 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
     expect(fixture.state.learner.first).to.equal(10);
     await fixture.grow(10);
     expect(fixture.cuts).to.deep.equal([10, 20]);
-    expect(fixture.snapshots.whole.map(({ entry: at }) => at)).to.deep.equal([20, 30]);
+    expect(fixture.snapshots.complete.map(({ entry: at }) => at)).to.deep.equal([20, 30]);
   });
 
   it('keeps a held snapshot and the log after it for a limited time', async () => {
@@ -185,7 +185,7 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
     await fixture.grow(10);
     await fixture.grow(10);
     expect(fixture.cuts).to.deep.equal([10]);
-    expect(fixture.snapshots.whole.map(({ entry: at }) => at)).to.deep.equal([10, 30, 40]);
+    expect(fixture.snapshots.complete.map(({ entry: at }) => at)).to.deep.equal([10, 30, 40]);
     fixture.now_ms += 11 * 60_000;
     await fixture.grow(10);
     expect(fixture.cuts).to.deep.equal([10, 40]);
@@ -229,7 +229,7 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
     expect(fixture.events, 'the node keeps running').not.to.include('failed');
     fixture.storage.before = () => undefined;
     await fixture.grow(20);
-    expect(fixture.snapshots.whole.map(({ entry: at }) => at)).to.deep.equal([30]);
+    expect(fixture.snapshots.complete.map(({ entry: at }) => at)).to.deep.equal([30]);
   });
 
   it('takes the snapshot on the leader immediately in a single-node cluster', async () => {

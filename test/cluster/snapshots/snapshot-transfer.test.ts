@@ -59,7 +59,7 @@ describe('receiving a snapshot (spec.md, "Installing a snapshot")', () => {
       }
     }
     expect(outcomes).to.include('transfer has completed');
-    const [stored] = (await open(storage.crash(() => false, false))).whole;
+    const [stored] = (await open(storage.crash(() => false, false))).complete;
     expect(stored?.entry).to.equal(AT);
     expect(await snapshots.newestLoadable()).to.include({ entry: AT });
   });
@@ -70,7 +70,7 @@ describe('receiving a snapshot (spec.md, "Installing a snapshot")', () => {
     const [first] = await partsOfOther();
     await transfer.take(first!);
     expect(filesOn(storage)).not.to.be.empty;
-    await transfer.giveUp();
+    await transfer.abort();
     expect(filesOn(storage)).to.be.empty;
   });
 
@@ -83,7 +83,7 @@ describe('receiving a snapshot (spec.md, "Installing a snapshot")', () => {
     const transfer = new SnapshotTransfer(snapshots, () => undefined);
     transfer.resume((await snapshots.resume(entry(0)))!);
     expect(transfer.ask(PEER, entry(0))).to.deep.equal({
-      begun: { snapshot: parts[0]!.snapshot, offset: 2 * PART_BYTES },
+      partial: { snapshot: parts[0]!.snapshot, offset: 2 * PART_BYTES },
     });
     expect(transfer.status).to.deep.equal({ entry: AT, bytes: 2 * PART_BYTES, total_bytes: 3 * PART_BYTES });
     const [rest, end] = parts.slice(4);
@@ -121,7 +121,7 @@ describe('receiving a snapshot (spec.md, "Installing a snapshot")', () => {
       for (let isOver = false; !isOver && streams.length < 3;) {
         transfer.ask(PEER, entry(0));
         transfer.ask(PEER, entry(0));
-        const { offset = 0 } = transfer.begun ?? {};
+        const { offset = 0 } = transfer.partial ?? {};
         streams.push(offset);
         const rest = parts.filter((part) => offset === 0 || (part.file === 'app' && part.offset >= offset));
         try {
@@ -174,19 +174,19 @@ describe('receiving a snapshot (spec.md, "Installing a snapshot")', () => {
     const transfer = new SnapshotTransfer(await open(storage), () => undefined);
     const [A, B] = [agentIndex(1), agentIndex(2)];
     expect([transfer.ask(A, entry(3)), transfer.ask(B, entry(3))]).to.deep.equal([undefined, undefined]);
-    expect(transfer.ask(A, entry(3)), 'no peer has the log').to.deep.equal({ begun: undefined });
+    expect(transfer.ask(A, entry(3)), 'no peer has the log').to.deep.equal({ partial: undefined });
     const parts = await partsOfOther();
     for (const part of parts.slice(0, 3)) await transfer.take(part);
-    const begun = { snapshot: parts[0]!.snapshot, offset: 5 };
+    const partial = { snapshot: parts[0]!.snapshot, offset: 5 };
     const others = parts.map((part) => ({ ...part, snapshot: '000000000000009-0badcafe' }));
 
     // B has a different snapshot. A may return, so B's snapshot is accepted only on the second request.
-    expect(transfer.ask(B, entry(4)), 'the request is for the partial snapshot').to.deep.equal({ begun });
+    expect(transfer.ask(B, entry(4)), 'the request is for the partial snapshot').to.deep.equal({ partial });
     expect(await transfer.take(others[0]!).catch(String)).to.contain("the peer's snapshot differs");
-    expect(transfer.begun).to.deep.equal(begun);
-    expect(transfer.ask(B, entry(4))).to.deep.equal({ begun });
+    expect(transfer.partial).to.deep.equal(partial);
+    expect(transfer.ask(B, entry(4))).to.deep.equal({ partial });
     for (const part of others.slice(0, 3)) await transfer.take(part);
-    expect(transfer.begun).to.deep.equal({ ...begun, snapshot: others[0]!.snapshot });
-    expect(filesOn(storage).some((path) => path.includes(begun.snapshot))).to.equal(false);
+    expect(transfer.partial).to.deep.equal({ ...partial, snapshot: others[0]!.snapshot });
+    expect(filesOn(storage).some((path) => path.includes(partial.snapshot))).to.equal(false);
   });
 });

@@ -75,8 +75,8 @@ describe('monitoring: the stopwatch', () => {
       respond(no);
     }
     expect([watch.requests.write, watch.answers]).to.eql([REQUESTS, REQUESTS]);
-    expect(watch.whole.count).to.equal(REQUESTS);
-    expect(watch.whole.sum_ms).to.equal(7 * REQUESTS);
+    expect(watch.total.count).to.equal(REQUESTS);
+    expect(watch.total.sum_ms).to.equal(7 * REQUESTS);
   });
 
   it('counts a failed request by its error code without timing it', () => {
@@ -90,7 +90,7 @@ describe('monitoring: the stopwatch', () => {
       entry: entry(0),
       error: 'timeout: late',
     });
-    expect([watch.answers, watch.whole.count, watch.errors.all()]).to.eql([0, 0, { timeout: 1 }]);
+    expect([watch.answers, watch.total.count, watch.errors.all()]).to.eql([0, 0, { timeout: 1 }]);
   });
 });
 

@@ -2,7 +2,7 @@ import { NO_ROUND, type AgentIndex, type Position } from '../../../src/core/type
 import type { JournalRecord } from '../../../src/core/types/record.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import { compactedKey } from './compaction.js';
-import { waitsFor, type Outstanding } from './item-sets.js';
+import { blocked_by, type Outstanding } from './item-sets.js';
 import { decreeKey } from './items.js';
 import { stateKey } from './project.js';
 
@@ -118,7 +118,7 @@ export class CoreTable {
     }
     const { candidate, term } = core.live.proposer;
     const probes = term !== undefined && this.#mayProbe(core.live);
-    this.#outstanding[id] = waitsFor(candidate?.round ?? NO_ROUND, term?.round ?? NO_ROUND, probes);
+    this.#outstanding[id] = blocked_by(candidate?.round ?? NO_ROUND, term?.round ?? NO_ROUND, probes);
     this.#claims[id] = this.#claimsOf(core.live);
     this.#flags[id] = (core.doomed ? DOOMED : 0) | (term === undefined ? 0 : LEADS) | (probes ? PROBES : 0);
   }

@@ -19,7 +19,7 @@ const OUTSTANDING = 2 * ROUNDS ** 2;
  * Packs the round of the campaign, the round of the term (each −1 if there is none), and whether checks may
  * be in flight.
  */
-export function waitsFor(campaign_round: number, term_round: number, probes: boolean): Outstanding {
+export function blocked_by(campaign_round: number, term_round: number, probes: boolean): Outstanding {
   return (campaign_round + 1 + ROUNDS * (term_round + 1) + (probes ? ROUNDS ** 2 : 0)) as Outstanding;
 }
 

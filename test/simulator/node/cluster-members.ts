@@ -97,7 +97,7 @@ export class ClusterMembers {
       journal: process.machine.journal,
       command: (words) => words,
       whyNotReadmit: (member) => this.tiebreaker?.whyNotReadmit(member),
-      handOver: async () => !this.handover.is_under_way && (await this.handover.transfer(undefined)).ok,
+      handOver: async () => !this.handover.is_in_progress && (await this.handover.transfer(undefined)).ok,
     });
     this.tiebreaker = this.#newTiebreaker(randomHex, after);
   }

@@ -427,7 +427,7 @@ export class Incarnation implements Core {
       onMembers: () => this.members?.poll(),
       onRemoved: () => this.machine.leave(),
       onHandled: () => {
-        this.watches.look();
+        this.watches.poll();
         this.versioned?.handled();
         this.time?.poll();
         this.#ports.flush();

@@ -129,8 +129,8 @@ export class LogStream implements LogFetch {
       });
     const request = { ...NO_REQUEST, noset: true };
     const { snapshots } = this.sink;
-    const { begun, only = false } = snapshots ?? {};
-    const wanted = snapshots && { snapshot: only ? NEWEST_SNAPSHOT : ANY_SNAPSHOT, ...begun };
+    const { partial, only = false } = snapshots ?? {};
+    const wanted = snapshots && { snapshot: only ? NEWEST_SNAPSHOT : ANY_SNAPSHOT, ...partial };
     const hello = { type: MessageType.ClientApp, request, entry: first, ...wanted };
     end.send(encodeMessage(hello, this.process.machine.address));
     this.#wait(IDLE_TIMEOUT_MS);

@@ -32,7 +32,7 @@ export type Placeholders = Readonly<Record<string, string>>;
 /** Replaces placeholders such as `{peers}` in a command. */
 export function fill(command: readonly string[], placeholders: Placeholders): string[] {
   return command.map((word) =>
-    word.replace(/\{([a-z]+)\}/g, (whole, name: string) => placeholders[name] ?? whole),
+    word.replace(/\{([a-z]+)\}/g, (match, name: string) => placeholders[name] ?? match),
   );
 }
 

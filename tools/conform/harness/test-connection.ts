@@ -74,9 +74,9 @@ export class TestConnection {
   async sendFragmented(message: OutgoingMessage, pause: () => Promise<void>, bytes = 7): Promise<void> {
     const text = textOf(message);
     this.#transcript.record(this.#me, this.#other, `${text}  (in fragments of ${bytes} bytes)`);
-    const whole = Buffer.from(`${text}\n`);
-    for (let at = 0; at < whole.length; at += bytes) {
-      this.#socket.write(whole.subarray(at, at + bytes));
+    const encoded = Buffer.from(`${text}\n`);
+    for (let at = 0; at < encoded.length; at += bytes) {
+      this.#socket.write(encoded.subarray(at, at + bytes));
       await pause();
     }
   }

@@ -56,11 +56,11 @@ async function through(
     if (length > 4 * MAX_TEXT_LENGTH) throw new Error('the scenario exceeds the size limit');
     parts.push(piece);
   }
-  const whole = new Uint8Array(length);
+  const joined = new Uint8Array(length);
   let end = 0;
   for (const part of parts) {
-    whole.set(part, end);
+    joined.set(part, end);
     end += part.length;
   }
-  return whole;
+  return joined;
 }

@@ -30,7 +30,7 @@ export interface ComparedApp {
   /** Number of runs so far. */
   readonly runs: number;
   /** Whether this run has replayed the log as it was when it connected. */
-  readonly has_begun: boolean;
+  readonly has_started: boolean;
   /**
    * The first entry processed by the standby for which the response that clients received is unknown here, if
    * any.
@@ -138,7 +138,7 @@ export class Comparison {
   async #compare(leader: AgentIndex): Promise<boolean> {
     const { state, app } = this.#options;
     const { answers } = state.clients;
-    const { runs: run, has_begun } = app;
+    const { runs: run, has_started } = app;
     this.#skip(answers.answered);
     const first = this.#next;
     const own = readDigests(digestsOf(answers, first, MAX_DIGESTS));
@@ -157,7 +157,7 @@ export class Comparison {
       this.#differ(difference, first === this.#agreed);
     }
     const isMore = length > 0 && this.#next < answers.answered;
-    if (has_begun && !isMore && this.#suspect === undefined) this.#compared_run = run;
+    if (has_started && !isMore && this.#suspect === undefined) this.#compared_run = run;
     return isMore;
   }
 

@@ -124,16 +124,16 @@ export class Standby {
   }
 
   /**
-   * Compares all responses whose digest is now known. `silent_from` is the entry from which clients have
+   * Compares all responses whose digest is now known. `unanswered_from` is the entry from which clients have
    * received no responses; undefined if unknown.
    */
-  compare(silent_from: Entry | undefined): void {
+  compare(unanswered_from: Entry | undefined): void {
     const run = this.#run;
     if (run === undefined) return;
-    const silent = silent_from ?? Infinity;
+    const end = unanswered_from ?? Infinity;
     for (const [entry, given] of run.waiting) {
       const digest = this.sent_responses.get(entry);
-      if (digest === 0 && entry < silent) continue;
+      if (digest === 0 && entry < end) continue;
       run.waiting.delete(entry);
       if (digest === 0) continue;
       run.compared++;

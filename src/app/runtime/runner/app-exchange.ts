@@ -76,11 +76,11 @@ export class AppExchange {
   #newPath(): string {
     if (this.#folder === undefined)
       throw new Error('the directory for exchanging snapshots with the application is not open');
-    const room = join(this.#folder, randomBytes(16).toString('hex'));
-    mkdirSync(room);
+    const directory = join(this.#folder, randomBytes(16).toString('hex'));
+    mkdirSync(directory);
     // Set explicitly, to override the umask.
-    chmodSync(room, 0o777);
-    return join(room, 'state');
+    chmodSync(directory, 0o777);
+    return join(directory, 'state');
   }
 
   async #take(offered: string, file: string): Promise<void> {

@@ -30,7 +30,7 @@ class Fixture {
   readonly check = new ResponseCheck(this.record);
   readonly app = {
     runs: 1,
-    has_begun: true,
+    has_started: true,
     reloads: 0,
     unknown: undefined as Entry | undefined,
     differ: (difference: Difference): void => void this.check.differ(difference),
