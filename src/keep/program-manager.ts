@@ -320,11 +320,11 @@ export class ProgramManager {
       case 'stop':
         return this.#program.stop();
       case 'poll':
-        return void this.#poll(effect.ask);
-      case 'ask':
-        return void this.#await(effect.ask, this.#client?.read(effect.text));
+        return void this.#poll(effect.request_id);
+      case 'check-epoch':
+        return void this.#await(effect.request_id, this.#client?.read(effect.text));
       case 'call':
-        return void this.#await(effect.ask, this.#client?.request(effect.text));
+        return void this.#await(effect.request_id, this.#client?.request(effect.text));
       case 'send':
         this.#poller.wake();
         return void this.#send(effect);
@@ -490,7 +490,7 @@ export class ProgramManager {
 
   /* --- Replication --- */
 
-  async #poll(ask: number): Promise<void> {
+  async #poll(request_id: number): Promise<void> {
     const epoch = this.#epoch;
     const parts = await epoch?.poll();
     // Read the output that has arrived in the meantime, so that this round can cover it.
@@ -502,7 +502,7 @@ export class ProgramManager {
     });
     const is_partial = epoch.directory?.is_partial === true;
     this.#withLatest(!is_partial, (is_latest) => {
-      this.#dispatch({ type: 'polled', ask, parts, is_latest, is_partial });
+      this.#dispatch({ type: 'polled', request_id, parts, is_latest, is_partial });
       if (epoch.is_serving !== this.#is_serving) this.#publish();
     });
   }
@@ -513,21 +513,21 @@ export class ProgramManager {
       return null;
     });
     const response = await sent;
-    if (response !== null) this.#onResponse(effect.ask, response);
+    if (response !== null) this.#onResponse(effect.request_id, response);
     else if (this.#state.primary?.epoch === effect.epoch) this.#dispatch({ type: 'lost-track' });
   }
 
-  async #await(ask: number, response: Promise<string | undefined> | undefined): Promise<void> {
-    this.#onResponse(ask, await response);
+  async #await(request_id: number, response: Promise<string | undefined> | undefined): Promise<void> {
+    this.#onResponse(request_id, await response);
   }
 
   /** An undefined `answer` means that the outcome is unknown. */
-  #onResponse(ask: number, answer: string | undefined): void {
+  #onResponse(request_id: number, answer: string | undefined): void {
     const { ends = 0, output = 0 } = this.#state.primary?.round ?? {};
-    if (answer === undefined) this.#dispatch({ type: 'failed', ask });
+    if (answer === undefined) this.#dispatch({ type: 'failed', request_id });
     else
       this.#withLatest(ends > output, (is_latest) =>
-        this.#dispatch({ type: 'answered', ask, answer, is_latest }),
+        this.#dispatch({ type: 'answered', request_id, answer, is_latest }),
       );
   }
 

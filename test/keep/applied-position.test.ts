@@ -16,13 +16,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ChangesetError, encodeChangeset, MAX_CHUNK_BYTES } from '../../src/keep/sqlite/changeset.js';
 import { REPLICA_FILES, replicaPath, Replica, readReplicaState } from '../../src/keep/replica/replica.js';
-import { formatHold, formatChunk } from '../../src/keep/common/log-entries.js';
+import { formatPromotion, formatChunk } from '../../src/keep/common/log-entries.js';
 import { processIdentity, PositionFile } from '../../src/keep/replica/applied-position.js';
 import { sparePath } from '../../src/keep/replica/spare-copy.js';
 
 const SESSION = 7;
 const PAGE_BYTES = 512;
-const HOLD = formatHold({ epoch: 1, node: 1, session: SESSION });
+const HOLD = formatPromotion({ epoch: 1, node: 1, session: SESSION });
 
 /** Returns a chunk that fills page 1 with `text`. */
 function change(no: number, text: string, is_last = true): string {

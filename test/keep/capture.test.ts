@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { replicaPath, Replica } from '../../src/keep/replica/replica.js';
 import { ChangeCapture, type ChangeCaptureOptions } from '../../src/keep/primary/capture.js';
-import { formatHold, formatChunk } from '../../src/keep/common/log-entries.js';
+import { formatPromotion, formatChunk } from '../../src/keep/common/log-entries.js';
 import { WorkingFiles } from '../../src/keep/program/working-files.js';
 import { needsPython } from '../support/python.js';
 import { useSqlite } from './support.js';
@@ -42,7 +42,7 @@ describe('keep, a program with several databases', function () {
     let no = 0;
     const next = (): ChangeCapture => {
       no = 0;
-      const hold = formatHold({ epoch: ++epoch, node: 1, session: SESSION, files: paths.length });
+      const hold = formatPromotion({ epoch: ++epoch, node: 1, session: SESSION, files: paths.length });
       expect(copy.handle(hold, SESSION, 0)).to.equal(`{"counts":${epoch}}`);
       const lost = (): never => expect.fail('lost track');
       return captureOf(paths, { onLost: lost });

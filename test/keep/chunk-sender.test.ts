@@ -1,13 +1,13 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect } from 'chai';
-import { applyEntry, NO_EPOCH, parseResponse, formatHold } from '../../src/keep/common/log-entries.js';
+import { applyEntry, NO_EPOCH, parseResponse, formatPromotion } from '../../src/keep/common/log-entries.js';
 import { MAX_CHUNKS_IN_FLIGHT } from '../../src/keep/common/log-entries.js';
 import { ChunkSender } from '../../src/keep/primary/chunk-sender.js';
 import { SeededRandom } from '../support/random.js';
 
 const SESSION = 7;
 const COUNT = 40;
-const HELD = applyEntry(NO_EPOCH, formatHold({ epoch: 1, node: 1, session: SESSION }), SESSION).epochs;
+const HELD = applyEntry(NO_EPOCH, formatPromotion({ epoch: 1, node: 1, session: SESSION }), SESSION).epochs;
 
 /** A mock log that reorders and loses requests, and loses responses. */
 class Log {
@@ -40,7 +40,14 @@ async function sendAll(request: (text: string) => Promise<string | undefined>): 
   const sender = new ChunkSender({ source: databases, request });
   for (let part = 0; part < COUNT;) {
     const is_last = part === COUNT - 1;
-    const response = await sender.send({ type: 'send', ask: 0, epoch: 1, no: part + 1, part, is_last });
+    const response = await sender.send({
+      type: 'send',
+      request_id: 0,
+      epoch: 1,
+      no: part + 1,
+      part,
+      is_last,
+    });
     if (response === undefined) continue;
     expect(parseResponse(response), `part ${part}`).to.deep.equal({ type: 'counts', epoch: 1 });
     part++;

@@ -8,10 +8,10 @@ import {
   MAX_CONTENT_LENGTH,
   NO_EPOCH,
   parseResponse,
-  parseHold,
+  parsePromotion,
   parseChunk,
   saveEpochs,
-  formatHold,
+  formatPromotion,
   formatChunk,
   formatEpochCheck,
   type Action,
@@ -47,16 +47,18 @@ const part = (epoch: number, no: number, content: string, is_last = true): strin
   formatChunk({ epoch, no, is_last, content });
 
 /** Epoch 1, with node 2 as the primary in session 7. */
-const held = applyEntry(NO_EPOCH, formatHold({ epoch: 1, node: 2, session: 7 }), 7).epochs;
+const held = applyEntry(NO_EPOCH, formatPromotion({ epoch: 1, node: 2, session: 7 }), 7).epochs;
 
 describe('keep, log entries', () => {
   it('round-trip, and are parsed only in their canonical form', () => {
-    expect(formatHold({ epoch: 2, node: 3, session: 131077 })).to.equal(
+    expect(formatPromotion({ epoch: 2, node: 3, session: 131077 })).to.equal(
       '{"hold":2,"node":3,"session":131077}',
     );
     expect(part(2, 17, '5Vb-_')).to.equal('{"hold":2,"no":17,"pages":"5Vb-_"}');
     expect(part(2, 18, '7X0H', false)).to.equal('{"hold":2,"no":18,"part":"7X0H"}');
-    fc.assert(fc.property(holds, (hold) => void expect(parseHold(formatHold(hold))).to.deep.equal(hold)));
+    fc.assert(
+      fc.property(holds, (hold) => void expect(parsePromotion(formatPromotion(hold))).to.deep.equal(hold)),
+    );
     fc.assert(fc.property(parts, (one) => void expect(parseChunk(formatChunk(one))).to.deep.equal(one)));
     const others = [
       '{"hold":2, "node":3,"session":131077}',
@@ -71,7 +73,7 @@ describe('keep, log entries', () => {
       '{"hold":2,"no":17,"pages":"}',
     ];
     for (const text of others)
-      expect([parseHold(text), parseChunk(text)], text).to.deep.equal([undefined, undefined]);
+      expect([parsePromotion(text), parseChunk(text)], text).to.deep.equal([undefined, undefined]);
   });
 
   it('fit into the log at the maximum content length', () => {
@@ -95,7 +97,7 @@ describe('keep, log entries', () => {
 
 describe('keep, epochs', () => {
   it('begin only in sequence (R1)', () => {
-    const of = (epoch: number, node: number): string => formatHold({ epoch, node, session: node + 5 });
+    const of = (epoch: number, node: number): string => formatPromotion({ epoch, node, session: node + 5 });
     const { answers, epochs } = foldAll(
       NO_EPOCH,
       1,
@@ -108,14 +110,14 @@ describe('keep, epochs', () => {
       of(1, 2),
     );
     expect(answers.map(parseResponse)).to.deep.equal([
-      { type: 'over', epoch: 0, node: 0 },
-      { type: 'counts', epoch: 1 },
-      { type: 'over', epoch: 1, node: 2 },
+      { type: 'superseded', epoch: 0, node: 0 },
+      { type: 'accepted', epoch: 1 },
+      { type: 'superseded', epoch: 1, node: 2 },
       // A duplicate request.
-      { type: 'counts', epoch: 1 },
-      { type: 'over', epoch: 1, node: 2 },
-      { type: 'counts', epoch: 2 },
-      { type: 'over', epoch: 2, node: 1 },
+      { type: 'accepted', epoch: 1 },
+      { type: 'superseded', epoch: 1, node: 2 },
+      { type: 'accepted', epoch: 2 },
+      { type: 'superseded', epoch: 2, node: 1 },
     ]);
     expect(epochs).to.deep.equal({ ...NO_EPOCH, epoch: 2, node: 1, session: 6 });
   });
@@ -159,7 +161,12 @@ describe('keep, epochs', () => {
     expect(foldAll(partial.epochs, 7, part(1, 3, 'c')).deeds).to.deep.equal([
       { type: 'apply', content: 'c', file: 0 },
     ]);
-    const next = foldAll(partial.epochs, 9, formatHold({ epoch: 2, node: 1, session: 9 }), part(2, 1, 'd'));
+    const next = foldAll(
+      partial.epochs,
+      9,
+      formatPromotion({ epoch: 2, node: 1, session: 9 }),
+      part(2, 1, 'd'),
+    );
     expect(next.deeds).to.deep.equal([{ type: 'begin' }, { type: 'apply', content: 'd', file: 0 }]);
     expect(next.epochs).to.deep.equal({
       epoch: 2,

@@ -10,14 +10,14 @@ import {
   readReplicaState,
   watchReplicaState,
 } from '../../src/keep/replica/replica.js';
-import { parseChunk, formatHold, formatChunk } from '../../src/keep/common/log-entries.js';
+import { parseChunk, formatPromotion, formatChunk } from '../../src/keep/common/log-entries.js';
 
 const SESSION = 7;
 const PAGE_BYTES = 512;
 
 /** More pages than fit into one chunk. */
 const LARGE_PAGES = 2_000;
-const HOLD = formatHold({ epoch: 1, node: 1, session: SESSION });
+const HOLD = formatPromotion({ epoch: 1, node: 1, session: SESSION });
 
 /** Returns a chunk that changes page 1 from one text to another. */
 function change(no: number, before: string | undefined, after: string): string {
@@ -70,7 +70,7 @@ describe('keep, the replica of a database', () => {
     expect(() => applyEntry(...MISMATCHED)).to.throw(ChangesetError, 'checksum');
     expect(applyEntry(...MISMATCHED).at(-1)).to.equal('{"over":1,"node":1}');
     expect(text()).to.equal('one two three');
-    const next = formatHold({ epoch: 2, node: 2, session: 8 });
+    const next = formatPromotion({ epoch: 2, node: 2, session: 8 });
     expect(applyEntry(...MISMATCHED, next).at(-1)).to.equal('{"counts":2}');
   });
 
@@ -137,7 +137,7 @@ describe('keep, the replica of a database', () => {
   it('resumes from a snapshot taken during the initial transfer of several databases', async () => {
     const contents = partsOf(1).map((value) => parseChunk(value)?.content ?? '');
     const small = parseChunk(change(3, undefined, 'small'))?.content ?? '';
-    const hold = formatHold({ epoch: 1, node: 1, session: SESSION, files: 2 });
+    const hold = formatPromotion({ epoch: 1, node: 1, session: SESSION, files: 2 });
     const values = [
       ...contents.map((content, i) => formatChunk({ epoch: 1, no: i + 1, is_last: false, content })),
       formatChunk({ epoch: 1, no: 3, is_last: true, content: small, file: 1 }),
@@ -163,7 +163,7 @@ describe('keep, the replica of a database', () => {
     const [first, last] = partsOf(1);
     for (const value of [HOLD, first]) replica.handle(value, SESSION, 0);
     const next = { epoch: 2, node: 2, session: 8 };
-    expect(replica.handle(formatHold(next), next.session, 0)).to.equal('{"counts":2}');
+    expect(replica.handle(formatPromotion(next), next.session, 0)).to.equal('{"counts":2}');
     expect(readFileSync(replicaPath(directory, 0))).to.have.length(0);
     for (const value of [first, last]) {
       const part = parseChunk(value) ?? expect.fail('no part');

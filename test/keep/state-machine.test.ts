@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { NO_EPOCH, formatHold, formatEpochCheck } from '../../src/keep/common/log-entries.js';
+import { NO_EPOCH, formatPromotion, formatEpochCheck } from '../../src/keep/common/log-entries.js';
 import {
   isFailing,
   isLeaving,
@@ -23,16 +23,16 @@ type Input = ProgramEvent | ((request_id: number) => ProgramEvent);
 /** Applies the events and returns the effects other than timers. */
 function apply(state: ProgramState, ...events: readonly Input[]): ProgramEffect[] {
   return events
-    .flatMap((event) => step(state, typeof event === 'function' ? event(state.asks) : event))
+    .flatMap((event) => step(state, typeof event === 'function' ? event(state.last_request_id) : event))
     .filter(({ type }) => !type.endsWith('-timer'));
 }
 
 const responded =
   (response = COUNTS, is_latest = false): Input =>
-  (ask) => ({ type: 'answered', ask, answer: response, is_latest });
+  (request_id) => ({ type: 'answered', request_id, answer: response, is_latest });
 const polled =
   (parts: number | 'blocked' = 0, is_latest = false): Input =>
-  (ask) => ({ type: 'polled', ask, parts, is_latest });
+  (request_id) => ({ type: 'polled', request_id, parts, is_latest });
 const output = (no: number, bytes = 100): Input => ({ type: 'output', no, bytes });
 
 /** Returns the state of a primary whose program is running. */
@@ -63,26 +63,30 @@ describe('keep, the state machine of the primary', () => {
       { type: 'prepare', epoch: 2, is_first: false },
     ]);
     expect(apply(state, { type: 'prepared', epoch: 1 })).to.deep.equal([]);
-    expect(apply(state, { type: 'prepared', epoch: 2 })).to.deep.equal([{ type: 'poll', ask: 1 }]);
-    expect(apply(state, polled())).to.deep.equal([{ type: 'ask', ask: 2, text: formatEpochCheck(2) }]);
+    expect(apply(state, { type: 'prepared', epoch: 2 })).to.deep.equal([{ type: 'poll', request_id: 1 }]);
+    expect(apply(state, polled())).to.deep.equal([
+      { type: 'check-epoch', request_id: 2, text: formatEpochCheck(2) },
+    ]);
     expect(apply(state, responded('{"counts":2}'))).to.deep.equal([{ type: 'start' }]);
   });
 
   it('releases only the output that preceded the poll', () => {
     const state = running();
-    expect(apply(state, output(1))).to.deep.equal([{ type: 'poll', ask: 3 }]);
+    expect(apply(state, output(1))).to.deep.equal([{ type: 'poll', request_id: 3 }]);
     expect(apply(state, output(2), polled(2), output(3))).to.deep.equal([
-      { type: 'send', ask: 4, epoch: 1, no: 1, part: 0, is_last: false },
+      { type: 'send', request_id: 4, epoch: 1, no: 1, part: 0, is_last: false },
     ]);
     expect(apply(state, responded())).to.deep.equal([
-      { type: 'send', ask: 5, epoch: 1, no: 2, part: 1, is_last: true },
+      { type: 'send', request_id: 5, epoch: 1, no: 2, part: 1, is_last: true },
     ]);
     expect(apply(state, responded())).to.deep.equal([
       { type: 'release', upto: 1 },
       { type: 'confirmed' },
-      { type: 'poll', ask: 6 },
+      { type: 'poll', request_id: 6 },
     ]);
-    expect(apply(state, polled())).to.deep.equal([{ type: 'ask', ask: 7, text: formatEpochCheck(1) }]);
+    expect(apply(state, polled())).to.deep.equal([
+      { type: 'check-epoch', request_id: 7, text: formatEpochCheck(1) },
+    ]);
     expect(apply(state, responded())).to.deep.equal([{ type: 'release', upto: 3 }]);
   });
 
@@ -92,7 +96,7 @@ describe('keep, the state machine of the primary', () => {
     expect(apply(state, responded())).to.deep.equal([
       { type: 'release', upto: 2 },
       { type: 'confirmed' },
-      { type: 'poll', ask: 5 },
+      { type: 'poll', request_id: 5 },
     ]);
   });
 
@@ -108,20 +112,20 @@ describe('keep, the state machine of the primary', () => {
   describe('after a read', () => {
     const pollResult = (parts: number, is_latest = false): Input => ({
       type: 'polled',
-      ask: 6,
+      request_id: 6,
       parts,
       is_latest,
     });
-    const checked: Input = { type: 'answered', ask: 5, answer: COUNTS, is_latest: false };
-    const newCheck = { type: 'ask', ask: 7, text: formatEpochCheck(1) };
+    const checked: Input = { type: 'answered', request_id: 5, answer: COUNTS, is_latest: false };
+    const newCheck = { type: 'check-epoch', request_id: 7, text: formatEpochCheck(1) };
     let state: ProgramState;
 
     beforeEach(() => {
       state = running();
       apply(state, output(1), polled(), responded());
       expect(apply(state, output(2))).to.deep.equal([
-        { type: 'poll', ask: 6 },
-        { type: 'ask', ask: 5, text: formatEpochCheck(1) },
+        { type: 'poll', request_id: 6 },
+        { type: 'check-epoch', request_id: 5, text: formatEpochCheck(1) },
       ]);
     });
 
@@ -144,21 +148,23 @@ describe('keep, the state machine of the primary', () => {
     });
 
     it('checks the epoch again if the early check has failed', () => {
-      expect(apply(state, { type: 'failed', ask: 5 }, checked, pollResult(0))).to.deep.equal([newCheck]);
+      expect(apply(state, { type: 'failed', request_id: 5 }, checked, pollResult(0))).to.deep.equal([
+        newCheck,
+      ]);
     });
   });
 
   it('after an error, resends the same chunk, or polls again for all buffered output', () => {
     const state = running();
     apply(state, output(1), polled(1));
-    const late = { type: 'answered', ask: 4, answer: COUNTS, is_latest: true } as const;
-    expect(apply(state, { type: 'failed', ask: 4 }, late, output(2))).to.deep.equal([]);
+    const late = { type: 'answered', request_id: 4, answer: COUNTS, is_latest: true } as const;
+    expect(apply(state, { type: 'failed', request_id: 4 }, late, output(2))).to.deep.equal([]);
     expect(apply(state, { type: 'timer', timer: 'retry' })).to.deep.equal([
-      { type: 'send', ask: 5, epoch: 1, no: 1, part: 0, is_last: true },
+      { type: 'send', request_id: 5, epoch: 1, no: 1, part: 0, is_last: true },
     ]);
     apply(state, responded(), polled());
-    expect(apply(state, { type: 'failed', ask: 7 }, output(3))).to.deep.equal([]);
-    expect(apply(state, { type: 'timer', timer: 'retry' })).to.deep.equal([{ type: 'poll', ask: 8 }]);
+    expect(apply(state, { type: 'failed', request_id: 7 }, output(3))).to.deep.equal([]);
+    expect(apply(state, { type: 'timer', timer: 'retry' })).to.deep.equal([{ type: 'poll', request_id: 8 }]);
     apply(state, polled());
     expect(apply(state, responded())).to.deep.equal([{ type: 'release', upto: 3 }]);
   });
@@ -192,11 +198,11 @@ describe('keep, the state machine of the primary', () => {
   it('checks the epoch periodically even without output', () => {
     const state = running();
     const due = { type: 'timer', timer: 'poll' } as const;
-    expect(apply(state, due)).to.deep.equal([{ type: 'poll', ask: 3 }]);
+    expect(apply(state, due)).to.deep.equal([{ type: 'poll', request_id: 3 }]);
     expect(apply(state, polled())).to.deep.equal([]);
     expect(apply(state, due, polled())).to.deep.equal([
-      { type: 'poll', ask: 4 },
-      { type: 'ask', ask: 5, text: formatEpochCheck(1) },
+      { type: 'poll', request_id: 4 },
+      { type: 'check-epoch', request_id: 5, text: formatEpochCheck(1) },
     ]);
   });
 
@@ -204,9 +210,9 @@ describe('keep, the state machine of the primary', () => {
     const state = running();
     apply(state, output(1), polled('blocked'));
     expect(apply(state, polled('blocked'), output(2, 0))).to.deep.equal([
-      { type: 'ask', ask: 5, text: formatEpochCheck(1) },
+      { type: 'check-epoch', request_id: 5, text: formatEpochCheck(1) },
     ]);
-    expect(apply(state, responded(COUNTS, true))).to.deep.equal([{ type: 'poll', ask: 6 }]);
+    expect(apply(state, responded(COUNTS, true))).to.deep.equal([{ type: 'poll', request_id: 6 }]);
     apply(state, polled());
     expect(apply(state, responded())).to.deep.equal([{ type: 'release', upto: 2 }]);
   });
@@ -262,17 +268,19 @@ describe('keep, the state machine of the primary', () => {
     expect(step(state, members(3, 2))).to.deep.equal([wait]);
     expect(step(state, members(3, 1))).to.deep.equal([{ type: 'clear-timer', timer: 'failover' }]);
     expect(step(state, members(3, 2))).to.deep.equal([wait]);
-    const text = formatHold({ epoch: 2, node: 3, session: 9 });
-    expect(step(state, { type: 'timer', timer: 'failover' })).to.deep.equal([{ type: 'call', ask: 1, text }]);
-    expect(step(state, { type: 'failed', ask: 1 })).to.deep.equal([wait]);
+    const text = formatPromotion({ epoch: 2, node: 3, session: 9 });
+    expect(step(state, { type: 'timer', timer: 'failover' })).to.deep.equal([
+      { type: 'call', request_id: 1, text },
+    ]);
+    expect(step(state, { type: 'failed', request_id: 1 })).to.deep.equal([wait]);
   });
 
   it('requests a new epoch after it has missed commits', () => {
     const state = running();
     expect(apply(state, { type: 'lost-track' })).to.deep.equal([{ type: 'disconnect' }, { type: 'kill' }]);
-    const text = formatHold({ epoch: 2, node: 1, session: 7 });
+    const text = formatPromotion({ epoch: 2, node: 1, session: 7 });
     expect(apply(state, { type: 'timer', timer: 'failover' })).to.deep.equal([
-      { type: 'call', ask: 3, text },
+      { type: 'call', request_id: 3, text },
     ]);
   });
 
@@ -280,23 +288,23 @@ describe('keep, the state machine of the primary', () => {
     const state = running();
     const to = { node: 2, session: 8 };
     expect(apply(state, output(1), { type: 'move', to })).to.deep.equal([
-      { type: 'poll', ask: 3 },
+      { type: 'poll', request_id: 3 },
       { type: 'stop' },
     ]);
     // Output and commits during the shutdown are replicated like any others.
     apply(state, polled(), output(2), { type: 'ended' });
     expect(apply(state, responded())).to.deep.equal([
       { type: 'release', upto: 1 },
-      { type: 'poll', ask: 5 },
+      { type: 'poll', request_id: 5 },
     ]);
     apply(state, polled(1));
     expect(apply(state, responded())).to.deep.equal([
       { type: 'release', upto: 2 },
       { type: 'confirmed' },
-      { type: 'poll', ask: 7 },
+      { type: 'poll', request_id: 7 },
     ]);
-    const text = formatHold({ epoch: 2, ...to });
-    expect(apply(state, polled())).to.deep.equal([{ type: 'call', ask: 8, text }]);
+    const text = formatPromotion({ epoch: 2, ...to });
+    expect(apply(state, polled())).to.deep.equal([{ type: 'call', request_id: 8, text }]);
   });
 
   it('stops the program gracefully even if no other member can take over', () => {
@@ -305,7 +313,7 @@ describe('keep, the state machine of the primary', () => {
     expect(isLeaving(state)).to.equal(true);
     apply(state, { type: 'ended' });
     apply(state, responded(), polled(1));
-    expect(apply(state, responded())).to.deep.equal([{ type: 'confirmed' }, { type: 'poll', ask: 6 }]);
+    expect(apply(state, responded())).to.deep.equal([{ type: 'confirmed' }, { type: 'poll', request_id: 6 }]);
     expect(apply(state, polled())).to.deep.equal([{ type: 'disconnect' }]);
     expect(isLeaving(state)).to.equal(false);
   });

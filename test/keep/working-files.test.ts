@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { formatChunk, formatHold } from '../../src/keep/common/log-entries.js';
+import { formatChunk, formatPromotion } from '../../src/keep/common/log-entries.js';
 import { freshnessOf, type EpochState } from '../../src/keep/program/marker.js';
 import { MAX_SET_ASIDE } from '../../src/keep/program/set-aside.js';
 import { whyNoCheckout } from '../../src/keep/program/standby-check.js';
@@ -58,7 +58,7 @@ class Machine {
 
   hold(): void {
     this.#no = 0;
-    this.replica.handle(formatHold({ epoch: ++this.epoch, node: 1, session: SESSION }), SESSION, 0);
+    this.replica.handle(formatPromotion({ epoch: ++this.epoch, node: 1, session: SESSION }), SESSION, 0);
   }
 
   async promote(modes?: number[]): Promise<void> {

@@ -525,7 +525,7 @@ export const REPLICATION_MUTANTS = {
     [
       'keep/primary/state-machine',
       'if (primary === undefined) return; const isLater',
-      `if ($on && call?.ask === ask && answer?.type === 'counts')
+      `if ($on && call?.request_id === request_id && answer?.type === 'accepted')
           onEpoch(state, out, { ...state.epochs, ...call }); $&`,
     ],
   ],
@@ -560,7 +560,11 @@ export const REPLICATION_MUTANTS = {
   ],
   late_answer_counts: [
     'R4: a late response to an abandoned epoch check is used for the current one.',
-    ['keep/primary/state-machine', 'round.ask === ask', "$& || ($on && round.type === 'ask')"],
+    [
+      'keep/primary/state-machine',
+      'round.request_id === request_id',
+      "$& || ($on && round.type === 'check-epoch')",
+    ],
   ],
   blocked_poll_releases: [
     'R4: a poll that could not determine the commits is treated as one that found none.',
@@ -570,13 +574,13 @@ export const REPLICATION_MUTANTS = {
     'R4: a failed request is treated as accepted.',
     [
       'keep/primary/state-machine',
-      '|| !isAwaited(primary, ask)) return;',
+      '|| !isAwaited(primary, request_id)) return;',
       '$& if ($on) return onAccepted(state, out, primary, false);',
     ],
   ],
   other_change_repeated: [
     'A retry includes later commits under the same sequence number.',
-    ['keep/primary/state-machine', "round.type === 'ask') poll(", '$on || $&'],
+    ['keep/primary/state-machine', "round.type === 'check-epoch') poll(", '$on || $&'],
   ],
   own_files_read: [
     'R5: the program starts on the files left by an earlier epoch.',

@@ -2,7 +2,7 @@ import { MAX_LARGE_VALUE_COST } from '../../core/types/limits.js';
 
 /**
  * The state that results from applying the replication log (docs/explanation/sqlite-replication.md). An epoch
- * is the period in which one node is the primary. It starts with a `hold` entry, and only that node's
+ * is the period in which one node is the primary. It starts with a `promotion` entry, and only that node's
  * changesets are accepted in it. All nodes must apply the log identically, so the responses are part of the
  * format.
  *
@@ -43,7 +43,7 @@ export const NO_EPOCH: Epochs = {
 export const MAX_FILES = 9;
 
 /** The entry that promotes a node. It names the session because another node may submit it. */
-export interface Hold {
+export interface Promotion {
   readonly epoch: number;
   readonly node: number;
   readonly session: number;
@@ -91,8 +91,8 @@ export interface Applied {
 
 /** A parsed response. `counts`: accepted. `over`: rejected, with the current epoch and its primary. */
 export type LogResponse =
-  | { readonly type: 'counts'; readonly epoch: number }
-  | { readonly type: 'over'; readonly epoch: number; readonly node: number };
+  | { readonly type: 'accepted'; readonly epoch: number }
+  | { readonly type: 'superseded'; readonly epoch: number; readonly node: number };
 
 /** The maximum content of a chunk, which leaves space for the rest of the log entry. */
 export const MAX_CONTENT_LENGTH = MAX_LARGE_VALUE_COST - 128;
@@ -100,10 +100,10 @@ export const MAX_CONTENT_LENGTH = MAX_LARGE_VALUE_COST - 128;
 /** Entries have one canonical form, because JSON parsers differ and all nodes must respond identically. */
 const NUMBER = '(0|[1-9]\\d{0,15})';
 const FROM_ONE = '([1-9]\\d{0,15})';
-const HOLD = new RegExp(
+const PROMOTION = new RegExp(
   `^\\{"hold":${FROM_ONE},"node":${NUMBER},"session":${FROM_ONE}(?:,"files":([2-${MAX_FILES}]))?\\}$`,
 );
-const DIRECTORY_HOLD = new RegExp(
+const DIRECTORY_PROMOTION = new RegExp(
   `^\\{"hold":${FROM_ONE},"node":${NUMBER},"session":${FROM_ONE},"format":2\\}$`,
 );
 const PART = new RegExp(
@@ -111,8 +111,8 @@ const PART = new RegExp(
 );
 const PART_END = '"}';
 const EPOCH_CHECK = new RegExp(`^\\{"holds":${NUMBER}\\}$`);
-const COUNTS = new RegExp(`^\\{"counts":${NUMBER}\\}$`);
-const OVER = new RegExp(`^\\{"over":${NUMBER},"node":${NUMBER}\\}$`);
+const ACCEPTED = new RegExp(`^\\{"counts":${NUMBER}\\}$`);
+const SUPERSEDED = new RegExp(`^\\{"over":${NUMBER},"node":${NUMBER}\\}$`);
 const NO_CONTENT = /[^\w-]/;
 
 /** The response to any other value. It is replicated state, so its text must not change. */
@@ -120,7 +120,7 @@ const FOREIGN = JSON.stringify({
   error: 'this log belongs to a program that is kept: use another cluster for other values',
 });
 
-export function formatHold({ epoch, node, session, files = 1, is_directory }: Hold): string {
+export function formatPromotion({ epoch, node, session, files = 1, is_directory }: Promotion): string {
   const databases = files === 1 ? '' : `,"files":${files}`;
   const more = is_directory ? ',"format":2' : databases;
   return `{"hold":${epoch},"node":${node},"session":${session}${more}}`;
@@ -136,9 +136,9 @@ export function formatEpochCheck(epoch: number): string {
   return `{"holds":${epoch}}`;
 }
 
-export function parseHold(text: string): Hold | undefined {
-  const directory = numbersOf(DIRECTORY_HOLD, text);
-  const [epoch, node, session, files] = directory ?? numbersOf(HOLD, text) ?? [];
+export function parsePromotion(text: string): Promotion | undefined {
+  const directory = numbersOf(DIRECTORY_PROMOTION, text);
+  const [epoch, node, session, files] = directory ?? numbersOf(PROMOTION, text) ?? [];
   if (epoch === undefined || node === undefined || session === undefined) return undefined;
   return {
     epoch,
@@ -162,10 +162,10 @@ export function parseChunk(text: string): Chunk | undefined {
 
 /** Returns undefined if `text` is not a response to a replication entry. */
 export function parseResponse(text: string): LogResponse | undefined {
-  const [counts] = numbersOf(COUNTS, text) ?? [];
-  if (counts !== undefined) return { type: 'counts', epoch: counts };
-  const [epoch, node] = numbersOf(OVER, text) ?? [];
-  return epoch === undefined || node === undefined ? undefined : { type: 'over', epoch, node };
+  const [counts] = numbersOf(ACCEPTED, text) ?? [];
+  if (counts !== undefined) return { type: 'accepted', epoch: counts };
+  const [epoch, node] = numbersOf(SUPERSEDED, text) ?? [];
+  return epoch === undefined || node === undefined ? undefined : { type: 'superseded', epoch, node };
 }
 
 function numbersOf(form: RegExp, text: string): number[] | undefined {
@@ -176,8 +176,8 @@ function numbersOf(form: RegExp, text: string): number[] | undefined {
 
 /** Applies one log value, submitted by `session`. Every possible text has a response. */
 export function applyEntry(epochs: Epochs, value: string, session: number): Applied {
-  const hold = parseHold(value);
-  if (hold !== undefined) return applyHold(epochs, hold);
+  const promotion = parsePromotion(value);
+  if (promotion !== undefined) return applyPromotion(epochs, promotion);
   const part = parseChunk(value);
   if (part !== undefined) return applyChunk(epochs, part, session);
   return unchanged(epochs, respondToEpochCheck(epochs, value));
@@ -194,9 +194,9 @@ export function respondToEpochCheck(epochs: Epochs, value: string): string {
  * R1: epoch e + 1 starts only while the epoch is e. Repeating the entry of the current epoch succeeds without
  * effect. A node with a different number of databases than the log cannot be promoted.
  */
-function applyHold(epochs: Epochs, hold: Hold): Applied {
-  const { epoch, node, session, is_directory } = hold;
-  const files = is_directory ? epochs.files : (hold.files ?? 1);
+function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
+  const { epoch, node, session, is_directory } = promotion;
+  const files = is_directory ? epochs.files : (promotion.files ?? 1);
   const isMine = epoch === epochs.epoch && node === epochs.node && session === epochs.session;
   if (isMine) return unchanged(epochs, counts(epochs));
   const isNext = epoch === epochs.epoch + 1;

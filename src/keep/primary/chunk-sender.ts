@@ -43,7 +43,7 @@ export class ChunkSender {
   }
 
   #counts(part: number, answer: string | undefined): boolean {
-    if (answer === undefined || parseResponse(answer)?.type !== 'counts') return false;
+    if (answer === undefined || parseResponse(answer)?.type !== 'accepted') return false;
     this.#counted = Math.max(part, this.#counted);
     this.#answer = answer;
     return true;

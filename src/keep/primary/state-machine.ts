@@ -1,4 +1,10 @@
-import { NO_EPOCH, formatEpochCheck, parseResponse, formatHold, type Epochs } from '../common/log-entries.js';
+import {
+  NO_EPOCH,
+  formatEpochCheck,
+  parseResponse,
+  formatPromotion,
+  type Epochs,
+} from '../common/log-entries.js';
 
 /**
  * Decides on each node whether the managed program runs there, and when its output is released. R3 to R7
@@ -22,7 +28,7 @@ import { NO_EPOCH, formatEpochCheck, parseResponse, formatHold, type Epochs } fr
  *   next `poll`. `blocked` means that the commits cannot be determined yet: the round releases no output and
  *   at most confirms the epoch. `is_latest`: nothing has been committed since the poll. `is_partial`: the
  *   chunks only stage data. They release no output, the program does not start, and the next poll follows at once.
- * - `answered`, `failed`: the outcome of an `ask`, `send` or `call`. A failed request may have taken effect,
+ * - `answered`, `failed`: the outcome of an `request_id`, `send` or `call`. A failed request may have taken effect,
  *   or may do so later. `is_latest` is as above.
  * - `move`: switch over to `to` with all commits, without waiting for a failover timeout. If `to` is this
  *   node, the program stops in the same way and no node is promoted.
@@ -43,13 +49,18 @@ export type ProgramEvent =
   | { readonly type: 'output'; readonly no: number; readonly bytes: number }
   | {
       readonly type: 'polled';
-      readonly ask: number;
+      readonly request_id: number;
       readonly parts: number | 'blocked';
       readonly is_latest: boolean;
       readonly is_partial?: boolean;
     }
-  | { readonly type: 'answered'; readonly ask: number; readonly answer: string; readonly is_latest: boolean }
-  | { readonly type: 'failed'; readonly ask: number }
+  | {
+      readonly type: 'answered';
+      readonly request_id: number;
+      readonly answer: string;
+      readonly is_latest: boolean;
+    }
+  | { readonly type: 'failed'; readonly request_id: number }
   | { readonly type: 'move'; readonly to: Member }
   | { readonly type: 'restart' }
   | { readonly type: 'lost-track' }
@@ -74,20 +85,20 @@ export type ProgramEffect =
   /** Ask the program to exit, and kill it after a grace period. */
   | { readonly type: 'stop' }
   /** Capture the commits after those `confirmed`. The poll must start now and see every earlier commit. */
-  | { readonly type: 'poll'; readonly ask: number }
+  | { readonly type: 'poll'; readonly request_id: number }
   /** Submit the epoch check `text` as a linearizable read-only request. */
-  | { readonly type: 'ask'; readonly ask: number; readonly text: string }
+  | { readonly type: 'check-epoch'; readonly request_id: number; readonly text: string }
   /** Submit chunk `part` (from 0) of the last captured changeset, with this epoch and sequence number. */
   | {
       readonly type: 'send';
-      readonly ask: number;
+      readonly request_id: number;
       readonly epoch: number;
       readonly no: number;
       readonly part: number;
       readonly is_last: boolean;
     }
   /** Submit `text`, the entry that starts a new epoch. */
-  | { readonly type: 'call'; readonly ask: number; readonly text: string }
+  | { readonly type: 'call'; readonly request_id: number; readonly text: string }
   /** The last captured changeset is replicated and may be checkpointed. */
   | { readonly type: 'confirmed' }
   /** Release the buffered output up to this number, in order. */
@@ -193,7 +204,7 @@ export interface ProgramState {
   /** The epoch state of the local replica. */
   epochs: Epochs;
   /** The last epoch in which this node was the primary. */
-  last_held: number;
+  last_primary_epoch: number;
   leads: boolean;
   eligible: readonly Member[];
   /** Defined while this node considers itself the primary. */
@@ -204,9 +215,9 @@ export interface ProgramState {
   /** Whether `prepare` failed recently. */
   is_unprepared: boolean;
   /** The ID of the last poll or log request. */
-  asks: number;
+  last_request_id: number;
   /** The pending request to promote a member. */
-  call: (Member & { readonly ask: number; readonly epoch: number }) | undefined;
+  call: (Member & { readonly request_id: number; readonly epoch: number }) | undefined;
   awaits_failover: boolean;
 }
 
@@ -217,14 +228,14 @@ export function newProgramState(node: number, { files = 1, freeze_ms = FREEZE_MS
     freeze_ms,
     session: 0,
     epochs: NO_EPOCH,
-    last_held: 0,
+    last_primary_epoch: 0,
     leads: false,
     eligible: [],
     primary: undefined,
     program: 'none',
     failures: 0,
     is_unprepared: false,
-    asks: 0,
+    last_request_id: 0,
     call: undefined,
     awaits_failover: false,
   };
@@ -279,7 +290,7 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
     case 'answered':
       return onResponse(state, out, event);
     case 'failed':
-      return onFailed(state, out, event.ask);
+      return onFailed(state, out, event.request_id);
     case 'lost-track':
       if (primary === undefined) return;
       countFailures(state, out, 1);
@@ -301,8 +312,8 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
   const { primary, node, session } = state;
   if (primary !== undefined && epochs.epoch > primary.epoch) endEpoch(state, out);
   const isMine = epochs.node === node && epochs.session === session;
-  if (!isMine || epochs.epoch <= state.last_held) return;
-  state.last_held = epochs.epoch;
+  if (!isMine || epochs.epoch <= state.last_primary_epoch) return;
+  state.last_primary_epoch = epochs.epoch;
   state.primary = {
     epoch: epochs.epoch,
     is_first: !epochs.has_files,
@@ -344,7 +355,7 @@ function watchPrimary(state: ProgramState, out: ProgramEffect[]): void {
 function isPrimaryMissing(state: ProgramState): boolean {
   const { leads, eligible, epochs } = state;
   const holds = ({ node, session }: Member): boolean => node === epochs.node && session === epochs.session;
-  const hasGivenUp = holds(state) && state.primary === undefined && state.last_held === epochs.epoch;
+  const hasGivenUp = holds(state) && state.primary === undefined && state.last_primary_epoch === epochs.epoch;
   return hasGivenUp || (leads && eligible.length > 0 && !eligible.some(holds));
 }
 
@@ -364,9 +375,9 @@ function call(state: ProgramState, out: ProgramEffect[], member: Member): void {
     ({ is_directory: true } as const);
   const epoch = state.epochs.epoch + 1;
   const files = epoch === 1 ? state.files : state.epochs.files;
-  const ask = ++state.asks;
-  state.call = { ask, epoch, node, session };
-  out.push({ type: 'call', ask, text: formatHold({ epoch, node, session, files, ...format }) });
+  const request_id = ++state.last_request_id;
+  state.call = { request_id, epoch, node, session };
+  out.push({ type: 'call', request_id, text: formatPromotion({ epoch, node, session, files, ...format }) });
 }
 
 /* --- Program lifecycle --- */
@@ -402,7 +413,7 @@ function leave({ program }: ProgramState, out: ProgramEffect[], primary: Primary
 function onFound(state: ProgramState, out: ProgramEffect[], found: Polled): void {
   const { primary } = state;
   const round = primary?.round;
-  if (primary === undefined || round?.ask !== found.ask) return;
+  if (primary === undefined || round?.request_id !== found.request_id) return;
   onPolled(state, out, primary, found);
   const isEmpty = round.is_last && primary.round === undefined && !isStaging(found);
   if (!isEmpty || primary.target === undefined || state.call !== undefined) return;
@@ -460,16 +471,16 @@ export function hasFailed({ failures }: ProgramState): boolean {
 function onResponse(
   state: ProgramState,
   out: ProgramEffect[],
-  { ask, answer: text, is_latest }: Extract<ProgramEvent, { type: 'answered' }>,
+  { request_id, answer: text, is_latest }: Extract<ProgramEvent, { type: 'answered' }>,
 ): void {
   const { primary, call } = state;
   const answer = parseResponse(text);
-  if (call?.ask === ask) state.call = undefined;
+  if (call?.request_id === request_id) state.call = undefined;
   if (primary === undefined) return;
-  const isLater = answer?.type === 'over' && answer.epoch > primary.epoch;
+  const isLater = answer?.type === 'superseded' && answer.epoch > primary.epoch;
   if (isLater) return endEpoch(state, out);
-  if (!isAwaited(primary, ask)) return;
-  const isOver = answer?.type !== 'counts' || answer.epoch !== primary.epoch;
+  if (!isAwaited(primary, request_id)) return;
+  const isOver = answer?.type !== 'accepted' || answer.epoch !== primary.epoch;
   if (isOver) return endEpoch(state, out);
   onAccepted(state, out, primary, is_latest);
 }
@@ -494,10 +505,10 @@ function onAccepted(
 }
 
 /** The outcome of the request is unknown. The epoch continues until the log reports its end. */
-function onFailed(state: ProgramState, out: ProgramEffect[], ask: number): void {
+function onFailed(state: ProgramState, out: ProgramEffect[], request_id: number): void {
   const { primary, call } = state;
-  if (call?.ask === ask) state.call = undefined;
-  if (primary === undefined || !isAwaited(primary, ask)) return;
+  if (call?.request_id === request_id) state.call = undefined;
+  if (primary === undefined || !isAwaited(primary, request_id)) return;
   scheduleRetry(out, primary);
 }
 
@@ -540,9 +551,9 @@ export interface SyncRound {
   is_blocked: boolean;
   /** Whether the changeset continues in the next round. */
   is_partial: boolean;
-  type: 'poll' | 'ask' | 'send';
+  type: 'poll' | 'check-epoch' | 'send';
   /** The ID of the pending request; undefined between a failure and the retry. */
-  ask: number | undefined;
+  request_id: number | undefined;
   /** The epoch check that started with the poll: its ID, or `confirmed` once it has succeeded. */
   early_check: number | 'confirmed' | undefined;
   /** The index of the chunk being sent, out of `parts`. */
@@ -584,12 +595,12 @@ function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState):
   const { output } = primary;
   const is_last = primary.stage === 'left';
   const expects_read = primary.is_reading && primary.stage === 'running' && hasBufferedOutput(primary);
-  const early_check = expects_read ? ++state.asks : undefined;
-  const ask = ++state.asks;
+  const early_check = expects_read ? ++state.last_request_id : undefined;
+  const request_id = ++state.last_request_id;
   primary.is_due = false;
   primary.round = {
     type: 'poll',
-    ask,
+    request_id,
     early_check,
     output,
     is_blocked: false,
@@ -599,9 +610,9 @@ function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState):
     is_last,
     ends: output,
   };
-  out.push({ type: 'poll', ask });
+  out.push({ type: 'poll', request_id });
   if (early_check !== undefined)
-    out.push({ type: 'ask', ask: early_check, text: formatEpochCheck(primary.epoch) });
+    out.push({ type: 'check-epoch', request_id: early_check, text: formatEpochCheck(primary.epoch) });
 }
 
 /**
@@ -628,21 +639,21 @@ function onPolled(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
   }
   const isConfirmed = ++primary.polls < POLLS_PER_EPOCH_CHECK && primary.stage !== 'confirming';
   if (!is_waiting && (isConfirmed || (round.is_last && !isStaging(polled)))) return endRound(out, primary);
-  round.type = 'ask';
+  round.type = 'check-epoch';
   const early_check = has_later_bytes ? undefined : round.early_check;
   if (early_check === 'confirmed') return onAcknowledged(state, out, primary, false);
-  round.ask = early_check ?? ++state.asks;
+  round.request_id = early_check ?? ++state.last_request_id;
   if (early_check === undefined)
-    out.push({ type: 'ask', ask: round.ask, text: formatEpochCheck(primary.epoch) });
+    out.push({ type: 'check-epoch', request_id: round.request_id, text: formatEpochCheck(primary.epoch) });
 }
 
 function sendPart(state: ProgramState, out: ProgramEffect[], primary: PrimaryState, round: SyncRound): void {
   const { part, parts } = round;
-  const ask = (round.ask = ++state.asks);
+  const request_id = (round.request_id = ++state.last_request_id);
   round.type = 'send';
   out.push({
     type: 'send',
-    ask,
+    request_id,
     epoch: primary.epoch,
     no: primary.no + 1,
     part,
@@ -651,11 +662,11 @@ function sendPart(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
 }
 
 /**
- * Whether `ask` is the pending log request. A late response to a failed request is invalid for a later one.
+ * Whether `request_id` is the pending log request. A late response to a failed request is invalid for a later one.
  */
-function isAwaited({ round }: PrimaryState, ask: number): boolean {
-  if (round === undefined || round.type === 'poll') return round?.early_check === ask;
-  return round.ask === ask;
+function isAwaited({ round }: PrimaryState, request_id: number): boolean {
+  if (round === undefined || round.type === 'poll') return round?.early_check === request_id;
+  return round.request_id === request_id;
 }
 
 /**
@@ -695,7 +706,7 @@ function endRound(out: ProgramEffect[], primary: PrimaryState): void {
 function scheduleRetry(out: ProgramEffect[], primary: PrimaryState): void {
   primary.is_reading = false;
   if (primary.round?.type === 'poll') return void (primary.round.early_check = undefined);
-  if (primary.round !== undefined) primary.round.ask = undefined;
+  if (primary.round !== undefined) primary.round.request_id = undefined;
   out.push({ type: 'set-timer', timer: 'retry', after_ms: RETRY_MS });
 }
 
@@ -705,7 +716,7 @@ function scheduleRetry(out: ProgramEffect[], primary: PrimaryState): void {
  */
 function retry(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   const { round } = primary;
-  if (round === undefined || round.ask !== undefined) return;
-  if (round.type === 'ask') poll(state, out, primary);
+  if (round === undefined || round.request_id !== undefined) return;
+  if (round.type === 'check-epoch') poll(state, out, primary);
   else sendPart(state, out, primary, round);
 }

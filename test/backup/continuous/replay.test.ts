@@ -8,7 +8,7 @@ import { readRecoverySource } from '../../../src/backup/recovery-source.js';
 import { replayReplica } from '../../../src/backup/replay-replica.js';
 import { replicaCommand } from '../../../src/cli/arguments/keep-flags.js';
 import { describeError } from '../../../src/common/errors.js';
-import { formatChunk, formatHold } from '../../../src/keep/common/log-entries.js';
+import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
 import { replicaPath } from '../../../src/keep/replica/replica.js';
 import { encodeChangeset } from '../../../src/keep/sqlite/changeset.js';
 import { itSlow } from '../../faults/support/mode.js';
@@ -16,7 +16,7 @@ import { FakeNode, MemoryStore } from './fake-node.js';
 
 const PAGE_BYTES = 512;
 
-const hold = (epoch: number): string => formatHold({ epoch, node: 1, session: 65_537 });
+const hold = (epoch: number): string => formatPromotion({ epoch, node: 1, session: 65_537 });
 
 /** A changeset that replaces the text of a database's only page. */
 function change(epoch: number, no: number, before: string | undefined, after: string): string {

@@ -123,7 +123,9 @@ export class Primary {
   async #promote(): Promise<void> {
     const epoch = ++this.#epoch;
     this.#chunks = 0;
-    this.#append(this.#environment.subject.formatHold({ epoch, node: 1, session: 1, is_directory: true }));
+    this.#append(
+      this.#environment.subject.formatPromotion({ epoch, node: 1, session: 1, is_directory: true }),
+    );
     const path = join(this.#top, REPLICATED);
     const paths = { path, configured_path: path, state_path: join(this.#top, STATE), private_paths: [] };
     const settings = {

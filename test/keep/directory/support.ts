@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { formatChunk, formatHold } from '../../../src/keep/common/log-entries.js';
+import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
 import { withMutantAsync } from '../../../tools/mutants/switches.js';
 import type { DIRECTORY_MUTANTS } from '../../../tools/mutants/table.js';
 import { itWithMutants } from '../../support/mutants.js';
@@ -135,7 +135,7 @@ export class Pair {
   hold(): void {
     this.#no = 0;
     this.append(
-      formatHold({ epoch: ++this.#epoch, node: this.primary.number, session: 1, is_directory: true }),
+      formatPromotion({ epoch: ++this.#epoch, node: this.primary.number, session: 1, is_directory: true }),
     );
   }
 

@@ -127,16 +127,16 @@ export class Incarnation {
       case 'stop':
         return this.#endProgram(effect.type === 'kill');
       case 'poll':
-        this.later(random.between(0, 0.3), () => this.#poll(effect.ask));
+        this.later(random.between(0, 0.3), () => this.#poll(effect.request_id));
         return;
-      case 'ask':
-        return this.#request(effect.ask, effect.text, true);
+      case 'check-epoch':
+        return this.#request(effect.request_id, effect.text, true);
       case 'call':
-        return this.#request(effect.ask, effect.text, false);
+        return this.#request(effect.request_id, effect.text, false);
       case 'send': {
-        const { epoch, no, part, is_last, ask } = effect;
+        const { epoch, no, part, is_last, request_id } = effect;
         const content = this.#found.parts[part] ?? '';
-        return this.#request(ask, formatChunk({ epoch, no, is_last, content }), false);
+        return this.#request(request_id, formatChunk({ epoch, no, is_last, content }), false);
       }
       case 'confirmed':
         this.#confirmed = this.#found.upto;
@@ -265,19 +265,19 @@ export class Incarnation {
   #disconnect(): void {
     const { counters, log } = this.world;
     if (this.#waiting.length > 0) counters.add('epochs ended with buffered output');
-    if (log.epochs.epoch > this.state.last_held) counters.add('epochs ended by another');
+    if (log.epochs.epoch > this.state.last_primary_epoch) counters.add('epochs ended by another');
     this.#waiting = [];
     this.#is_connected = false;
   }
 
   /** Captures the current commits as a changeset of one or more chunks. The program keeps running. */
-  #poll(ask: number): void {
+  #poll(request_id: number): void {
     const { random } = this.world;
     const { commits } = this.node.machine.file;
     if (this.state.primary?.stage === 'running' && random.chance(0.05)) {
       this.world.counters.add('polls that were blocked');
       this.later(random.between(0, 20), () =>
-        this.handle({ type: 'polled', ask, parts: 'blocked', is_latest: false }),
+        this.handle({ type: 'polled', request_id, parts: 'blocked', is_latest: false }),
       );
       return;
     }
@@ -287,7 +287,7 @@ export class Incarnation {
       this.#found = { upto: this.#confirmed, parts: [''] };
       const parts = random.integer(0, 1);
       this.later(random.between(0, 5), () =>
-        this.handle({ type: 'polled', ask, parts, is_latest: false, is_partial: true }),
+        this.handle({ type: 'polled', request_id, parts, is_latest: false, is_partial: true }),
       );
       return;
     }
@@ -297,7 +297,7 @@ export class Incarnation {
     const report = (parts: number): void => {
       const isLatest = (): boolean => this.node.machine.file.commits.length === upto;
       this.later(random.between(0, 0.3), () =>
-        this.handle({ type: 'polled', ask, parts, is_latest: isLatest() }),
+        this.handle({ type: 'polled', request_id, parts, is_latest: isLatest() }),
       );
     };
     if (upto === this.#confirmed) return report(0);
@@ -312,15 +312,15 @@ export class Incarnation {
     report(parts.length);
   }
 
-  #request(ask: number, text: string, isRead: boolean): void {
+  #request(request_id: number, text: string, isRead: boolean): void {
     this.world.log.request(this, text, isRead, (response) => {
       if (this.#is_over) return;
-      if (response === undefined) return this.handle({ type: 'failed', ask });
+      if (response === undefined) return this.handle({ type: 'failed', request_id });
       const parsed = parseResponse(response);
-      if (parsed?.type === 'over') this.#reported_epoch = Math.max(this.#reported_epoch, parsed.epoch);
+      if (parsed?.type === 'superseded') this.#reported_epoch = Math.max(this.#reported_epoch, parsed.epoch);
       else this.#confirmed_at = this.world.schedule.now_ms;
       const is_latest = this.node.machine.file.commits.length === this.#polled;
-      this.handle({ type: 'answered', ask, answer: response, is_latest });
+      this.handle({ type: 'answered', request_id, answer: response, is_latest });
     });
   }
 }

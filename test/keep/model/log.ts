@@ -65,7 +65,7 @@ export class Log {
       if (isTimedOut) this.counters.add('responses after a timeout');
       timeout.cancelled = true;
       const parsed = parseResponse(response);
-      if (parsed?.type === 'counts') this.checker.confirmed(parsed.epoch, sent_at);
+      if (parsed?.type === 'accepted') this.checker.confirmed(parsed.epoch, sent_at);
       done(response);
     };
     const { session } = sender;
