@@ -44,12 +44,12 @@ export function baselineOfOneRequest_us({ fdatasync, udp, tcp }: Baseline): numb
 }
 
 export async function measureBaseline(
-  folder: string,
+  directory: string,
   ports: EchoPorts,
   scale: BaselineScale,
 ): Promise<Baseline> {
-  const write_bytes_per_s = sequentialWrite(folder, scale.write_bytes);
-  const fdatasync = flushes(folder, scale.samples);
+  const write_bytes_per_s = sequentialWrite(directory, scale.write_bytes);
+  const fdatasync = flushes(directory, scale.samples);
   const udp = await udpRoundTrips(ports.udp, scale.samples);
   const tcp = await tcpRoundTrips(ports.tcp, scale.samples);
   return { fdatasync, udp, tcp, write_bytes_per_s };
@@ -78,8 +78,8 @@ export function middleBaseline(rounds: readonly Baseline[]): Baseline {
   };
 }
 
-function sequentialWrite(folder: string, bytes: number): number {
-  const path = join(folder, 'sequential');
+function sequentialWrite(directory: string, bytes: number): number {
+  const path = join(directory, 'sequential');
   const block = Buffer.alloc(WRITE_BYTES, 'x');
   const file = openSync(path, 'w');
   try {
@@ -93,8 +93,8 @@ function sequentialWrite(folder: string, bytes: number): number {
   }
 }
 
-function flushes(folder: string, samples: number): LatencySummary {
-  const path = join(folder, 'preallocated');
+function flushes(directory: string, samples: number): LatencySummary {
+  const path = join(directory, 'preallocated');
   const file = openSync(path, 'w');
   const histogram = new Histogram();
   try {

@@ -24,14 +24,14 @@ export interface ClusterOptions {
   readonly nodes: number;
   /** Application placement. The default on one machine is leader-only. */
   readonly app_on?: AppPlace;
-  /** Flags that replace the key-value application. `folder` is the cluster's directory. */
-  readonly runs?: (node: number, folder: string) => readonly string[];
+  /** Flags that replace the key-value application. `directory` is the cluster's directory. */
+  readonly runs?: (node: number, directory: string) => readonly string[];
   /** Additional environment variables for the nodes and their applications. */
   readonly env?: Readonly<Record<string, string>>;
   /** Parent of the data directories. */
-  readonly folder: string;
+  readonly directory: string;
   /** If set, nodes write CPU profiles here on exit. */
-  readonly profile_folder?: string | undefined;
+  readonly profile_dir?: string | undefined;
 }
 
 /** CPU time of a cluster's processes by role, in microseconds. */
@@ -53,36 +53,36 @@ let clusters_made = 0;
 /** A new cluster of real nodes on this machine, by default with the key-value application. */
 export class BenchCluster {
   readonly nodes: readonly BenchNode[];
-  readonly folder: string;
+  readonly directory: string;
 
-  private constructor(nodes: readonly BenchNode[], folder: string) {
+  private constructor(nodes: readonly BenchNode[], directory: string) {
     this.nodes = nodes;
-    this.folder = folder;
+    this.directory = directory;
   }
 
   static async start(options: ClusterOptions): Promise<BenchCluster> {
-    const folder = join(options.folder, `cluster-${++clusters_made}`);
-    await mkdir(folder, { recursive: true });
+    const directory = join(options.directory, `cluster-${++clusters_made}`);
+    await mkdir(directory, { recursive: true });
     const ports = await freePorts(2 * options.nodes);
     const address = (port: number | undefined): Address => ({ address: LOOPBACK, port: String(port) });
     const addresses = ports.slice(0, options.nodes).map(address);
-    const { app_on = 'leader', env = {}, profile_folder } = options;
+    const { app_on = 'leader', env = {}, profile_dir } = options;
     const nodes = addresses.map(
       (own, i) =>
         new BenchNode({
           address: own,
           http: address(ports[options.nodes + i]),
           peers: addresses.filter((other) => other !== own),
-          folder,
+          directory,
           env,
           flags: [
-            ...(options.runs?.(i, folder) ?? ['--app', 'kvapp', '--app-on', app_on]),
+            ...(options.runs?.(i, directory) ?? ['--app', 'kvapp', '--app-on', app_on]),
             ...['--max-connections', String(MAX_CONNECTIONS)],
           ],
-          node_flags: profile_folder === undefined ? [] : profilingInto(profile_folder),
+          node_flags: profile_dir === undefined ? [] : profilingInto(profile_dir),
         }),
     );
-    const cluster = new BenchCluster(nodes, folder);
+    const cluster = new BenchCluster(nodes, directory);
     try {
       await Promise.all(nodes.map((node) => node.init()));
       await cluster.startAll();
@@ -139,7 +139,7 @@ export class BenchCluster {
   /** Stops all nodes and deletes their data. */
   async remove(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.end('SIGTERM')));
-    await rm(this.folder, { recursive: true, force: true });
+    await rm(this.directory, { recursive: true, force: true });
   }
 }
 
@@ -158,6 +158,6 @@ export function appPid({ app }: AgentStatus): number {
 }
 
 /** Node.js flags for a CPU profile that attributes functions to their unbundled files. */
-function profilingInto(folder: string): string[] {
-  return ['--conditions=modules', '--cpu-prof', `--cpu-prof-dir=${folder}`];
+function profilingInto(directory: string): string[] {
+  return ['--conditions=modules', '--cpu-prof', `--cpu-prof-dir=${directory}`];
 }

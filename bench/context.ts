@@ -16,9 +16,9 @@ import type { Scale } from './scale.js';
 export interface Context {
   readonly scale: Scale;
   /** Directory for temporary data, which is deleted at the end of the run. */
-  readonly folder: string;
+  readonly directory: string;
   /** Directory for CPU profiles. Undefined if profiling is off. */
-  readonly profile_folder: string | undefined;
+  readonly profile_dir: string | undefined;
   readonly baseline: Baseline;
   readonly generator: Generator;
   /** Reports progress. Must be called `Measure.steps` times. */

@@ -7,7 +7,7 @@ import type { Table } from './report.js';
 const GIB = 2 ** 30;
 
 /** Describes the machine and software versions of a run. */
-export function machineTable(folder: string): Table {
+export function machineTable(directory: string): Table {
   const all = cpus();
   const models = [...new Set(all.map(({ model }) => model.trim()))];
   return {
@@ -16,7 +16,7 @@ export function machineTable(folder: string): Table {
       ['processors', `${all.length} × ${models.join(', ')}`],
       ['memory', `${(totalmem() / GIB).toFixed(1)} GiB`],
       ['system', `Linux ${release()}`],
-      ["file system of the nodes' data", fileSystem(folder)],
+      ["file system of the nodes' data", fileSystem(directory)],
       ['Node', process.version],
       ['paxosd', `${VERSION}, commit ${commit()}`],
     ],
@@ -35,8 +35,8 @@ function output(command: string, args: readonly string[]): string | undefined {
   }
 }
 
-function fileSystem(folder: string): string {
-  const line = output('stat', ['--file-system', '--format=%T', folder]);
+function fileSystem(directory: string): string {
+  const line = output('stat', ['--file-system', '--format=%T', directory]);
   return line?.trim() ?? 'unknown';
 }
 

@@ -79,8 +79,8 @@ try {
     only: flags.only,
     peers: flags.peer,
     profile: flags.profile === true,
-    data_folder: flags.dataDir,
-    out_folder: flags.out,
+    data_dir: flags.dataDir,
+    out_dir: flags.out,
     command: ['npm run bench --', ...process.argv.slice(2)].join(' '),
     startProgress,
   });

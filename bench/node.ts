@@ -21,7 +21,7 @@ export interface BenchNodeOptions {
   readonly address: Address;
   readonly http: Address;
   readonly peers: readonly Address[];
-  readonly folder: string;
+  readonly directory: string;
   /** Additional environment variables. */
   readonly env: Readonly<Record<string, string>>;
   /** Additional flags for `paxosd start`. */
@@ -43,7 +43,7 @@ export class BenchNode {
     this.#options = options;
     this.address = options.address;
     this.name = `${options.address.address}:${options.address.port}`;
-    this.directory = join(options.folder, `node-${options.address.port}`);
+    this.directory = join(options.directory, `node-${options.address.port}`);
   }
 
   get pid(): number {

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
-import { packageFolder } from '../src/cluster/common/version.js';
+import { packageDirectory } from '../src/cluster/common/version.js';
 
 /** The package directory. */
-export const PROJECT = packageFolder();
+export const PROJECT = packageDirectory();
 
 /**
  * The built command, so that the benchmark measures the shipped code. BENCH_CHECKOUT names another built

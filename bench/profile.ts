@@ -29,14 +29,14 @@ const US_PER_MS = 1000;
 const IDLE = '(idle)';
 
 /**
- * Summarizes the self time of functions in the CPU profiles in `folder`. Samples before `from_ms` are
+ * Summarizes the self time of functions in the CPU profiles in `directory`. Samples before `from_ms` are
  * excluded, because they cover startup and JIT warm-up.
  */
-export async function profileSection(folder: string, from_ms = 0): Promise<Section> {
-  const names = (await readdir(folder)).filter((name) => name.endsWith('.cpuprofile')).sort();
+export async function profileSection(directory: string, from_ms = 0): Promise<Section> {
+  const names = (await readdir(directory)).filter((name) => name.endsWith('.cpuprofile')).sort();
   const tables: Table[] = [];
   for (const name of names) {
-    const cpu_profile = JSON.parse(await readFile(join(folder, name), 'utf8')) as CpuProfile;
+    const cpu_profile = JSON.parse(await readFile(join(directory, name), 'utf8')) as CpuProfile;
     const profile = since(cpu_profile, from_ms * US_PER_MS);
     tables.push(hottest(name, profile), ...byPlace(profile));
   }

@@ -31,12 +31,12 @@ export function sectionText({ title, text, tables }: Section): string {
 
 /** Writes results.md and returns its path. */
 export async function writeReport(
-  folder: string,
+  directory: string,
   head: string,
   sections: readonly Section[],
 ): Promise<string> {
-  await mkdir(folder, { recursive: true });
-  const path = join(folder, 'results.md');
+  await mkdir(directory, { recursive: true });
+  const path = join(directory, 'results.md');
   await writeFile(path, `${[head, ...sections.map(sectionText)].join('\n\n')}\n`);
   return path;
 }

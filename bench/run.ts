@@ -49,9 +49,9 @@ export interface BenchOptions {
   /** Other systems to compare with. */
   readonly peers: readonly PeerName[];
   /** Directory for temporary cluster data. */
-  readonly data_folder: string;
+  readonly data_dir: string;
   /** Directory for results.md. */
-  readonly out_folder: string;
+  readonly out_dir: string;
   /** Whether nodes run with the CPU profiler. */
   readonly profile: boolean;
   /** The command line, for the report. */
@@ -72,15 +72,15 @@ export function measureNames(): string[] {
 export async function runBench(options: BenchOptions): Promise<string> {
   const { scale } = options;
   requireKnown(options);
-  await mkdir(options.data_folder, { recursive: true });
-  const folder = await mkdtemp(join(resolve(options.data_folder), 'run-'));
-  const removeAtOnce = (): void => rmSync(folder, { recursive: true, force: true });
+  await mkdir(options.data_dir, { recursive: true });
+  const directory = await mkdtemp(join(resolve(options.data_dir), 'run-'));
+  const removeAtOnce = (): void => rmSync(directory, { recursive: true, force: true });
   process.once('exit', removeAtOnce);
   const unavailable: string[] = [];
   const startPeers = async (context: Context): Promise<readonly Peer[]> => {
     const peers: Peer[] = [];
     for (const name of options.peers) {
-      const peer = await startPeer(name, await mkdtemp(join(folder, `${name}-`)), context);
+      const peer = await startPeer(name, await mkdtemp(join(directory, `${name}-`)), context);
       if (typeof peer !== 'string') peers.push(peer);
       else if (!unavailable.includes(peer)) {
         unavailable.push(peer);
@@ -92,20 +92,20 @@ export async function runBench(options: BenchOptions): Promise<string> {
   const measures = chosenMeasures(options, { count: options.peers.length, start: startPeers });
   const steps = measures.reduce((sum, measure) => sum + measure.steps(scale), 0);
   const progress = options.startProgress(steps + scale.rounds);
-  const shared = await open(options, folder, progress);
+  const shared = await open(options, directory, progress);
   try {
     const sections: Section[] = [];
     for (const measure of measures) sections.push(await measure.run(shared.context));
     await shared.close();
-    if (shared.context.profile_folder !== undefined) {
-      sections.push(await profileSection(shared.context.profile_folder, shared.loaded_ms()));
+    if (shared.context.profile_dir !== undefined) {
+      sections.push(await profileSection(shared.context.profile_dir, shared.loaded_ms()));
     }
-    const head = headText(options, shared.context.baseline, folder, unavailable);
-    return await writeReport(options.out_folder, head, sections);
+    const head = headText(options, shared.context.baseline, directory, unavailable);
+    return await writeReport(options.out_dir, head, sections);
   } finally {
     await shared.close();
     progress.end();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
     process.off('exit', removeAtOnce);
   }
 }
@@ -135,31 +135,31 @@ interface Shared {
   close(): Promise<void>;
 }
 
-async function open(options: BenchOptions, folder: string, progress: Progress): Promise<Shared> {
+async function open(options: BenchOptions, directory: string, progress: Progress): Promise<Shared> {
   const { scale } = options;
   const step = (text: string): void => progress.step(text);
-  const profile_folder = options.profile ? join(options.out_folder, 'profiles') : undefined;
-  if (profile_folder !== undefined) {
-    await rm(profile_folder, { recursive: true, force: true });
-    await mkdir(profile_folder, { recursive: true });
+  const profile_dir = options.profile ? join(options.out_dir, 'profiles') : undefined;
+  if (profile_dir !== undefined) {
+    await rm(profile_dir, { recursive: true, force: true });
+    await mkdir(profile_dir, { recursive: true });
   }
   const echo = await EchoProcess.start();
   const generator = new Generator();
   const freshCluster: Context['freshCluster'] = (count = 3, more = {}) =>
-    BenchCluster.start({ nodes: count, ...more, folder, profile_folder });
+    BenchCluster.start({ nodes: count, ...more, directory, profile_dir });
   const close = async (): Promise<void> => {
     await generator.end();
     if (echo.running) await echo.end();
   };
-  const baseline = await baselineInRounds(folder, echo, scale, step).catch(async (error: unknown) => {
+  const baseline = await baselineInRounds(directory, echo, scale, step).catch(async (error: unknown) => {
     await close();
     throw error;
   });
   let loaded_ms: number | undefined;
   const context: Context = {
     scale,
-    folder,
-    profile_folder,
+    directory,
+    profile_dir,
     baseline,
     generator,
     step,
@@ -170,7 +170,7 @@ async function open(options: BenchOptions, folder: string, progress: Progress): 
 }
 
 async function baselineInRounds(
-  folder: string,
+  directory: string,
   echo: EchoProcess,
   scale: Scale,
   step: (text: string) => void,
@@ -178,7 +178,7 @@ async function baselineInRounds(
   const rounds: Baseline[] = [];
   for (let round = 1; round <= scale.rounds; round++) {
     step(`the machine's baseline, round ${round}`);
-    rounds.push(await measureBaseline(folder, echo.ports, scale.baseline));
+    rounds.push(await measureBaseline(directory, echo.ports, scale.baseline));
   }
   return middleBaseline(rounds);
 }
@@ -186,7 +186,7 @@ async function baselineInRounds(
 function headText(
   { scale, command }: BenchOptions,
   baseline: Baseline,
-  folder: string,
+  directory: string,
   unavailable: readonly string[],
 ): string {
   const rounds = `${scale.rounds} ${scale.rounds === 1 ? 'round' : 'rounds'} of ${scale.measure_ms / 1000} s after ${scale.warm_up_ms / 1000} s of warm-up`;
@@ -209,7 +209,7 @@ function headText(
     `Measured ${new Date().toISOString().slice(0, 16)}Z by \`${command}\`: ${rounds}. Method: docs/explanation/performance.md. ` +
       'Compare figures only within one run.',
     ...unavailable,
-    tableText(machineTable(folder)),
+    tableText(machineTable(directory)),
     tableText(table),
     `Sequential write: ${figure(baseline.write_bytes_per_s / 1e6)} MB/s.`,
   ].join('\n\n');

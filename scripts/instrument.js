@@ -7,11 +7,11 @@ import { instrument, INSTRUMENTED_FILES } from '../dist/tools/mutants/instrument
 
 const COPY = 'dist/instrumented';
 
-for (const folder of ['src', 'tools', 'clients', 'bench', 'test']) {
-  for (const name of readdirSync(`dist/${folder}`, { recursive: true })) {
+for (const directory of ['src', 'tools', 'clients', 'bench', 'test']) {
+  for (const name of readdirSync(`dist/${directory}`, { recursive: true })) {
     if (!name.endsWith('.js')) continue;
-    mkdirSync(dirname(`${COPY}/${folder}/${name}`), { recursive: true });
-    copyFileSync(`dist/${folder}/${name}`, `${COPY}/${folder}/${name}`);
+    mkdirSync(dirname(`${COPY}/${directory}/${name}`), { recursive: true });
+    copyFileSync(`dist/${directory}/${name}`, `${COPY}/${directory}/${name}`);
   }
 }
 

@@ -51,7 +51,7 @@ export class KeptCluster {
     this.bare_port = bare_port;
     this.#cluster = cluster;
     this.#machines = cluster.nodes.map((node, i) => ({ node, front: fronts[i] ?? 0 }));
-    const words = [PROGRAM, join(cluster.folder, 'bare.db'), String(bare_port), 'directory'];
+    const words = [PROGRAM, join(cluster.directory, 'bare.db'), String(bare_port), 'directory'];
     this.#bare = endWithBench(spawn('python3', words, { stdio: ['ignore', 'ignore', 'inherit'] }));
   }
 
@@ -60,8 +60,8 @@ export class KeptCluster {
     { flags = [], kept = 'database', python = 'python3', round_trip_ms = 0 }: KeptOptions = {},
   ): Promise<KeptCluster> {
     const [bare_port = 0, ...ports] = await freePorts(1 + 2 * NODES);
-    const runs = (node: number, folder: string): string[] => {
-      const file = join(folder, `machine-${node}`, 'data.db');
+    const runs = (node: number, directory: string): string[] => {
+      const file = join(directory, `machine-${node}`, 'data.db');
       mkdirSync(dirname(file), { recursive: true });
       const port = String(ports[NODES + node]);
       const run = joinWords([python, PROGRAM, file, port, kept]);
@@ -83,8 +83,8 @@ export class KeptCluster {
     return new KeptCluster(await context.freshCluster(NODES, { runs, env }), ports, bare_port);
   }
 
-  get folder(): string {
-    return this.#cluster.folder;
+  get directory(): string {
+    return this.#cluster.directory;
   }
 
   roles(): Promise<Roles> {

@@ -19,7 +19,7 @@ export function postgresPrograms(): string | undefined {
   const versions = existsSync(VERSIONS) ? readdirSync(VERSIONS).sort((a, b) => Number(b) - Number(a)) : [];
   return versions
     .map((version) => join(VERSIONS, version, 'bin'))
-    .find((folder) => existsSync(join(folder, 'initdb')));
+    .find((directory) => existsSync(join(directory, 'initdb')));
 }
 
 /** PostgreSQL refuses to run as root. */
@@ -32,20 +32,20 @@ function serverUser(): { uid: number; gid: number } | undefined {
 export class PostgresCluster {
   readonly url: string;
   readonly #programs: string;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #user = serverUser();
   readonly #servers: ChildProcess[] = [];
 
-  private constructor(programs: string, folder: string, port: number) {
+  private constructor(programs: string, directory: string, port: number) {
     this.#programs = programs;
-    this.#folder = folder;
+    this.#directory = directory;
     this.url = `postgresql://bench@${LOOPBACK}:${port}/postgres`;
   }
 
-  /** `folder` must be a new path that the server's user can reach. */
-  static async start(programs: string, folder: string): Promise<PostgresCluster> {
+  /** `directory` must be a new path that the server's user can reach. */
+  static async start(programs: string, directory: string): Promise<PostgresCluster> {
     const ports = await freePorts(SERVERS);
-    const cluster = new PostgresCluster(programs, folder, ports[0] ?? 0);
+    const cluster = new PostgresCluster(programs, directory, ports[0] ?? 0);
     try {
       await cluster.#create(ports);
     } catch (error) {
@@ -56,10 +56,10 @@ export class PostgresCluster {
   }
 
   async #create(ports: readonly number[]): Promise<void> {
-    mkdirSync(this.#folder);
-    if (this.#user !== undefined) chownSync(this.#folder, this.#user.uid, this.#user.gid);
+    mkdirSync(this.#directory);
+    if (this.#user !== undefined) chownSync(this.#directory, this.#user.uid, this.#user.gid);
     for (const [i, port] of ports.entries()) {
-      const data = join(this.#folder, `server-${i}`);
+      const data = join(this.#directory, `server-${i}`);
       if (i === 0) {
         await this.#run('initdb', '--pgdata', data, '--username', 'bench', '--auth', 'trust', '--no-sync');
         const settings = [
@@ -79,7 +79,7 @@ export class PostgresCluster {
   }
 
   get #options(): { cwd: string; env: NodeJS.ProcessEnv; uid?: number; gid?: number } {
-    return { ...this.#user, cwd: this.#folder, env: { HOME: this.#folder, LC_ALL: 'C' } };
+    return { ...this.#user, cwd: this.#directory, env: { HOME: this.#directory, LC_ALL: 'C' } };
   }
 
   async #run(program: string, ...words: string[]): Promise<string> {
@@ -101,6 +101,6 @@ export class PostgresCluster {
   async remove(): Promise<void> {
     // SIGQUIT is PostgreSQL's immediate shutdown.
     for (const server of this.#servers) if (server.kill('SIGQUIT')) await once(server, 'exit');
-    await rm(this.#folder, { recursive: true, force: true });
+    await rm(this.#directory, { recursive: true, force: true });
   }
 }

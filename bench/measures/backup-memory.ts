@@ -43,14 +43,14 @@ async function measure(context: Context, size_mb: number): Promise<string[]> {
   const app = joinWords([process.execPath, benchProgram('large-state-app'), String(size_mb)]);
   const flags = ['--app', app, '--snapshot-log-bytes', String(SNAPSHOT_LOG_BYTES)];
   const cluster = await context.freshCluster(1, { runs: () => flags });
-  const { folder } = cluster;
+  const { directory } = cluster;
   const { leader: first } = await cluster.roles();
-  const store = join(folder, 'store');
+  const store = join(directory, 'store');
   const node = new BenchNode({
     address: first.address,
     http: { address: LOOPBACK, port: String((await freePorts(1))[0]) },
     peers: [],
-    folder,
+    directory,
     env: {},
     flags: [...flags, '--backup-to', store],
     node_flags: [],

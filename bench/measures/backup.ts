@@ -47,7 +47,7 @@ export const backup: Measure = {
   },
 };
 
-const storeOf = (folder: string): string => join(folder, 'store');
+const storeOf = (directory: string): string => join(directory, 'store');
 
 /** A cluster under test, and one turn of its load, which resolves to the writes per second. */
 interface Subject {
@@ -82,7 +82,7 @@ async function throughput(context: Context): Promise<Table> {
     ['key-value application, 10 × 50', application],
   ] as const) {
     const without = await start(context, []);
-    const store = await mkdtemp(join(context.folder, 'store-'));
+    const store = await mkdtemp(join(context.directory, 'store-'));
     const with_backup = await start(context, ['--backup-to', store, '--backup-every', '1s']);
     try {
       rows.push([name, ...(await compare(context, name, without, with_backup))]);
@@ -127,8 +127,8 @@ async function compare(
 
 async function database(context: Context): Promise<Table> {
   const [front = 0, port = 0] = await freePorts(2);
-  const runs = (_node: number, folder: string): string[] => {
-    const file = join(folder, 'machine', 'data.db');
+  const runs = (_node: number, directory: string): string[] => {
+    const file = join(directory, 'machine', 'data.db');
     const run = joinWords(['python3', join(PROJECT, 'bench', 'kept', 'program.py'), file, String(port)]);
     return [
       '--run',
@@ -138,7 +138,7 @@ async function database(context: Context): Promise<Table> {
       '--front',
       `${LOOPBACK}:${front}=${port}`,
       '--backup-to',
-      storeOf(folder),
+      storeOf(directory),
     ];
   };
   const cluster = await context.freshCluster(1, { runs });
@@ -187,8 +187,8 @@ async function putsPerDay(
   return ((requests.put - before.requests.put) * DAY_S * 1000) / (performance.now() - from_ms);
 }
 
-async function restoreSeconds({ folder }: BenchCluster): Promise<number> {
-  const words = [PAXOSD, 'restore', storeOf(folder), '--database', join(folder, 'restored.db')];
+async function restoreSeconds({ directory }: BenchCluster): Promise<number> {
+  const words = [PAXOSD, 'restore', storeOf(directory), '--database', join(directory, 'restored.db')];
   const from_ms = performance.now();
   const child = endWithBench(spawn(process.execPath, words, { stdio: 'ignore' }));
   const [code] = (await once(child, 'exit')) as [number | null];

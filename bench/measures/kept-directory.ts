@@ -138,7 +138,7 @@ async function bySize(context: Context): Promise<Table> {
     let created = 0;
     for (const mb of directory.mb) {
       context.step(`failover with a directory of ${mb} MB`);
-      const { bavail, bsize } = await statfs(cluster.folder);
+      const { bavail, bsize } = await statfs(cluster.directory);
       if (bavail * bsize < (mb - created) * MB * DISK_FACTOR) {
         rows.push([figure(mb), '0', 'not enough disk space']);
         continue;

@@ -59,7 +59,7 @@ function postgresMeasure(name: string, variant: string, options: KeptOptions): M
       ];
       const cluster = await KeptCluster.start(context, { ...options, python });
       try {
-        const tables = await withPostgres(programs, python, cluster.folder, (peer) =>
+        const tables = await withPostgres(programs, python, cluster.directory, (peer) =>
           compare(context, cluster, peer),
         );
         return { title, text, tables };
@@ -79,12 +79,12 @@ export const POSTGRES_MEASURES: readonly Measure[] = [
 async function withPostgres<T>(
   programs: string,
   python: string,
-  folder: string,
+  directory: string,
   use: (peer: System) => Promise<T>,
 ): Promise<T> {
   // The server may run as another user, who must be able to enter the run's private directory.
-  chmodSync(dirname(folder), 0o711);
-  const postgres = await PostgresCluster.start(programs, join(folder, 'postgres'));
+  chmodSync(dirname(directory), 0o711);
+  const postgres = await PostgresCluster.start(programs, join(directory, 'postgres'));
   const [port = 0] = await freePorts(1);
   const program = endWithBench(spawn(python, [PROGRAM, postgres.url, String(port)], { stdio: 'ignore' }));
   try {

@@ -35,15 +35,15 @@ interface GoResult {
  * Starts three etcd nodes on the loopback, with their data on the same disk and the default flush on every
  * write. Resolves with an error message if etcd or Go is unavailable.
  */
-export async function startEtcd(folder: string): Promise<Peer | string> {
+export async function startEtcd(directory: string): Promise<Peer | string> {
   const etcd = await findEtcd();
   if (etcd === undefined) {
     return '--peer etcd: no etcd is on the PATH; install it (Debian: apt-get install etcd-server). Skipping it.';
   }
-  const generator = await buildGo(GENERATOR, join(folder, 'etcd-load'));
+  const generator = await buildGo(GENERATOR, join(directory, 'etcd-load'));
   if (!generator.ok)
     return `--peer etcd: its load generator cannot be built: ${generator.why}. Skipping etcd.`;
-  const cluster = await EtcdCluster.start(join(folder, 'etcd'));
+  const cluster = await EtcdCluster.start(join(directory, 'etcd'));
   return new Etcd(cluster, generator.path, `${etcd}, loaded by ${generator.versions}`);
 }
 
@@ -67,8 +67,8 @@ class EtcdCluster {
     this.nodes = nodes;
   }
 
-  static async start(folder: string): Promise<EtcdCluster> {
-    await mkdir(folder, { recursive: true });
+  static async start(directory: string): Promise<EtcdCluster> {
+    await mkdir(directory, { recursive: true });
     const ports = await freePorts(2 * NODES);
     const url = (port: number | undefined): string => `http://${LOOPBACK}:${port ?? 0}`;
     const members = Array.from({ length: NODES }, (_, i) => ({
@@ -79,7 +79,7 @@ class EtcdCluster {
     const initial = members.map(({ name, peer }) => `${name}=${peer}`).join(',');
     const nodes = new Map<string, ChildProcess>();
     for (const { name, client, peer } of members) {
-      const words = ['--name', name, '--data-dir', join(folder, name), '--log-level', 'warn'];
+      const words = ['--name', name, '--data-dir', join(directory, name), '--log-level', 'warn'];
       const clients = ['--listen-client-urls', client, '--advertise-client-urls', client];
       const peers = ['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer];
       const cluster = ['--initial-cluster', initial, '--initial-cluster-state', 'new'];
@@ -87,7 +87,7 @@ class EtcdCluster {
         stdio: ['ignore', 'ignore', 'pipe'],
         env: { PATH: process.env['PATH'] },
       });
-      child.stderr.pipe(createWriteStream(join(folder, `${name}.log`)));
+      child.stderr.pipe(createWriteStream(join(directory, `${name}.log`)));
       nodes.set(client, endWithBench(child));
     }
     const cluster = new EtcdCluster(nodes);

@@ -12,14 +12,14 @@ export function isPeerName(name: string): name is PeerName {
   return PEER_NAMES.some((known) => known === name);
 }
 
-/** Starts another system with its data in `folder`. Resolves with an error message if it is unavailable. */
-export function startPeer(name: PeerName, folder: string, context: Context): Promise<Peer | string> {
+/** Starts another system with its data in `directory`. Resolves with an error message if it is unavailable. */
+export function startPeer(name: PeerName, directory: string, context: Context): Promise<Peer | string> {
   switch (name) {
     case 'dragonboat':
-      return RaftPeer.start(DRAGONBOAT, folder, context);
+      return RaftPeer.start(DRAGONBOAT, directory, context);
     case 'hashicorp':
-      return RaftPeer.start(HASHICORP, folder, context);
+      return RaftPeer.start(HASHICORP, directory, context);
     case 'etcd':
-      return startEtcd(folder);
+      return startEtcd(directory);
   }
 }

@@ -64,14 +64,14 @@ export class RaftPeer implements Peer {
   }
 
   /**
-   * Starts the servers with their files in `folder`. Resolves with an error message if they cannot be built.
+   * Starts the servers with their files in `directory`. Resolves with an error message if they cannot be built.
    */
   static async start(
     { name, modules, description }: RaftLibrary,
-    folder: string,
+    directory: string,
     { generator, scale }: Pick<Context, 'generator' | 'scale'>,
   ): Promise<RaftPeer | string> {
-    const own = join(folder, name);
+    const own = join(directory, name);
     await mkdir(own, { recursive: true });
     const program = join(own, 'server');
     const built = await buildGo({ module: 'raft', package: `./${name}`, about: modules }, program);
@@ -126,13 +126,13 @@ export class RaftPeer implements Peer {
   }
 }
 
-async function startNodes(program: string, folder: string): Promise<Node[]> {
+async function startNodes(program: string, directory: string): Promise<Node[]> {
   const ports = await freePorts(2 * NODES);
   const at = (port: number): string => `${LOOPBACK}:${port}`;
   const addresses = ports.slice(NODES).map(at).join(',');
   return Promise.all(
     ports.slice(0, NODES).map(async (port, id) => {
-      const own = join(folder, `node-${id}`);
+      const own = join(directory, `node-${id}`);
       await mkdir(own);
       const flags = [`-id=${id}`, `-nodes=${addresses}`, `-listen=${at(port)}`, `-folder=${own}`];
       // The server exits when its standard input closes.

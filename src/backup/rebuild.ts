@@ -145,7 +145,7 @@ export async function rebuild(
     const [oldest] = best.snapshots;
     const snapshots = snapshotsToCopy(best, sources);
     for (const [from, name] of snapshots) {
-      await made.snapshots.makeFolder();
+      await made.snapshots.makeDirectory();
       await copySnapshotFiles(disk, from, made.part, name);
     }
     const { first, active_version, skips, time, configuration } = best.state.learner;

@@ -57,13 +57,13 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
   ] as const;
   for (const program of programs) await program.check();
   const answers = new Answers(from);
-  const folder = await mkdtemp(absolutePath(tmpdir(), 'paxosd-rehearse-'));
-  const cancelCleanup = removeOnSignal(folder);
-  const halfway = new SnapshotRoundTrip(join(folder, 'state'), from, last, state);
+  const directory = await mkdtemp(absolutePath(tmpdir(), 'paxosd-rehearse-'));
+  const cancelCleanup = removeOnSignal(directory);
+  const halfway = new SnapshotRoundTrip(join(directory, 'state'), from, last, state);
   try {
     await run(programs, options, { state, last, answers, halfway });
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
     cancelCleanup();
   }
   const askedAt = async (entry: Entry): Promise<string | undefined> => {

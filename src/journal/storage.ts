@@ -123,7 +123,7 @@ const OPEN_FLAGS: Record<OpenMode, number> = {
 
 /** Only the node's user and group may read client data. */
 const FILE_MODE = 0o640;
-const FOLDER_MODE = 0o750;
+const DIRECTORY_MODE = 0o750;
 /** The permission bits for other users. */
 const OTHERS = 0o007;
 
@@ -214,7 +214,7 @@ export const disk: Storage = {
   },
   list: (directory) => readdir(directory),
   async makeDirectory(path) {
-    await mkdir(path, FOLDER_MODE);
+    await mkdir(path, DIRECTORY_MODE);
   },
   rename,
   remove: unlink,

@@ -9,7 +9,7 @@ import type { WorkingFiles } from './program/working-files.js';
 
 export interface EligibilityOptions {
   /** The directory of the replica. */
-  readonly folder: string;
+  readonly replica_dir: string;
   readonly ports: readonly number[];
   readonly files: WorkingFiles;
   readonly program: Pick<Program, 'fault'>;
@@ -45,9 +45,9 @@ export class Eligibility {
    * stale.
    */
   async pollStandby(is_replica: boolean): Promise<void> {
-    const { folder, ports, files, program, log } = this.#options;
+    const { replica_dir, ports, files, program, log } = this.#options;
     try {
-      this.#ineligible = (await program.fault()) ?? (await whyNoCheckout(folder, files.paths));
+      this.#ineligible = (await program.fault()) ?? (await whyNoCheckout(replica_dir, files.paths));
       const port = is_replica ? ports.find(isUsedByOther) : undefined;
       this.#port_conflict =
         port === undefined

@@ -19,7 +19,7 @@ import { tryResolveLinks } from './sqlite/paths.js';
 /** The flags that name the program's data. */
 export interface DataSettings {
   /** The directory of this node's replica. */
-  readonly folder: string;
+  readonly replica_dir: string;
   /** The program's databases as absolute paths, and as the user named them. */
   readonly files: readonly string[];
   readonly names: readonly string[];
@@ -57,39 +57,48 @@ export class ProgramData {
   #directory_poll: Promise<void> | undefined;
 
   constructor(options: ProgramDataOptions) {
-    const { folder, files: paths, names, directory, is_shared, ports, program, peers, log } = options;
+    const { replica_dir, files: paths, names, directory, is_shared, ports, program, peers, log } = options;
     const isOwn = ({ journal, entry }: Pick<Marker, 'journal' | 'entry'>): boolean =>
       peers()?.isMemberJournal(journal) === true && (peers()?.committed ?? 0) >= entry;
     const cluster: KeptDirectoryOptions['cluster'] = () => ({
       journal: peers()?.journal ?? '',
       entry: peers()?.committed ?? 0,
     });
-    const control = (this.control = new ControlClient(folder, log));
+    const control = (this.control = new ControlClient(replica_dir, log));
     this.#options = options;
-    this.names = new DatabaseNames(folder, names);
+    this.names = new DatabaseNames(replica_dir, names);
     this.#directory =
       directory &&
-      new KeptDirectory({ ...directory, databases: paths, is_shared, folder, control, cluster, isOwn, log });
+      new KeptDirectory({
+        ...directory,
+        databases: paths,
+        is_shared,
+        replica_dir,
+        control,
+        cluster,
+        isOwn,
+        log,
+      });
     this.files = new WorkingFiles({
       paths,
-      folder,
+      replica_dir,
       log,
       isOwn,
       isActive: () => this.#directory?.is_exclusive !== true,
       isStalled: () => this.#volumes.is_stalled,
     });
-    this.#eligibility = new Eligibility({ folder, ports, files: this.files, program, log });
+    this.#eligibility = new Eligibility({ replica_dir, ports, files: this.files, program, log });
     this.#volumes = new VolumeMonitor({ volumes: () => this.#listVolumes(), log });
   }
 
   /** The databases of `--keep DIR` are on the volume of the directory. */
   #listVolumes(): Volume[] {
-    const { folder, files } = this.#options;
+    const { replica_dir, files } = this.#options;
     const program =
       this.#directory?.is_certain === true
         ? [this.#directory.volume]
         : files.map((name) => ({ name, directory: dirname(tryResolveLinks(name)) }));
-    return [...program, { name: folder, directory: folder }];
+    return [...program, { name: replica_dir, directory: replica_dir }];
   }
 
   get #epochs(): Epochs {

@@ -219,7 +219,7 @@ export class ProgramManager {
 
   /** Joins the cluster. The program may run here from now on. */
   async begin(peers: ReplicationPeers): Promise<void> {
-    const { folder, files, log } = this.#options;
+    const { replica_dir, files, log } = this.#options;
     this.#peers = peers;
     peers.attach({
       report: () => this.#report,
@@ -235,7 +235,7 @@ export class ProgramManager {
     this.#pollReplica();
     await this.#pollMachine();
     await this.#work;
-    this.#watcher = watchReplicaState(folder, () => this.#pollReplica());
+    this.#watcher = watchReplicaState(replica_dir, () => this.#pollReplica());
     this.#poller.start();
     this.#interval = setInterval(() => void this.#pollMachine(), MACHINE_MS);
     this.#client = await LogClient.open(peers, (session) => this.#dispatch({ type: 'session', session }));
@@ -385,7 +385,7 @@ export class ProgramManager {
   }
 
   #newEpoch(number: number, peers: ReplicationPeers, is_directory: boolean): PrimaryEpoch {
-    const { folder, files: paths, run, is_shared, log } = this.#options;
+    const { replica_dir, files: paths, run, is_shared, log } = this.#options;
     const isCurrent = (): boolean => this.#state.primary?.epoch === number;
     const onLost = (): void => {
       if (!isCurrent()) return;
@@ -423,7 +423,7 @@ export class ProgramManager {
         is_only_copy: is_shared || peers.voters === 1,
       }),
       paths: is_directory ? [] : paths,
-      folder,
+      replica_dir,
       run,
       log,
       files: this.#data.files,
@@ -563,7 +563,7 @@ export class ProgramManager {
   /* --- Periodic checks --- */
 
   #pollReplica(): void {
-    const replica = readReplicaState(this.#options.folder);
+    const replica = readReplicaState(this.#options.replica_dir);
     if (replica === undefined || replica.version === this.#replica_version) return;
     this.#replica_version = replica.version;
     this.#data.noteEpochs(replica.epochs);
@@ -739,7 +739,7 @@ export class ProgramManager {
   }
 
   get #report(): ProgramReport {
-    const { folder, run } = this.#options;
+    const { replica_dir, run } = this.#options;
     const data = this.#data.status;
     const { epochs } = this.#state;
     const wal_sizes = this.#epoch?.capture.readers.map(({ path }) => sizeOf(`${path}-wal`)) ?? [];
@@ -763,6 +763,6 @@ export class ProgramManager {
         this.#proxy.problem,
       holds_requests: this.#holdsRequests || undefined,
     };
-    return { ...this.#stats.report(about, folder), ...data };
+    return { ...this.#stats.report(about, replica_dir), ...data };
   }
 }

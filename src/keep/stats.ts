@@ -58,14 +58,14 @@ export class Stats {
     return p50_ms === null || p99_ms === null ? null : { p50_ms: rounded(p50_ms), p99_ms: rounded(p99_ms) };
   }
 
-  /** `folder` is the directory of this node's replica. */
+  /** `replica_dir` is the directory of this node's replica. */
   report(
     about: Omit<ProgramReport, 'bytes' | 'starts' | 'held_back' | 'lately' | 'problem'>,
-    folder: string,
+    replica_dir: string,
   ): ProgramReport {
     return {
       ...about,
-      bytes: replicaBytes(folder),
+      bytes: replicaBytes(replica_dir),
       starts: this.#starts,
       held_back: this.#held_back,
       lately: this.#recent,

@@ -21,7 +21,7 @@ export interface CommandOptions {
   /** The application versions of `ownCommands`. */
   readonly ownVersions?: Readonly<Record<string, string>>;
   /** The directory with the launchers of the bundled programs, if any. It is appended to the child's PATH. */
-  readonly binFolder?: string | undefined;
+  readonly bin_dir?: string | undefined;
   /** The environment that the child inherits. */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
@@ -139,12 +139,12 @@ export function splitCommand(command: string): readonly string[] | string {
 
 function searchPath(options: CommandOptions): string {
   const path = options.env['PATH'] ?? '';
-  return [path, options.binFolder ?? ''].filter((part) => part !== '').join(delimiter);
+  return [path, options.bin_dir ?? ''].filter((part) => part !== '').join(delimiter);
 }
 
 async function findOnPath(program: string, path: string): Promise<string | undefined> {
-  for (const folder of path.split(delimiter)) {
-    const file = resolve(join(folder, program));
+  for (const directory of path.split(delimiter)) {
+    const file = resolve(join(directory, program));
     if ((await faultOf(file)) === undefined) return file;
   }
   return undefined;

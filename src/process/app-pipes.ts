@@ -113,7 +113,7 @@ export class AppPipes {
  * system.
  */
 async function openPipes(): Promise<Pipe[]> {
-  const folder = await mkdtemp(join(tmpdir(), 'paxosd-app-'));
+  const directory = await mkdtemp(join(tmpdir(), 'paxosd-app-'));
   const opened: number[] = [];
   const openEnd = async (path: string, flags: number): Promise<number> => {
     const descriptor = await openFile(path, flags);
@@ -121,7 +121,7 @@ async function openPipes(): Promise<Pipe[]> {
     return descriptor;
   };
   try {
-    const paths = NAMES.map((name) => join(folder, name));
+    const paths = NAMES.map((name) => join(directory, name));
     await run('mkfifo', ['-m', '600', ...paths]);
     const pipes: Pipe[] = [];
     for (const path of paths) {
@@ -134,6 +134,6 @@ async function openPipes(): Promise<Pipe[]> {
     await Promise.all(opened.map((descriptor) => closeFile(descriptor)));
     throw error;
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   }
 }

@@ -78,11 +78,11 @@ export function linkTarget(path: string): string {
 
 /** Returns the paths and sockets that a process has open, or undefined if access is denied. */
 export function openFilesOf(pid: number): string[] | undefined {
-  const folder = `/proc/${pid}/fd`;
+  const directory = `/proc/${pid}/fd`;
   try {
-    return readdirSync(folder).flatMap((name) => {
+    return readdirSync(directory).flatMap((name) => {
       try {
-        return readlinkSync(`${folder}/${name}`);
+        return readlinkSync(`${directory}/${name}`);
       } catch (error) {
         // Without CAP_SYS_PTRACE, as in a container, even root can only list another user's descriptors.
         if (hasCode(error, 'EACCES')) throw error;

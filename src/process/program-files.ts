@@ -103,7 +103,7 @@ export async function filesOfArgument(path: string, cwd: string): Promise<Argume
   try {
     const there = await realpath(path);
     const stats = await stat(there, { bigint: true });
-    if (stats.isDirectory()) return await folderAt(there, await realpath(cwd));
+    if (stats.isDirectory()) return await directoryAt(there, await realpath(cwd));
     return stats.isFile() ? await fileAt(path, { name: basename(path), path: there, stats }) : undefined;
   } catch {
     // The application's user may be able to read files that this process cannot. Such a program needs
@@ -112,7 +112,7 @@ export async function filesOfArgument(path: string, cwd: string): Promise<Argume
   }
 }
 
-async function folderAt(path: string, cwd: string): Promise<ArgumentFiles | undefined> {
+async function directoryAt(path: string, cwd: string): Promise<ArgumentFiles | undefined> {
   // An application may write arbitrary files into its working directory.
   const isAround = !relative(path, cwd).startsWith('..');
   const files = await filesIn(path, (name) => (isAround ? isProgram(name, ENDINGS) : !NO_PROGRAM.test(name)));
@@ -134,8 +134,8 @@ async function fileAt(path: string, file: ProgramFile): Promise<ArgumentFiles | 
   const endings = await kindOf(file);
   if (endings === 'binary' || endings === 'data') return undefined;
   if (endings === 'settings') return found;
-  const folder = dirname(file.path);
-  const files = await filesIn(folder, (name) => isProgram(name, endings));
+  const directory = dirname(file.path);
+  const files = await filesIn(directory, (name) => isProgram(name, endings));
   const others = (files ?? []).filter((other) => other.path !== file.path);
   return { ...found, files: [file, ...others], is_program: true, is_truncated: files === undefined };
 }
@@ -186,17 +186,17 @@ async function headOf(path: string): Promise<string> {
  * limit.
  */
 async function filesIn(
-  folder: string,
+  directory: string,
   isWanted: (name: string) => boolean,
 ): Promise<readonly ProgramFile[] | undefined> {
   const files: ProgramFile[] = [];
   // Symbolic links may form a cycle.
-  const linked = new Set([inodeOf(await stat(folder, { bigint: true }))]);
-  const folders = [''];
+  const linked = new Set([inodeOf(await stat(directory, { bigint: true }))]);
+  const directories = [''];
   let names = 0;
   let bytes = 0n;
-  for (const below of folders) {
-    const found = await readdir(join(folder, below), { withFileTypes: true }).catch(() => []);
+  for (const below of directories) {
+    const found = await readdir(join(directory, below), { withFileTypes: true }).catch(() => []);
     let since_ms = performance.now();
     if (below !== '' && found.some(({ name }) => FOREIGN_DIRECTORY_MARKERS.has(name))) continue;
     names += found.length;
@@ -205,9 +205,9 @@ async function filesIn(
     if (names > MAX_NAMES || files.length + wanted.length > MAX_FILES) return undefined;
     for (const each of visible.sort(byName)) {
       const name = join(below, each.name);
-      if (each.isDirectory()) folders.push(name);
+      if (each.isDirectory()) directories.push(name);
       if (!each.isSymbolicLink() && !(each.isFile() && isWanted(each.name))) continue;
-      const path = join(folder, name);
+      const path = join(directory, name);
       const stats = each.isFile() ? statNow(path) : await stat(path, { bigint: true }).catch(() => undefined);
       if (performance.now() - since_ms > SLICE_MS) {
         await setImmediate();
@@ -215,7 +215,7 @@ async function filesIn(
       }
       if (stats?.isDirectory() === true && !linked.has(inodeOf(stats))) {
         linked.add(inodeOf(stats));
-        folders.push(name);
+        directories.push(name);
       }
       if (stats?.isFile() !== true || !isWanted(each.name)) continue;
       files.push({ name, path, stats });

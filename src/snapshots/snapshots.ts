@@ -88,7 +88,7 @@ export class Snapshots {
   /** Snapshots whose node file an earlier incarnation left under its temporary name, oldest first. */
   #left: string[] = [];
   /** Whether the snapshot directory is known to be durable. */
-  #has_folder = false;
+  #has_directory = false;
   /** Names of snapshots that are being saved. */
   readonly #drafts = new Set<string>();
   /** Names of snapshots that lack an object. They are neither loaded nor sent until they are repaired. */
@@ -319,7 +319,7 @@ export class Snapshots {
     this.#incoming.add(name);
     this.#refused.delete(name);
     try {
-      await this.makeFolder();
+      await this.makeDirectory();
     } catch (error) {
       this.#incoming.delete(name);
       throw error;
@@ -369,16 +369,16 @@ export class Snapshots {
    * Creates the snapshot directory, which does not exist before the first snapshot. Also waits for a
    * running removal of objects, which the next snapshot might name.
    */
-  async makeFolder(): Promise<void> {
+  async makeDirectory(): Promise<void> {
     const { storage, directory } = this.options;
     await storage.makeDirectory(snapshotsPath(directory)).then(
-      () => (this.#has_folder = false),
+      () => (this.#has_directory = false),
       (error: unknown) => {
         if (!hasCode(error, 'EEXIST')) throw error;
       },
     );
-    if (!this.#has_folder) await storage.syncDirectory(directory);
-    this.#has_folder = true;
+    if (!this.#has_directory) await storage.syncDirectory(directory);
+    this.#has_directory = true;
     while (this.#collecting !== undefined) await this.#collecting;
   }
 

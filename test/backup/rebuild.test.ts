@@ -171,7 +171,7 @@ describe('a rebuilt cluster', () => {
         const [self] = addresses(1) as [Address];
         const made = await NewDirectory.make(join(folder, 'old'), { self, agents: [self] });
         const { snapshots, part } = made;
-        await snapshots.makeFolder();
+        await snapshots.makeDirectory();
         const draft = snapshots.begin(entry(5));
         await writeFile(draft.app_file, 'state');
         const configuration = { cluster: 'c'.repeat(32), format };

@@ -30,7 +30,7 @@ async function snapshotIn(directory: string): Promise<LogResponse[]> {
   await mkdir(directory);
   const options = { storage: disk, directory, draw: () => '0badcafe', log: () => undefined };
   const snapshots = await Snapshots.open(options);
-  await snapshots.makeFolder();
+  await snapshots.makeDirectory();
   const draft = snapshots.begin(AT);
   await writeFile(draft.app_file, 'state');
   const configuration = { cluster: 'c'.repeat(32), format: 2 };

@@ -66,8 +66,8 @@ describe('bench', function () {
       scale: TINY,
       only: [],
       peers: [],
-      data_folder: join(directory, 'data'),
-      out_folder: join(directory, 'out'),
+      data_dir: join(directory, 'data'),
+      out_dir: join(directory, 'out'),
       profile: false,
       command: 'bench',
       startProgress: () => SILENT,
@@ -89,7 +89,7 @@ describe('bench', function () {
     let generator: Generator;
 
     beforeEach(async () => {
-      cluster = await BenchCluster.start({ nodes: 3, folder: directory });
+      cluster = await BenchCluster.start({ nodes: 3, directory });
       generator = new Generator();
     });
 

@@ -4,7 +4,7 @@ import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { isOnPath, PROJECT, runToEnd } from '../support/process.js';
 
 const PYTHON = isOnPath('python3');
-const FOLDER = `${PROJECT}clients/python`;
+const DIRECTORY = `${PROJECT}clients/python`;
 
 describe(`integration: Python${PYTHON ? '' : ' (skipped: no python3 on PATH)'}`, function () {
   this.timeout(TEST_TIMEOUT_MS);
@@ -14,11 +14,11 @@ describe(`integration: Python${PYTHON ? '' : ' (skipped: no python3 on PATH)'}`,
   (PYTHON ? itSlow : it.skip)(
     'a Python application and a Python client against TypeScript nodes, over a failover',
     async () => {
-      const all = await cluster({ nodes: 3, app: `python3 ${FOLDER}/kvapp.py` });
+      const all = await cluster({ nodes: 3, app: `python3 ${DIRECTORY}/kvapp.py` });
       const kv = async (...words: string[]): Promise<string> => {
         const { code, stdout, stderr } = await runToEnd([
           'python3',
-          `${FOLDER}/kvclient.py`,
+          `${DIRECTORY}/kvclient.py`,
           all.servers,
           ...words,
         ]);
@@ -33,13 +33,13 @@ describe(`integration: Python${PYTHON ? '' : ' (skipped: no python3 on PATH)'}`,
 
       const answer = await all.client().request('{"op":"get","key":"greeting"}');
       expect(answer.value).to.equal('{"ok":true,"value":"hello wörld 🐍"}');
-      const none = await runToEnd(['python3', `${FOLDER}/kvclient.py`, all.servers, 'get', 'nothing']);
+      const none = await runToEnd(['python3', `${DIRECTORY}/kvclient.py`, all.servers, 'get', 'nothing']);
       expect(none).to.deep.include({ code: 1, stdout: '' });
     },
   );
 
   when('Fauerbach: the printing application in Python', async () => {
-    const all = await cluster({ nodes: 1, app: `python3 ${FOLDER}/printapp.py` });
+    const all = await cluster({ nodes: 1, app: `python3 ${DIRECTORY}/printapp.py` });
     const { id, no, entry } = await all.client().request('move\nthe ship');
     const line = `app | entry ${entry}, client ${id}, request ${no}: "move\\nthe ship"`;
     await all.nodes[0]!.process.logged('app-output', ({ msg }) => msg === line);

@@ -37,7 +37,7 @@ describe('keep, a program with several databases', function () {
     const kept = join(sqlite.directory, 'kept');
     const copy = new Replica(kept);
     const paths = [sqlite.path(), sqlite.path(), sqlite.path()] as const;
-    const files = new WorkingFiles({ paths, folder: kept, isOwn: () => true, log: () => undefined });
+    const files = new WorkingFiles({ paths, replica_dir: kept, isOwn: () => true, log: () => undefined });
     let epoch = 0;
     let no = 0;
     const next = (): ChangeCapture => {

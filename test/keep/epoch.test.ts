@@ -21,9 +21,16 @@ describe('keep, the epoch of a primary', function () {
     const [path, directory, log] = [sqlite.path(), join(sqlite.directory, 'kept'), (): void => undefined];
     await sqlite.program.runAll(path, 'pragma journal_mode=wal', 'create table t (n)');
     const options: Partial<PrimaryEpochOptions> = {
-      ...{ number: 1, paths: [path], folder: directory, log, hasOutput: () => false, isRunning: () => true },
+      ...{
+        number: 1,
+        paths: [path],
+        replica_dir: directory,
+        log,
+        hasOutput: () => false,
+        isRunning: () => true,
+      },
       cluster: () => ({ journal: 'j', entry: 0, is_only_copy: false }),
-      files: new WorkingFiles({ paths: [path], folder: directory, log, isOwn: () => true }),
+      files: new WorkingFiles({ paths: [path], replica_dir: directory, log, isOwn: () => true }),
       program: new Program('true', path, log),
       strays: new StrayDatabases({
         paths: () => [path],

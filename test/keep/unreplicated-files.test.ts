@@ -58,7 +58,7 @@ describe('keep: the warning about unreplicated data', () => {
         files: [file('data.db'), file('log.db')],
         names: ['notes/data.db', 'notes/log.db'],
       },
-      ...{ folder: file('nodes/node-1/kept'), log: (_level, _code, text) => lines.push(text) },
+      ...{ replica_dir: file('nodes/node-1/kept'), log: (_level, _code, text) => lines.push(text) },
     });
   });
   afterEach(() => {
@@ -117,7 +117,7 @@ describe('keep: the warning about unreplicated data', () => {
       files: [],
       ignored: [directory, file('cache.db')],
       names: [],
-      folder: file('node/kept'),
+      replica_dir: file('node/kept'),
       log: (_level, _code, text) => lines.push(text),
     });
     const databases = ['outside.db', 'cache.db'];
@@ -140,7 +140,7 @@ describe('keep: the warning about unreplicated data', () => {
         files: [file('kept/data.db')],
         ignored: ignored.map(file),
         names: ['data.db'],
-        folder: file('node/kept'),
+        replica_dir: file('node/kept'),
         log: (_level, _code, text) => lines.push(text),
       });
     }

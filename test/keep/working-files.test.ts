@@ -49,7 +49,7 @@ class Machine {
     const isOwn = ({ journal }: { journal: string }): boolean => journal === this.journal;
     this.files = new WorkingFiles({
       paths: [this.path],
-      folder: this.replica_dir,
+      replica_dir: this.replica_dir,
       isOwn,
       log: () => undefined,
     });
@@ -275,7 +275,7 @@ describe('keep, working files', function () {
       const path = join(sqlite.path(), 'new/data.db');
       const files = new WorkingFiles({
         paths: [path],
-        folder: machine.replica_dir,
+        replica_dir: machine.replica_dir,
         isOwn: () => true,
         log: () => undefined,
       });
@@ -294,7 +294,7 @@ describe('keep, working files', function () {
     chownSync(dirname(path), USER, USER);
     const files = new WorkingFiles({
       paths: [path],
-      folder: machine.replica_dir,
+      replica_dir: machine.replica_dir,
       isOwn: () => true,
       log: () => undefined,
     });

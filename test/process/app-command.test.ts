@@ -109,7 +109,7 @@ describe('the --app command (spec.md, "Applications")', () => {
   });
 
   it("searches its own bin directory last, and sets the application's environment", async () => {
-    const own = { env: { PATH: '/nowhere-at-all', PAXOS_MAX_LINE_BYTES: '5' }, binFolder: directory };
+    const own = { env: { PATH: '/nowhere-at-all', PAXOS_MAX_LINE_BYTES: '5' }, bin_dir: directory };
     expect(await checkCommand(options('program', own))).to.deep.include({ file: join(directory, 'program') });
     const environment = childEnvironment(options('program', own), { address: '127.0.0.1', port: '7' }, 2000);
     expect(environment).to.deep.equal({

@@ -26,7 +26,7 @@ async function sent(): Promise<Sent> {
   const storage = await newDisk();
   const log = (): void => undefined;
   const snapshots = await Snapshots.open({ storage, directory: DIRECTORY, draw: () => '0badcafe', log });
-  await snapshots.makeFolder();
+  await snapshots.makeDirectory();
   const draft = snapshots.begin(entry(7));
   storage.put(draft.app_file, STATE);
   const configuration = { cluster: 'c', format: 2 };

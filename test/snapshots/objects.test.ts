@@ -88,7 +88,7 @@ class Node {
   }
 
   async saveText(at: number, text: string): Promise<StoredSnapshot> {
-    await this.snapshots.makeFolder();
+    await this.snapshots.makeDirectory();
     const draft = this.snapshots.begin(entry(at));
     this.storage.put(draft.app_file, Buffer.from(text));
     const about = { entry: entry(at), configuration: { cluster: 'c', format: 2 } };

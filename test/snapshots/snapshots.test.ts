@@ -47,7 +47,7 @@ async function open(storage: MemoryStorage): Promise<Opened> {
     draw: () => String(names++).padStart(8, '0'),
     log: (_level, code, _text, details) => notes.push(`${code}: ${String(details?.['reason'])}`),
   });
-  await snapshots.makeFolder();
+  await snapshots.makeDirectory();
   return { snapshots, notes };
 }
 
@@ -263,7 +263,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
     try {
       const options = { storage: disk, directory, draw: () => '0badcafe', log: () => undefined };
       const snapshots = await Snapshots.open(options);
-      await snapshots.makeFolder();
+      await snapshots.makeDirectory();
       const draft = snapshots.begin(entry(7));
       await writeText(draft.app_file, 'state');
       await chmod(draft.app_file, 0o644);

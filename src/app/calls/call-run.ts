@@ -160,9 +160,9 @@ export class CallRun {
  * the unlink, so nothing remains on disk if the node is killed.
  */
 async function openText(text: string): Promise<number> {
-  const folder = await mkdtemp(join(tmpdir(), 'paxosd-call-'));
-  const file = await openFile(join(folder, 'value'), 'wx+', 0o600).finally(() =>
-    rm(folder, { recursive: true, force: true }),
+  const directory = await mkdtemp(join(tmpdir(), 'paxosd-call-'));
+  const file = await openFile(join(directory, 'value'), 'wx+', 0o600).finally(() =>
+    rm(directory, { recursive: true, force: true }),
   );
   try {
     const bytes = Buffer.from(text);

@@ -235,11 +235,11 @@ export async function downloadSnapshot(
   directory: string,
   onBytes: (bytes: number) => void,
 ): Promise<void> {
-  const folder = snapshotsPath(directory);
+  const snapshots_dir = snapshotsPath(directory);
   const has_objects = files.some(({ path }) => path.startsWith(OBJECTS));
-  await mkdir(join(folder, has_objects ? OBJECTS : ''), { recursive: true, mode: 0o750 });
+  await mkdir(join(snapshots_dir, has_objects ? OBJECTS : ''), { recursive: true, mode: 0o750 });
   const write = async (path: string, bytes: Buffer, at: number, is_last: boolean): Promise<void> => {
-    const file = await open(join(folder, path), constants.O_WRONLY | constants.O_CREAT, 0o640);
+    const file = await open(join(snapshots_dir, path), constants.O_WRONLY | constants.O_CREAT, 0o640);
     try {
       let end = 0;
       for (const [start, run] of changedRuns(bytes, at))

@@ -147,13 +147,13 @@ export function checkKeepFlags(
 /** Returns the options that run the replica process as the node's application. */
 export function replicaOptions(flags: KeepFlags & NodeFlags, data_dir: string): Partial<AgentOptions> {
   if (flags.keep === undefined) {
-    if (!hasReplicated(replicaFolder(data_dir))) return {};
+    if (!hasReplicated(replicaDirectory(data_dir))) return {};
     throw new OptionError(
       `${data_dir} belongs to a node that replicates a program. Start it with --run, --keep and --front, as before`,
     );
   }
   return {
-    app: `${replicaCommand()} ${joinWords([replicaFolder(data_dir)])}`,
+    app: `${replicaCommand()} ${joinWords([replicaDirectory(data_dir)])}`,
     app_on: 'all',
     app_version: REPLICA_VERSION,
     members_write: true,
@@ -172,7 +172,7 @@ function maxConnections({ frontMaxConnections = DEFAULT_PROXY_CONNECTIONS }: Kee
   return proxyConnections(frontMaxConnections);
 }
 
-function replicaFolder(data_dir: string): string {
+function replicaDirectory(data_dir: string): string {
   return resolve(data_dir, 'kept');
 }
 
@@ -186,7 +186,7 @@ export function programManagerFrom(
   const { databases, directory } = classifyKeepPaths(keep);
   const patterns = flags.keepIgnore ?? [];
   return new ProgramManager({
-    folder: replicaFolder(data_dir),
+    replica_dir: replicaDirectory(data_dir),
     files: databases.map((file) => resolve(file)),
     names: databases,
     directory:

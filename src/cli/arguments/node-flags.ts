@@ -179,7 +179,7 @@ export function addNodeFlags(command: Command): Command {
 }
 
 /** Adds the flags of commands that create a data directory. */
-export function addFolderFlags(command: Command): Command {
+export function addDirectoryFlags(command: Command): Command {
   const key = new Option('--key <file>', 'cluster key file that the node will be started with');
   return command
     .requiredOption('--data-dir <dir>', 'data directory to create; must be empty or absent')

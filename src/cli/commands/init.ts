@@ -9,7 +9,7 @@ import { standardError } from '../../cluster/common/output.js';
 import { noKeyWarning } from '../../cluster/common/security.js';
 import { print } from '../terminal/print.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
-import { addFolderFlags } from '../arguments/node-flags.js';
+import { addDirectoryFlags } from '../arguments/node-flags.js';
 import { addressesOf, addressOf, reachableMembers, targetsOf } from '../arguments/values.js';
 import type { AsFlag } from '../arguments/as.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -73,7 +73,7 @@ export function addInit(program: Command): void {
         'create a cluster that other nodes will join, and the --key file if it is missing; with --join, this node must be first in the list and no other may be running',
       ).conflicts('peers'),
     );
-  addFolderFlags(init)
+  addDirectoryFlags(init)
     .option('--as <file>', 'credentials file for --join, if the cluster key is not on this machine')
     .addHelpText('after', EXAMPLES)
     .action(async (flags: InitFlags) => {

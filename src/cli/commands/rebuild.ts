@@ -13,7 +13,7 @@ import { standardError } from '../../cluster/common/output.js';
 import { list } from '../../cluster/members/plan.js';
 import { needsKey, noKeyWarning } from '../../cluster/common/security.js';
 import { backupKeyOption } from '../arguments/backup-flags.js';
-import { addFolderFlags } from '../arguments/node-flags.js';
+import { addDirectoryFlags } from '../arguments/node-flags.js';
 import { addressOf, wholeNumber } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
@@ -178,7 +178,7 @@ function withFlags(command: Command, examples: string): Command {
     '--ignore-running-members',
     'proceed although a running cluster counts the --listen address as its member',
   );
-  return addFolderFlags(command).addHelpText('after', examples);
+  return addDirectoryFlags(command).addHelpText('after', examples);
 }
 
 /** Reports a mistyped path plainly, where `readIdentity` would warn about lost votes. */

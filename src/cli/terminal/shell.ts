@@ -1,10 +1,10 @@
 import { realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { CLIENT_VARIABLE } from '../../keys/credentials.js';
-import { packageFolder } from '../../cluster/common/version.js';
+import { packageDirectory } from '../../cluster/common/version.js';
 
 /** Path of the built executable, to be run with `process.execPath`. */
-export const SCRIPT = join(packageFolder(), 'dist/src/cli/paxosd.js');
+export const SCRIPT = join(packageDirectory(), 'dist/src/cli/paxosd.js');
 
 /** Joins arguments into a quoted shell command. */
 export function commandLine(words: readonly string[]): string {
@@ -58,14 +58,15 @@ function installed(name: string, script: string): string[] {
   if (isOnPath(name, script)) return [name];
   const project = /^(.*)\/node_modules\/\.bin\/[^/]+$/.exec(resolve(script))?.[1];
   // In a checkout, npx runs the local package through a link in its cache.
-  const isOwn = project !== undefined && basename(dirname(project)) === '_npx' && isWithin(packageFolder());
+  const isOwn =
+    project !== undefined && basename(dirname(project)) === '_npx' && isWithin(packageDirectory());
   if (isOwn || (project !== undefined && isWithin(project))) return ['npx', name];
   return [nearby(script)];
 }
 
-/** Whether the current directory is `folder` or inside it. */
-function isWithin(folder: string): boolean {
-  const way = relative(folder, '');
+/** Whether the current directory is `directory` or inside it. */
+function isWithin(directory: string): boolean {
+  const way = relative(directory, '');
   return way === '' || !(way.startsWith('..') || isAbsolute(way));
 }
 
@@ -78,9 +79,9 @@ function nearby(path: string): string {
 
 /** Whether `name` resolves to `path` in the user's shell, ignoring the PATH entries that npm and npx add. */
 function isOnPath(name: string, path: string): boolean {
-  const folders = (process.env['PATH'] ?? '').split(delimiter);
-  for (const folder of folders.filter((one) => !one.endsWith('/node_modules/.bin'))) {
-    const found = realPath(join(folder, name));
+  const directories = (process.env['PATH'] ?? '').split(delimiter);
+  for (const directory of directories.filter((one) => !one.endsWith('/node_modules/.bin'))) {
+    const found = realPath(join(directory, name));
     if (found !== undefined) return found === realPath(path);
   }
   return false;

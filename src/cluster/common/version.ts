@@ -3,18 +3,18 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /** Returns the package root: the nearest ancestor directory that contains a package.json. */
-export function packageFolder(): string {
-  for (let folder = dirname(fileURLToPath(import.meta.url)); ; folder = dirname(folder)) {
+export function packageDirectory(): string {
+  for (let directory = dirname(fileURLToPath(import.meta.url)); ; directory = dirname(directory)) {
     try {
-      readFileSync(join(folder, 'package.json'));
-      return folder;
+      readFileSync(join(directory, 'package.json'));
+      return directory;
     } catch (error) {
-      if (folder === dirname(folder)) throw error;
+      if (directory === dirname(directory)) throw error;
     }
   }
 }
 
 /** The version of paxosd. */
 export const VERSION: string = (
-  JSON.parse(readFileSync(join(packageFolder(), 'package.json'), 'utf8')) as { version: string }
+  JSON.parse(readFileSync(join(packageDirectory(), 'package.json'), 'utf8')) as { version: string }
 ).version;

@@ -217,7 +217,7 @@ export class SnapshotScheduler {
     learner = this.#options.state.learner,
   ): Promise<Entry> {
     const { state, journal, snapshots, app, dispatch, durable, log, now_ms } = this.#options;
-    await snapshots.makeFolder();
+    await snapshots.makeDirectory();
     const began_ms = now_ms();
     dispatch({ type: 'saving' });
     // No await until `app.save` is called: the session table and the application's position must refer to the

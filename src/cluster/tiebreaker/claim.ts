@@ -31,8 +31,8 @@ export function claimKeys({
   self,
   peer,
 }: Omit<Claim, 'is_conditional'>): [string, string, string] {
-  const folder = `tiebreaker/${marker}/${generation}`;
-  return [`${folder}/claim`, `${folder}/member-${self}`, `${folder}/member-${peer}`];
+  const directory = `tiebreaker/${marker}/${generation}`;
+  return [`${directory}/claim`, `${directory}/member-${self}`, `${directory}/member-${peer}`];
 }
 
 /**

@@ -41,38 +41,39 @@ function namesIn(path: string): string[] {
 export function readMappings(pids: readonly number[]): Mappings {
   const mappings: Mappings = { shared: new Map(), unseen_writes: undefined };
   for (const pid of pids) {
-    const folder = `/proc/${pid}`;
+    const directory = `/proc/${pid}`;
     try {
       asOwnerIfDenied(
-        () => statSync(folder),
-        () => addMappings(mappings, folder),
+        () => statSync(directory),
+        () => addMappings(mappings, directory),
       );
     } catch (error) {
       if (isGone(error)) continue;
       if (!hasCode(error, 'EACCES') && !hasCode(error, 'EPERM')) throw error;
-      mappings.unseen_writes = `the node may not read ${folder}/maps`;
+      mappings.unseen_writes = `the node may not read ${directory}/maps`;
     }
   }
   return mappings;
 }
 
-function addMappings(mappings: Mappings, folder: string): void {
-  let text = read(`${folder}/maps`);
+function addMappings(mappings: Mappings, directory: string): void {
+  let text = read(`${directory}/maps`);
   // The first thread has no memory once it has exited.
-  if (text === '') for (const task of namesIn(`${folder}/task`)) text ||= read(`${folder}/task/${task}/maps`);
+  if (text === '')
+    for (const task of namesIn(`${directory}/task`)) text ||= read(`${directory}/task/${task}/maps`);
   for (const [, write, inode = '', path = ''] of text.matchAll(SHARED_MAPPING))
     for (const key of [inode, path])
       mappings.shared.set(key, write === 'w' || mappings.shared.get(key) === true);
   if (text.includes(' /[aio]')) mappings.unseen_writes = 'the program uses Linux AIO';
-  else if (text.includes(RING) && mayWriteDirectly(folder))
+  else if (text.includes(RING) && mayWriteDirectly(directory))
     mappings.unseen_writes = 'the program uses io_uring with direct I/O';
 }
 
 /** A direct write of io_uring completes without an event on older kernels, and on a polled ring. */
-function mayWriteDirectly(folder: string): boolean {
-  return namesIn(`${folder}/fd`).some((fd) => {
-    const target = linkTarget(`${folder}/fd/${fd}`);
-    const info = target === RING || target.startsWith('/') ? read(`${folder}/fdinfo/${fd}`) : '';
+function mayWriteDirectly(directory: string): boolean {
+  return namesIn(`${directory}/fd`).some((fd) => {
+    const target = linkTarget(`${directory}/fd/${fd}`);
+    const info = target === RING || target.startsWith('/') ? read(`${directory}/fdinfo/${fd}`) : '';
     const flags = Number.parseInt(/^flags:\s*(\d+)/m.exec(info)?.[1] ?? '0', 8);
     // The flags of a file that is registered with a ring are not visible.
     return (flags & constants.O_DIRECT) !== 0 || /^UserFiles:\s*[1-9]/m.test(info);

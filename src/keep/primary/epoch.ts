@@ -34,7 +34,7 @@ export interface PrimaryEpochOptions {
   readonly directory: DirectoryCapture | undefined;
   /** The databases of `--keep FILE`, and the directory of the replica. */
   readonly paths: readonly string[];
-  readonly folder: string;
+  readonly replica_dir: string;
   readonly run: string;
   readonly files: WorkingFiles;
   readonly names: DatabaseNames;
@@ -75,14 +75,14 @@ export class PrimaryEpoch {
   #recorded: { readonly state: EpochState; readonly stamps: string } = { state: 'running', stamps: '' };
 
   constructor(options: PrimaryEpochOptions) {
-    const { paths, folder, program, log, onLost } = options;
+    const { paths, replica_dir, program, log, onLost } = options;
     this.#options = options;
     this.#entry = options.cluster().entry;
     this.capture = new ChangeCapture({
       paths,
       log,
       onLost,
-      replicaOf: (file) => replicaPath(folder, file),
+      replicaOf: (file) => replicaPath(replica_dir, file),
       findStray: (unopened, is_all) => this.#findStray(unopened, is_all),
       mayHaveOpen: (path) => program.pids().some((pid) => openFilesOf(pid)?.includes(path) ?? true),
       onAttached: (reader) => this.#onAttached(reader),

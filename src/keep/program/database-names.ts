@@ -14,14 +14,14 @@ const DIGEST_LENGTH = 6;
  * machines and between runs.
  */
 export class DatabaseNames {
-  readonly #folder: string;
+  readonly #replica_dir: string;
   readonly #names: readonly string[];
   #is_confirmed: boolean;
   /** A short digest of each name, separated by commas, for the other members. */
   readonly digests: string;
 
-  constructor(folder: string, names: readonly string[]) {
-    this.#folder = folder;
+  constructor(replica_dir: string, names: readonly string[]) {
+    this.#replica_dir = replica_dir;
     this.#names = names;
     const digest = (name: string): string =>
       createHash('sha256').update(name).digest('hex').slice(0, DIGEST_LENGTH);
@@ -31,7 +31,7 @@ export class DatabaseNames {
 
   get #recorded(): string[] | undefined {
     try {
-      const names: unknown = JSON.parse(readFileSync(join(this.#folder, RECORD), 'utf8'));
+      const names: unknown = JSON.parse(readFileSync(join(this.#replica_dir, RECORD), 'utf8'));
       return Array.isArray(names) ? names.map(String) : undefined;
     } catch {
       return undefined;
@@ -56,8 +56,8 @@ export class DatabaseNames {
     if (this.#is_confirmed) return;
     this.#is_confirmed = true;
     try {
-      mkdirSync(this.#folder, { recursive: true });
-      writeFileSync(join(this.#folder, RECORD), JSON.stringify(this.#names), { mode: 0o600 });
+      mkdirSync(this.#replica_dir, { recursive: true });
+      writeFileSync(join(this.#replica_dir, RECORD), JSON.stringify(this.#names), { mode: 0o600 });
     } catch {
       // The disk is full, which `VolumeMonitor` reports. The next start records the names.
     }
@@ -74,8 +74,10 @@ export class DatabaseNames {
 }
 
 /** Whether the node with this replica directory has replicated a program. */
-export function hasReplicated(folder: string): boolean {
-  return [RECORD, REPLICA_FILES.position, REPLICA_FILES.epoch].some((name) => existsSync(join(folder, name)));
+export function hasReplicated(replica_dir: string): boolean {
+  return [RECORD, REPLICA_FILES.position, REPLICA_FILES.epoch].some((name) =>
+    existsSync(join(replica_dir, name)),
+  );
 }
 
 /** Returns the file names, with as many parent directories as are needed to distinguish them. */

@@ -39,7 +39,7 @@ export interface KeptDirectoryOptions {
   /** Whether all nodes run on this machine with the same paths. Only the primary then touches the directory. */
   readonly is_shared: boolean;
   /** The directory of this node's replica. */
-  readonly folder: string;
+  readonly replica_dir: string;
   readonly control: ControlClient;
   /** This node's journal and commit index, and whether a marker refers to a part of the log that it has. */
   readonly cluster: () => { readonly journal: string; readonly entry: number };
@@ -137,8 +137,8 @@ export class KeptDirectory {
 
   /** The files that this node itself has in the directory. */
   get #private_paths(): string[] {
-    const { folder, is_shared } = this.#options;
-    const data = resolveLinks(dirname(folder));
+    const { replica_dir, is_shared } = this.#options;
+    const data = resolveLinks(dirname(replica_dir));
     const leftovers = this.databases.flatMap((database) => {
       const set_aside = Array.from({ length: MAX_SET_ASIDE }, (_, i) => `${database}.before-${i + 1}`);
       const copies = [discardedPath(database), ...set_aside];
@@ -157,7 +157,7 @@ export class KeptDirectory {
   check(): string | undefined {
     if (!this.is_certain) return undefined;
     const { path } = this;
-    if (this.#private_paths.includes('') || isWithin(path, resolveLinks(this.#options.folder)))
+    if (this.#private_paths.includes('') || isWithin(path, resolveLinks(this.#options.replica_dir)))
       return `--keep: ${path} holds the node's own data. Give --data-dir another directory`;
     const rules = this.#rules;
     const isIgnored = (one: string): boolean =>

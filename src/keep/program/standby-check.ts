@@ -12,11 +12,11 @@ import { bytesWithJournals, discardedPath } from './set-aside.js';
 const MIB = 2 ** 20;
 
 /**
- * Returns why the replica in `folder` could not be copied to the resolved `paths` at a failover, or undefined
+ * Returns why the replica in `replica_dir` could not be copied to the resolved `paths` at a failover, or undefined
  * if it could.
  */
 export async function whyNoCheckout(
-  folder: string,
+  replica_dir: string,
   paths: readonly string[],
   free = freeBytes,
 ): Promise<string | undefined> {
@@ -31,7 +31,7 @@ export async function whyNoCheckout(
     } catch (error) {
       return `cannot write to ${dirname(path)} (${describeError(error)}). Give the node write access; under systemd, add the directory to ReadWritePaths=`;
     }
-    const replica = replicaPath(folder, i);
+    const replica = replicaPath(replica_dir, i);
     const is_renamed = sizeOf(sparePath(replica)) > 0 && deviceOf(replica) === deviceOf(path);
     const reclaimed = bytesWithJournals(path) + bytesWithJournals(discardedPath(path));
     const bytes = (is_renamed ? 0 : sizeOf(replica)) - reclaimed;

@@ -50,7 +50,7 @@ export interface UnreplicatedFilesOptions {
   readonly files: readonly string[];
   readonly names: readonly string[];
   /** The directory of this node's replica, which is inside its data directory. */
-  readonly folder: string;
+  readonly replica_dir: string;
   /** Returns the program's processes, the oldest first. */
   readonly pids: () => readonly number[];
   readonly log: Log;
@@ -237,7 +237,7 @@ export class UnreplicatedFiles {
   }
 
   #isOwn(path: string): boolean {
-    if (path === dirname(resolve(this.#options.folder))) return true;
+    if (path === dirname(resolve(this.#options.replica_dir))) return true;
     const directory = this.#directory;
     if (directory !== undefined) {
       // Another node on this machine may replicate a directory next to this one.

@@ -23,7 +23,7 @@ export interface WorkingFilesOptions {
   /** The `--keep` paths. */
   readonly paths: readonly string[];
   /** The directory of this node's replica. */
-  readonly folder: string;
+  readonly replica_dir: string;
   /** False once a replicated directory has taken the place of the databases. Default: true. */
   readonly isActive?: () => boolean;
   /** Whether a write to the volume would block. */
@@ -44,10 +44,10 @@ export class WorkingFiles {
   #markers: { readonly lock: string; readonly writers: readonly MarkerWriter[] } | undefined;
 
   constructor(options: WorkingFilesOptions) {
-    const { paths, folder, isOwn, log } = options;
+    const { paths, replica_dir, isOwn, log } = options;
     this.#options = options;
     this.#all = paths.map(
-      (path, i) => new WorkingFile({ path, replica: replicaPath(folder, i), isOwn, log }),
+      (path, i) => new WorkingFile({ path, replica: replicaPath(replica_dir, i), isOwn, log }),
     );
   }
 
@@ -80,7 +80,7 @@ export class WorkingFiles {
 
   /** Returns why the node must not start with these files, or undefined. */
   async fault(): Promise<string | undefined> {
-    const epochs = readReplicaState(this.#options.folder)?.epochs;
+    const epochs = readReplicaState(this.#options.replica_dir)?.epochs;
     for (const file of this.#files) {
       const { path } = file;
       if (isMountPoint(path))
@@ -116,8 +116,8 @@ export class WorkingFiles {
    * `epoch` or changed during the copy. `modes` are the file modes on the previous primary.
    */
   async replace(epoch: number, modes: readonly number[] = []): Promise<boolean> {
-    const { folder } = this.#options;
-    if (readReplicaState(folder)?.epochs.epoch !== epoch) return false;
+    const { replica_dir } = this.#options;
+    if (readReplicaState(replica_dir)?.epochs.epoch !== epoch) return false;
     // The old files go first, because the volume may not have space for both.
     for (const file of this.#files) await clearWhenClosed(file);
     try {
@@ -130,14 +130,14 @@ export class WorkingFiles {
   }
 
   async #stage(epoch: number): Promise<boolean> {
-    const { folder, log } = this.#options;
+    const { replica_dir, log } = this.#options;
     const targets = this.#files.map((file) => file.staging_path);
     try {
-      return await checkOutReplica(folder, epoch, targets, log);
+      return await checkOutReplica(replica_dir, epoch, targets, log);
     } catch (error) {
       if (!hasCode(error, 'ENOSPC')) throw error;
       for (const path of this.paths) await removeDatabase(discardedPath(path));
-      return checkOutReplica(folder, epoch, targets, log);
+      return checkOutReplica(replica_dir, epoch, targets, log);
     }
   }
 

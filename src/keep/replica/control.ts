@@ -75,9 +75,9 @@ type Response =
   | { readonly type: 'result'; readonly id: number; readonly result?: unknown; readonly error?: string };
 
 /** A socket path is limited to 107 bytes, so it is reached through a descriptor of its directory. */
-function openSocketDirectory(folder: string): { fd: number; path: string } {
-  mkdirSync(join(folder, 'control'), { recursive: true, mode: 0o700 });
-  const fd = openSync(join(folder, 'control'), 'r');
+function openSocketDirectory(directory: string): { fd: number; path: string } {
+  mkdirSync(join(directory, 'control'), { recursive: true, mode: 0o700 });
+  const fd = openSync(join(directory, 'control'), 'r');
   return { fd, path: `/proc/self/fd/${fd}/socket` };
 }
 
@@ -97,8 +97,8 @@ function onLines(socket: Socket, onLine: (line: string) => void): void {
 }
 
 /** Serves the latest connection. Returns a function that sends a notice to it. */
-export function serveControl(folder: string, methods: Methods): (notice: Notice) => void {
-  const { path } = openSocketDirectory(folder);
+export function serveControl(directory: string, methods: Methods): (notice: Notice) => void {
+  const { path } = openSocketDirectory(directory);
   let current: Socket | undefined;
   rmSync(path, { force: true });
   createServer((socket) => {
@@ -126,7 +126,7 @@ export class ReplicaUnavailableError extends Error {}
 
 /** The node's end. It connects on demand, because the replica process may be restarted. */
 export class ControlClient {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #log: Log;
   readonly #pending = new Map<number, { resolve: (result: never) => void; reject: (error: Error) => void }>();
   #socket: Socket | undefined;
@@ -135,8 +135,8 @@ export class ControlClient {
   has_changes = false;
   onBusy: (has_backlog: boolean) => void = () => undefined;
 
-  constructor(folder: string, log: Log) {
-    this.#folder = folder;
+  constructor(directory: string, log: Log) {
+    this.#directory = directory;
     this.#log = log;
   }
 
@@ -149,7 +149,7 @@ export class ControlClient {
   }
 
   #connect(): Socket {
-    const { fd, path } = openSocketDirectory(this.#folder);
+    const { fd, path } = openSocketDirectory(this.#directory);
     const socket = connect(path).on('error', () => undefined);
     onLines(socket, (line) => this.#receive(line));
     return socket.once('close', () => {
@@ -175,6 +175,6 @@ export class ControlClient {
   /** Removes the socket too, because some tools refuse to copy a directory that contains one. */
   close(): void {
     this.#socket?.destroy();
-    rmSync(join(this.#folder, 'control'), { recursive: true, force: true });
+    rmSync(join(this.#directory, 'control'), { recursive: true, force: true });
   }
 }

@@ -19,8 +19,8 @@ const FIRST_SCRUB_MS = 10_000;
 
 configureHeap('program');
 
-const [folder = ''] = process.argv.slice(2);
-const replica = new Replica(folder);
+const [replica_dir = ''] = process.argv.slice(2);
+const replica = new Replica(replica_dir);
 
 /** After this exit code the node restarts the process from a verified snapshot. */
 function fail(error: unknown): never {
@@ -44,7 +44,7 @@ const service: DirectoryService = new DirectoryService({
   notify: (notice) => notify(notice),
   onDamaged: fail,
 });
-const notify = serveControl(folder, service);
+const notify = serveControl(replica_dir, service);
 
 async function scrub(): Promise<never> {
   const rest = (ms: number): Promise<void> => pause(ms, undefined, { ref: false });

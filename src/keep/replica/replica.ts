@@ -58,13 +58,13 @@ export const REPLICA_FILES = {
 } as const;
 
 /** Returns the path of the replica's database with this index. */
-export function replicaPath(folder: string, number: number): string {
-  return contentPath(folder, databaseInode(number));
+export function replicaPath(replica_dir: string, number: number): string {
+  return contentPath(replica_dir, databaseInode(number));
 }
 
 /** Returns the total size of the replica's databases. */
-export function replicaBytes(folder: string): number {
-  const sizes = Array.from({ length: MAX_FILES }, (_, number) => sizeOf(replicaPath(folder, number)));
+export function replicaBytes(replica_dir: string): number {
+  const sizes = Array.from({ length: MAX_FILES }, (_, number) => sizeOf(replicaPath(replica_dir, number)));
   return sizes.reduce((sum, bytes) => sum + bytes, 0);
 }
 
@@ -81,7 +81,7 @@ export interface ReplicaListener {
  * everything needed, so files from an earlier run are discarded unless `PositionFile` shows that they are intact.
  */
 export class Replica {
-  readonly #folder: string;
+  readonly #replica_dir: string;
   readonly store: Store;
   listener: ReplicaListener | undefined;
   readonly #spares: SpareCopy[] = [];
@@ -101,13 +101,17 @@ export class Replica {
   readonly first: number;
 
   /** `node` is the `processIdentity` of the parent node. */
-  constructor(folder: string, node = processIdentity(process.ppid)) {
-    this.#folder = folder;
+  constructor(replica_dir: string, node = processIdentity(process.ppid)) {
+    this.#replica_dir = replica_dir;
     mkdirSync(dirname(this.#path('epoch')), { recursive: true });
-    this.store = new Store(folder);
+    this.store = new Store(replica_dir);
     this.#parts = new ChunkSpool(this.#path('parts'), (number) => this.#database(number));
     this.#ineligible = new Set(linesOf(this.#path('unfit')));
-    this.#position = new PositionFile(this.#path('position'), (number) => replicaPath(folder, number), node);
+    this.#position = new PositionFile(
+      this.#path('position'),
+      (number) => replicaPath(replica_dir, number),
+      node,
+    );
     this.first = this.#resume();
     if (this.first === 0) this.#reset();
   }
@@ -121,7 +125,7 @@ export class Replica {
     this.#position.forget();
     for (const name of ['epoch', 'parts'] as const) rmSync(this.#path(name), { force: true });
     for (let number = 0; number < MAX_FILES; number++) {
-      const path = replicaPath(this.#folder, number);
+      const path = replicaPath(this.#replica_dir, number);
       for (const file of [path, sparePath(path)]) rmSync(file, { force: true });
     }
   }
@@ -143,7 +147,11 @@ export class Replica {
     else truncateSync(parts, parts_bytes);
     this.#epochs = epochs;
     for (let number = 0; number < epochs.files; number++)
-      this.#spares[number] = new SpareCopy(replicaPath(this.#folder, number), this.#database(number), true);
+      this.#spares[number] = new SpareCopy(
+        replicaPath(this.#replica_dir, number),
+        this.#database(number),
+        true,
+      );
     this.#publishEpoch();
     return entry;
   }
@@ -151,7 +159,7 @@ export class Replica {
   /** Registers the database files with the store. Without `checksums`, their first verification sets them. */
   #adoptDatabases(count: number, checksums?: readonly string[]): void {
     for (let number = 0; number < count; number++) {
-      const [size, checksum] = [sizeOf(replicaPath(this.#folder, number)), checksums?.[number]];
+      const [size, checksum] = [sizeOf(replicaPath(this.#replica_dir, number)), checksums?.[number]];
       const known = { checksum: BigInt(`0x${checksum ?? 0}`), is_unverified: checksum === undefined };
       if (size > 0)
         this.store.contents.adopt(databaseInode(number), { size, ...known, version: 0, sharing: 'private' });
@@ -361,7 +369,7 @@ export class Replica {
 
   #spare(number: number): SpareCopy {
     return (this.#spares[number] ??= new SpareCopy(
-      replicaPath(this.#folder, number),
+      replicaPath(this.#replica_dir, number),
       this.#database(number),
     ));
   }
@@ -421,7 +429,7 @@ export class Replica {
   }
 
   #files(count: number): ReplicaFiles {
-    const databases = Array.from({ length: count }, (_, i) => replicaPath(this.#folder, i));
+    const databases = Array.from({ length: count }, (_, i) => replicaPath(this.#replica_dir, i));
     return { parts: this.#path('parts'), databases };
   }
 
@@ -441,7 +449,7 @@ export class Replica {
   }
 
   #path(name: keyof typeof REPLICA_FILES): string {
-    return join(this.#folder, REPLICA_FILES[name]);
+    return join(this.#replica_dir, REPLICA_FILES[name]);
   }
 }
 
@@ -452,9 +460,9 @@ export interface ReplicaState {
   readonly version: string;
 }
 
-/** Returns the state last published by the replica in `folder`, or undefined if there is none. */
-export function readReplicaState(folder: string): ReplicaState | undefined {
-  const path = join(folder, REPLICA_FILES.epoch);
+/** Returns the state last published by the replica in `replica_dir`, or undefined if there is none. */
+export function readReplicaState(replica_dir: string): ReplicaState | undefined {
+  const path = join(replica_dir, REPLICA_FILES.epoch);
   try {
     const { ino, mtimeNs } = statSync(path, { bigint: true });
     return { epochs: loadEpochs(readFileSync(path, 'utf8')), version: `${ino} ${mtimeNs}` };
@@ -467,8 +475,8 @@ export function readReplicaState(folder: string): ReplicaState | undefined {
  * Calls `onChange` when the replica publishes its state. Returns undefined if the watch cannot be created,
  * for example because other programs have exhausted the inotify limit.
  */
-export function watchReplicaState(folder: string, onChange: () => void): FSWatcher | undefined {
-  const epoch_dir = dirname(join(folder, REPLICA_FILES.epoch));
+export function watchReplicaState(replica_dir: string, onChange: () => void): FSWatcher | undefined {
+  const epoch_dir = dirname(join(replica_dir, REPLICA_FILES.epoch));
   try {
     mkdirSync(epoch_dir, { recursive: true });
     return watch(epoch_dir, onChange).on('error', () => undefined);
@@ -483,17 +491,17 @@ export function watchReplicaState(folder: string, onChange: () => void): FSWatch
  * only a rebuild of the replica modifies its files.
  */
 export async function checkOutReplica(
-  folder: string,
+  replica_dir: string,
   epoch: number,
   paths: readonly string[],
   log: Log,
 ): Promise<boolean> {
-  const before = readReplicaState(folder);
+  const before = readReplicaState(replica_dir);
   if (before?.epochs.epoch !== epoch) return false;
-  const isStill = (): boolean => readReplicaState(folder)?.version === before.version;
+  const isStill = (): boolean => readReplicaState(replica_dir)?.version === before.version;
   try {
     for (const [number, path] of paths.entries()) {
-      const copy = replicaPath(folder, number);
+      const copy = replicaPath(replica_dir, number);
       if (takeSpare(copy, path)) continue;
       if (sizeOf(sparePath(copy)) > 0) {
         const text = `copying the database to ${dirname(path)}, which is not on the same mount as the data directory. On one mount, failover needs only a rename`;

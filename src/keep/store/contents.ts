@@ -46,10 +46,10 @@ export const PIECE_BYTES = 256 * 1024;
 const MAX_OPEN_FILES = 64;
 
 /** Returns the file with an inode's contents. The databases of `--keep FILE` keep the names of 0.3.0. */
-export function contentPath(folder: string, id: number): string {
-  if (id >= FIRST_FREE_INODE) return `${folder}/store/${id}`;
+export function contentPath(directory: string, id: number): string {
+  if (id >= FIRST_FREE_INODE) return `${directory}/store/${id}`;
   const file = id - databaseInode(0);
-  return join(folder, file === 0 ? 'data.db' : `data-${file + 1}.db`);
+  return join(directory, file === 0 ? 'data.db' : `data-${file + 1}.db`);
 }
 
 /**
@@ -58,7 +58,7 @@ export function contentPath(folder: string, id: number): string {
  * even after the damaged block was overwritten. Nothing is flushed: the log and snapshots are durable.
  */
 export class Contents {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #contents = new Map<number, Content>();
   /** In the order of their last use. */
   readonly #descriptors = new Map<number, number>();
@@ -67,13 +67,13 @@ export class Contents {
   /** The log entry that is being applied. */
   entry = 0;
 
-  constructor(folder: string) {
-    this.#folder = folder;
-    mkdirSync(join(folder, 'store'), { recursive: true, mode: 0o700 });
+  constructor(directory: string) {
+    this.#directory = directory;
+    mkdirSync(join(directory, 'store'), { recursive: true, mode: 0o700 });
   }
 
   path(id: number): string {
-    return contentPath(this.#folder, id);
+    return contentPath(this.#directory, id);
   }
 
   get(id: number): Content | undefined {
@@ -228,7 +228,7 @@ export class Contents {
 
   /** Deletes the files of earlier runs that belong to no inode. */
   sweep(): void {
-    const directory = join(this.#folder, 'store');
+    const directory = join(this.#directory, 'store');
     for (const name of readdirSync(directory))
       if (!this.#contents.has(Number(name))) rmSync(join(directory, name), { force: true });
   }

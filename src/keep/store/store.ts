@@ -41,9 +41,9 @@ export class Store {
   readonly #staged = new Set<number>();
   #has_spool = true;
 
-  constructor(folder: string) {
-    this.contents = new Contents(folder);
-    this.spool_path = join(folder, 'spool');
+  constructor(directory: string) {
+    this.contents = new Contents(directory);
+    this.spool_path = join(directory, 'spool');
   }
 
   /** Whether the first transaction has committed. */

@@ -2,7 +2,7 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { storeEnvironment } from '../../backup/store/credentials.js';
 import { describeError } from '../../common/errors.js';
-import { packageFolder } from '../../cluster/common/version.js';
+import { packageDirectory } from '../../cluster/common/version.js';
 import type {
   NodeMessage,
   UploaderMessage,
@@ -31,7 +31,7 @@ export class UploaderProcess {
   #is_stopped = false;
 
   constructor(settings: UploaderSettings, source: UploadSource, callbacks: UploaderCallbacks) {
-    const script = join(packageFolder(), 'dist', 'src', 'backup', 'continuous', 'main.js');
+    const script = join(packageDirectory(), 'dist', 'src', 'backup', 'continuous', 'main.js');
     const child = (this.#child = fork(script, {
       env: storeEnvironment(),
       execArgv: [],

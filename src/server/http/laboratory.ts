@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Address } from '../../core/types/address.js';
-import { packageFolder } from '../../cluster/common/version.js';
+import { packageDirectory } from '../../cluster/common/version.js';
 import { json, type Routes } from './routes.js';
 import { serveHttp } from './server.js';
 
@@ -11,7 +11,7 @@ import { serveHttp } from './server.js';
  * can open it from disk.
  */
 export function laboratoryFile(): string {
-  return join(packageFolder(), 'dist/pages/lab.html');
+  return join(packageDirectory(), 'dist/pages/lab.html');
 }
 
 export interface ServedLaboratory {

@@ -12,7 +12,7 @@ export const RECORD_BYTES = 16 * 1024 * 1024;
 const WITNESS_RECORD_BYTES = 0;
 
 /** Relative to the data directory. */
-const FOLDER = 'recordings';
+const DIRECTORY = 'recordings';
 
 /** Number of files retained, so that a node that fails at every start does not fill the disk. */
 const MAX_FILES = 4;
@@ -59,13 +59,13 @@ export class FlightRecorder {
   save(why: string): void {
     const { data_dir, log } = this.#options;
     if (this.#recorder === undefined) return;
-    const folder = join(data_dir, FOLDER);
+    const directory = join(data_dir, DIRECTORY);
     const made = new Date();
-    const path = join(folder, `${made.toISOString().replaceAll(':', '')}.jsonl`);
+    const path = join(directory, `${made.toISOString().replaceAll(':', '')}.jsonl`);
     try {
-      mkdirSync(folder, { recursive: true });
-      const older = readdirSync(folder).filter((name) => name.endsWith('.jsonl'));
-      for (const name of older.sort().slice(0, 1 - MAX_FILES)) rmSync(join(folder, name));
+      mkdirSync(directory, { recursive: true });
+      const older = readdirSync(directory).filter((name) => name.endsWith('.jsonl'));
+      for (const name of older.sort().slice(0, 1 - MAX_FILES)) rmSync(join(directory, name));
       write(path, this.#recorder.text(why, made));
       log('error', 'recorded', `flight recording saved to ${path}; replay it with "paxosd replay ${path}"`);
     } catch (error) {

@@ -192,7 +192,7 @@ export class FakeNode implements UploadSource {
       draw,
       log: () => undefined,
     });
-    await snapshots.makeFolder();
+    await snapshots.makeDirectory();
     const entry = entryOf(this.log.length);
     const draft = snapshots.begin(entry);
     await mkdir(objectsDirectory(draft.app_file), { recursive: true });

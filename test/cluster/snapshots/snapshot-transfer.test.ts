@@ -19,7 +19,7 @@ function open(storage: MemoryStorage): Promise<Snapshots> {
 async function partsOfOther(state = 'state'): Promise<SnapshotPart[]> {
   const storage = await newDisk();
   const snapshots = await open(storage);
-  await snapshots.makeFolder();
+  await snapshots.makeDirectory();
   const draft = snapshots.begin(AT);
   const file = await storage.open(draft.app_file, 'create');
   await file.write(Buffer.from(state), 0);

@@ -22,7 +22,7 @@ function nodeOf(
   const log = (): void => undefined;
   return new KeptDirectory({
     path,
-    folder: directory,
+    replica_dir: directory,
     log,
     databases,
     patterns: [],

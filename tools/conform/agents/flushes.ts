@@ -49,7 +49,7 @@ const SENT = /^(?:send\w*|writev?)\(\d+<(?:UDP|socket)/;
 
 /** Runs the agent under strace, as `flushedBetween` requires. */
 export function traceCalls(harness: AgentHarness): void {
-  harness.under = (folder) => [...STRACE, '-o', join(folder, TRACE_FILE)];
+  harness.under = (directory) => [...STRACE, '-o', join(directory, TRACE_FILE)];
 }
 
 /**
@@ -66,7 +66,7 @@ export async function flushedBetween(
   const shows = ({ text }: Call, type: number): boolean =>
     text.includes(`\\"type\\":${type},`) && text.includes(`:${mark}`);
   for (;;) {
-    const calls = callsIn(await readFile(join(harness.folder, TRACE_FILE), 'latin1').catch(() => ''));
+    const calls = callsIn(await readFile(join(harness.directory, TRACE_FILE), 'latin1').catch(() => ''));
     const came = calls.find((call) => RECEIVED.test(call.text) && shows(call, query.type));
     const left = calls.find(
       (call) => call.begin > (came?.end ?? 0) && SENT.test(call.text) && shows(call, answer),

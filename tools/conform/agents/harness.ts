@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { MessageType, type Message } from '../../../src/core/types/message.js';
 import { ViolationMonitor } from '../harness/violation-monitor.js';
-import { makeFolder, removeFolder } from '../harness/folder.js';
+import { makeDirectory, removeDirectory } from '../harness/folder.js';
 import { pause } from '../harness/inbox.js';
 import { freePorts } from '../harness/ports.js';
 import { LOOPBACK } from '../harness/server.js';
@@ -54,12 +54,12 @@ export class AgentHarness {
   readonly #proposed = new Map<string, string>();
   peers: readonly Peer[] = [];
   port = 0;
-  #folder: string | undefined;
+  #directory: string | undefined;
   #subject: Subject | undefined;
   /** Whether an exit is expected. An unexpected exit fails any check. */
   may_end = false;
   /** Returns a prefix for the agent's command, such as strace, given its data directory. */
-  under: (folder: string) => readonly string[] = () => [];
+  under: (directory: string) => readonly string[] = () => [];
 
   /** Returns a clean harness to the pool for another check. */
   keep: ((harness: AgentHarness) => void) | undefined;
@@ -86,7 +86,7 @@ export class AgentHarness {
     this.peers = await Promise.all(
       ports.map((port) => Peer.open(port, own, this.transcript, this.violations, watch)),
     );
-    this.#folder = makeFolder();
+    this.#directory = makeDirectory();
     if (this.#options.init.length > 0) {
       const init = this.#run(this.#options.init);
       await init.ended;
@@ -99,7 +99,7 @@ export class AgentHarness {
 
   /** Starts the agent and waits until its port accepts connections. Timeouts count from then on. */
   async #begin(): Promise<void> {
-    const subject = this.#run([...this.under(this.folder), ...this.#options.command]);
+    const subject = this.#run([...this.under(this.directory), ...this.#options.command]);
     this.#subject = subject;
     this.may_end = false;
     void subject.ended.then(() => {
@@ -112,7 +112,7 @@ export class AgentHarness {
   #run(command: readonly string[]): Subject {
     const self = `${LOOPBACK}:${this.port}`;
     const peers = this.peers.map(({ port }) => `${LOOPBACK}:${port}`).join(',');
-    const dir = this.#folder ?? '';
+    const dir = this.#directory ?? '';
     return new Subject(
       fill(command, { self, peers, dir }),
       { PAXOS_SELF: self, PAXOS_PEERS: peers, PAXOS_DIR: dir },
@@ -120,8 +120,8 @@ export class AgentHarness {
     );
   }
 
-  get folder(): string {
-    return this.#folder ?? '';
+  get directory(): string {
+    return this.#directory ?? '';
   }
 
   get subject(): Subject | undefined {
@@ -264,6 +264,6 @@ export class AgentHarness {
     this.#subject?.kill();
     await this.#subject?.ended;
     await Promise.all(this.peers.map((peer) => peer.close()));
-    if (this.#folder !== undefined) removeFolder(this.#folder);
+    if (this.#directory !== undefined) removeDirectory(this.#directory);
   }
 }

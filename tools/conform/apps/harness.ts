@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { ViolationMonitor } from '../harness/violation-monitor.js';
-import { makeFolder, removeFolder } from '../harness/folder.js';
+import { makeDirectory, removeDirectory } from '../harness/folder.js';
 import { Listener, LOOPBACK } from '../harness/server.js';
 import { fill, Subject } from '../harness/subject.js';
 import { TestConnection } from '../harness/test-connection.js';
@@ -23,7 +23,7 @@ export class AppHarness {
   readonly transcript = new Transcript();
   readonly #listeners: Listener[] = [];
   readonly #runs: AppRun[] = [];
-  #folder: string | undefined;
+  #directory: string | undefined;
 
   constructor(options: AppOptions) {
     this.#options = options;
@@ -66,14 +66,14 @@ export class AppHarness {
 
   /** Returns the path of a file that does not exist yet. */
   newFile(): string {
-    this.#folder ??= makeFolder();
-    return join(this.#folder, 'state');
+    this.#directory ??= makeDirectory();
+    return join(this.#directory, 'state');
   }
 
   async close(): Promise<void> {
     await Promise.all(this.#runs.map((appRun) => appRun.end()));
     await Promise.all(this.#listeners.map((listener) => listener.stop()));
-    if (this.#folder !== undefined) removeFolder(this.#folder);
+    if (this.#directory !== undefined) removeDirectory(this.#directory);
   }
 }
 

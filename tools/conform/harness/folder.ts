@@ -6,19 +6,19 @@ import { resolve } from 'node:path';
 const used = new Set<string>();
 
 function removeAll(): void {
-  for (const folder of used) removeFolder(folder);
+  for (const directory of used) removeDirectory(directory);
 }
 
 /** Creates an empty directory for a program under test. */
-export function makeFolder(): string {
+export function makeDirectory(): string {
   if (used.size === 0) process.once('exit', removeAll);
-  const folder = mkdtempSync(resolve(tmpdir(), 'paxosd-conform-'));
-  used.add(folder);
-  return folder;
+  const directory = mkdtempSync(resolve(tmpdir(), 'paxosd-conform-'));
+  used.add(directory);
+  return directory;
 }
 
-export function removeFolder(folder: string): void {
-  rmSync(folder, { recursive: true, force: true });
-  used.delete(folder);
+export function removeDirectory(directory: string): void {
+  rmSync(directory, { recursive: true, force: true });
+  used.delete(directory);
   if (used.size === 0) process.off('exit', removeAll);
 }

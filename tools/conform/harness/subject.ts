@@ -38,8 +38,8 @@ export function fill(command: readonly string[], placeholders: Placeholders): st
 
 /** Whether a program of this name is on the PATH. */
 export function isOnPath(name: string): boolean {
-  const folders = (process.env['PATH'] ?? '').split(':');
-  return folders.some((folder) => existsSync(`${folder}/${name}`));
+  const directories = (process.env['PATH'] ?? '').split(':');
+  return directories.some((directory) => existsSync(`${directory}/${name}`));
 }
 
 /** The process of the program under test, including its child processes. */

@@ -20,7 +20,7 @@ type States = Pick<SnapshotSelector, 'choose' | 'failed' | 'damaged'>;
  * which both can write and whose name only they know.
  */
 export class AppExchange {
-  #folder: string | undefined;
+  #directory: string | undefined;
   #shared: string | undefined;
 
   private constructor(
@@ -40,15 +40,15 @@ export class AppExchange {
    * temporary directory.
    */
   async #open(): Promise<void> {
-    if (this.#folder !== undefined) return;
+    if (this.#directory !== undefined) return;
     const own = resolve(this.directory, 'exchange');
     // A killed process may have left it behind.
     await rm(own, { recursive: true, force: true });
     const isOpen = await mayEnter(await realpath(this.directory), this.user);
-    const folder = isOpen ? own : await mkdtemp(resolve(tmpdir(), 'paxosd-'));
-    if (isOpen) await mkdir(folder);
-    await chmod(folder, 0o711);
-    this.#folder = folder;
+    const directory = isOpen ? own : await mkdtemp(resolve(tmpdir(), 'paxosd-'));
+    if (isOpen) await mkdir(directory);
+    await chmod(directory, 0o711);
+    this.#directory = directory;
   }
 
   /**
@@ -74,9 +74,9 @@ export class AppExchange {
   }
 
   #newPath(): string {
-    if (this.#folder === undefined)
+    if (this.#directory === undefined)
       throw new Error('the directory for exchanging snapshots with the application is not open');
-    const directory = join(this.#folder, randomBytes(16).toString('hex'));
+    const directory = join(this.#directory, randomBytes(16).toString('hex'));
     mkdirSync(directory);
     // Set explicitly, to override the umask.
     chmodSync(directory, 0o777);
@@ -128,9 +128,9 @@ export class AppExchange {
   }
 
   async close(): Promise<void> {
-    const folder = this.#folder;
-    this.#folder = undefined;
-    if (folder !== undefined) await rm(folder, { recursive: true, force: true });
+    const directory = this.#directory;
+    this.#directory = undefined;
+    if (directory !== undefined) await rm(directory, { recursive: true, force: true });
   }
 }
 
@@ -142,8 +142,8 @@ async function drop(file: string): Promise<void> {
 /**
  * Whether a user can traverse the path to a directory, as its owner or through the permissions for others.
  */
-async function mayEnter(folder: string, user: number): Promise<boolean> {
-  const { mode, uid } = await stat(folder);
+async function mayEnter(directory: string, user: number): Promise<boolean> {
+  const { mode, uid } = await stat(directory);
   if ((mode & (uid === user ? 0o100 : 0o001)) === 0) return false;
-  return folder === dirname(folder) || mayEnter(dirname(folder), user);
+  return directory === dirname(directory) || mayEnter(dirname(directory), user);
 }

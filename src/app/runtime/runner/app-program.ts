@@ -4,7 +4,7 @@ import { OWN_VERSIONS } from './app-version.js';
 import { VersionWatch } from './version-watch.js';
 import type { Log } from '../../../common/logging.js';
 import { OptionError } from '../../../cluster/common/options.js';
-import { packageFolder } from '../../../cluster/common/version.js';
+import { packageDirectory } from '../../../cluster/common/version.js';
 
 /** In a container, only process 1 can reap orphaned processes, and Node.js does not. */
 const INIT_ADVICE =
@@ -59,7 +59,7 @@ export class AppProgram {
 export function commandOf(command: string, flag?: string): CommandOptions {
   const script = (name: string): string[] => [
     process.execPath,
-    join(packageFolder(), 'dist', 'clients', 'typescript', `${name}.js`),
+    join(packageDirectory(), 'dist', 'clients', 'typescript', `${name}.js`),
   ];
   const ownCommands = { kvapp: script('kvapp'), printapp: script('printapp') };
   return {

@@ -145,8 +145,8 @@ export class RequestHandler implements RequestRoutes {
 }
 
 function find(path: string): { actions: Readonly<Record<string, Action>>; name: string } | undefined {
-  const [, folder = '', name = ''] = /^(\/[^/]+\/)(.+)$/.exec(path) ?? [];
-  const place = folder === '' ? path : folder;
+  const [, directory = '', name = ''] = /^(\/[^/]+\/)(.+)$/.exec(path) ?? [];
+  const place = directory === '' ? path : directory;
   const actions = Object.hasOwn(ACTIONS, place) ? ACTIONS[place] : undefined;
   return actions === undefined || place.endsWith('/') !== (name !== '') ? undefined : { actions, name };
 }
