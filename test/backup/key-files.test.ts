@@ -13,13 +13,13 @@ import { textVariants, utf16Variants } from '../support/text-variants.js';
 const SECRET = '0123456789abcdef'.repeat(2);
 
 describe('the files with the backup key and the S3 credentials', () => {
-  let folder: string;
+  let directory: string;
   let file: string;
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-key-files-'));
-    file = join(folder, 'secret');
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-key-files-'));
+    file = join(directory, 'secret');
   });
-  afterEach(() => rm(folder, { recursive: true }));
+  afterEach(() => rm(directory, { recursive: true }));
 
   async function keyIn(contents: string | Buffer): Promise<string> {
     await writeFile(file, contents);
@@ -57,9 +57,9 @@ describe('the files with the backup key and the S3 credentials', () => {
   });
 
   it('cause the advice to create a key only if the store has no backup', async () => {
-    const store = join(folder, 'backup');
+    const store = join(directory, 'backup');
     const errorOf = async (...words: string[]): Promise<string> =>
-      (await runToEnd(paxosd(...words, '--data-dir', join(folder, 'data'), '--backup-key', file))).stderr;
+      (await runToEnd(paxosd(...words, '--data-dir', join(directory, 'data'), '--backup-key', file))).stderr;
     await mkdir(store);
     expect(await errorOf('start', '--backup-to', store)).to.include('Create a key');
     const description = join(store, infoKey(newTimelineId(Date.now())));

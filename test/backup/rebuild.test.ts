@@ -21,12 +21,12 @@ import { urlOf } from '../support/project.js';
 const MEMBERS = firstMembers(addresses(3)).members;
 const FOURTH: Member = { id: 4, address: addresses(4)[3]!, journal: '', role: 'voter' };
 
-/** What is left of a cluster of three that had begun to give a fourth its vote, where these agents' directories are there. */
+/** Recovers from the directories of `present`, in a cluster of three that had begun to promote a fourth member. */
 function left(...present: number[]): RecoveredLog {
   return recoverLog(present.map((self) => source(self)));
 }
 
-/** `cluster`: of one that was rebuilt. */
+/** `cluster` is the name of a rebuilt cluster. */
 function source(self: number, cluster?: string): RecoverySource {
   const list = { next: 5, members: [...MEMBERS, FOURTH] };
   const decree = decreeOfConfiguration({ no: 1, cluster: 'c', format: 2, list });
@@ -91,11 +91,11 @@ describe('a rebuilt cluster', () => {
   it('issues session ids that differ from those of another rebuild in the same round', () => {
     const idsOf = (cluster: string): string[] => {
       const one = new OneAgent(0, 3, { cluster }).lead();
-      const told = [1, 2].flatMap((n) => one.client(n, hello()).replyTexts(n));
-      const id = Number(told[0]!.split(' ')[1]);
+      const replies = [1, 2].flatMap((n) => one.client(n, hello()).replyTexts(n));
+      const id = Number(replies[0]!.split(' ')[1]);
       expect(one.client(3, hello(id - 1)).replyTexts(3)).to.deep.equal(['0: no-such-session']);
-      expect(one.client(4, hello(id)).replyTexts(4)).to.deep.equal([told[0]]);
-      return told;
+      expect(one.client(4, hello(id)).replyTexts(4)).to.deep.equal([replies[0]]);
+      return replies;
     };
     const [first, second] = ['00ff', 'ffff'].map((digits) => idsOf(digits.padEnd(32, '0')));
     expect(first).to.deep.equal(['connected 256', 'connected 257']);
@@ -111,9 +111,9 @@ describe('a rebuilt cluster', () => {
   });
 
   it('is created in an empty directory, which may be a mount point', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'paxosd-rebuild-'));
+    const directory = await mkdtemp(join(tmpdir(), 'paxosd-rebuild-'));
     try {
-      const [old, mounted] = ['old', 'mounted'].map((name) => join(folder, name)) as [string, string];
+      const [old, mounted] = ['old', 'mounted'].map((name) => join(directory, name)) as [string, string];
       const [self] = addresses(1) as [Address];
       await initialise(old, { self, agents: [self], segment_bytes: 4096 });
       await mkdir(join(mounted, 'lost+found'), { recursive: true });
@@ -135,16 +135,16 @@ describe('a rebuilt cluster', () => {
         await one.close();
       }
       expect((await stat(mounted)).ino).to.equal(ino);
-      expect(await readdir(folder)).to.have.members(['old', 'mounted']);
+      expect(await readdir(directory)).to.have.members(['old', 'mounted']);
       expect(await readdir(mounted)).to.have.members(['identity.json', 'journal', 'lost+found', 'needs-key']);
       await (await readRecoverySource(mounted)).close();
     } finally {
-      await rm(folder, { recursive: true });
+      await rm(directory, { recursive: true });
     }
   });
 
   it('leaves no files if the command is interrupted', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'paxosd-rebuild-'));
+    const directory = await mkdtemp(join(tmpdir(), 'paxosd-rebuild-'));
     try {
       const self = { address: '127.0.0.1', port: '7001' };
       const script = `
@@ -154,22 +154,22 @@ describe('a rebuilt cluster', () => {
         process.kill(process.pid, 'SIGTERM');
         setInterval(() => {}, 1000);`;
       const child = spawn(process.execPath, ['--input-type=module', '-e', script], {
-        cwd: folder,
+        cwd: directory,
         stdio: 'inherit',
       });
       expect(await once(child, 'exit')).to.deep.equal([null, 'SIGTERM']);
-      expect(await readdir(folder)).to.deep.equal([]);
+      expect(await readdir(directory)).to.deep.equal([]);
     } finally {
-      await rm(folder, { recursive: true });
+      await rm(directory, { recursive: true });
     }
   });
 
   for (const format of [3, 4])
     it(`is refused by releases that would misread its initial snapshot of format ${format}`, async () => {
-      const folder = await mkdtemp(join(tmpdir(), 'paxosd-rebuild-'));
+      const directory = await mkdtemp(join(tmpdir(), 'paxosd-rebuild-'));
       try {
         const [self] = addresses(1) as [Address];
-        const made = await NewDirectory.make(join(folder, 'old'), { self, agents: [self] });
+        const made = await NewDirectory.make(join(directory, 'old'), { self, agents: [self] });
         const { snapshots, part } = made;
         await snapshots.makeDirectory();
         const draft = snapshots.begin(entry(5));
@@ -180,11 +180,11 @@ describe('a rebuilt cluster', () => {
         await made.startAfterSnapshot(entry(5), format);
         await made.finish();
         const one = await readRecoverySource(part);
-        await rebuild([one], self, join(folder, 'new'));
+        await rebuild([one], self, join(directory, 'new'));
         await one.close();
-        expect(await readIdentity(join(folder, 'new'))).to.include({ format });
+        expect(await readIdentity(join(directory, 'new'))).to.include({ format });
       } finally {
-        await rm(folder, { recursive: true });
+        await rm(directory, { recursive: true });
       }
     });
 });

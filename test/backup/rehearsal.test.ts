@@ -16,7 +16,10 @@ import { appPath, nameOf, nodePath, snapshotsPath, writeNodePart } from '../../s
 import { addresses, config } from '../support/make.js';
 import { urlOf } from '../support/project.js';
 
-/** Counts up by `step`; from 3 on it says so otherwise with another word. `saved`: what it writes of that. */
+/**
+ * An application that adds `step` to a counter, and from 3 responds with `word`. `saved` is the expression that it
+ * saves.
+ */
 const counter = (step: number, word: string, saved = 'count'): string => `
 import { readFileSync, writeFileSync } from 'node:fs';
 import { runApp } from '${urlOf('dist/clients/typescript/app.js').href}';
@@ -29,7 +32,9 @@ await runApp((value) => {
 }, { state });
 `;
 
-/** Says what time it is, and what it has heard four seconds after a request. */
+/**
+ * An application that responds with the log time and its fired alarms. Each request sets an alarm four seconds later.
+ */
 const timed = (word: string, end = ''): string => `
 import { runApp } from '${urlOf('dist/clients/typescript/app.js').href}';
 let heard = '';
@@ -42,17 +47,17 @@ await runApp(
 );
 `;
 
-let folder = '';
+let root = '';
 
 async function program(name: string, text: string): Promise<string> {
-  const file = join(folder, `${name}.mjs`);
+  const file = join(root, `${name}.mjs`);
   await writeFile(file, text);
   return `node ${file}`;
 }
 
-/** A backup with these requests; if its log begins with a later entry, behind a state in which so many were counted. */
+/** Creates a backup with these requests. If `first` is positive, it starts with a snapshot of the count `counted`. */
 async function backup(values: readonly (string | Decree)[], first = 0, counted = 0): Promise<RecoverySource> {
-  const directory = await mkdtemp(join(folder, 'backup-'));
+  const directory = await mkdtemp(join(root, 'backup-'));
   const state = newAgent(config(0, 1));
   const snapshots: string[] = [];
   if (first > 0) {
@@ -97,11 +102,11 @@ describe('a rehearsal', function () {
   let old = '';
   let renamed = '';
   before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-rehearsal-'));
+    root = await mkdtemp(join(tmpdir(), 'paxosd-rehearsal-'));
     old = await program('old', counter(1, 'many'));
     renamed = await program('renamed', counter(1, 'lots'));
   });
-  after(() => rm(folder, { recursive: true, force: true }));
+  after(() => rm(root, { recursive: true, force: true }));
 
   it('compares the responses of two versions to all requests in a backup', async () => {
     const found = await rehearsed(await backup(['a', 'b', 'c', 'd']), renamed, old);
@@ -117,8 +122,8 @@ describe('a rehearsal', function () {
   });
 
   it('reports a different response after a snapshot round trip', async () => {
-    const forgetful = await program('forgetful', counter(1, 'many', 'Math.min(count, 1)'));
-    const found = await rehearsed(await backup(['a', 'b', 'c', 'd', 'e', 'f']), forgetful, old);
+    const lossy = await program('forgetful', counter(1, 'many', 'Math.min(count, 1)'));
+    const found = await rehearsed(await backup(['a', 'b', 'c', 'd', 'e', 'f']), lossy, old);
     expect(found).to.deep.include({ compared: 6, different: 0 });
     expect(found.round_trip).to.deep.equal({
       ...{ at: 3, asked: 'd' },
@@ -133,9 +138,9 @@ describe('a rehearsal', function () {
 
   it('passes the cluster time and alarms to the applications', async () => {
     const clock = await program('clock', timed('at'));
-    const wished = new PendingActions();
-    wished.answered(entry(1), { later: [{ value: 'a', at_ms: 5_000 }] });
-    const [of = ''] = wished.open.keys();
+    const actions = new PendingActions();
+    actions.answered(entry(1), { later: [{ value: 'a', at_ms: 5_000 }] });
+    const [of = ''] = actions.open.keys();
     const log = [
       decreeOfSystemEntry({ time_ms: 1_000 }),
       'a',

@@ -13,9 +13,9 @@ import { describeWithMinio, Minio, NO_RETRIES, S3_ENV } from '../support/minio.j
 import { checkOperations, failure } from './store-operations.js';
 
 describe('object store', () => {
-  let folder: string;
-  beforeEach(async () => (folder = await mkdtemp(join(tmpdir(), 'paxosd-store-'))));
-  afterEach(() => rm(folder, { recursive: true }));
+  let directory: string;
+  beforeEach(async () => (directory = await mkdtemp(join(tmpdir(), 'paxosd-store-'))));
+  afterEach(() => rm(directory, { recursive: true }));
 
   it('parses URLs into a canonical form', () => {
     const url = 's3://acme/a/b?endpoint=http://127.0.0.1:9&region=auto';
@@ -47,27 +47,27 @@ describe('object store', () => {
   });
 
   it('stores objects in a directory', async () => {
-    const path = join(folder, 'new/backup');
+    const path = join(directory, 'new/backup');
     expect([await createStoreDirectory(path), await createStoreDirectory(path)]).to.deep.equal([true, false]);
     await checkOperations(openStore(path, {}));
   });
 
   it('treats a missing directory as unreachable, and does not create it or a missing timeline', async () => {
-    const missing = openStore(join(folder, 'missing'), {});
+    const missing = openStore(join(directory, 'missing'), {});
     const body = Buffer.from('x');
     const requests = [
       missing.list(''),
       missing.get('a'),
       missing.put('a/b', body),
-      openStore(folder, {}).put('timeline/log/1', body),
+      openStore(directory, {}).put('timeline/log/1', body),
     ];
     for (const { message } of await Promise.all(requests.map(failure)))
       expect(message).to.include('is mounted');
-    expect(await readdir(folder)).to.deep.equal([]);
+    expect(await readdir(directory)).to.deep.equal([]);
   });
 
   it('loads credentials from variables, a file or a command, in that order', async () => {
-    const file = join(folder, 'credentials');
+    const file = join(directory, 'credentials');
     const profile = (name: string): string =>
       `[${name}]\r\naws_access_key_id = ${name}\naws_secret_access_key=s\n`;
     await writeFile(file, profile('default') + profile('other'));
@@ -165,7 +165,7 @@ describe('object store', () => {
     });
 
     it('reloads credentials that the store rejects', async () => {
-      const file = join(folder, 'credentials');
+      const file = join(directory, 'credentials');
       const { PAXOSD_S3_ACCESS_KEY_ID: AccessKeyId, PAXOSD_S3_SECRET_ACCESS_KEY: SecretAccessKey } = S3_ENV;
       await writeFile(file, JSON.stringify({ AccessKeyId, SecretAccessKey: 'outdated' }));
       const store = openStore(minio.url('rotated', proxy), { PAXOSD_S3_CREDENTIALS_FILE: file });
@@ -179,7 +179,7 @@ describe('object store', () => {
     });
 
     it('signs with a session token, and repeats a rejected request with renewed credentials', async () => {
-      const file = join(folder, 'credentials');
+      const file = join(directory, 'credentials');
       const [first, second] = [await minio.assumeRole(), await minio.assumeRole()];
       await writeFile(file, JSON.stringify(first));
       const store = openStore(minio.url('temporary', proxy), { PAXOSD_S3_CREDENTIALS_FILE: file });

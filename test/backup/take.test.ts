@@ -25,7 +25,7 @@ function entries(first: number, end: number): LogResponse[] {
   });
 }
 
-/** The parts of a snapshot in which all entries below AT are. */
+/** The chunks of a snapshot that covers the entries below `AT`. */
 async function snapshotIn(directory: string): Promise<LogResponse[]> {
   await mkdir(directory);
   const options = { storage: disk, directory, draw: () => '0badcafe', log: () => undefined };
@@ -52,13 +52,13 @@ async function snapshotIn(directory: string): Promise<LogResponse[]> {
 
 describe('taking a backup', () => {
   it('resumes after a broken connection, also if the member has compacted the next entry', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'paxosd-take-'));
-    const parts = await snapshotIn(join(folder, 'member'));
+    const directory = await mkdtemp(join(tmpdir(), 'paxosd-take-'));
+    const parts = await snapshotIn(join(directory, 'member'));
     const streams = [entries(0, 3), parts.slice(0, 3), [...parts.slice(3), ...entries(5, 6)], entries(6, 9)];
-    const asked: number[] = [];
+    const requested: number[] = [];
     const server = createServer((socket: Socket) => {
       socket.once('data', (chunk) => {
-        asked.push((JSON.parse(chunk.toString()) as { entry?: number }).entry ?? 0);
+        requested.push((JSON.parse(chunk.toString()) as { entry?: number }).entry ?? 0);
         const from = { address: '127.0.0.1', port: '7001' };
         const lines = streams.shift()?.map((message) => `${encodeMessage(message, from)}\n`) ?? [];
         socket.end(lines.join(''));
@@ -70,20 +70,20 @@ describe('taking a backup', () => {
       const node = { address: '127.0.0.1', port: String((server.address() as AddressInfo).port) };
       const about = { agents, membership: firstMembers(agents), cluster: undefined, round: round(1) };
       const source = { ...about, node, address: agents[0]!, member: 1, committed: entry(9), is_all: true };
-      const copy = join(folder, 'copy');
+      const copy = join(directory, 'copy');
       expect(await takeBackup(source, copy)).to.equal(9);
-      expect(asked).to.deep.equal([0, 3, 3, 6]);
+      expect(requested).to.deep.equal([0, 3, 3, 6]);
       const backup = await readRecoverySource(copy);
       const held = await backup.read(AT);
       expect(held.map(({ decree: { value } }) => textOf(value))).to.deep.equal(
         [5, 6, 7, 8].map((n) => `value ${n}`),
       );
       await backup.close();
-      const reason = await takeBackup(source, join(folder, 'other')).catch(String);
+      const reason = await takeBackup(source, join(directory, 'other')).catch(String);
       expect(reason).to.equal('Error: cannot fetch the complete log: the peer ended the stream');
     } finally {
       server.close();
-      await rm(folder, { recursive: true });
+      await rm(directory, { recursive: true });
     }
   });
 });

@@ -9,24 +9,24 @@ import { describeError } from '../../src/common/errors.js';
 const MINUTE_MS = 60_000;
 
 describe('temporary S3 credentials', () => {
-  let folder: string;
+  let directory: string;
   let now_ms: number;
   let source: CredentialSource;
   const issue = (AccessKeyId: string, minutes: number): Promise<void> => {
     const Expiration = new Date(now_ms + minutes * MINUTE_MS).toISOString();
     const fields = { AccessKeyId, SecretAccessKey: 's', SessionToken: 't', Expiration };
-    return writeFile(join(folder, 'issued'), JSON.stringify(fields));
+    return writeFile(join(directory, 'issued'), JSON.stringify(fields));
   };
   const id = (): Promise<string> => source.get().then(({ accessKeyId }) => accessKeyId, describeError);
-  const runs = async (): Promise<number> => (await readFile(join(folder, 'runs'))).length;
+  const runs = async (): Promise<number> => (await readFile(join(directory, 'runs'))).length;
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-credentials-'));
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-credentials-'));
     now_ms = Date.parse('2027-01-12T09:00:00Z');
-    const command = `/bin/sh -c 'cd ${folder} && echo >> runs && /bin/cat issued'`;
+    const command = `/bin/sh -c 'cd ${directory} && echo >> runs && /bin/cat issued'`;
     source = new CredentialSource({ PAXOSD_S3_CREDENTIALS_COMMAND: command }, () => now_ms);
   });
-  afterEach(() => rm(folder, { recursive: true }));
+  afterEach(() => rm(directory, { recursive: true }));
 
   it('runs the command once for concurrent requests, and again before the credentials expire', async () => {
     await issue('first', 3);
@@ -47,7 +47,7 @@ describe('temporary S3 credentials', () => {
   it('uses valid credentials while the command fails, and reports the failure once they expire', async () => {
     await issue('first', 15);
     await id();
-    await rm(join(folder, 'issued'));
+    await rm(join(directory, 'issued'));
     now_ms += 10 * MINUTE_MS;
     expect([await id(), await id(), await runs()]).to.deep.equal(['first', 'first', 2]);
     now_ms += 5 * MINUTE_MS;
@@ -57,7 +57,7 @@ describe('temporary S3 credentials', () => {
   it('retains valid credentials if the store rejects a request while the command fails', async () => {
     await issue('first', 15);
     const first = await source.get();
-    await rm(join(folder, 'issued'));
+    await rm(join(directory, 'issued'));
     expect(await source.renew(first)).to.equal(false);
     expect(await id()).to.equal('first');
     await issue('second', 15);

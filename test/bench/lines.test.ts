@@ -13,7 +13,7 @@ import {
 
 type Seen = number | string;
 
-/** What a reader makes of a stream that arrives in chunks of a size. */
+/** Feeds `text` to a `ResponseReader` in chunks, and returns its events. */
 function read(text: string, chunk_bytes: number): Seen[] {
   const seen: Seen[] = [];
   const reader = new ResponseReader({
@@ -33,8 +33,8 @@ function response(id: number, no: number, value: string): string {
   return `${encodeMessage(message, self)}\n`;
 }
 
-describe('lines of a load', () => {
-  it('are requests that a node takes', () => {
+describe('the wire format of the load generator', () => {
+  it('builds a put from the template that decodes as a ClientRequest', () => {
     const { before, after } = putTemplate('key', 64);
     const decoded = decodeMessage(`${before}17${after}`.trimEnd());
     const message = decoded.ok ? decoded.message : undefined;
@@ -43,14 +43,14 @@ describe('lines of a load', () => {
     expect(JSON.parse(textOf(message.value))).to.deep.equal({ op: 'put', key: 'key', value: 'v'.repeat(64) });
   });
 
-  it('hold values up to the largest, and none beyond', () => {
+  it('builds a value of the maximum size, and throws for a larger one', () => {
     const bytes = maxValueBytes('key');
     const decoded = decodeMessage(`${putTemplate('key', bytes).before}1${putTemplate('key', bytes).after}`);
     expect(decoded.ok && decoded.message.type === 7 && fitsLog(decoded.message.value)).to.equal(true);
     expect(() => putTemplate('key', bytes + 1)).to.throw(RangeError, String(bytes));
   });
 
-  it('say hello, for the first time and again', () => {
+  it('builds a valid hello for a new session and for a resumed one', () => {
     expect([helloLine(0), helloLine(65_537)].map((line) => decodeMessage(line.trimEnd()))).to.deep.equal(
       [0, 65_537].map((id) => ({
         ok: true,
@@ -60,7 +60,7 @@ describe('lines of a load', () => {
     );
   });
 
-  it('are read whole and byte by byte alike, whatever a value holds', () => {
+  it('reads the same responses for any chunk size and any value', () => {
     const other = '{"type":16,"request":{"no":9},"error":"overloaded: x"}';
     const text = [
       response(65_537, 1, 'plain'),
@@ -76,7 +76,7 @@ describe('lines of a load', () => {
     }
   });
 
-  it('tell their parts', () => {
+  it('parses the fields of an error message, and returns undefined for other input', () => {
     expect(
       parseMessage('{"type":16,"request":{"id":3,"no":9},"error":"overloaded: too much"}'),
     ).to.deep.equal({

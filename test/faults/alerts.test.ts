@@ -8,28 +8,28 @@ import { slowRows, FAULTS_TIMEOUT_MS } from './support/mode.js';
 import { moveToSmallDisk, whyNoMounts } from './support/small-disk.js';
 import { STRACE, tamper, tracedTitle } from './support/strace.js';
 
-/** Slower than any disk that works, even where many share it. */
+/** Slower than any healthy disk, even a shared one. */
 const SLOW_US = 400_000;
 
-/** Hardly more than a node's journal and its next file. */
+/** Barely enough for the journal and its next segment. */
 const SMALL_DISK_KIB = 256;
 const SEGMENT_BYTES = 32 * 1024;
 
-/** More than a member may lack without an alert. */
+/** Above the lag threshold of the alert. */
 const MANY_ENTRIES = 8_000;
 
 const NO_MOUNTS = whyNoMounts();
 
-/** Samples of a cluster as soon as one of the metrics with this name is as it should be. */
+/** Waits until a series of the metric `name` satisfies `test`, and returns all samples. */
 function once(all: Cluster, name: string, test: (value: number) => boolean): Promise<Samples> {
-  return eventually(`${name} as it should be`, async () => {
+  return eventually(`the expected value of ${name}`, async () => {
     const samples = await samplesOf(all);
     const found = [...samples].some(([series, value]) => series.startsWith(`${name}{`) && test(value));
     return found ? samples : undefined;
   });
 }
 
-/** The quick ones, a node that is down and no leader, are in test/monitoring. */
+/** The fast cases, a stopped node and a missing leader, are in test/monitoring. */
 const CASES: Readonly<Record<string, (cluster: ReturnType<typeof useClusters>) => Promise<void>>> = slowRows({
   'a slow disk': async (cluster) => {
     const all = await cluster({ nodes: 3, default_times: true });
@@ -43,7 +43,7 @@ const CASES: Readonly<Record<string, (cluster: ReturnType<typeof useClusters>) =
     await work.stop();
     expect(await firing(now, before)).to.eql(['PaxosdSlowDisk']);
   },
-  'an application that differs': async (cluster) => {
+  'a nondeterministic application': async (cluster) => {
     const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--app-on', 'all'] });
     await all.client().request('pid');
     const now = await once(all, 'paxosd_application_differs', (value) => value === 1);
@@ -76,7 +76,7 @@ const CASES: Readonly<Record<string, (cluster: ReturnType<typeof useClusters>) =
   },
 });
 
-/** How much is on the small disk of a cluster. */
+/** The used space of the smallest disk in the samples. */
 function usedKib(samples: Samples): number {
   const sizes = [...samples].filter(([series]) => series.startsWith('paxosd_disk_size_bytes{'));
   const [small = ['', 0]] = sizes.sort(([, a], [, b]) => a - b);
@@ -93,7 +93,7 @@ describe(tracedTitle(promtoolTitle('faults: alerts')), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
   for (const [what, run] of Object.entries(CASES)) {
-    (NEEDS[what] === false ? it.skip : withPromtool)(`one fires for ${what}, and no other`, () =>
+    (NEEDS[what] === false ? it.skip : withPromtool)(`only the matching alert fires for ${what}`, () =>
       run(cluster),
     );
   }

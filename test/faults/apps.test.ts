@@ -14,41 +14,41 @@ import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;
 
-/** Deaths of applications: after each in a row a node waits longer until it starts the next one. */
+/** The number of application kills. The restart delay grows with each consecutive one. */
 const APP_KILLS = deep(3, 60);
 const HANGS = deep(2, 40);
 const ODD_KILLS = deep(2, 40);
 
-/** Leaders that end in good order, as somebody has said Done. */
+/** The number of leaders stopped by a Done message. */
 const DONES = deep(2, 60);
 
-/** Leaders that are deposed while their applications are at work. */
+/** The number of leaders deposed while their application has unanswered entries. */
 const LOSSES = deep(2, 40);
 
-/** Forged answers, each for some entries in a row. */
+/** The number of forged responses, sent in runs of consecutive entries. */
 const FORGERIES = deep(600, 40_000);
 const FORGED_AHEAD = 4;
 
-/** A node says of an application that it hangs, and tells clients to ask again, after this. */
-const HASTY = ['--request-timeout-ms', '500'];
+/** After this timeout, a node reports a hung application and makes clients retry. */
+const SHORT_REQUEST_TIMEOUT = ['--request-timeout-ms', '500'];
 
 const KVAPP = [process.execPath, `${PROJECT}dist/clients/typescript/kvapp.js`];
 const PRINTAPP = [process.execPath, `${PROJECT}dist/clients/typescript/printapp.js`];
 const ODD_KVAPP = [process.execPath, `${PROJECT}dist/test/faults/support/odd-kvapp.js`];
 
-/** What a node says of an application that answers oddly. */
-const ODDITIES = ['app-refused', 'app-twice', 'app-never-sent', 'app-out-of-order'];
+/** The log codes for invalid application responses. */
+const INVALID_RESPONSE_CODES = ['app-refused', 'app-twice', 'app-never-sent', 'app-out-of-order'];
 
-/** A leader whose application works, and that process. */
+/** A leader and the pid of its connected application. */
 interface Working {
   readonly leader: TestNode;
   readonly pid: number;
 }
 
-/** The leader with its application, once there are both; it isn't one of those that were `seen`. */
+/** Waits for a leader with a connected application whose pid is not in `seen`. */
 function working(all: Cluster, seen: ReadonlySet<number> = new Set()): Promise<Working> {
   let last: unknown;
-  const look = async (): Promise<Working | undefined> => {
+  const poll = async (): Promise<Working | undefined> => {
     const leader = await all.leader();
     const status = await leader.status();
     last = [status?.role, status?.app];
@@ -56,10 +56,10 @@ function working(all: Cluster, seen: ReadonlySet<number> = new Set()): Promise<W
     const isNew = pid !== undefined && !seen.has(pid);
     return isNew && status?.role === 'leader' ? { leader, pid } : undefined;
   };
-  return eventually('a leader with an application', look, { timeout_ms: 60_000, seen: () => last });
+  return eventually('a leader with an application', poll, { timeout_ms: 60_000, seen: () => last });
 }
 
-/** Signals an application, which may have been ended by its node meanwhile. */
+/** Signals an application, which its node may already have stopped. */
 function signal(pid: number, name: NodeJS.Signals): void {
   try {
     process.kill(pid, name);
@@ -68,7 +68,7 @@ function signal(pid: number, name: NodeJS.Signals): void {
   }
 }
 
-/** Whether `test` comes to hold while this node leads; false once it doesn't lead any more. */
+/** Waits until `test` holds. Returns false if the node has lost its leadership or this application. */
 async function whileLeading(
   { leader, pid }: Working,
   what: string,
@@ -81,7 +81,7 @@ async function whileLeading(
   return role === 'leader' && 'pid' in app && app.pid === pid;
 }
 
-/** Sends a node answers to what clients ask, as somebody who is no application. */
+/** Sends application responses on a connection that is not the application's. */
 class Forger {
   #sent = 0;
   readonly #raw: RawClient;
@@ -90,7 +90,7 @@ class Forger {
     this.#raw = raw;
   }
 
-  /** For this entry, and for some behind it. */
+  /** Forges responses to this entry and the next few. */
   forge(entry: number): void {
     for (let ahead = 0; ahead < FORGED_AHEAD; ahead++) {
       this.#raw.send({ type: 14, request: {}, entry: entry + ahead, value: '{"ok":true,"value":"forged"}' });
@@ -109,47 +109,53 @@ describe(checkedTitle('faults: applications'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itSlow(`row 62: kill -9 of the leader's application under load, ${APP_KILLS} times`, async () => {
-    const all = await cluster({ nodes: 3, app: 'kvapp' });
-    const work = load(all);
-    const killed = new Set<number>();
-    for (let kill = 0; kill < APP_KILLS; kill++) {
-      const { pid } = await working(all, killed);
+  itSlow(
+    `row 62: history stays consistent when the leader's application is killed ${APP_KILLS} times under load`,
+    async () => {
+      const all = await cluster({ nodes: 3, app: 'kvapp' });
+      const work = load(all);
+      const killed = new Set<number>();
+      for (let kill = 0; kill < APP_KILLS; kill++) {
+        const { pid } = await working(all, killed);
+        await work.more(BETWEEN);
+        signal(pid, 'SIGKILL');
+        killed.add(pid);
+      }
       await work.more(BETWEEN);
-      signal(pid, 'SIGKILL');
-      killed.add(pid);
-    }
-    await work.more(BETWEEN);
-    await expectConsistent(all, work);
-  });
-
-  itSlow(`row 62: an application that hangs until its clients ask again, ${HANGS} times`, async () => {
-    const all = await cluster({ nodes: 3, app: 'kvapp', flags: HASTY });
-    const work = load(all);
-    for (let hangs = 0; hangs < HANGS;) {
-      await work.more(BETWEEN);
-      const one = await working(all);
-      const told = (): number => one.leader.process.log('app-hanging').length;
-      const before = told();
-      signal(one.pid, 'SIGSTOP');
-      // Its node says so, and has another one lead, which takes less time than to ask for its status.
-      await whileLeading(one, 'a hanging application', () => told() > before);
-      signal(one.pid, 'SIGCONT');
-      if (told() > before) hangs++;
-    }
-    await work.more(BETWEEN);
-    await expectConsistent(all, work);
-  });
+      await expectConsistent(all, work);
+    },
+  );
 
   itSlow(
-    'row 62: an application that answers twice, out of order, for nothing, for others, and garbage',
+    `row 62: history stays consistent when the application hangs ${HANGS} times and clients retry`,
+    async () => {
+      const all = await cluster({ nodes: 3, app: 'kvapp', flags: SHORT_REQUEST_TIMEOUT });
+      const work = load(all);
+      for (let hangs = 0; hangs < HANGS;) {
+        await work.more(BETWEEN);
+        const one = await working(all);
+        const reports = (): number => one.leader.process.log('app-hanging').length;
+        const before = reports();
+        signal(one.pid, 'SIGSTOP');
+        // Check the log, because the node transfers leadership faster than its status can be polled.
+        await whileLeading(one, 'a hanging application', () => reports() > before);
+        signal(one.pid, 'SIGCONT');
+        if (reports() > before) hangs++;
+      }
+      await work.more(BETWEEN);
+      await expectConsistent(all, work);
+    },
+  );
+
+  itSlow(
+    'row 62: duplicate, reordered, unsolicited and malformed application responses are logged and do not reach clients',
     async () => {
       const app = [...ODD_KVAPP, String(SEED), 'lives', 'well'].map((word) => `'${word}'`).join(' ');
       const all = await cluster({ nodes: 3, app });
       seededRandom(all);
       const work = load(all);
       const killed = new Set<number>();
-      // Each life answers the whole log once more, in large pieces, and at another leader.
+      // Each run of the application replays the whole log in large batches, sometimes at another leader.
       for (let kill = 0; kill < ODD_KILLS; kill++) {
         await work.more(BETWEEN);
         const { leader, pid } = await working(all, killed);
@@ -162,21 +168,23 @@ describe(checkedTitle('faults: applications'), function () {
         }
       }
       await work.more(BETWEEN);
-      for (const oddity of ODDITIES) {
-        await eventually(`a node that says ${oddity}`, () =>
-          all.nodes.some(({ incarnations: lives }) => lives.some((life) => life.log(oddity).length > 0))
+      for (const code of INVALID_RESPONSE_CODES) {
+        await eventually(`a node that logs ${code}`, () =>
+          all.nodes.some(({ incarnations: lives }) =>
+            lives.some((incarnation) => incarnation.log(code).length > 0),
+          )
             ? true
             : undefined,
         );
       }
-      // Then every answer comes, and all keys can be read.
+      // Make the application healthy, so that all keys can be read.
       await writeFile(join(all.directory, 'well'), '');
       await expectConsistent(all, work);
     },
   );
 
   itSlow(
-    'row 62: two applications register at each node: one answers, and does so too where the next leader is',
+    'row 62: when two applications register at each node, only the first responds, also after a failover',
     async () => {
       const all = await cluster({ nodes: 3 });
       const register = (node: TestNode, name: string, command: readonly string[]): Program =>
@@ -191,7 +199,7 @@ describe(checkedTitle('faults: applications'), function () {
       for (const second of seconds) await second.until('the log', () => second.stdout !== '' || undefined);
       await (await all.leader()).kill();
       await work.more(BETWEEN);
-      // What only listens may leave.
+      // The second applications only follow the log, so stopping them has no effect.
       for (const second of seconds) await second.end();
       await work.more(BETWEEN);
       await expectConsistent(all, work);
@@ -199,16 +207,16 @@ describe(checkedTitle('faults: applications'), function () {
   );
 
   itSlow(
-    `row 63: ${FORGERIES} forged answers of those who only follow the log, and of those who don't, are refused`,
+    `row 63: ${FORGERIES} forged responses from log subscribers and ordinary clients are rejected`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       const work = load(all);
       await work.more(BETWEEN);
       const forgers: Forger[] = [];
       for (const node of all.nodes) {
-        const [follower, stranger] = [await all.connect(node), await all.connect(node)];
+        const [follower, client] = [await all.connect(node), await all.connect(node)];
         follower.send({ type: 13 });
-        forgers.push(new Forger(follower), new Forger(stranger));
+        forgers.push(new Forger(follower), new Forger(client));
       }
       for (let sent = 0; sent < FORGERIES; sent += forgers.length * FORGED_AHEAD) {
         const { answer } = work.acknowledged.at(-1)!;
@@ -221,7 +229,7 @@ describe(checkedTitle('faults: applications'), function () {
   );
 
   itSlow(
-    `row 63: Done from a client ends the leader under load, ${DONES} times: in good order, and another leads`,
+    `row 63: Done from a client stops the leader cleanly under load and another node takes over, ${DONES} times`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       const work = load(all);
@@ -230,7 +238,7 @@ describe(checkedTitle('faults: applications'), function () {
         const { leader, pid } = await working(all);
         const raw = await all.connect(leader);
         raw.send({ type: 15 });
-        expect(await leader.process.over('its end')).to.eql({ code: 0, signal: null });
+        expect(await leader.process.over('its exit')).to.eql({ code: 0, signal: null });
         await gone(pid);
         await work.more(BETWEEN);
         await leader.start();
@@ -241,10 +249,10 @@ describe(checkedTitle('faults: applications'), function () {
   );
 
   itSlow(
-    `row 64: a leader is deposed while its application works, ${LOSSES} times: what waited is answered once`,
+    `row 64: pending requests are executed once when a leader with a busy application is deposed, ${LOSSES} times`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
-      // Only what is logged is counted as unanswered: clients that all wait for reads would wait for ever.
+      // Use only puts: reads do not count as unanswered, so the wait below would never end if all clients were reading.
       const work = load(all, { ...mixedTimeouts(all), put_share: 1 });
       for (let losses = 0; losses < LOSSES;) {
         await work.more(BETWEEN);
@@ -253,14 +261,14 @@ describe(checkedTitle('faults: applications'), function () {
         signal(pid, 'SIGSTOP');
         const atWork = await whileLeading(
           one,
-          'an application at work',
+          'an application with unanswered entries',
           ({ app }) => 'unanswered' in app && app.unanswered > 0,
         );
         leader.process.signal('SIGSTOP');
         await all.leader(all.nodes.filter((node) => node !== leader));
         await work.more(BETWEEN);
         leader.process.signal('SIGCONT');
-        // Its node ends it, though it stands still.
+        // The node kills its application even though it is paused.
         await gone(pid);
         if (atWork) losses++;
       }

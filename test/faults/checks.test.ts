@@ -22,27 +22,27 @@ const LOG = [
 ];
 const ANSWERS = [answered(1, 1, put('a'), 10), answered(2, 2, 'get', 20), answered(4, 3, put('b'), 30)];
 
-describe('faults: the checks of a log', () => {
-  it('accept what is in order, with repetitions, no-ops, and requests that nobody knows the outcome of', () => {
+describe('faults: expectInLog', () => {
+  it('accepts a valid log with duplicates, no-ops and unacknowledged requests', () => {
     expectInLog(LOG, ANSWERS, [put('refused')]);
     expectInLog(LOG, ANSWERS.slice(0, 1));
   });
 
-  it('refuse a log that lacks what was acknowledged, or has it elsewhere or otherwise', () => {
+  it('rejects a log in which an acknowledged request is missing, at another entry or different', () => {
     expect(() => expectInLog(LOG.slice(0, 4), ANSWERS)).to.throw('request 7:3');
     expect(() => expectInLog(LOG, [answered(3, 2, 'get', 20)])).to.throw('request 7:2');
     expect(() => expectInLog(LOG, [answered(1, 1, put('z'), 10)])).to.throw('request 7:1');
   });
 
-  it('refuse a log with one effect under two numbers', () => {
+  it('rejects a log in which one put is executed under two request numbers', () => {
     expect(() => expectInLog([...LOG, entry(5, 4, put('a'))], ANSWERS)).to.throw('one request');
   });
 
-  it('refuse a log with what certainly had not happened', () => {
+  it('rejects a log that contains a definitely refused request', () => {
     expect(() => expectInLog(LOG, ANSWERS.slice(0, 2), [put('b')])).to.throw('refused, and executed');
   });
 
-  it('refuse a log whose order is not that of time', () => {
+  it('rejects a log that violates real-time order', () => {
     const late = [answered(1, 1, put('a'), 40), answered(4, 3, put('b'), 30)];
     expectInLog(LOG, [{ ...late[0]!, call: 25 }, late[1]!]);
     expect(() => expectInLog(LOG, late)).to.throw('was asked after entry 4');
@@ -50,12 +50,12 @@ describe('faults: the checks of a log', () => {
 });
 
 describe('faults: load', () => {
-  it('fails when an answer is not one to what was asked', async () => {
+  it('fails when a response does not match its request', async () => {
     const liar = {
       request: () => Promise.resolve({ value: '{"ok":true,"value":"x"}', entry: 1, id: 1, no: 1 }),
     };
     const work = new Load({ client: () => liar });
-    // A get of x can't be told from the truth here, a put of anything else can.
+    // The response x is plausible for a get, but not for a put of another value.
     const error = await work.more(100).then(
       () => undefined,
       (reason: unknown) => String(reason),

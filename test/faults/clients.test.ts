@@ -28,40 +28,40 @@ import { descriptors, residentBytes } from './support/watch.js';
 
 const BASH = isOnPath('bash');
 
-/** Large values that pile up where nobody reads. */
+/** Large values, which accumulate for a slow reader. */
 const LARGE_LENGTH = 60_000;
 const LARGE_REQUESTS = deep(200, 12_000);
 
-/** Requests on their way at once, below what one connection may have. */
+/** Concurrent requests, below the limit per connection. */
 const MAX_IN_FLIGHT = 100;
 
 /** Sessions that each send that many requests. The total must stay below the limit of waiting requests. */
 const SESSIONS = deep(3, 20);
 
-/** Of so large answers a node keeps more than this. */
+/** A node caches at least this many responses of that size. */
 const KEPT_ANSWERS = 250;
 
-/** Queries for large values whose answers are many times what may wait. */
+/** Queries for a large value. Together, their responses far exceed the buffer limit. */
 const QUERIES = 120;
 
-/** What may wait for a reader, by flag. */
+/** The buffer limit per reader. */
 const MAX_BUFFERED_BYTES = 1_000_000;
 
 /**
- * What a node may grow by meanwhile: what waits for a disk that is behind, the values and answers that are kept, and
- * what waits to be collected. The long form asks for several times as much.
+ * Allows for the disk backlog, cached values and responses, and uncollected garbage. The deep run sends several times
+ * as much.
  */
 const MAX_GROWTH_BYTES = deep(160, 400) * 1024 * 1024;
 
-/** How long somebody reads a byte a second. */
+/** How long the application reads one byte per second. */
 const SLOW_MS = deep(3_000, 60_000);
 
-/** Connections that break off. */
+/** The number of aborted connections. */
 const BREAKS = deep(200, 5_000);
 
-/** Changes of the leader, about as quick as the times below let them be. */
+/** The number of leader changes. */
 const CHANGES = deep(8, 500);
-const HASTY = ['--heartbeat-ms', '20', '--leader-timeout-ms', '60'];
+const SHORT_LEADER_TIMEOUT = ['--heartbeat-ms', '20', '--leader-timeout-ms', '60'];
 
 const MAX_MORE_DESCRIPTORS = 8;
 
@@ -69,7 +69,7 @@ function put(key: string, value: string): string {
   return encodeKvRequest({ op: 'put', key, value });
 }
 
-/** Connects, says this, and reads a byte a second. */
+/** Starts a client that sends `opening` and then reads one byte per second. */
 function slowReader(all: Cluster, { address, port }: TestNode, opening: readonly object[]): Program {
   const script = 'exec 3<>"/dev/tcp/$1/$2"; printf "%s\\n" "$3" >&3; while sleep 1; do read -rN1 -u3 _; done';
   return all.run('slow reader', [
@@ -80,9 +80,9 @@ function slowReader(all: Cluster, { address, port }: TestNode, opening: readonly
   ]);
 }
 
-/** An application that reads a byte a second, until a file of this name is there: then one that works. */
-async function slowApp(folder: string): Promise<{ command: string; quick: string }> {
-  const [command, quick] = [join(folder, 'slow-app'), join(folder, 'quick')];
+/** Writes an application that reads one byte per second, or runs `kvapp` if the file `quick` exists. */
+async function slowApp(directory: string): Promise<{ command: string; quick: string }> {
+  const [command, quick] = [join(directory, 'slow-app'), join(directory, 'quick')];
   const lines = [
     '#!/usr/bin/env bash',
     `[ -e '${quick}' ] && exec '${process.execPath}' '${PROJECT}dist/clients/typescript/kvapp.js' "$@"`,
@@ -95,7 +95,7 @@ async function slowApp(folder: string): Promise<{ command: string; quick: string
   return { command, quick };
 }
 
-/** Someone who sends everybody to the next of these places, whatever they say. */
+/** Starts a server that redirects every request to the port `to`. */
 async function redirector(port: number, to: number): Promise<Server> {
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
@@ -120,16 +120,16 @@ describe(
   function () {
     this.timeout(FAULTS_TIMEOUT_MS);
     const cluster = useClusters();
-    const slow = BASH ? it : it.skip;
-    const slowIfEvery = EVERY ? slow : (): void => undefined;
-    let folder: string;
+    const itWithBash = BASH ? it : it.skip;
+    const itSlowWithBash = EVERY ? itWithBash : (): void => undefined;
+    let directory: string;
     beforeEach(async () => {
-      folder = await mkdtemp(join(tmpdir(), 'paxosd-clients-'));
+      directory = await mkdtemp(join(tmpdir(), 'paxosd-clients-'));
     });
-    afterEach(() => rm(folder, { recursive: true, force: true }));
+    afterEach(() => rm(directory, { recursive: true, force: true }));
 
-    slowIfEvery(
-      'row 27: a client and a follower that read a byte a second: their buffers are bounded',
+    itSlowWithBash(
+      'row 27: memory stays bounded when a client and a log subscriber read one byte per second',
       async () => {
         const flags = [...STABLE_LEADER_FLAGS, '--max-buffered-bytes', String(MAX_BUFFERED_BYTES)];
         const all = await cluster({ nodes: 3, app: 'kvapp', flags });
@@ -158,10 +158,10 @@ describe(
       },
     );
 
-    slowIfEvery(
-      'row 27: an application that reads a byte a second is sent no more than it takes; others go on',
+    itSlowWithBash(
+      'row 27: memory stays bounded and entries are still chosen when the application reads one byte per second',
       async () => {
-        const { command, quick } = await slowApp(folder);
+        const { command, quick } = await slowApp(directory);
         await writeFile(quick, '');
         // A node stops an application that has not responded within the request timeout.
         const flags = [...STABLE_LEADER_FLAGS, '--request-timeout-ms', String(FAULTS_TIMEOUT_MS)];
@@ -182,14 +182,14 @@ describe(
           for (let no = 1; no <= MAX_IN_FLIGHT; no++)
             raw.request(no, put(`${id}/${no}`, 'x'.repeat(LARGE_LENGTH)));
         }
-        // It is chosen all the same, and everybody who doesn't need the application is served.
+        // The requests are still chosen, and queries, which do not need the application, are served.
         const asked = SESSIONS * MAX_IN_FLIGHT;
         const { entries } = await leader.until(
-          'all of it chosen',
+          'the commit of all requests',
           (status) => status.entries.chosen >= before.chosen + asked,
           FAULTS_TIMEOUT_MS,
         );
-        expect(entries.applied! - before.chosen, 'entries that wait in buffers').to.be.below(asked / 2);
+        expect(entries.applied! - before.chosen, 'entries in socket buffers').to.be.below(asked / 2);
         await pause(SLOW_MS);
         await all.settled();
         const last = await Promise.all(
@@ -207,13 +207,13 @@ describe(
           for (let no = 1; no <= MAX_IN_FLIGHT; no++)
             raw.request(no, put(`${id}/${no}`, 'x'.repeat(LARGE_LENGTH)));
           for (const answer of await raw.take(MAX_IN_FLIGHT)) {
-            // Of the oldest it is known only that they were executed, as their answers are too many to keep.
+            // The oldest responses have been evicted, so the node only reports that those requests were executed.
             if (errorCode(answer) === 'answer-forgotten') continue;
             expect([answer.type, answer.value?.includes('xxx')]).to.eql([8, true]);
             answered++;
           }
         }
-        expect(answered, 'answers that are kept').to.be.at.least(Math.min(asked, KEPT_ANSWERS));
+        expect(answered, 'cached responses').to.be.at.least(Math.min(asked, KEPT_ANSWERS));
         const log = await expectConsistent(all, work);
         expect([...executedIn(log).values()].filter(({ value }) => value.includes('xxx'))).to.have.length(
           asked,
@@ -222,7 +222,7 @@ describe(
     );
 
     itSlow(
-      `row 28: ${BREAKS} connections reset, closed or half closed in the middle of a request`,
+      `row 28: ${BREAKS} connections that are reset, closed or half-closed during a request leak no descriptors`,
       async () => {
         const all = await cluster({ nodes: 3, app: 'kvapp' });
         const work = load(all);
@@ -250,18 +250,21 @@ describe(
           }
         }
         expect(answered).to.be.above(0);
-        await leader.until('them gone', () => descriptors(leader) <= open + MAX_MORE_DESCRIPTORS);
+        await leader.until(
+          'the release of the descriptors',
+          () => descriptors(leader) <= open + MAX_MORE_DESCRIPTORS,
+        );
         await work.more(50);
         await expectConsistent(all, work);
       },
     );
 
-    it(`row 61: the leader is stopped as soon as it leads, ${CHANGES} times`, async () => {
-      const all = await cluster({ nodes: 3, flags: HASTY });
+    it(`row 61: no acknowledged write is lost when each new leader is paused immediately, ${CHANGES} times`, async () => {
+      const all = await cluster({ nodes: 3, flags: SHORT_LEADER_TIMEOUT });
       const history = new History();
       const acknowledged: Acknowledged[] = [];
       let going = true;
-      const ask = async (number: number): Promise<void> => {
+      const runClient = async (number: number): Promise<void> => {
         const client = all.client(SHORT_TIMEOUTS);
         for (let i = 0; going; i++) {
           const [value, call] = [put(`${number}`, `${number}.${i}`), history.now()];
@@ -271,7 +274,7 @@ describe(
           await pause(1);
         }
       };
-      const clients = Promise.all(Array.from({ length: 6 }, (_, number) => ask(number)));
+      const clients = Promise.all(Array.from({ length: 6 }, (_, number) => runClient(number)));
       let stopped: TestNode | undefined;
       const leaders = new Set<string>();
       for (let change = 0; change < CHANGES; change++) {
@@ -292,25 +295,28 @@ describe(
       expectInLog(await sameLog(all), acknowledged);
     });
 
-    itSlow('row 61: redirects in a circle, and to the dead', async () => {
-      const all = await cluster({ nodes: 3, app: 'kvapp' });
-      const work = load(all);
-      const [one, two] = await freePorts(2);
-      const circle = [await redirector(one!, two!), await redirector(two!, one!)];
-      try {
-        const { leader, follower } = await all.roles();
-        const lost = all.client({ ...SHORT_TIMEOUTS, servers: [`${LOOPBACK}:${one!}`, follower.name] });
-        await lost.request(put('asked in a circle', 'once'));
-        // Its servers are one that leads into the circle, and one that names the dead at first.
-        await leader.kill();
-        const led = all.client({ ...SHORT_TIMEOUTS, servers: [`${LOOPBACK}:${two!}`, follower.name] });
-        await led.request(put('asked of the dead', 'once'));
-        await leader.start();
-        await work.more(50);
-        await expectConsistent(all, work);
-      } finally {
-        for (const server of circle) server.close();
-      }
-    });
+    itSlow(
+      'row 61: a client finds the leader despite circular redirects and redirects to a dead node',
+      async () => {
+        const all = await cluster({ nodes: 3, app: 'kvapp' });
+        const work = load(all);
+        const [one, two] = await freePorts(2);
+        const circle = [await redirector(one!, two!), await redirector(two!, one!)];
+        try {
+          const { leader, follower } = await all.roles();
+          const lost = all.client({ ...SHORT_TIMEOUTS, servers: [`${LOOPBACK}:${one!}`, follower.name] });
+          await lost.request(put('asked in a circle', 'once'));
+          // One server redirects in a circle, and the other initially redirects to the dead leader.
+          await leader.kill();
+          const led = all.client({ ...SHORT_TIMEOUTS, servers: [`${LOOPBACK}:${two!}`, follower.name] });
+          await led.request(put('asked of the dead', 'once'));
+          await leader.start();
+          await work.more(50);
+          await expectConsistent(all, work);
+        } finally {
+          for (const server of circle) server.close();
+        }
+      },
+    );
   },
 );

@@ -25,21 +25,21 @@ const BETWEEN = 30;
 
 const NO_MOUNTS = whyNoMounts();
 
-/** The first write of a life is the pid in the lock's file, which is for people only. */
+/** The first write of an incarnation is the informational pid in the lock file. */
 const FIRST_JOURNAL_CALL = 1;
 
-/** At which flush or write of a life the disk fails. */
+/** The ordinal numbers of the flushes or writes that fail. */
 const FAILING = deep(EVERY ? [3, 12] : [12], spread(60, 60)).filter((n) => n > FIRST_JOURNAL_CALL);
 
 const HANGS_MS = some(1, deep([200, 1_000], [200, 1_000, 10_000]));
 
-/** The journal of a node on the small disk has some files of this size, until there is no room for the next. */
+/** The small disk holds only a few segments. */
 const SMALL_DISK_KIB = 256;
 const SEGMENT_BYTES = 32 * 1024;
 
-/** How often a lie is tried whose length may not be that of the next write. */
-const MAX_LIES = 10;
-/** No group of records is shorter. */
+/** Attempts to drop a write. One succeeds only if the faked length matches the write. */
+const MAX_DROP_ATTEMPTS = 10;
+/** The minimum size of a record group. */
 const MIN_GROUP_BYTES = 64;
 
 const title = tracedTitle(checkedTitle('faults: disks'));
@@ -48,14 +48,14 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
   const cluster = useClusters();
   const traced = STRACE ? it : it.skip;
 
-  /** What must hold where no application runs. */
-  async function expectKept(all: Cluster, work: Load): Promise<void> {
+  /** Checks availability and the log of a cluster without an application. */
+  async function expectLogIntact(all: Cluster, work: Load): Promise<void> {
     await expectAlive(all);
     await work.stop();
     expectInLog(await sameLog(all), work.acknowledged, work.refused);
   }
 
-  /** Two of three nodes, so that each acknowledgement needs the disk at fault; the third joins at the end. */
+  /** Runs `fault` with two of three nodes, so that each commit needs the faulty disk. The third starts at the end. */
   async function withOneNeeded(
     fault: (node: TestNode, work: Load, all: Cluster) => Promise<void>,
     options: { segment_bytes?: number } = {},
@@ -67,7 +67,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
     await fault(node, work, all);
     await all.start();
     await work.more(BETWEEN);
-    await expectKept(all, work);
+    await expectLogIntact(all, work);
   }
 
   for (const [row, call, how, reason] of some(1, [
@@ -81,9 +81,9 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
           for (const n of FAILING) {
             await node.process.end();
             const program = node.launchUnder(under(call, `${how}:when=${n}`));
-            const end = await eventually('its end', () => (program.running ? undefined : program.ended));
+            const end = await eventually('its exit', () => (program.running ? undefined : program.ended));
             expect(end, program.stderr).to.eql({ code: 1, signal: null });
-            // At the start the reason is on the last line, later in the log.
+            // The cause is on the last line during startup, and in the log afterwards.
             expect(program.stderr).to.match(reason);
             await node.start();
             await work.more(4);
@@ -97,7 +97,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
   for (const hang_ms of HANGS_MS) {
     for (const who of some(1, ['all', 'the leader', 'a follower'] as const)) {
       traced(
-        `row 30: flushes that take ${hang_ms} ms at ${who}: nothing is answered before it is durable`,
+        `row 30: no write is acknowledged before it is durable when flushes take ${hang_ms} ms at ${who}`,
         async () => {
           const all = await cluster({ nodes: 3, app: 'kvapp', default_times: true });
           const { leader, followers } = await all.roles();
@@ -106,11 +106,11 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
           const slow = { 'the leader': [leader], 'a follower': [followers[0]!], all: all.nodes }[who];
           const how = `delay_enter=${hang_ms * 1000}`;
           const tampering = await Promise.all(slow.map((node) => tamper(all, node, 'fdatasync', how)));
-          const begun = work.history.now();
+          const start = work.history.now();
           if (who === 'all') {
-            // With long delays nobody may be able to lead, so that no answer can be waited for.
+            // Long delays may prevent any election, so there is no response to wait for.
             await pause(3 * hang_ms);
-            expectDurableFirst(work, begun, work.history.now(), hang_ms);
+            expectDurableFirst(work, start, work.history.now(), hang_ms);
           } else await work.more(BETWEEN, 60_000);
           if (who === 'a follower') expect(leader.process.log('abdicated')).to.eql([]);
           await Promise.all(tampering.map((strace) => strace.end('SIGTERM')));
@@ -122,9 +122,9 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
   }
 
   const mounted = NO_MOUNTS === undefined ? it : it.skip;
-  const mountedIfEvery = EVERY ? mounted : (): void => undefined;
-  mountedIfEvery(
-    'row 31: a full disk ends the node, and with room again it recovers; the others go on',
+  const itSlowWithMounts = EVERY ? mounted : (): void => undefined;
+  itSlowWithMounts(
+    'row 31: a node exits when its disk is full and recovers once there is space, while the cluster stays available',
     async () => {
       const all = await cluster({ nodes: 3, segment_bytes: SEGMENT_BYTES });
       const { follower } = await all.roles();
@@ -133,65 +133,65 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       await follower.kill();
       const disk = await moveToSmallDisk(all, follower, SMALL_DISK_KIB);
       const program = follower.launchUnder(disk.prefix);
-      expect(await program.over('its end on the full disk'), program.stderr).to.eql({
+      expect(await program.over('its exit on the full disk'), program.stderr).to.eql({
         code: 1,
         signal: null,
       });
       expect(program.stderr).to.match(/ENOSPC|short write/);
-      expect(program.log('journal-preparation'), 'it was told in time').to.have.length.above(0);
-      // Without room it ends again, at once or a little later.
-      expect((await follower.launchUnder(disk.prefix).over('its end on the full disk')).code).to.equal(1);
+      expect(program.log('journal-preparation'), 'the advance warning').to.have.length.above(0);
+      // Without free space it exits again, at startup or soon after.
+      expect((await follower.launchUnder(disk.prefix).over('its exit on the full disk')).code).to.equal(1);
       await work.more(BETWEEN);
       await disk.remount(`size=${256 * SMALL_DISK_KIB}k`);
       await follower.launchUnder(disk.prefix).logged('started');
       await work.more(BETWEEN);
-      await expectKept(all, work);
+      await expectLogIntact(all, work);
     },
   );
 
-  /** The lengths of the writes to a node's journal while something is asked for. */
+  /** Returns the lengths of a node's journal writes while the callback runs. */
   async function writtenLengths(
     all: Cluster,
     node: TestNode,
-    ask: () => Promise<unknown>,
+    sendRequests: () => Promise<unknown>,
   ): Promise<number[]> {
     const file = join(all.directory, 'writes');
     const words = ['-f', '-o', file, '-e', 'trace=pwrite64', '-p', String(node.process.pid)];
     const strace = all.run('strace', ['strace', ...words]);
-    await strace.until('its hold of the node', () => /attached/.test(strace.stderr) || undefined);
-    await ask();
+    await strace.until('the attachment to the node', () => /attached/.test(strace.stderr) || undefined);
+    await sendRequests();
     await strace.end('SIGTERM');
     const lines = (await readFile(file, 'latin1')).split('\n');
     return lines.flatMap((line) => Number(/pwrite64\(.*, (\d+), \d+\) = \1$/.exec(line)?.[1] ?? []));
   }
 
   traced(
-    'row 32: what a lying disk swallowed is missed as soon as another write stands behind it',
+    'row 32: a node refuses to start if the disk silently dropped a write in the middle of its journal',
     async () => {
       const all = await cluster({ nodes: 3 });
       const { follower } = await all.roles();
       const client = all.client();
-      // Values of equal length, one at a time, make groups of equal length: the lie has to name it.
+      // Sequential values of equal length produce groups of equal length, which the faked return value must match.
       let requests = 0;
-      const ask = async (): Promise<void> => {
+      const sendRequests = async (): Promise<void> => {
         for (let i = 0; i < 5; i++) await client.request(`value ${1000 + requests++}`);
         await all.settled();
       };
-      await ask();
-      for (let tries = 0; tries < MAX_LIES; tries++) {
-        const lengths = await writtenLengths(all, follower, ask);
+      await sendRequests();
+      for (let tries = 0; tries < MAX_DROP_ATTEMPTS; tries++) {
+        const lengths = await writtenLengths(all, follower, sendRequests);
         const length = lengths.sort((a, b) => a - b)[Math.floor(lengths.length / 2)]!;
         const file = await lastSegment(follower);
         const strace = await tamper(all, follower, 'pwrite64', `retval=${length}:when=1`);
-        await ask().catch(() => undefined);
+        await sendRequests().catch(() => undefined);
         await strace.end('SIGTERM');
-        const fate = await fateOf(follower, file);
-        if (fate === 'swallowed') break;
-        if (fate === 'ended') await follower.start();
+        const result = await resultOf(follower, file);
+        if (result === 'swallowed') break;
+        if (result === 'ended') await follower.start();
       }
-      await ask();
+      await sendRequests();
       const file = await lastSegment(follower);
-      expect(await isSwallowed(file), 'the disk has lied').to.equal(true);
+      expect(await hasDroppedWrite(file), 'a write was dropped').to.equal(true);
       await follower.kill();
       const { code, text } = await follower.refusal();
       expect(code, text).to.equal(1);
@@ -204,26 +204,26 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
   );
 });
 
-/** For so long a node that was lied to may go on before it ends. */
+/** The time within which a node exits after a short write. */
 const END_MS = 3_000;
 
 /**
- * What came of a lie: told a wrong length, the node knows that it was not served, and ends, which takes it a moment;
- * told the right one, it doesn't know. A write that wasn't of a group is only made again.
+ * Returns the result of a faked write. With a wrong length, the node detects the failure and exits shortly afterwards.
+ * With the right length, the write is silently dropped. A write that is not a record group is only repeated.
  */
-function fateOf(node: TestNode, file: string): Promise<'swallowed' | 'ended' | 'served'> {
+function resultOf(node: TestNode, file: string): Promise<'swallowed' | 'ended' | 'served'> {
   return eventually(
-    'what came of the lie',
+    'the result of the faked write',
     async () => {
       if (!node.running) return 'ended' as const;
-      return (await isSwallowed(file)) ? ('swallowed' as const) : undefined;
+      return (await hasDroppedWrite(file)) ? ('swallowed' as const) : undefined;
     },
     { timeout_ms: END_MS },
   ).catch(() => 'served');
 }
 
-/** Whether zeros stand between records, where a group was to be. */
-async function isSwallowed(file: string): Promise<boolean> {
+/** Whether the file has a run of zeros between records. */
+async function hasDroppedWrite(file: string): Promise<boolean> {
   const written = (await readFile(file)).subarray(0, await endOf(file));
   return written.includes(Buffer.alloc(MIN_GROUP_BYTES));
 }

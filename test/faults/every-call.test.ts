@@ -7,33 +7,33 @@ import { expectAlive, expectInLog, load, sameLog, type Load } from './support/lo
 import { DEEP, deep, EVERY, FAULTS_TIMEOUT_MS, some } from './support/mode.js';
 import { countCalls, recording, spread, STRACE, tracedTitle, under } from './support/strace.js';
 
-/** What a node does to its disk, and how it speaks: everything that leaves a trace outside of it. */
+/** The system calls through which a node has external effects. */
 const DISK_CALLS = ['openat', 'pwrite64', 'fdatasync', 'fsync', 'rename'];
 const WIRE_CALLS = ['write', 'sendmsg'];
 
-/** Deaths per kind of call in the short form, one in npm test; the deep one has them all. */
+/** The number of kills per system call. The deep run covers every call. */
 const SAMPLES = EVERY ? 2 : 1;
 
-/** After so many acknowledged requests a life that was to end at a later call is ended. */
-const REQUESTS_PER_LIFE = deep(30, 60);
+/** A node that has not reached the fatal call after this many acknowledged requests is killed. */
+const REQUESTS_PER_INCARNATION = deep(30, 60);
 
-/** A segment is full after about this many values, so that changes of segments are among what is interrupted. */
+/** Small segments ensure that segment switches are interrupted too. */
 const VALUES_PER_SEGMENT = 4;
 const PADDING_BYTES = 1_000;
 const SEGMENT_BYTES = 2 * VALUES_PER_SEGMENT * PADDING_BYTES;
 
-/** Its many small files make each recovery longer than the one before. */
-const LIVES_PER_CLUSTER = 50;
+/** Limited, because the many small segments make each recovery slower. */
+const INCARNATIONS_PER_CLUSTER = 50;
 
-/** The call at which a life ends, and how often it has made it then. */
+/** A system call, and the ordinal number at which the node is killed. */
 type Death = readonly [call: string, n: number];
 
-/** How a life went: it died at the call where it was to die, or outlived it. */
+/** Whether the node reached the fatal call. */
 type Outcome = 'died' | 'outlived';
 
-/** Waits until `node` has died or enough was acknowledged; ends it then. */
-async function live(node: TestNode, work: Load): Promise<Outcome> {
-  const goal = work.acknowledged.length + REQUESTS_PER_LIFE;
+/** Waits until `node` has died or enough requests are acknowledged, and kills it in the latter case. */
+async function runIncarnation(node: TestNode, work: Load): Promise<Outcome> {
+  const goal = work.acknowledged.length + REQUESTS_PER_INCARNATION;
   const outcome = await eventually<Outcome>('death, or enough requests', () => {
     if (!node.process.running) return 'died';
     return work.acknowledged.length >= goal ? 'outlived' : undefined;
@@ -43,12 +43,12 @@ async function live(node: TestNode, work: Load): Promise<Outcome> {
   return outcome;
 }
 
-describe(tracedTitle('faults: death at every call'), function () {
+describe(tracedTitle('faults: a crash at every system call'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
   const traced = STRACE ? it : it.skip;
 
-  /** Of three nodes one never runs until the end: nothing is acknowledged without the one that dies. */
+  /** Starts two of three nodes, so that each commit needs the victim. The third starts at the end. */
   async function pair(): Promise<{
     all: Cluster;
     victim: TestNode;
@@ -72,7 +72,7 @@ describe(tracedTitle('faults: death at every call'), function () {
     return { all, victim, work, finish };
   }
 
-  /** Which calls of a life are to be its last. */
+  /** Selects the calls at which to kill the node. */
   function wantedOf(calls: readonly string[], counted: ReadonlyMap<string, number>): Death[] {
     expect([...counted.keys()]).to.include.members([...calls]);
     return calls.flatMap((call) => {
@@ -81,11 +81,11 @@ describe(tracedTitle('faults: death at every call'), function () {
     });
   }
 
-  /** How often a node makes each call from its start to the first requests. */
+  /** Counts a node's system calls from its start through its first requests. */
   async function callsOf(all: Cluster, node: TestNode, work: Load): Promise<Map<string, number>> {
     const file = join(all.directory, 'calls');
     node.launchUnder(recording([...DISK_CALLS, ...WIRE_CALLS].join(','), file));
-    expect(await live(node, work)).to.equal('outlived');
+    expect(await runIncarnation(node, work)).to.equal('outlived');
     return countCalls(file);
   }
 
@@ -93,21 +93,24 @@ describe(tracedTitle('faults: death at every call'), function () {
     ['the disk', DISK_CALLS],
     ['sockets and pipes', WIRE_CALLS],
   ] as const)) {
-    traced(`row 2: one of the two whose votes are needed dies at every n-th call to ${what}`, async () => {
-      let wanted: Death[] | undefined;
-      let deaths = 0;
-      for (let done = 0; wanted === undefined || done < wanted.length; done += LIVES_PER_CLUSTER) {
-        const { all, victim, work, finish } = await pair();
-        wanted ??= wantedOf(calls, await callsOf(all, victim, work));
-        for (const [call, n] of wanted.slice(done, done + LIVES_PER_CLUSTER)) {
-          // The life after a death is the next that dies, so that recoveries are interrupted as well.
-          victim.launchUnder(under(call, `signal=KILL:when=${n}`));
-          if ((await live(victim, work)) === 'died') deaths++;
+    traced(
+      `row 2: no acknowledged write is lost when a node in a bare quorum is killed at the nth call to ${what}`,
+      async () => {
+        let wanted: Death[] | undefined;
+        let deaths = 0;
+        for (let done = 0; wanted === undefined || done < wanted.length; done += INCARNATIONS_PER_CLUSTER) {
+          const { all, victim, work, finish } = await pair();
+          wanted ??= wantedOf(calls, await callsOf(all, victim, work));
+          for (const [call, n] of wanted.slice(done, done + INCARNATIONS_PER_CLUSTER)) {
+            // Consecutive incarnations are killed, so that recoveries are interrupted too.
+            victim.launchUnder(under(call, `signal=KILL:when=${n}`));
+            if ((await runIncarnation(victim, work)) === 'died') deaths++;
+          }
+          await finish();
         }
-        await finish();
-      }
-      // How many calls a life makes is not the same each time, so that the last ones may not be reached.
-      expect(deaths, `deaths of ${wanted.length}`).to.be.at.least(wanted.length / 2);
-    });
+        // The number of calls varies between runs, so the last ones may not be reached.
+        expect(deaths, `deaths of ${wanted.length}`).to.be.at.least(wanted.length / 2);
+      },
+    );
   }
 });

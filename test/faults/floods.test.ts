@@ -9,18 +9,18 @@ import { expectConsistent, load } from './support/load.js';
 import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 import { descriptors, residentBytes } from './support/watch.js';
 
-/** Many times what the receive buffer of a socket holds. */
+/** Far more than a socket's receive buffer holds. */
 const BURST = deep(5_000, 100_000);
 
 const FLOOD = deep(20_000, 1_000_000);
 
-/** What a node's memory may grow by under a flood: garbage is collected late. */
+/** Allows for late garbage collection. */
 const MAX_GROWTH_BYTES = 96 * 1024 * 1024;
 
-/** A connection for the status and a file of the journal come and go. */
+/** Allows for a status connection and a journal segment. */
 const MAX_MORE_DESCRIPTORS = 8;
 
-/** Well-formed messages of agents that change nothing: of a round that is over, or about what nobody asked. */
+/** Valid peer messages without effect, because they are stale or unsolicited. */
 function staleMessages(from: TestNode): object[] {
   const { address: fromaddress, port: fromport } = from;
   const sender = { fromaddress, fromport, request: {} };
@@ -40,12 +40,12 @@ describe(checkedTitle('faults: floods of datagrams'), function () {
   const cluster = useClusters();
 
   itSlow(
-    `row 24: ${BURST} datagrams of a peer meet a node that is stopped: it goes on, and elects nobody`,
+    `row 24: a paused node that receives ${BURST} stale datagrams catches up without starting an election`,
     async () => {
       const all = await cluster({ nodes: 5, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
       const work = load(all);
       await work.more(50);
-      // A round above 0, so that what is sent at round 0 is over.
+      // Force a round above 0, so that messages of round 0 are stale.
       const first = await all.leader();
       await first.kill();
       await work.more(10);
@@ -53,18 +53,18 @@ describe(checkedTitle('faults: floods of datagrams'), function () {
       const { leader, followers } = await all.roles();
       const [peer, stopped] = followers;
       await peer!.kill();
-      const played = await RawUdp.bind(peer!);
+      const peer_socket = await RawUdp.bind(peer!);
       const messages = staleMessages(peer!);
       await expectSameTerm(leader, async () => {
         stopped!.process.signal('SIGSTOP');
-        for (let i = 0; i < BURST; i++) await played.send(stopped!, messages[i % messages.length]!);
+        for (let i = 0; i < BURST; i++) await peer_socket.send(stopped!, messages[i % messages.length]!);
         await work.more(100);
         const { entries } = await leader.until('its status', () => true);
         stopped!.process.signal('SIGCONT');
-        await stopped!.until('what it missed', (status) => status.entries.chosen >= entries.chosen);
+        await stopped!.until('its catch-up', (status) => status.entries.chosen >= entries.chosen);
         await stopped!.until('its leader', (status) => status.leader === leader.name);
       });
-      await played.close();
+      await peer_socket.close();
       await peer!.start();
       await work.more(50);
       await expectConsistent(all, work);
@@ -72,13 +72,13 @@ describe(checkedTitle('faults: floods of datagrams'), function () {
   );
 
   itSlow(
-    `row 76: ${FLOOD} datagrams of strangers, garbage and valid Prepares: nobody is elected, nothing is kept`,
+    `row 76: ${FLOOD} datagrams from an unknown sender, including valid Prepares, cause no election, reply or leak`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
       const work = load(all);
       await work.more(200);
       const { leader, followers } = await all.roles();
-      const stranger = await RawUdp.bind({ address: leader.address, port: '0' });
+      const unknown_sender = await RawUdp.bind({ address: leader.address, port: '0' });
       const before = all.nodes.map((node) => ({ bytes: residentBytes(node), open: descriptors(node) }));
       const forged = followers.flatMap((node) => staleMessages(node));
       const prepares = followers.map(({ address, port }, i) => ({
@@ -87,23 +87,23 @@ describe(checkedTitle('faults: floods of datagrams'), function () {
       const flood = [...forged, ...prepares, '{', 'null', '', '\u0000'.repeat(1_000), 'x'.repeat(60_000)];
       await expectSameTerm(leader, async () => {
         for (let i = 0; i < FLOOD; i++) {
-          await stranger.send(all.nodes[i % 3]!, flood[i % flood.length]!);
+          await unknown_sender.send(all.nodes[i % 3]!, flood[i % flood.length]!);
         }
         await work.more(100);
       });
       for (const [i, node] of all.nodes.entries()) {
         expect(residentBytes(node) - before[i]!.bytes, 'growth in bytes').to.be.below(MAX_GROWTH_BYTES);
         expect(descriptors(node) - before[i]!.open, 'more descriptors').to.be.below(MAX_MORE_DESCRIPTORS);
-        // With a key nobody reads who a datagram says it comes from.
+        // With a cluster key, a datagram is rejected before its sender is parsed.
         const codes = ['datagram-stranger', 'datagram-unsealed'];
         await node.until(
-          'them counted',
+          'a count of the rejected datagrams',
           ({ refused }) => codes.some((code) => code in refused),
           WAIT_TIMEOUT_MS,
         );
       }
-      expect(stranger.received, 'nothing is ever sent to a stranger').to.eql([]);
-      await stranger.close();
+      expect(unknown_sender.received, 'datagrams sent to the unknown sender').to.eql([]);
+      await unknown_sender.close();
       await expectConsistent(all, work);
     },
   );

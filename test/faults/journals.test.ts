@@ -25,23 +25,23 @@ import { agentsOf, fill, onCopy, recoverOn } from './support/real-journal.js';
 import { moveToSmallDisk, whyNoMounts } from './support/small-disk.js';
 import { spread } from './support/strace.js';
 
-/** Small: a copy of it is made for every byte that is damaged. */
+/** Small, because the journal is copied for every corrupted byte. */
 const SEGMENT_BYTES = 16 * 1024;
 const REQUESTS = 25;
 
-/** Bytes of the last record at which something is done to it. */
+/** The number of offsets in the last record that are tested. */
 const MAX_BYTES = deep(24, Infinity);
 
-/** Damaged bytes before the last record, one after the other. */
+/** The number of offsets before the last group that are tested. */
 const DAMAGES = deep(60, 5_000);
 
 const GARBAGE_BYTES = deep(64, 1024) * 1024 * 1024;
 const GARBAGE_CHUNK_BYTES = 1024 * 1024;
 const MANY_RECORDS = deep(100_000, 10_000_000);
-/** For whatever such a journal is; beside it an entry's place in the files is kept. */
+/** The memory limit: a fixed amount, plus the index of each entry. */
 const MAX_RESIDENT_MIB = 350;
 const BYTES_PER_ENTRY = 64;
-/** Longer than the longest of these recoveries. */
+/** Longer than any recovery in these tests. */
 const RECOVERY_TIMEOUT_MS = deep(60_000, 20 * 60_000);
 
 const NO_MOUNTS = whyNoMounts();
@@ -50,18 +50,18 @@ const title = 'faults: journals';
 describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNTS})`, function () {
   this.timeout(FAULTS_TIMEOUT_MS);
 
-  describe('of a member that was killed, while the two others go on', () => {
+  describe('of a killed follower in a running cluster', () => {
     const cluster = useSharedCluster(() => ({ nodes: 3, segment_bytes: SEGMENT_BYTES }));
     let node: TestNode;
     let saved: string;
-    /** Of the time before its death, when it had fewer entries. */
+    /** An earlier copy of the data directory, with fewer entries. */
     let older: string;
     let file: string;
     let records: JournalRecord[];
-    /** Where the last record begins, and where it ends. */
+    /** The offsets of the last record. */
     let last: { start: number; end: number };
     let requests = 0;
-    /** Whether it has taken part in this test. */
+    /** Whether the node has rejoined the cluster in the current test. */
     let is_back = false;
 
     const client = (): ReturnType<Cluster['client']> => cluster().client();
@@ -83,7 +83,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       await save();
     });
 
-    /** What it has now is what it had last: the others know it by that. */
+    /** Saves the node's latest state, which is the one that its peers remember. */
     async function save(): Promise<void> {
       await rm(saved, { recursive: true, force: true });
       await cp(node.directory, saved, { recursive: true });
@@ -96,7 +96,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       is_back = false;
     }
 
-    /** The two others are there, and the directory is as it was when it took part last. */
+    /** Checks that the other two nodes are available, and restores the saved directory. */
     afterEach(async function () {
       this.timeout(FAULTS_TIMEOUT_MS);
       if (node.running) await node.kill();
@@ -107,7 +107,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       await cp(saved, node.directory, { recursive: true });
     });
 
-    /** What recovery makes of the journal once `damage` was done to its last file. */
+    /** Recovers a copy of the journal after applying `damage` to its last segment. */
     function recovered(damage: (path: string) => Promise<void>): Promise<JournalRecord[] | JournalError> {
       return onCopy(node.directory, async (copy) => {
         await damage(join(copy, 'journal', basename(file)));
@@ -122,12 +122,12 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       return bytes.lastIndexOf(' group ', last.start) - CHECKSUM_BYTES + 1;
     }
 
-    /** Offsets of bytes of the last record: of some in the short form, of each in the deep one. */
+    /** Offsets in the last record: a sample, or all of them in the deep run. */
     function bytesOfLast(): number[] {
       return spread(last.end - last.start, MAX_BYTES).map((n) => last.start + n - 1);
     }
 
-    /** It boots, catches up, and has the same log as the others. */
+    /** Expects that the node starts, catches up and has the same log as its peers. */
     async function expectBack(): Promise<void> {
       await node.start();
       await expectCaughtUp();
@@ -140,10 +140,10 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       is_back = true;
     }
 
-    /** Whether the others know of votes that it has lost: then it must not go on as if it had never given them. */
+    /** Whether the node is excluded because its peers remember votes that it has lost. */
     async function isLeftOut(): Promise<boolean> {
       const { ready } = await node.until(
-        'its place, or its refusal',
+        'readiness or a detected rollback',
         (status) => status.ready || status.reason?.includes('disk was rolled back') === true,
       );
       if (!ready) expect(node.process.log('own-disk-refused')).to.not.be.empty;
@@ -156,12 +156,12 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       for (const word of words) expect(text).to.contain(word);
     }
 
-    it('row 35: the last record is cut at any byte: it is dropped, and nothing else', async () => {
+    it('row 35: recovery drops only the last record when that is truncated at any byte', async () => {
       for (const end of bytesOfLast()) {
         const found = await recovered((path) => truncate(path, end));
         expect(found, `cut at ${end}`).to.eql(records.slice(0, -1));
       }
-      // The others may remember the last group, as it was flushed; of the one behind it nobody has heard.
+      // Peers may remember the last group, which was flushed, so tear a new group after it.
       const bytes = await readFile(file);
       const group = startOfLastGroup(bytes);
       await overwrite(file, last.end, bytes.subarray(group, group + GROUP_HEADER_BYTES / 2));
@@ -169,25 +169,22 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       expect(node.process.log('journal-torn')).to.have.length(1);
     });
 
-    itSlow(
-      'row 36: a bit is flipped at any byte of the last record: refused, with file and offset',
-      async () => {
-        const bytes = await readFile(file);
-        for (const at of bytesOfLast()) {
-          const flipped = Uint8Array.of(bytes[at]! ^ (1 << (at % 8)));
-          const found = await recovered((path) => overwrite(path, at, flipped));
-          expect(found, `flipped at ${at}`).to.be.instanceOf(JournalError);
-          expect((found as JournalError).message)
-            .to.contain(basename(file))
-            .and.match(/offset \d+/);
-        }
-        await overwrite(file, last.start + 3, Uint8Array.of(bytes[last.start + 3]! ^ 1));
-        await expectRefused(file, 'offset');
-      },
-    );
+    itSlow('row 36: a bit flip in the last record is rejected with the file and offset', async () => {
+      const bytes = await readFile(file);
+      for (const at of bytesOfLast()) {
+        const flipped = Uint8Array.of(bytes[at]! ^ (1 << (at % 8)));
+        const found = await recovered((path) => overwrite(path, at, flipped));
+        expect(found, `flipped at ${at}`).to.be.instanceOf(JournalError);
+        expect((found as JournalError).message)
+          .to.contain(basename(file))
+          .and.match(/offset \d+/);
+      }
+      await overwrite(file, last.start + 3, Uint8Array.of(bytes[last.start + 3]! ^ 1));
+      await expectRefused(file, 'offset');
+    });
 
     itSlow(
-      'row 36: the last sector is zeroed: refused, or what a crash can leave is cut, and the others remember more',
+      'row 36: a zeroed last sector is rejected, or treated as a torn write and checked against the peers',
       async () => {
         const sector = Math.floor((last.end - 1) / SECTOR_BYTES) * SECTOR_BYTES;
         const found = await recovered((path) => overwrite(path, sector, new Uint8Array(SECTOR_BYTES)));
@@ -205,7 +202,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       },
     );
 
-    it(`row 37: damage at any of ${DAMAGES} bytes before the last group: refused, with file and offset`, async () => {
+    it(`row 37: corruption at any of ${DAMAGES} bytes before the last group is rejected with the file and offset`, async () => {
       const bytes = await readFile(file);
       const group = startOfLastGroup(bytes);
       for (const at of spread(group, DAMAGES)) {
@@ -219,33 +216,33 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       await expectRefused(file, 'offset');
     });
 
-    itSlow("row 38: another node's whole directory is refused while that one runs", async () => {
+    itSlow("row 38: a node refuses to start on a copy of a running node's data directory", async () => {
       const [other] = cluster().running;
       await rm(node.directory, { recursive: true });
       await cp(other!.directory, node.directory, { recursive: true });
       await expectRefused(other!.name);
     });
 
-    itSlow("row 38: another node's journal under its own identity is refused", async () => {
+    itSlow("row 38: a node refuses to start with another node's journal", async () => {
       const [other] = cluster().running;
       await rm(join(node.directory, 'journal'), { recursive: true });
       await cp(join(other!.directory, 'journal'), join(node.directory, 'journal'), { recursive: true });
       await expectRefused(node.directory, other!.name);
     });
 
-    it('row 38: with an old backup of its own it takes no part, as the others remember more', async () => {
+    it('row 38: a node restored from an old copy of its directory detects the rollback and does not participate', async () => {
       await rm(node.directory, { recursive: true });
       await cp(older, node.directory, { recursive: true });
       await node.start();
       expect(await isLeftOut()).to.equal(true);
     });
 
-    itSlow('row 38: emptied files of its journal are refused', async () => {
+    itSlow('row 38: a node refuses to start when its segments are truncated to zero length', async () => {
       for (const path of await segments(node)) await truncate(path, 0);
       await expectRefused(join(node.directory, 'journal'));
     });
 
-    it('row 39: an empty directory in the place of its own is refused, and stays empty; so is none', async () => {
+    it('row 39: a node refuses to start on a missing or empty data directory, and does not initialize it', async () => {
       await rm(node.directory, { recursive: true });
       await expectRefused(node.directory, 'paxosd init');
       await mkdir(node.directory);
@@ -254,7 +251,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
     });
 
     itSlow(
-      'row 40: zeros behind its end, however many, are taken; a file of NULs alone is refused',
+      'row 40: trailing zeros of any length are accepted, but a segment of only zeros is rejected',
       async () => {
         await writeFile(file, new Uint8Array(SEGMENT_BYTES));
         await expectRefused(file);
@@ -266,34 +263,37 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       },
     );
 
-    itSlow('row 40: much garbage behind its end is refused with the offset, in bounded memory', async () => {
-      const chunk = Buffer.alloc(GARBAGE_CHUNK_BYTES, 'garbage ');
-      const handle = await open(file, 'r+');
-      for (let at = 0; at < GARBAGE_BYTES; at += chunk.length) {
-        await handle.write(chunk, 0, chunk.length, last.end + at);
-      }
-      await handle.close();
-      const program = node.launchUnder(['env', `NODE_OPTIONS=--max-old-space-size=64`]);
-      expect((await program.over('its refusal', RECOVERY_TIMEOUT_MS)).code, program.stderr).to.equal(1);
-      expect(program.stderr)
-        .to.contain(file)
-        .and.match(/offset \d+/);
-    });
+    itSlow(
+      'row 40: a large amount of trailing garbage is rejected with the offset, in bounded memory',
+      async () => {
+        const chunk = Buffer.alloc(GARBAGE_CHUNK_BYTES, 'garbage ');
+        const handle = await open(file, 'r+');
+        for (let at = 0; at < GARBAGE_BYTES; at += chunk.length) {
+          await handle.write(chunk, 0, chunk.length, last.end + at);
+        }
+        await handle.close();
+        const program = node.launchUnder(['env', `NODE_OPTIONS=--max-old-space-size=64`]);
+        expect((await program.over('its refusal', RECOVERY_TIMEOUT_MS)).code, program.stderr).to.equal(1);
+        expect(program.stderr)
+          .to.contain(file)
+          .and.match(/offset \d+/);
+      },
+    );
 
     itSlow(
-      'row 41: directories, FIFOs and links in the place of the journal and of its files are refused',
+      'row 41: a directory, FIFO or symbolic link in place of the journal or its files is rejected',
       async () => {
         const journal = join(node.directory, 'journal');
         const fifo = (path: string): unknown => execFileSync('mkfifo', [path]);
         const linkToItself = (path: string): unknown => symlink(path, path);
         const linkToSaved = (path: string): unknown => symlink(path.replace(node.directory, saved), path);
         const identity = join(node.directory, 'identity.json');
-        // A link in the place of the journal's directory may be where an operator keeps it.
+        // A valid link in place of the journal directory is allowed, because an operator may have moved it.
         const cases: [string, string, (path: string) => unknown][] = [
           ['a FIFO', journal, fifo],
           ['a link to itself', journal, linkToItself],
-          ['a link to its saved self', file, linkToSaved],
-          ['a link to its saved self', identity, linkToSaved],
+          ['a link to its saved copy', file, linkToSaved],
+          ['a link to its saved copy', identity, linkToSaved],
           ['a directory', identity, (path) => mkdir(path)],
         ];
         for (const [what, path, make] of cases) {
@@ -315,7 +315,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
     const mounted = NO_MOUNTS === undefined ? it : it.skip;
 
     mounted(
-      'row 41: a read-only file system is refused, and taken when it can be written again',
+      'row 41: a node refuses to start on a read-only file system, and starts once it is writable',
       async () => {
         const all = await cluster({ nodes: 3, segment_bytes: SEGMENT_BYTES });
         const { follower } = await all.roles();

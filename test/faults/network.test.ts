@@ -1,6 +1,6 @@
 import { isOnPath } from '../support/process.js';
 import { rows as changes } from './network/changes.js';
-import { rows as dark } from './network/dark.js';
+import { rows as poweredOff } from './network/powered-off.js';
 import { rows as frames } from './network/frames.js';
 import { rows as links } from './network/links.js';
 import { rows as partitions } from './network/partitions.js';
@@ -12,24 +12,19 @@ import { STRACE } from './support/watch.js';
 const noPython = isOnPath('python3') ? undefined : 'no python3';
 const noStrace = STRACE ? undefined : 'no strace';
 
-describeRows('faults: links that are cut', import.meta.resolve('./network/partitions.js'), partitions);
+describeRows('faults: network partitions', import.meta.resolve('./network/partitions.js'), partitions);
 describeRows(
-  'faults: members that change on a cut network',
+  'faults: membership changes during partitions',
   import.meta.resolve('./network/changes.js'),
   changes,
 );
-describeRows('faults: machines that are off', import.meta.resolve('./network/dark.js'), dark);
-describeRows('faults: links without fragments', import.meta.resolve('./network/frames.js'), frames);
-describeRows('faults: links that are poor', import.meta.resolve('./network/links.js'), links);
+describeRows('faults: powered-off machines', import.meta.resolve('./network/powered-off.js'), poweredOff);
+describeRows('faults: links that drop IP fragments', import.meta.resolve('./network/frames.js'), frames);
+describeRows('faults: flapping links and small MTUs', import.meta.resolve('./network/links.js'), links);
 describeRows(
-  'faults: wires that lose, double and delay',
+  'faults: packet loss, duplication and delay',
   import.meta.resolve('./network/wires.js'),
   wires,
   noPython,
 );
-describeRows(
-  'faults: sends that are refused',
-  import.meta.resolve('./network/sending.js'),
-  sending,
-  noStrace,
-);
+describeRows('faults: send errors', import.meta.resolve('./network/sending.js'), sending, noStrace);

@@ -19,114 +19,114 @@ import { ONE_DISK_THREAD, STRACE, tamper, tracedTitle } from './support/strace.j
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;
 
-/** How long a leader stands still: about as long as it takes to be deposed, a little longer, much longer. */
+/** Pause durations: around the leader timeout, and far above it. */
 const PAUSES_MS = deep([300, 2_000, 500], [300, 2_000, 500, 30_000]);
 
-/** How often anybody is stopped or goes on. */
+/** The number of times that a node is paused or resumed. */
 const TOGGLES = deep(25, 1_000);
 const MAX_BETWEEN_TOGGLES_MS = 300;
 
-/** Values and answers at the limit of what a datagram carries, and an answer that no line carries. */
+/** Commands for a response near the datagram limit, and for one above the line limit. */
 const LARGE = 'large 60000';
 const TOO_LARGE = 'large 20000000';
 const LARGE_AT_ONCE = 100;
 
-describe(tracedTitle(checkedTitle('faults: processes that stand still')), function () {
+describe(tracedTitle(checkedTitle('faults: paused processes')), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
   const traced = STRACE ? it : it.skip;
 
   for (const pause_ms of PAUSES_MS) {
-    itSlow(`row 5: SIGSTOP of the leader for ${pause_ms} ms, then SIGCONT: no stale answer`, async () => {
-      const all = await cluster({ nodes: 3, app: 'kvapp' });
-      const work = load(all, mixedTimeouts(all));
-      for (let i = 0; i < deep(pause_ms < 2_000 ? 2 : 1, 5); i++) {
-        await work.more(BETWEEN);
-        const leader = await all.leader();
-        leader.process.signal('SIGSTOP');
-        await pause(pause_ms);
-        if (pause_ms >= 2_000) {
-          const successor = await all.leader(all.nodes.filter((node) => node !== leader));
-          expect(successor.name).to.not.equal(leader.name);
-        }
-        leader.process.signal('SIGCONT');
-        await all.leader();
-      }
-      await work.more(BETWEEN);
-      await expectConsistent(all, work);
-    });
-  }
-
-  itSlow(
-    'row 6: SIGSTOP of a follower while heartbeats and requests queue: it elects nobody when it goes on',
-    async () => {
-      const all = await cluster({ nodes: 3, app: 'kvapp', default_times: true });
-      const { leader, followers } = await all.roles();
-      const work = load(all);
-      await work.more(BETWEEN);
-      const { promised_round } = (await leader.status())!;
-      // Before there was a leader, others may have stood too.
-      const stood = followers.map((follower) => follower.process.log('standing').length);
-      for (const follower of followers) {
-        follower.process.signal('SIGSTOP');
-        // Several of its leader timeouts.
-        await pause(1_500);
-        await work.more(BETWEEN);
-        follower.process.signal('SIGCONT');
-        const { entries } = (await leader.status())!;
-        await follower.until('what it missed', ({ entries: own }) => own.chosen >= entries.chosen);
-      }
-      await expectConsistent(all, work);
-      for (const node of all.nodes) expect((await node.status())!.promised_round).to.equal(promised_round);
-      expect(followers.map((follower) => follower.process.log('standing').length)).to.eql(stood);
-    },
-  );
-
-  for (const [where, calls, n] of some(1, [
-    ['between flush and send', 'fdatasync', 10],
-    ['between the arrival of a quorum and the reply', 'recvmsg,recvmmsg', 40],
-    ['between two sends', 'sendmsg,sendmmsg', 40],
-  ] as const)) {
-    traced(
-      `row 7: a leader stopped ${where}, and deposed meanwhile, acknowledges nothing wrong`,
+    itSlow(
+      `row 5: a leader that is paused for ${pause_ms} ms returns no stale response after it resumes`,
       async () => {
-        const all = await cluster({ nodes: 3, app: 'kvapp', env: ONE_DISK_THREAD });
+        const all = await cluster({ nodes: 3, app: 'kvapp' });
         const work = load(all, mixedTimeouts(all));
-        await work.more(BETWEEN);
-        const leader = await all.leader();
-        const strace = await tamper(all, leader, calls, `signal=STOP:when=${n}`);
-        const others = all.nodes.filter((node) => node !== leader);
-        const successor = await all.leader(others);
-        expect(successor.name, 'the leader was stopped').to.not.equal(leader.name);
-        await work.more(BETWEEN);
-        await strace.end('SIGTERM');
-        leader.process.signal('SIGCONT');
-        await leader.process.logged('abdicated');
-        await all.leader();
+        for (let i = 0; i < deep(pause_ms < 2_000 ? 2 : 1, 5); i++) {
+          await work.more(BETWEEN);
+          const leader = await all.leader();
+          leader.process.signal('SIGSTOP');
+          await pause(pause_ms);
+          if (pause_ms >= 2_000) {
+            const successor = await all.leader(all.nodes.filter((node) => node !== leader));
+            expect(successor.name).to.not.equal(leader.name);
+          }
+          leader.process.signal('SIGCONT');
+          await all.leader();
+        }
         await work.more(BETWEEN);
         await expectConsistent(all, work);
       },
     );
   }
 
-  itSlow(`row 8: any of them stopped and continued at random, ${TOGGLES} times`, async () => {
-    const all = await cluster({ nodes: 3, app: 'kvapp' });
-    const work = load(all, mixedTimeouts(all));
+  itSlow('row 6: a paused follower starts no election when it resumes with queued heartbeats', async () => {
+    const all = await cluster({ nodes: 3, app: 'kvapp', default_times: true });
+    const { leader, followers } = await all.roles();
+    const work = load(all);
     await work.more(BETWEEN);
-    const random = seededRandom(all);
-    const stopped = new Set<number>();
-    for (let i = 0; i < TOGGLES; i++) {
-      const index = random.below(all.nodes.length);
-      all.nodes[index]!.process.signal(stopped.has(index) ? 'SIGCONT' : 'SIGSTOP');
-      if (!stopped.delete(index)) stopped.add(index);
-      await pause(random.next() * MAX_BETWEEN_TOGGLES_MS);
+    const { promised_round } = (await leader.status())!;
+    // Followers may have been candidates in the first election.
+    const stood = followers.map((follower) => follower.process.log('standing').length);
+    for (const follower of followers) {
+      follower.process.signal('SIGSTOP');
+      // Several leader timeouts.
+      await pause(1_500);
+      await work.more(BETWEEN);
+      follower.process.signal('SIGCONT');
+      const { entries } = (await leader.status())!;
+      await follower.until('its catch-up', ({ entries: own }) => own.chosen >= entries.chosen);
     }
-    for (const node of all.nodes) node.process.signal('SIGCONT');
-    await work.more(BETWEEN);
     await expectConsistent(all, work);
+    for (const node of all.nodes) expect((await node.status())!.promised_round).to.equal(promised_round);
+    expect(followers.map((follower) => follower.process.log('standing').length)).to.eql(stood);
   });
 
-  itSlow('row 9: the event loop of a leader stalls for a short and for a long time', async () => {
+  for (const [where, calls, n] of some(1, [
+    ['between flush and send', 'fdatasync', 10],
+    ['between the arrival of a quorum and the reply', 'recvmsg,recvmmsg', 40],
+    ['between two sends', 'sendmsg,sendmmsg', 40],
+  ] as const)) {
+    traced(`row 7: history stays consistent when the leader is paused ${where} and deposed`, async () => {
+      const all = await cluster({ nodes: 3, app: 'kvapp', env: ONE_DISK_THREAD });
+      const work = load(all, mixedTimeouts(all));
+      await work.more(BETWEEN);
+      const leader = await all.leader();
+      const strace = await tamper(all, leader, calls, `signal=STOP:when=${n}`);
+      const others = all.nodes.filter((node) => node !== leader);
+      const successor = await all.leader(others);
+      expect(successor.name, 'the leader was stopped').to.not.equal(leader.name);
+      await work.more(BETWEEN);
+      await strace.end('SIGTERM');
+      leader.process.signal('SIGCONT');
+      await leader.process.logged('abdicated');
+      await all.leader();
+      await work.more(BETWEEN);
+      await expectConsistent(all, work);
+    });
+  }
+
+  itSlow(
+    `row 8: history stays consistent when random nodes are paused and resumed ${TOGGLES} times`,
+    async () => {
+      const all = await cluster({ nodes: 3, app: 'kvapp' });
+      const work = load(all, mixedTimeouts(all));
+      await work.more(BETWEEN);
+      const random = seededRandom(all);
+      const stopped = new Set<number>();
+      for (let i = 0; i < TOGGLES; i++) {
+        const index = random.below(all.nodes.length);
+        all.nodes[index]!.process.signal(stopped.has(index) ? 'SIGCONT' : 'SIGSTOP');
+        if (!stopped.delete(index)) stopped.add(index);
+        await pause(random.next() * MAX_BETWEEN_TOGGLES_MS);
+      }
+      for (const node of all.nodes) node.process.signal('SIGCONT');
+      await work.more(BETWEEN);
+      await expectConsistent(all, work);
+    },
+  );
+
+  itSlow('row 9: a leader whose event loop stalls is replaced, and history stays consistent', async () => {
     const stall_ms = 2_000;
     const all = await cluster({
       nodes: 3,
@@ -137,10 +137,10 @@ describe(tracedTitle(checkedTitle('faults: processes that stand still')), functi
     for (let i = 1; i <= deep(3, 30); i++) {
       await work.more(BETWEEN);
       const leader = await all.leader();
-      // Several in a row are one long one, but for the moment between them.
+      // Consecutive signals produce one long stall with a brief gap.
       for (let signals = 0; signals < 1 + (i % 2); signals++) leader.process.signal('SIGUSR2');
       const successor = await all.leader(all.nodes.filter((node) => node !== leader));
-      expect(successor.name, 'the stalled one was deposed').to.not.equal(leader.name);
+      expect(successor.name, 'the stalled leader was deposed').to.not.equal(leader.name);
       await all.leader();
     }
     await work.more(BETWEEN);
@@ -148,7 +148,7 @@ describe(tracedTitle(checkedTitle('faults: processes that stand still')), functi
   });
 
   itSlow(
-    'row 9: many of the largest values and answers at once, and an answer beyond every limit',
+    'row 9: concurrent large values are each executed once, and an oversized response yields ExecutedError',
     async () => {
       const all = await cluster({ nodes: 3, app: TEST_APP });
       const client = all.client({ timeout_ms: 60_000, max_in_flight: LARGE_AT_ONCE });
@@ -162,7 +162,7 @@ describe(tracedTitle(checkedTitle('faults: processes that stand still')), functi
       );
       for (const { value } of await Promise.all(answers)) expect(value).to.have.length(60_000);
       const places = (await Promise.all(echoed)).map(({ value }) => Number(value.split(':')[0]));
-      expect(new Set(places).size, 'each has a place of its own').to.equal(values.length);
+      expect(new Set(places).size, 'distinct positions').to.equal(values.length);
       expect(await beyond).to.be.instanceOf(ExecutedError);
       const last = await client.request('last');
       expect(last.value).to.equal(`${values.length + 2}:last`);

@@ -4,11 +4,17 @@ import { runPorcupine, porcupineMissing } from './support/porcupine.js';
 
 const MISSING = porcupineMissing();
 
-/** Operations told in short: `[client, op, value, call, return]`; a get of `null` found nothing, no return is open. */
-type Told = readonly [client: number, op: 'put' | 'get', value: string | null, call: number, end?: number];
+/** A compact operation. A get of `null` found no value, and an operation without `end` is open. */
+type CompactOperation = readonly [
+  client: number,
+  op: 'put' | 'get',
+  value: string | null,
+  call: number,
+  end?: number,
+];
 
-function tell(told: readonly Told[], key = 'k'): Operation[] {
-  return told.map(([client, op, value, call, end]) => ({
+function expand(compact: readonly CompactOperation[], key = 'k'): Operation[] {
+  return compact.map(([client, op, value, call, end]) => ({
     client,
     op,
     key,
@@ -25,25 +31,25 @@ function history(...operations: readonly Operation[]): History {
   return made;
 }
 
-const GOOD: Readonly<Record<string, readonly Told[]>> = {
-  'nothing at all': [],
-  'one after the other': [
+const GOOD: Readonly<Record<string, readonly CompactOperation[]>> = {
+  'an empty history': [],
+  'sequential operations': [
     [0, 'get', null, 1, 2],
     [0, 'put', 'a', 3, 4],
     [1, 'get', 'a', 5, 6],
   ],
-  'a get beside a put that finds the old value, or the new one': [
+  'gets concurrent with a put that return the old and then the new value': [
     [0, 'put', 'a', 1, 2],
     [0, 'put', 'b', 3, 9],
     [1, 'get', 'a', 4, 5],
     [1, 'get', 'b', 6, 7],
   ],
-  'an open put that never happened': [
+  'an open put that never takes effect': [
     [0, 'put', 'a', 1, 2],
     [1, 'put', 'b', 3],
     [0, 'get', 'a', 4, 5],
   ],
-  'an open put that happened, late': [
+  'an open put that takes effect late': [
     [0, 'put', 'a', 1, 2],
     [1, 'put', 'b', 3],
     [0, 'get', 'a', 4, 5],
@@ -55,7 +61,7 @@ const GOOD: Readonly<Record<string, readonly Told[]>> = {
   ],
 };
 
-const BAD: Readonly<Record<string, readonly Told[]>> = {
+const BAD: Readonly<Record<string, readonly CompactOperation[]>> = {
   'a stale read': [
     [0, 'put', 'a', 1, 2],
     [0, 'put', 'b', 3, 4],
@@ -65,25 +71,25 @@ const BAD: Readonly<Record<string, readonly Told[]>> = {
     [0, 'put', 'a', 1, 2],
     [1, 'get', null, 3, 4],
   ],
-  'an effect that comes twice': [
+  'a put that takes effect twice': [
     [0, 'put', 'a', 1, 2],
     [0, 'put', 'b', 3, 4],
     [1, 'get', 'b', 5, 6],
     [1, 'get', 'a', 7, 8],
   ],
-  'an open put that happens, and happens again': [
+  'an open put that takes effect twice': [
     [0, 'put', 'a', 1],
     [1, 'get', 'a', 2, 3],
     [1, 'put', 'b', 4, 5],
     [1, 'get', 'b', 6, 7],
     [1, 'get', 'a', 8, 9],
   ],
-  'a value that nobody put': [[0, 'get', 'x', 1, 2]],
+  'a read of a value that was never written': [[0, 'get', 'x', 1, 2]],
   'a read before the write': [
     [0, 'get', 'a', 1, 2],
     [1, 'put', 'a', 3],
   ],
-  'two readers who disagree on the order': [
+  'two readers that disagree on the order of writes': [
     [0, 'put', 'a', 1, 10],
     [1, 'put', 'b', 1, 10],
     [2, 'get', 'a', 11, 12],
@@ -91,22 +97,22 @@ const BAD: Readonly<Record<string, readonly Told[]>> = {
   ],
 };
 
-describe(`faults: the checker of histories${MISSING === undefined ? '' : ` (skipped: ${MISSING})`}`, function () {
+describe(`faults: the linearizability checker${MISSING === undefined ? '' : ` (skipped: ${MISSING})`}`, function () {
   const checked = MISSING === undefined ? it : it.skip;
 
-  for (const [what, told] of Object.entries(GOOD)) {
+  for (const [what, compact] of Object.entries(GOOD)) {
     checked(`accepts ${what}`, async () => {
-      const verdict = await verdictOf(history(...tell(told)));
-      const open = told.filter(([, , , , end]) => end === undefined).length;
-      expect(verdict).to.deep.include({ verdict: 'linearizable', operations: told.length, open });
-      await expectLinearizable(history(...tell(told)));
+      const verdict = await verdictOf(history(...expand(compact)));
+      const open = compact.filter(([, , , , end]) => end === undefined).length;
+      expect(verdict).to.deep.include({ verdict: 'linearizable', operations: compact.length, open });
+      await expectLinearizable(history(...expand(compact)));
     });
   }
 
-  for (const [what, told] of Object.entries(BAD)) {
-    checked(`refuses ${what}, and names the key`, async () => {
-      const good = tell(GOOD['one after the other']!, 'innocent');
-      const bad = history(...good, ...tell(told, 'guilty'));
+  for (const [what, compact] of Object.entries(BAD)) {
+    checked(`rejects ${what}, and names the key`, async () => {
+      const good = expand(GOOD['sequential operations']!, 'innocent');
+      const bad = history(...good, ...expand(compact, 'guilty'));
       expect(await verdictOf(bad)).to.deep.include({
         verdict: 'not linearizable',
         keys: 2,
@@ -121,12 +127,12 @@ describe(`faults: the checker of histories${MISSING === undefined ? '' : ` (skip
     });
   }
 
-  checked('says that it does not know when it has no time, and that counts as a failure', async () => {
-    const lines = tell(GOOD['one after the other']!).map((operation) => JSON.stringify(operation));
+  checked('returns the verdict unknown when it times out', async () => {
+    const lines = expand(GOOD['sequential operations']!).map((operation) => JSON.stringify(operation));
     expect(await runPorcupine(lines, 0)).to.deep.include({ verdict: 'unknown', unknown: ['k'], illegal: [] });
   });
 
-  checked('refuses what is no history', async () => {
+  checked('exits with code 2 and the line number for an invalid history', async () => {
     for (const line of [
       '{"op":"put"}',
       '{"op":"cut","key":"k","call":1}',
@@ -137,24 +143,24 @@ describe(`faults: the checker of histories${MISSING === undefined ? '' : ` (skip
         () => undefined,
         (reason: unknown) => String(reason),
       );
-      expect(error, line).to.contain('ended with 2').and.contain('line 1');
+      expect(error, line).to.contain('exited with 2').and.contain('line 1');
     }
   });
 
-  checked('hears what was lived through: answered, open, and refused operations', async () => {
-    const lived = new History();
-    lived.put(0, 'k', 'a').returned();
-    lived.get(1, 'k').returned('a');
-    lived.put(1, 'k', 'never').refused();
-    lived.put(0, 'k', 'open');
-    lived.get(1, 'other').returned();
-    expect(await verdictOf(lived)).to.deep.include({
+  checked('checks a recorded history with completed, open and refused operations', async () => {
+    const recorded = new History();
+    recorded.put(0, 'k', 'a').returned();
+    recorded.get(1, 'k').returned('a');
+    recorded.put(1, 'k', 'never').refused();
+    recorded.put(0, 'k', 'open');
+    recorded.get(1, 'other').returned();
+    expect(await verdictOf(recorded)).to.deep.include({
       verdict: 'linearizable',
       operations: 4,
       open: 1,
       keys: 2,
     });
-    lived.get(1, 'k').returned('never');
-    expect(await verdictOf(lived)).to.deep.include({ verdict: 'not linearizable', illegal: ['k'] });
+    recorded.get(1, 'k').returned('never');
+    expect(await verdictOf(recorded)).to.deep.include({ verdict: 'not linearizable', illegal: ['k'] });
   });
 });

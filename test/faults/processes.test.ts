@@ -12,44 +12,44 @@ import { executedIn, expectAlive, expectInLog, expectConsistent, load, sameLog }
 import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow, some } from './support/mode.js';
 import { spread, STRACE, tracedTitle, under } from './support/strace.js';
 
-/** Kills of a leader, one after the other. */
+/** The number of consecutive leader kills. */
 const KILLS = deep(EVERY ? 4 : 2, 200);
 
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;
 
-/** Deaths of one node before it gets through its recovery. */
+/** The number of times that one node is killed during recovery. */
 const RECOVERIES = deep(4, 60);
 
-/** Calls of a kind that a recovery may come to. */
+/** The maximum count of one system call during recovery. */
 const MAX_STEP = 6;
 
-/** After this a node may have recovered: it is killed at some time before. */
+/** The approximate duration of a recovery. The node is killed within it. */
 const RECOVERY_MS = 400;
 
-/** Processes that want one directory. */
+/** The number of processes that compete for one data directory. */
 const RIVALS = 4;
 
-/** All orders of some things. */
-function orders<T>(things: readonly T[]): T[][] {
-  if (things.length < 2) return [[...things]];
-  return things.flatMap((thing, i) =>
-    orders([...things.slice(0, i), ...things.slice(i + 1)]).map((others) => [thing, ...others]),
+/** Returns all permutations. */
+function permutations<T>(items: readonly T[]): T[][] {
+  if (items.length < 2) return [[...items]];
+  return items.flatMap((item, i) =>
+    permutations([...items.slice(0, i), ...items.slice(i + 1)]).map((others) => [item, ...others]),
   );
 }
 
-/** Resolves when a node has said that it has started, or has ended without. */
+/** Waits until a node has logged `started` or has exited. */
 async function startedOrDead(program: Program): Promise<void> {
   const over = (): true | undefined => !program.running || program.log('started').length > 0 || undefined;
-  await eventually('its start, or its death', over);
+  await eventually('its start or exit', over);
 }
 
-describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
+describe(tracedTitle(checkedTitle('faults: process crashes')), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
-  const tracedIfEvery = STRACE ? itSlow : it.skip;
+  const itSlowWithStrace = STRACE ? itSlow : it.skip;
 
-  it(`row 1: kill -9 of the leader under load, ${KILLS} times`, async () => {
+  it(`row 1: history stays consistent when the leader is killed ${KILLS} times under load`, async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp' });
     const work = load(all);
     for (let kill = 0; kill < KILLS; kill++) {
@@ -65,17 +65,17 @@ describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
   });
 
   itSlow(
-    'row 3: a follower, two of three, and all are killed under load, and restarted in one order and another',
+    'row 3: history stays consistent when one, two and all three nodes are killed under load and restarted',
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       const work = load(all);
-      const everyOrder = orders([0, 1, 2]);
+      const everyOrder = permutations([0, 1, 2]);
       const chosen = deep([[2, 0, 1]], everyOrder);
       for (const order of chosen) {
         for (const count of [1, 2, 3]) {
           await work.more(BETWEEN);
           const { leader, followers } = await all.roles();
-          // A follower first; then the leader with it; then all.
+          // First a follower, then also the leader, then all nodes.
           const dying = [followers[0]!, leader, followers[1]!].slice(0, count);
           await Promise.all(dying.map((node) => node.kill()));
           if (count === 1) await work.more(BETWEEN);
@@ -87,7 +87,7 @@ describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
     },
   );
 
-  /** A cluster in which one node is down with a torn journal, while the two others are kept busy. */
+  /** Starts a cluster under load and kills a follower, whose journal the test then tears. */
   async function torn(): Promise<{ all: Cluster; victim: TestNode; finish: () => Promise<void> }> {
     const all = await cluster({ nodes: 3, segment_bytes: 64 * 1024 });
     const { follower: victim } = await all.roles();
@@ -106,21 +106,21 @@ describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
     };
   }
 
-  /** Takes the end of the last record away, as a crash in mid-write would. The two others hold it. */
+  /** Truncates the last record, like a crash during a write. The other two nodes have the record. */
   async function tear(node: TestNode): Promise<void> {
     const file = await lastSegment(node);
     await truncate(file, (await endOf(file)) - 1);
   }
 
-  // Where a node can be stopped at any call, the next test tries the same, and more.
+  // With strace, the next test covers the same cases and more.
   (STRACE ? itSlow : it)(
-    `row 4: killed ${RECOVERIES} times in a row at any time of its recovery from a torn write`,
+    `row 4: a node recovers from a torn write after being killed ${RECOVERIES} times during recovery`,
     async () => {
       const { victim, finish } = await torn();
       await tear(victim);
       for (const moment of spread(RECOVERY_MS, RECOVERIES)) {
         const program = victim.launch();
-        // The moment is what is tried here, so that there is no event to wait for.
+        // The delay is the parameter under test, so there is no event to wait for.
         await pause(moment);
         expect(await program.end()).to.eql({ code: null, signal: 'SIGKILL' });
       }
@@ -128,73 +128,81 @@ describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
     },
   );
 
-  tracedIfEvery('row 4: dead at every step of its recovery from a torn write, time and again', async () => {
-    const { victim, finish } = await torn();
-    // The first steps are part of every such recovery; of the others a node that gets further is killed.
-    const first: [call: string, n: number][] = [
-      ['ftruncate', 1],
-      ['pwrite64', 2],
-      ['fsync', 1],
-      ['rename', 1],
-      ['fsync', 2],
-    ];
-    const more = ['pwrite64', 'fsync', 'fdatasync', 'rename'].flatMap((call) =>
-      spread(MAX_STEP, MAX_STEP).map((n): [string, number] => [call, n]),
-    );
-    let deaths = 0;
-    for (const [call, n] of deep(first, [...first, ...more])) {
-      await tear(victim);
-      const program = victim.launchUnder(under(call, `signal=KILL:when=${n}`));
-      await startedOrDead(program);
-      if (program.running) await program.end();
-      else deaths++;
-      expect(await program.ended, program.stderr).to.eql({ code: null, signal: 'SIGKILL' });
-    }
-    expect(deaths).to.be.at.least(first.length);
-    await finish();
-  });
+  itSlowWithStrace(
+    'row 4: a node recovers from a torn write after being killed at each system call of its recovery',
+    async () => {
+      const { victim, finish } = await torn();
+      // Every such recovery makes the first calls. A node that starts without reaching a later one is killed.
+      const first: [call: string, n: number][] = [
+        ['ftruncate', 1],
+        ['pwrite64', 2],
+        ['fsync', 1],
+        ['rename', 1],
+        ['fsync', 2],
+      ];
+      const more = ['pwrite64', 'fsync', 'fdatasync', 'rename'].flatMap((call) =>
+        spread(MAX_STEP, MAX_STEP).map((n): [string, number] => [call, n]),
+      );
+      let deaths = 0;
+      for (const [call, n] of deep(first, [...first, ...more])) {
+        await tear(victim);
+        const program = victim.launchUnder(under(call, `signal=KILL:when=${n}`));
+        await startedOrDead(program);
+        if (program.running) await program.end();
+        else deaths++;
+        expect(await program.ended, program.stderr).to.eql({ code: null, signal: 'SIGKILL' });
+      }
+      expect(deaths).to.be.at.least(first.length);
+      await finish();
+    },
+  );
 
   for (const [where, at] of some(1, [
     ['before a datagram is handled', 'datagram:40'],
-    ['in the midst of answering clients', 'answer:20'],
-    ['in the midst of sending', 'send:40'],
+    ['while responding to clients', 'answer:20'],
+    ['while sending datagrams', 'send:40'],
     ['in a timer', 'timer:8'],
   ] as const)) {
-    itSlow(`row 12: an error thrown ${where} ends the process, once, and nothing is half done`, async () => {
-      const all = await cluster({ nodes: 3 });
-      const leader = await all.leader();
-      const work = load(all, { echo: true });
-      await work.more(4);
-      await leader.kill();
-      // The restarted one takes part, and is made the leader by the death of the one that leads meanwhile.
-      const program = leader.launchUnder(
-        preloadPrefix({ FAULT_THROW: at, FAULT_ONCE: join(all.directory, 'thrown') }),
-      );
-      // Datagrams reach it a moment before it says that it has started: it may be dead by then.
-      await startedOrDead(program);
-      await eventually('its death', async () => {
-        if (!program.running) return true;
-        const leading = all.running.find((node) => node !== leader && node.process.log('leading').length > 0);
-        const status = await leading?.status();
-        if (status?.role !== 'leader') return undefined;
-        await leading!.kill();
-        await leading!.start();
-        return undefined;
-      });
-      expect(await program.ended).to.eql({ code: 1, signal: null });
-      expect([...program.log('uncaught'), ...program.log('failed')]).to.have.length(1);
-      expect(program.stderr).to.contain('thrown on purpose');
-      await leader.start();
-      await work.more(BETWEEN);
-      await expectAlive(all);
-      await work.stop();
-      expectInLog(await sameLog(all), work.acknowledged, work.refused);
-      expect(leader.process.log('uncaught')).to.eql([]);
-    });
+    itSlow(
+      `row 12: an exception ${where} is logged once and exits the node with code 1, without losing a write`,
+      async () => {
+        const all = await cluster({ nodes: 3 });
+        const leader = await all.leader();
+        const work = load(all, { echo: true });
+        await work.more(4);
+        await leader.kill();
+        // Kill each other leader until the restarted node leads and reaches the fault.
+        const program = leader.launchUnder(
+          preloadPrefix({ FAULT_THROW: at, FAULT_ONCE: join(all.directory, 'thrown') }),
+        );
+        // Datagrams can arrive before it logs `started`, so it may already have exited.
+        await startedOrDead(program);
+        await eventually('its exit', async () => {
+          if (!program.running) return true;
+          const leading = all.running.find(
+            (node) => node !== leader && node.process.log('leading').length > 0,
+          );
+          const status = await leading?.status();
+          if (status?.role !== 'leader') return undefined;
+          await leading!.kill();
+          await leading!.start();
+          return undefined;
+        });
+        expect(await program.ended).to.eql({ code: 1, signal: null });
+        expect([...program.log('uncaught'), ...program.log('failed')]).to.have.length(1);
+        expect(program.stderr).to.contain('thrown on purpose');
+        await leader.start();
+        await work.more(BETWEEN);
+        await expectAlive(all);
+        await work.stop();
+        expectInLog(await sameLog(all), work.acknowledged, work.refused);
+        expect(leader.process.log('uncaught')).to.eql([]);
+      },
+    );
   }
 
   itSlow(
-    `row 14: of ${RIVALS} processes started at once on one directory one runs, and the others say why not`,
+    `row 14: of ${RIVALS} processes started concurrently on one directory, one runs and the others report the lock`,
     async () => {
       const all = await cluster({ nodes: 1 });
       const [node] = all.nodes as [TestNode];
@@ -202,18 +210,18 @@ describe(tracedTitle(checkedTitle('faults: processes that die')), function () {
       await node.kill();
       const command = paxosd('start', '--data-dir', node.directory, '--log-format', 'json');
       const rivals = Array.from({ length: RIVALS }, (_, i) => all.run(`rival ${i}`, command));
-      await eventually('one that is left', () =>
+      await eventually('a single remaining process', () =>
         rivals.filter(({ running }) => running).length === 1 ? true : undefined,
       );
       const winner = rivals.find(({ running }) => running)!;
       await winner.logged('started');
       for (const rival of rivals.filter((one) => one !== winner)) {
         expect((await rival.ended).code).to.equal(1);
-        // For a moment the winner has the lock and hasn't yet said who it is.
+        // The winner takes the lock shortly before it writes its pid.
         expect(rival.stderr).to.match(new RegExp(`in use by (process ${winner.pid}|another process)`));
         expect(rival.stderr).to.contain(node.directory);
       }
-      // What it had accepted before, it chooses anew once it leads; what comes after is answered after that.
+      // The new leader commits its previously accepted entries before it responds to a later request.
       expect((await all.client().request('after')).value).to.equal('after');
       expect((await all.client().query(entry)).value).to.equal('before');
     },

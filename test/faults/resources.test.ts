@@ -14,63 +14,65 @@ import { deep, EVERY, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 const BETWEEN = 30;
 const DAY_MS = 24 * 60 * 60 * 1000;
 
-/** What the garbage collector may keep: about what spec.md, section 15, lets a node retain of values and answers. */
+/** About the size of the values and responses that a node may retain (spec.md, section 15). */
 const HEAP_MIB = 96;
-/** Beside the heap there are buffers and the program itself. */
-/** Longer than nodes take to end for lack of memory, one after the other, and to come back. */
+/** Enough for the nodes to run out of memory one after another and restart. */
 const REVIVAL_MS = 60_000;
 
 const MAX_RESIDENT_MIB = 400;
 const FLOODERS = 16;
-/** Of nearly the largest value: together more than the heap. */
+/** Each is close to the maximum value size; together they exceed the heap. */
 const REQUESTS_PER_FLOODER = 20;
-/** For so long what the flood sent is left to the nodes. */
+/** How long the flooding connections stay open. */
 const FLOOD_MS = 1_000;
 const FLOOD_ROUNDS = deep(1, 40);
 
-/** Clients find some 130 places there, and HTTP a dozen. */
+/** Leaves about 130 connection slots for clients and a dozen for HTTP. */
 const DESCRIPTORS = 290;
-/** Its journal needs another file after some dozens of requests; a machine may have much else to do. */
+/** Enough for a busy machine to fill a segment, which takes a few dozen requests. */
 const END_TIMEOUT_MS = 60_000;
 /** Fewer than any process has open. */
 const LOWEST_DESCRIPTORS = 3;
-/** Connections to each node: more than there are descriptors for. */
+/** Connections per node, more than it has descriptors. */
 const STORM = 320;
-/** Small files: the journal needs new ones all the time. */
+/** Small segments make the journal open new files constantly. */
 const SEGMENT_BYTES = 16 * 1024;
 
 describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itSlow('row 10: the wall clocks of all jump by a day, back and forth: nothing happens', async () => {
-    const all = await cluster({
-      nodes: 3,
-      app: 'kvapp',
-      // Nobody else leads on a busy machine either.
-      flags: ['--heartbeat-ms', '100', '--leader-timeout-ms', '1000'],
-      env: preloadEnvironment({ FAULT_CLOCK: String(DAY_MS) }),
-    });
-    const leader = await all.leader();
-    const { promised_round } = (await leader.status())!;
-    const work = load(all);
-    await work.more(deep(400, 10_000), FAULTS_TIMEOUT_MS);
-    await expectConsistent(all, work);
-    for (const node of all.nodes) {
-      const times = node.process.log().map(({ time }) => Number(time));
-      for (const time of times) expect(Math.abs(time - Date.now()), 'the clock').to.be.above(0.9 * DAY_MS);
-      expect((await node.status())!.promised_round).to.equal(promised_round);
-    }
-    expect((await all.leader()).name).to.equal(leader.name);
-  });
+  itSlow(
+    'row 10: wall clocks that jump forward and back by a day cause no election or inconsistency',
+    async () => {
+      const all = await cluster({
+        nodes: 3,
+        app: 'kvapp',
+        // Prevents spurious elections on a busy machine.
+        flags: ['--heartbeat-ms', '100', '--leader-timeout-ms', '1000'],
+        env: preloadEnvironment({ FAULT_CLOCK: String(DAY_MS) }),
+      });
+      const leader = await all.leader();
+      const { promised_round } = (await leader.status())!;
+      const work = load(all);
+      await work.more(deep(400, 10_000), FAULTS_TIMEOUT_MS);
+      await expectConsistent(all, work);
+      for (const node of all.nodes) {
+        const times = node.process.log().map(({ time }) => Number(time));
+        for (const time of times) expect(Math.abs(time - Date.now()), 'the clock').to.be.above(0.9 * DAY_MS);
+        expect((await node.status())!.promised_round).to.equal(promised_round);
+      }
+      expect((await all.leader()).name).to.equal(leader.name);
+    },
+  );
 
-  /** The most memory that a process has had, in MiB. */
+  /** The peak resident memory of a node, in MiB. */
   async function peak_mib(node: TestNode): Promise<number> {
     const status = await readFile(`/proc/${node.process.pid}/status`, 'latin1').catch(() => '');
     return Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1] ?? 0) / 1024;
   }
 
-  /** Clients that ask for much and read nothing; a node that has had enough of them cuts them off. */
+  /** Opens connections that send large requests and never read. A node may disconnect them. */
   async function flood(all: Cluster): Promise<void> {
     const value = 'x'.repeat(60_000);
     const line = (no: number): string => `${JSON.stringify({ type: 7, request: { no, value } })}\n`;
@@ -89,18 +91,18 @@ describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
   }
 
   itSlow(
-    `row 11: nodes with a heap of ${HEAP_MIB} MiB are flooded: memory stays bounded, or they end and come back`,
+    `row 11: flooded nodes with a heap of ${HEAP_MIB} MiB stay within bounded memory, or abort and recover`,
     async () => {
       const all = await cluster({
         nodes: 3,
         app: 'kvapp',
-        // Whoever is elected has ten megabytes to hear of first, while the disks are busy with as many.
+        // A new leader must first receive about 10 MB of accepted values while the disks are busy.
         flags: ['--heartbeat-ms', '300', '--leader-timeout-ms', '3000'],
         env: { NODE_OPTIONS: `--max-old-space-size=${HEAP_MIB}` },
       });
       const work = load(all);
       await work.more(BETWEEN);
-      /** Whoever is alive has bounded memory; whoever is dead ran out of it, and nothing else, and comes back. */
+      /** Checks the memory of running nodes. A dead node must have run out of memory, and is restarted. */
       const revive = async (): Promise<void> => {
         for (const node of all.nodes) {
           if (node.running) {
@@ -118,16 +120,18 @@ describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
           await revive();
           return work.acknowledged.length >= goal ? true : undefined;
         };
-        await eventually('answers after the flood', answered, { timeout_ms: REVIVAL_MS });
+        await eventually('responses after the flood', answered, { timeout_ms: REVIVAL_MS });
       }
       await expectConsistent(all, work);
     },
   );
 
   const limited = isOnPath('prlimit') ? it : it.skip;
-  const limitedIfEvery = EVERY ? limited : (): void => undefined;
+  const itSlowWithPrlimit = EVERY ? limited : (): void => undefined;
 
-  /** Connections that say nothing, and as many that begin a request over HTTP: more of both than the node takes. */
+  /**
+   * Opens more idle connections and partial HTTP requests than the node accepts. Returns a function that closes them.
+   */
   async function storm(node: TestNode): Promise<() => void> {
     const begin = async (port: string): Promise<RawClient | undefined> => {
       const raw = await RawClient.connect({ address: node.address, port }).catch(() => undefined);
@@ -142,7 +146,7 @@ describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
   }
 
   limited(
-    'row 13: nodes with few descriptors refuse clients, and keep what their journals need',
+    'row 13: nodes with a low descriptor limit keep opening journal segments during a connection flood',
     async () => {
       const flags = ['--heartbeat-ms', '100', '--leader-timeout-ms', '1000'];
       const all = await cluster({ nodes: 3, starting: [], segment_bytes: SEGMENT_BYTES, flags });
@@ -150,7 +154,7 @@ describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
         await node.launchUnder(['prlimit', `--nofile=${DESCRIPTORS}:${DESCRIPTORS}`]).logged('started');
       }
       const leader = await all.leader();
-      // Whoever left a leader that is silent for a moment would find all of its places taken.
+      // A client that timed out and reconnected would find no free slot.
       const work = load(all, { echo: true, client: () => all.client({ silence_ms: 60_000 }) });
       await work.more(BETWEEN);
       for (let i = 0; i < deep(EVERY ? 2 : 1, 50); i++) {
@@ -169,8 +173,8 @@ describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
     },
   );
 
-  limitedIfEvery(
-    'row 13: a leader whose last descriptors are taken away ends by itself, and nothing is lost',
+  itSlowWithPrlimit(
+    'row 13: a leader that runs out of descriptors exits with EMFILE without losing a write',
     async () => {
       const all = await cluster({ nodes: 3, segment_bytes: SEGMENT_BYTES });
       const leader = await all.leader();
@@ -178,7 +182,7 @@ describe(checkedTitle('faults: clocks, memory and descriptors'), function () {
       await work.more(BETWEEN);
       const words = ['--pid', String(leader.process.pid), `--nofile=${LOWEST_DESCRIPTORS}:`];
       expect(spawnSync('prlimit', words).status).to.equal(0);
-      await leader.process.over('its end, as no new file of its journal can be opened', END_TIMEOUT_MS);
+      await leader.process.over('its exit after failing to open a segment', END_TIMEOUT_MS);
       expect(await leader.process.ended).to.eql({ code: 1, signal: null });
       expect(leader.process.log('failed')[0]?.msg).to.contain('EMFILE');
       await work.more(BETWEEN);

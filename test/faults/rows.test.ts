@@ -4,7 +4,7 @@ import { basename, dirname } from 'node:path';
 import { codeSpans, readText, section, tableRows } from '../docs/markdown.js';
 import { PROJECT, runToEnd } from '../support/process.js';
 
-/** The faults that are to be brought about for real, as docs/reference/faults.md numbers them: from, to. */
+/** The ranges of rows in docs/reference/faults.md that must be tested on real nodes. */
 const REAL: readonly (readonly [from: number, to: number])[] = [
   [1, 14],
   [17, 18],
@@ -15,16 +15,16 @@ const REAL: readonly (readonly [from: number, to: number])[] = [
   [79, 86],
 ];
 
-/** Whose tests run real processes, sockets and disks. */
-const FOLDERS = ['faults', 'integration'];
+/** The directories whose tests use real processes, sockets and disks. */
+const DIRECTORIES = ['faults', 'integration'];
 
-/** Nothing is run, but everything is loaded. */
+/** A dry run loads every test file. */
 const LISTING_TIMEOUT_MS = 60_000;
 
 /** `rows 65 to 72, 77 and 79: …`, `row 5: …`. */
 const TITLE = /^rows? (\d+(?:(?:, | and | to )\d+)*): /;
 
-/** The rows that a title names; none if it names none. */
+/** Returns the row numbers in a title. */
 function rowsIn(title: string): number[] {
   const named = TITLE.exec(title)?.[1]?.split(/, | and /) ?? [];
   return named.flatMap((part) => {
@@ -39,7 +39,7 @@ function range(from: number, to: number): number[] {
 
 /** The files that have tests of each row, such as `faults/disks`. */
 async function filesByRow(): Promise<Map<number, Set<string>>> {
-  const specs = FOLDERS.map((folder) => `dist/test/${folder}/**/*.test.js`);
+  const specs = DIRECTORIES.map((directory) => `dist/test/${directory}/**/*.test.js`);
   const words = ['--no-config', '--dry-run', '--reporter', 'json', ...specs];
   const mocha = `${PROJECT}node_modules/mocha/bin/mocha.js`;
   const { code, stdout, stderr } = await runToEnd([process.execPath, mocha, ...words], {
@@ -50,10 +50,10 @@ async function filesByRow(): Promise<Map<number, Set<string>>> {
   const found = new Map<number, Set<string>>();
   const { tests } = JSON.parse(stdout) as { tests: { title: string; file: string }[] };
   for (const { title, file } of tests) {
-    const [, folder = ''] = /test\/(\w+)\//.exec(file) ?? [];
+    const [, directory = ''] = /test\/(\w+)\//.exec(file) ?? [];
     for (const row of rowsIn(title)) {
       const files = found.get(row) ?? new Set();
-      found.set(row, files.add(`${folder}/${basename(file, '.test.js')}`));
+      found.set(row, files.add(`${directory}/${basename(file, '.test.js')}`));
     }
   }
   return found;
@@ -65,16 +65,16 @@ function documentedFiles(): [row: number, files: string[]][] {
   return rows.map(([row = '', , files = '']) => [Number(row), codeSpans(files)]);
 }
 
-describe('faults: the rows', function () {
+describe('faults: the rows of the fault table', function () {
   this.timeout(LISTING_TIMEOUT_MS);
 
-  it('are read from titles', () => {
+  it('are parsed from the prefix of a test title', () => {
     expect(rowsIn('row 5: a title')).to.eql([5]);
     expect(rowsIn('rows 65 to 67, 70 and 79: more')).to.eql([65, 66, 67, 70, 79]);
     expect(rowsIn('nothing of row 5')).to.eql([]);
   });
 
-  it('that are to be real are named by tests, and docs/reference/faults.md names their files', async () => {
+  it('each have a test if they require real nodes, and docs/reference/faults.md lists its file', async () => {
     const found = await filesByRow();
     const wanted = REAL.flatMap(([from, to]) => range(from, to));
     expect(
@@ -82,7 +82,7 @@ describe('faults: the rows', function () {
       'rows without a test',
     ).to.eql([]);
     const documented = documentedFiles().map(
-      ([row, files]) => [row, files.filter((file) => FOLDERS.includes(dirname(file))).sort()] as const,
+      ([row, files]) => [row, files.filter((file) => DIRECTORIES.includes(dirname(file))).sort()] as const,
     );
     const expected = [...found].map(([row, files]) => [row, [...files].sort()]);
     expect(documented.filter(([, files]) => files.length > 0)).to.eql(
@@ -90,7 +90,7 @@ describe('faults: the rows', function () {
     );
   });
 
-  it('have files that exist in docs/reference/faults.md, simulated ones too', () => {
+  it('refer only to test files that exist', () => {
     const files = documentedFiles().flatMap(([, named]) => named);
     const missing = files.filter(
       (file) => !['.test.ts', '.txt'].some((ending) => existsSync(`${PROJECT}test/${file}${ending}`)),

@@ -30,53 +30,55 @@ import { abandonedSession, EXPIRED, NumberedRequests, SessionModel, REUSED } fro
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;
 
-/** Numbers with one key: of what is asked at once and answered much later, any order may have been. */
+/** The request numbers per key. Small, because concurrent requests can be linearized in any order. */
 const GROUP = 4;
 
-/** Leaders that stand still with requests that are asked of their successors. */
-const STANDSTILLS = deep(2, 50);
-const AT_A_STANDSTILL = 12;
+/** The number of leaders that are paused with requests that are then retried at the successor. */
+const PAUSES = deep(2, 50);
+const REQUESTS_PER_PAUSE = 12;
 
-/** Leaders that die with requests that nobody else has: so many, of which some are asked of the next leader. */
-const COMEBACKS = deep(1, 40);
-const IN_A_TAIL = 20;
-const ASKED_BETWEEN = 3;
+/**
+ * The number of leaders killed with an unreplicated tail, its length, and the part that is retried at the next leader.
+ */
+const RECOVERED_TAILS = deep(1, 40);
+const TAIL_LENGTH = 20;
+const RETRIED_EARLY = 3;
 
-/** Sessions that some clients fight for, and the numbers that each of them asks for in there. */
-const FIGHTS = deep(2, 40);
-const FIGHTERS = ['left', 'right', 'middle'];
-const FOUGHT_FOR = 20;
+/** The number of contended sessions, their clients, and the request numbers that each client sends. */
+const SHARED_SESSIONS = deep(2, 40);
+const CONTENDERS = ['left', 'right', 'middle'];
+const CONTENDED_NUMBERS = 20;
 
-/** Sessions that somebody else goes on with while their clients are at work. */
+/** The number of sessions taken over from active clients. */
 const TAKEOVERS = deep(30, 2_000);
 
-/** Numbers that are asked for at random, some new, some old, and how often the leader dies meanwhile. */
+/** The number of random request numbers, and the interval between leader kills. */
 const STEPS = deep(120, 6_000);
 const BETWEEN_DEATHS = deep(50, 300);
-/** More than are remembered of a session, so that some are forgotten from the beginning. */
+/** More request numbers than a session retains, so that some have expired from the start. */
 const HEAD_START = 320;
-const AT_ONCE = 64;
+const BATCH = 64;
 const MAX_GAP = 3;
 
-/** Requests in sessions of others. */
+/** The number of requests with a foreign session id. */
 const INTRUSIONS = deep(40, 2_000);
 
-/** Of these acknowledged requests the sessions are surely remembered, and alive. */
+/** The sessions of this many latest requests are certainly still active. */
 const RECENT = 20;
 
-/** What a node says that can't answer now, as it doesn't lead any more, or doesn't yet. */
+/** The error codes of a node that is not currently the leader. */
 const NOT_NOW = new Set(['leadership-lost', 'no-leader', 'stopping']);
 
 function put(key: string, value: string): KvRequest {
   return { op: 'put', key, value };
 }
 
-/** Some numbers have a key together. */
+/** Each group of request numbers shares a key. */
 function keyOf(what: string, round: number, no: number): string {
   return `${what} ${round}.${Math.floor(no / GROUP)}`;
 }
 
-/** A client that finds out what became of a request whose session was taken over. */
+/** Wraps a client to resolve the unknown outcome of a request whose session was taken over. */
 function inquiring(client: Client): Pick<Client, 'request'> {
   return {
     request: (value, options) =>
@@ -88,28 +90,28 @@ function inquiring(client: Client): Pick<Client, 'request'> {
   };
 }
 
-/** A request that was acknowledged a moment ago. */
+/** Picks a recently acknowledged request. */
 function recent(work: Load, random: SeededRandom): Acknowledged {
   return random.pick(work.acknowledged.slice(-RECENT));
 }
 
-/** What a leader says to this, on a new connection that has a session of its own, or has said no hello. */
-function saidTo(all: Cluster, message: object, hello = true): Promise<Raw> {
+/** Returns the leader's response to `message` on a new connection, with or without a session. */
+function responseTo(all: Cluster, message: object, hello = true): Promise<Raw> {
   let last: unknown;
-  const look = async (): Promise<Raw | undefined> => {
+  const poll = async (): Promise<Raw | undefined> => {
     try {
       const raw = hello ? (await all.session()).raw : await all.connect(await all.leader());
       last = await raw.send(message).next();
       raw.close();
     } catch (error) {
-      // Whoever it was connected to has left it.
+      // The node closed the connection.
       last = String(error);
       return undefined;
     }
     const { type } = last as Raw;
     return type === 9 || NOT_NOW.has(errorCode(last as Raw) ?? '') ? undefined : (last as Raw);
   };
-  return eventually(`an answer to ${JSON.stringify(message)}`, look, { seen: () => last });
+  return eventually(`a response to ${JSON.stringify(message)}`, poll, { seen: () => last });
 }
 
 describe(checkedTitle('faults: sessions'), function () {
@@ -117,34 +119,36 @@ describe(checkedTitle('faults: sessions'), function () {
   const cluster = useClusters();
 
   itSlow(
-    `row 56: requests that a leader holds while it stands still, asked of its successor, ${STANDSTILLS} times`,
+    `row 56: requests held by a paused leader and retried at its successor are executed once, ${PAUSES} times`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       const work = load(all);
-      for (let round = 0; round < STANDSTILLS; round++) {
+      for (let round = 0; round < PAUSES; round++) {
         await work.more(BETWEEN);
         const { raw, id, leader } = await all.session();
-        const asked = new NumberedRequests(work, id);
-        const numbers = Array.from({ length: AT_A_STANDSTILL }, (_, i) => i + 1);
+        const requests = new NumberedRequests(work, id);
+        const numbers = Array.from({ length: REQUESTS_PER_PAUSE }, (_, i) => i + 1);
         const request = (no: number): KvRequest => {
           const key = keyOf('standstill', round, no);
           return no % GROUP === 0 ? { op: 'get', key } : put(key, `${round}.${no}`);
         };
         leader.process.signal('SIGSTOP');
-        for (const no of numbers) raw.request(no, asked.begin(no, request(no)));
+        for (const no of numbers) raw.request(no, requests.begin(no, request(no)));
         const others = all.nodes.filter((node) => node !== leader);
         await all.leader(others);
-        // It goes on while its successor is asked.
+        // The old leader resumes while the retries are in progress.
         const servers = others.map(({ name }) => name);
         const client = all.client({ ...SHORT_TIMEOUTS, servers, session: { id, no: 1 } });
-        const answers = numbers.map((no) => asked.submitUntilAnswered(client, no, request(no)));
+        const answers = numbers.map((no) => requests.submitUntilAnswered(client, no, request(no)));
         await Promise.any(answers);
         leader.process.signal('SIGCONT');
         await Promise.all(answers);
-        // Whatever it says, it says nothing else; and it may have left before it said anything.
-        await raw.until('what it says to them', () => raw.all.length > numbers.length).catch(() => undefined);
+        // Any response of the old leader must match. It may also close the connection without one.
+        await raw
+          .until('the responses of the old leader', () => raw.all.length > numbers.length)
+          .catch(() => undefined);
         for (const { type, request: of, entry = 0, value = '' } of raw.all) {
-          if (type === 8) asked.end(of?.no ?? 0, { entry, value });
+          if (type === 8) requests.end(of?.no ?? 0, { entry, value });
         }
         raw.close();
         client.close();
@@ -155,84 +159,84 @@ describe(checkedTitle('faults: sessions'), function () {
   );
 
   itSlow(
-    `row 56: what only a dead leader has comes back behind what was asked again, ${COMEBACKS} times`,
+    `row 56: a request is executed once when a dead leader's tail is committed after its retry, ${RECOVERED_TAILS} times`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
       const work = load(all);
       await work.more(BETWEEN);
-      // With it the log would grow beyond what is to come back.
+      // The load would overwrite the entries of the tail.
       await work.stop();
-      const numbers = Array.from({ length: IN_A_TAIL }, (_, i) => i + 1);
+      const numbers = Array.from({ length: TAIL_LENGTH }, (_, i) => i + 1);
       const twice: NumberedRequests[] = [];
-      for (let tries = 0; twice.length < COMEBACKS; tries++) {
+      for (let tries = 0; twice.length < RECOVERED_TAILS; tries++) {
         const { raw, id, leader } = await all.session();
-        const asked = new NumberedRequests(work, id);
+        const requests = new NumberedRequests(work, id);
         const request = (no: number): KvRequest => put(keyOf('tail', tries, no), `${tries}.${no}`);
         const followers = all.nodes.filter((node) => node !== leader);
         const { entries: before } = await leader.until('its status', () => true);
         for (const follower of followers) follower.process.signal('SIGSTOP');
-        for (const no of numbers) raw.request(no, asked.begin(no, request(no)));
-        // On its disk, or else the last of it dies with the process.
-        const isKept = ({ entries, journal }: AgentStatus): boolean =>
-          entries.accepted >= before.accepted + IN_A_TAIL && journal.unflushed === 0;
+        for (const no of numbers) raw.request(no, requests.begin(no, request(no)));
+        // The tail must be durable, or the kill would lose part of it.
+        const isDurable = ({ entries, journal }: AgentStatus): boolean =>
+          entries.accepted >= before.accepted + TAIL_LENGTH && journal.unflushed === 0;
         const last = await leader.until(
-          'all accepted by itself, or its end as a leader',
-          (status) => isKept(status) || status.role !== 'leader',
+          'a durable tail, or the loss of leadership',
+          (status) => isDurable(status) || status.role !== 'leader',
         );
-        // What is on its way to the others dies with them.
+        // Killing the followers discards the messages in their socket buffers.
         await Promise.all(all.nodes.map((node) => node.kill()));
         raw.close();
         await all.start(followers);
         const client = all.client({ ...SHORT_TIMEOUTS, session: { id, no: 1 } });
-        for (const no of numbers.slice(-ASKED_BETWEEN))
-          await asked.submitUntilAnswered(client, no, request(no));
-        // The other two are a quorum with what comes back.
+        for (const no of numbers.slice(-RETRIED_EARLY))
+          await requests.submitUntilAnswered(client, no, request(no));
+        // The remaining follower and the old leader form a quorum that recovers the tail.
         await (await all.leader(followers)).kill();
         await leader.start();
-        for (const no of numbers) await asked.submitUntilAnswered(client, no, request(no));
+        for (const no of numbers) await requests.submitUntilAnswered(client, no, request(no));
         client.close();
         await all.start();
-        if (isKept(last)) twice.push(asked);
+        if (isDurable(last)) twice.push(requests);
       }
       const log = await expectConsistent(all, work);
       for (const { id } of twice) {
-        const executed = log.filter((one) => one.id === id && one.no === IN_A_TAIL);
+        const executed = log.filter((one) => one.id === id && one.no === TAIL_LENGTH);
         expect(executed, `the last request of session ${id} in the log`).to.have.length.above(1);
       }
     },
   );
 
   itSlow(
-    `row 57: ${FIGHTERS.length} clients fight for one id while leaders die, ${FIGHTS} times: each number happens once`,
+    `row 57: each request number is executed once when ${CONTENDERS.length} clients share a session and the leader is killed, ${SHARED_SESSIONS} times`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       const work = load(all);
-      const numbers = Array.from({ length: FOUGHT_FOR }, (_, i) => i + 1);
-      const request = (fight: number, no: number, name: string): KvRequest => {
-        const key = keyOf('fight', fight, no);
-        return no % GROUP === 0 ? { op: 'get', key } : put(key, `${name} ${fight}.${no}`);
+      const numbers = Array.from({ length: CONTENDED_NUMBERS }, (_, i) => i + 1);
+      const request = (round: number, no: number, name: string): KvRequest => {
+        const key = keyOf('fight', round, no);
+        return no % GROUP === 0 ? { op: 'get', key } : put(key, `${name} ${round}.${no}`);
       };
-      for (let fight = 0; fight < FIGHTS; fight++) {
+      for (let round = 0; round < SHARED_SESSIONS; round++) {
         await work.more(BETWEEN);
         const id = await abandonedSession(all);
-        const asked = new NumberedRequests(work, id);
-        let fighting = FIGHTERS.length;
-        const fighters = FIGHTERS.map(async (name) => {
+        const requests = new NumberedRequests(work, id);
+        let active = CONTENDERS.length;
+        const contenders = CONTENDERS.map(async (name) => {
           const client = all.client({ ...SHORT_TIMEOUTS, session: { id, no: 1 } });
-          for (const no of numbers) await asked.submit(client, no, request(fight, no, name));
+          for (const no of numbers) await requests.submit(client, no, request(round, no, name));
           client.close();
-          fighting--;
+          active--;
         });
         const isMidst = (): true | undefined =>
-          asked.answered > FOUGHT_FOR / 3 || fighting === 0 ? true : undefined;
-        await eventually('the midst of the fight', isMidst, { timeout_ms: FAULTS_TIMEOUT_MS });
+          requests.answered > CONTENDED_NUMBERS / 3 || active === 0 ? true : undefined;
+        await eventually('a third of the responses', isMidst, { timeout_ms: FAULTS_TIMEOUT_MS });
         const leader = await all.leader();
         await leader.kill();
-        await Promise.all(fighters);
+        await Promise.all(contenders);
         await leader.start();
-        // Who comes last learns what all of them got, and executes what nobody did.
+        // A final client obtains the existing responses and executes the remaining numbers.
         const last = all.client({ ...SHORT_TIMEOUTS, session: { id, no: 1 } });
-        for (const no of numbers) await asked.submitUntilAnswered(last, no, request(fight, no, 'last'));
+        for (const no of numbers) await requests.submitUntilAnswered(last, no, request(round, no, 'last'));
         last.close();
       }
       await work.more(BETWEEN);
@@ -241,7 +245,7 @@ describe(checkedTitle('faults: sessions'), function () {
   );
 
   itSlow(
-    `row 57: somebody goes on with the sessions of clients at work, ${TAKEOVERS} times, while leaders die: old numbers keep their answers`,
+    `row 57: old request numbers return their original responses after ${TAKEOVERS} session takeovers with leader kills`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       const work = load(all, { client: () => inquiring(all.client(SHORT_TIMEOUTS)) });
@@ -253,15 +257,15 @@ describe(checkedTitle('faults: sessions'), function () {
         const { id, no } = answer;
         const other = encodeKvRequest(put('taken over', `${taken}: ${id}.${no}`));
         work.refused.push(other);
-        const ask = (wanted: string): Promise<Answer | undefined> =>
+        const retry = (wanted: string): Promise<Answer | undefined> =>
           taker.askAgain({ id, no, value: wanted }).catch((error: unknown) => {
             if (error instanceof RequestError && error.code === REUSED && wanted === other) return undefined;
-            // Its client was quicker to take it back.
+            // The original client has already taken the session back.
             expect(error).to.be.instanceOf(UnknownOutcomeError);
             return undefined;
           });
-        expect(await ask(other), 'the answer to another value').to.equal(undefined);
-        const again = await ask(value);
+        expect(await retry(other), 'the response to another value').to.equal(undefined);
+        const again = await retry(value);
         if (again === undefined) continue;
         expect(again).to.eql(answer);
         if (taken++ % BETWEEN > 0) continue;
@@ -275,45 +279,45 @@ describe(checkedTitle('faults: sessions'), function () {
   );
 
   itSlow(
-    `row 58: ${STEPS} numbers with gaps, old ones, old ones with another value, and forgotten ones, while leaders die`,
+    `row 58: ${STEPS} new, skipped, reused and expired request numbers get the specified outcome while leaders are killed`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       const work = load(all);
       const random = seededRandom(all);
       await work.more(BETWEEN);
-      const asked = new NumberedRequests(work, await abandonedSession(all));
+      const requests = new NumberedRequests(work, await abandonedSession(all));
       const remembered = new SessionModel();
-      const client = all.client({ ...SHORT_TIMEOUTS, session: { id: asked.id, no: 1 } });
+      const client = all.client({ ...SHORT_TIMEOUTS, session: { id: requests.id, no: 1 } });
       let highest = 0;
       const request = (no: number, times: number): KvRequest => {
         const key = `numbers ${no % 40}`;
         return no % 3 === 0 ? { op: 'get', key } : put(key, `${no}, ${times}`);
       };
       const fresh = (): number => (highest += 1 + random.below(MAX_GAP));
-      for (let i = 0; i < HEAD_START; i += AT_ONCE) {
-        const numbers = Array.from({ length: AT_ONCE }, fresh);
-        await Promise.all(numbers.map((no) => asked.submitUntilAnswered(client, no, request(no, 0))));
+      for (let i = 0; i < HEAD_START; i += BATCH) {
+        const numbers = Array.from({ length: BATCH }, fresh);
+        await Promise.all(numbers.map((no) => requests.submitUntilAnswered(client, no, request(no, 0))));
         for (const no of numbers) remembered.execute(no);
       }
       const seen = { fresh: 0, again: 0, gap: 0, expired: 0 };
       for (let step = 1; step <= STEPS; step++) {
-        // Mostly old ones and gaps: what has been asked for below the highest, and what hasn't.
+        // Mostly numbers below the highest, both used and unused.
         const no = random.chance(0.2) ? fresh() : 1 + random.below(highest);
-        const fate = remembered.classify(no, highest);
-        // It would be forgotten as soon as it is executed: nobody could be told a second time.
-        if (fate === 'fleeting') continue;
-        seen[fate]++;
+        const expected = remembered.classify(no, highest);
+        // It would be evicted as soon as it is executed, so a retry could not get its response.
+        if (expected === 'fleeting') continue;
+        seen[expected]++;
         const dying = step % BETWEEN_DEATHS === 0 ? await all.leader() : undefined;
-        const outcome = asked.settle(client, no, request(no, step));
+        const outcome = requests.settle(client, no, request(no, step));
         await dying?.kill();
-        if (fate === 'expired') {
+        if (expected === 'expired') {
           expect(await outcome, `number ${no}`).to.eql({ code: EXPIRED });
-          asked.expired(no);
-        } else if (fate === 'again' && request(no, step).op === 'put') {
+          requests.expired(no);
+        } else if (expected === 'again' && request(no, step).op === 'put') {
           expect(await outcome, `number ${no}, for another value`).to.eql({ code: REUSED });
         } else {
           expect(await outcome, `number ${no}`).to.have.property('answer');
-          if (fate !== 'again') remembered.execute(no);
+          if (expected !== 'again') remembered.execute(no);
         }
         await dying?.start();
       }
@@ -323,7 +327,7 @@ describe(checkedTitle('faults: sessions'), function () {
   );
 
   itSlow(
-    `row 59: ${INTRUSIONS} requests with the id of somebody else, of a dead connection, of nobody are executed nowhere`,
+    `row 59: ${INTRUSIONS} requests with a foreign, abandoned or unknown session id are rejected and never executed`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp' });
       const work = load(all);
@@ -333,20 +337,22 @@ describe(checkedTitle('faults: sessions'), function () {
       for (let i = 0; i < INTRUSIONS; i++) {
         if (i === INTRUSIONS / 2) await (await all.leader()).kill();
         const { answer } = recent(work, random);
-        const nobody = 2 ** 50 + i;
-        const id = random.pick([answer.id, dead.id, nobody]);
-        // Old numbers, and some that their clients have yet to use.
+        const unknown_id = 2 ** 50 + i;
+        const id = random.pick([answer.id, dead.id, unknown_id]);
+        // Both used numbers and numbers that the owner has yet to use.
         const no = Math.max(0, answer.no + random.below(5) - 2);
         const value = encodeKvRequest(put('intruded', `${i}: ${id}.${no}`));
         work.refused.push(value);
         const hello = random.chance(0.7);
-        const said = await saidTo(all, { type: 7, request: { id, no, value } }, hello);
-        expect(errorCode(said), JSON.stringify(said)).to.equal(hello ? 'foreign-id' : 'not-connected');
-        const greeted = await saidTo(all, { type: 11, request: { id: nobody } }, hello);
+        const response = await responseTo(all, { type: 7, request: { id, no, value } }, hello);
+        expect(errorCode(response), JSON.stringify(response)).to.equal(
+          hello ? 'foreign-id' : 'not-connected',
+        );
+        const greeted = await responseTo(all, { type: 11, request: { id: unknown_id } }, hello);
         expect(errorCode(greeted), JSON.stringify(greeted)).to.equal('no-such-session');
       }
       await all.start();
-      // Whose id it is goes on with it.
+      // The owner can still resume its session.
       const back = all.client({ ...SHORT_TIMEOUTS, session: { id: dead.id, no: 1 } });
       await dead.submitUntilAnswered(back, 1, put('back again', 'once'));
       const log = await expectConsistent(all, work);

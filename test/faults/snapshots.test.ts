@@ -6,31 +6,32 @@ import { checkedTitle } from './support/porcupine.js';
 import { expectAlive, load } from './support/load.js';
 import { deep, FAULTS_TIMEOUT_MS, itSlow } from './support/mode.js';
 
-/** Nodes killed, one after the other. */
+/** The number of consecutive kills. */
 const KILLS = deep(2, 200);
 
-/** Acknowledged requests between two faults: several snapshots' worth. */
+/** Acknowledged requests between two faults, enough for several snapshots. */
 const BETWEEN = 150;
 
-/** Every third node that dies is away until what it lacks is in snapshots only. */
+/** Every third killed node stays down until it needs a snapshot to catch up. */
 const AWAY_EVERY = 3;
 
-/** Small enough that a snapshot is due, and a journal's file full, after some dozens of requests. */
+/** A few dozen requests trigger a snapshot and fill a segment. */
 const FLAGS = ['--app-on', 'all', '--snapshot-log-bytes', String(20 * 1024)];
 const SEGMENT_BYTES = 8 * 1024;
 
 const count = (nodes: readonly TestNode[], code: string): number =>
   nodes.reduce(
-    (sum, node) => sum + node.incarnations.reduce((all, life) => all + life.log(code).length, 0),
+    (sum, node) =>
+      sum + node.incarnations.reduce((all, incarnation) => all + incarnation.log(code).length, 0),
     0,
   );
 
-describe(checkedTitle('faults: logs that end, and nodes that die'), function () {
+describe(checkedTitle('faults: crashes with log compaction'), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
   itSlow(
-    `answers stay linearizable over snapshots, loads and transfers while nodes are killed, ${KILLS} times`,
+    `history stays linearizable across snapshots and snapshot transfers while nodes are killed ${KILLS} times`,
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp', flags: FLAGS, segment_bytes: SEGMENT_BYTES });
       const work = load(all, { padding_bytes: 100 });
@@ -45,7 +46,7 @@ describe(checkedTitle('faults: logs that end, and nodes that die'), function () 
       await work.more(BETWEEN);
       await expectAlive(all);
       await work.stop();
-      // One after the other, so that each node's own state is what answers once.
+      // Change the leader, so that the keys are read from the state of different nodes.
       for (const node of all.nodes) {
         if ((await all.leader()) === node) continue;
         await work.readAll();

@@ -13,12 +13,12 @@ import { checkedTitle } from './support/porcupine.js';
 /** Acknowledged requests between two faults. */
 const BETWEEN = 30;
 
-/** Where a takeover is when something happens to a node. */
+/** The step of a cutover at which the fault is injected. */
 type Step = 'saves' | 'loads' | 'names';
 
-type Strike = readonly [step: Step, victim: 'leader' | 'successor', signal: 'SIGKILL' | 'SIGSTOP'];
+type Fault = readonly [step: Step, victim: 'leader' | 'successor', signal: 'SIGKILL' | 'SIGSTOP'];
 
-const STRIKES: readonly Strike[] = [
+const FAULTS: readonly Fault[] = [
   ['saves', 'leader', 'SIGKILL'],
   ['loads', 'successor', 'SIGKILL'],
   ['names', 'leader', 'SIGSTOP'],
@@ -32,17 +32,16 @@ const STRIKES: readonly Strike[] = [
   ['names', 'successor', 'SIGSTOP'],
 ];
 
-/** Every third version decides as the one before: only its name is another. */
+/** Every third version has the same rule as its predecessor, and differs only in name. */
 const ruleOf = (number: number): string => `rule${Math.ceil((2 * number) / 3)}`;
 
-/** The flags of a version. */
 function flagsOf(number: number): string[] {
   const program = `${PROJECT}dist/test/faults/support/versioned-kvapp.js`;
   const rule = ruleOf(number);
   return ['--app', `'${process.execPath}' '${program}' ${rule}`, '--app-version', versionName(number, rule)];
 }
 
-/** How often these nodes' applications have printed this. */
+/** Counts the output lines of these nodes' applications that contain `text`. */
 const printed = (nodes: readonly TestNode[], text: string): number =>
   nodes.reduce(
     (sum, node) => sum + node.process.log('app-output').filter(({ msg }) => msg.includes(text)).length,
@@ -60,7 +59,7 @@ async function restart(node: TestNode, version: number): Promise<void> {
   await node.start(...flagsOf(version));
 }
 
-/** Gives a majority another version, and resolves when its takeover has come to this step. It waits there. */
+/** Restarts a majority with `version`, and waits until the cutover is blocked at `step`. */
 async function takeover(all: Cluster, version: number, step: Step): Promise<TestNode> {
   const { leader, followers } = await all.roles();
   const [first, second] = followers as [TestNode, TestNode];
@@ -69,8 +68,8 @@ async function takeover(all: Cluster, version: number, step: Step): Promise<Test
     return () => eventually(`an application that ${text}`, () => printed(nodes, text) > before || undefined);
   };
   await restart(first, version);
-  await first.until('an application that waits', ({ app }) => app.state === 'connected');
-  // A state that is loaded before the leader saves isn't the one that the version begins with.
+  await first.until('a standby application', ({ app }) => app.state === 'connected');
+  // Block the leader's save, so that an earlier load is not mistaken for that of the cutover.
   if (step !== 'names') await hold(all, 'saves');
   const saves = next('saves', [leader]);
   await restart(second, version);
@@ -79,25 +78,25 @@ async function takeover(all: Cluster, version: number, step: Step): Promise<Test
   if (step !== 'loads') return leader;
   await hold(all, 'loads');
   const loads = next('loads', followers);
-  await letGo(all, 'saves');
+  await release(all, 'saves');
   await loads();
   return leader;
 }
 
 const hold = (all: Cluster, step: Step): Promise<void> => writeFile(join(all.directory, `hold-${step}`), '');
-const letGo = (all: Cluster, step: Step): Promise<void> =>
+const release = (all: Cluster, step: Step): Promise<void> =>
   rm(join(all.directory, `hold-${step}`), { force: true });
 
-/** Strikes while `version` takes over from the one before, and finishes the upgrade then. */
-async function round(all: Cluster, work: Load, version: number, [step, who, signal]: Strike): Promise<void> {
+/** Injects a fault during the cutover to `version`, and then completes the upgrade. */
+async function round(all: Cluster, work: Load, version: number, [step, who, signal]: Fault): Promise<void> {
   const leader = await takeover(all, version, step);
   const victim = who === 'leader' ? leader : all.nodes.find((node) => node !== leader)!;
   if (signal === 'SIGKILL') await victim.kill();
   else victim.process.signal(signal);
-  await letGo(all, step);
+  await release(all, step);
   const others = all.nodes.filter((node) => node !== victim);
   await all.leader(others);
-  // The old program is still on the leader's machine.
+  // The leader's machine still has the old version.
   if (signal === 'SIGKILL') await restart(victim, victim === leader ? version - 1 : version);
   else victim.process.signal('SIGCONT');
   await work.more(BETWEEN);
@@ -108,34 +107,34 @@ async function round(all: Cluster, work: Load, version: number, [step, who, sign
   await Promise.all(all.nodes.map((node) => node.until(`version ${version}`, isThere)));
 }
 
-/** All machines are stopped at once in the midst of requests, and begin with another version. */
+/** Stops all nodes concurrently under load, and restarts them with `version`. */
 async function restartAll(all: Cluster, version: number): Promise<void> {
   await Promise.all(all.nodes.map((node) => stop(node)));
   await Promise.all(all.nodes.map((node) => restart(node, version)));
 }
 
-describe(checkedTitle('faults: versions of an application'), function () {
+describe(checkedTitle('faults: application upgrades'), function () {
   // The test restarts nodes about 40 times, which takes 90 s on two idle cores.
   this.timeout(4 * FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
   itSlow(
-    `row 84: nodes are killed and stopped at each step of a takeover, ${STRIKES.length} times, and no answer is contradicted`,
+    `row 84: all responses match the log when nodes are killed or paused at each step of ${FAULTS.length} cutovers`,
     async () => {
       const flags = ['--app-on', 'all', ...flagsOf(1)];
       const all = await cluster({ nodes: 3, flags });
-      const kept = new LogCollector(all);
+      const collector = new LogCollector(all);
       const work = load(all);
       await work.more(BETWEEN);
-      for (const [i, strike] of STRIKES.entries()) await round(all, work, i + 2, strike);
-      await restartAll(all, STRIKES.length + 2);
+      for (const [i, fault] of FAULTS.entries()) await round(all, work, i + 2, fault);
+      await restartAll(all, FAULTS.length + 2);
       await work.more(BETWEEN);
       await expectAlive(all);
       await work.stop();
       await work.readAll();
-      const log = await kept.finish();
+      const log = await collector.finish();
       expectInLog(log, work.acknowledged, work.refused);
-      expect(expectResponsesMatchLog(log, work.acknowledged)).to.be.above(STRIKES.length + 1);
+      expect(expectResponsesMatchLog(log, work.acknowledged)).to.be.above(FAULTS.length + 1);
       await expectLinearizable(work.history);
     },
   );

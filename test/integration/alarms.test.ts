@@ -7,10 +7,10 @@ describe('alarms of an application (spec.md, "Alarms")', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('ring once, and not early, also when the leader dies meanwhile', async () => {
+  it('fire exactly once and never early, across a leader failover', async () => {
     const all = await cluster({ nodes: 3, app: ALARM_APP, flags: ['--app-on', 'all'] });
     const client = all.client();
-    const heard = new FiredAlarms(client);
+    const fired = new FiredAlarms(client);
     await client.request('in 9000000 moved');
     await client.request('in 9000000 given-up');
     await Promise.all(
@@ -18,15 +18,15 @@ describe('alarms of an application (spec.md, "Alarms")', function () {
     );
     await client.request('off given-up');
     await client.request('in 9000000 far');
-    await eventually('a leader that knows when the next one rings', async () => {
+    await eventually('a leader that reports the next alarm', async () => {
       const found = await Promise.all(all.nodes.map((node) => node.status()));
       return found.some((status) => (status?.alarms?.next_ms ?? null) !== null) ? true : undefined;
     });
-    await heard.until(1);
+    await fired.until(1);
     await (await all.leader()).kill();
-    await heard.until(201);
-    expect(heard.late_ms.has('moved')).to.equal(true);
-    // Whoever answers otherwise than clients were told says so.
+    await fired.until(201);
+    expect(fired.late_ms.has('moved')).to.equal(true);
+    // A node logs this code if its application's responses differ from those that clients received.
     for (const node of all.nodes) expect(node.output).not.to.contain('app-diverged');
   });
 });

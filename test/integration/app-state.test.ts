@@ -7,7 +7,7 @@ import { codeBlocks, readText } from '../docs/markdown.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { PROJECT } from '../support/process.js';
 
-/** The program in docs/how-to/write-an-application.md that mentions something. */
+/** Returns the program in docs/how-to/write-an-application.md that contains `text`. */
 function programWith(text: string): string {
   const programs = codeBlocks(readText('docs/how-to/write-an-application.md'), 'python');
   return programs.find((program) => program.includes(text)) ?? expect.fail(`no program has ${text}`);
@@ -17,74 +17,84 @@ async function lastAnswer(client: Client): Promise<{ answer: number }> {
   return { answer: Number((await client.request('x')).value) };
 }
 
-/** Short programs are part of the promise. */
+/** The guide promises short programs. */
 function linesOf(program: string): number {
   return program.split('\n').filter((line) => line.trim() !== '').length;
 }
 
-describe('integration: the applications of docs/how-to/write-an-application.md ', function () {
+describe('integration: the applications of docs/how-to/write-an-application.md', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
   const withPython = PYTHON.missing === undefined ? it : it.skip;
 
-  withPython('counts each deposit once, over a failover and a restart', async () => {
-    const program = programWith('bank.db');
-    const all = await cluster({
-      nodes: 3,
-      starting: [],
-      app: 'python3 -B bank.py',
-      env: { PYTHONPATH: `${PROJECT}clients/python` },
-    });
-    // All nodes run in this folder, so that each application finds what the one before it has left.
-    await writeFile(join(all.directory, 'bank.py'), program);
-    await all.start();
-    const client = all.client();
-    const deposit = async (value: string): Promise<string> => (await client.request(value)).value;
-    expect(await deposit('ann 100')).to.equal('ann has 100');
-    expect(await deposit('ann all')).to.equal('usage: NAME AMOUNT');
-    await (await all.leader()).kill();
-    expect(await deposit('ann 100')).to.equal('ann has 200');
-    const leader = await all.leader();
-    const { app } = await leader.until('its application', (status) => status.app.state === 'connected');
-    if ('pid' in app && app.pid !== undefined) process.kill(app.pid, 'SIGKILL');
-    await leader.process.logged('app-exited');
-    expect(await deposit('ann 100')).to.equal('ann has 300');
-  });
+  withPython(
+    'the bank example applies each deposit once across a failover and an application restart',
+    async () => {
+      const program = programWith('bank.db');
+      const all = await cluster({
+        nodes: 3,
+        starting: [],
+        app: 'python3 -B bank.py',
+        env: { PYTHONPATH: `${PROJECT}clients/python` },
+      });
+      // All nodes run in this directory, so each application opens the database of its predecessor.
+      await writeFile(join(all.directory, 'bank.py'), program);
+      await all.start();
+      const client = all.client();
+      const deposit = async (value: string): Promise<string> => (await client.request(value)).value;
+      expect(await deposit('ann 100')).to.equal('ann has 100');
+      expect(await deposit('ann all')).to.equal('usage: NAME AMOUNT');
+      await (await all.leader()).kill();
+      expect(await deposit('ann 100')).to.equal('ann has 200');
+      const leader = await all.leader();
+      const { app } = await leader.until('its application', (status) => status.app.state === 'connected');
+      if ('pid' in app && app.pid !== undefined) process.kill(app.pid, 'SIGKILL');
+      await leader.process.logged('app-exited');
+      expect(await deposit('ann 100')).to.equal('ann has 300');
+    },
+  );
 
-  withPython('saves its state, ends the log behind it, and comes back to a node that was away', async () => {
-    const program = programWith('json.dump');
-    expect(linesOf(program)).to.be.at.most(20);
-    const all = await cluster({
-      nodes: 3,
-      starting: [],
-      app: 'python3 -B tally.py',
-      env: { PYTHONPATH: `${PROJECT}clients/python` },
-      segment_bytes: 32 * 1024,
-      flags: ['--app-on', 'all', '--snapshot-log-bytes', String(64 * 1024)],
-    });
-    await writeFile(join(all.directory, 'tally.py'), program);
-    await all.start();
-    const client = all.client();
-    const log = async (requests: number): Promise<void> => {
-      for (let done = 0; done < requests; done += 50) {
-        await Promise.all(Array.from({ length: 50 }, () => client.request('x')));
+  withPython(
+    'the snapshot example allows log compaction, and a lagging node catches up from its snapshot',
+    async () => {
+      const program = programWith('json.dump');
+      expect(linesOf(program)).to.be.at.most(20);
+      const all = await cluster({
+        nodes: 3,
+        starting: [],
+        app: 'python3 -B tally.py',
+        env: { PYTHONPATH: `${PROJECT}clients/python` },
+        segment_bytes: 32 * 1024,
+        flags: ['--app-on', 'all', '--snapshot-log-bytes', String(64 * 1024)],
+      });
+      await writeFile(join(all.directory, 'tally.py'), program);
+      await all.start();
+      const client = all.client();
+      const log = async (requests: number): Promise<void> => {
+        for (let done = 0; done < requests; done += 50) {
+          await Promise.all(Array.from({ length: 50 }, () => client.request('x')));
+        }
+      };
+      await log(200);
+      const { followers } = await all.roles();
+      const lagging = followers[0]!;
+      await lagging.kill();
+      const others = all.nodes.filter((node) => node !== lagging);
+      for (
+        let rounds = 0;
+        others.some((node) => node.process.log('journal-compacted').length < 2);
+        rounds++
+      ) {
+        expect(rounds, 'rounds until log compaction').to.be.below(60);
+        await log(100);
       }
-    };
-    await log(200);
-    const { followers } = await all.roles();
-    const away = followers[0]!;
-    await away.kill();
-    const others = all.nodes.filter((node) => node !== away);
-    for (let rounds = 0; others.some((node) => node.process.log('journal-compacted').length < 2); rounds++) {
-      expect(rounds, 'rounds until the logs begin later').to.be.below(60);
-      await log(100);
-    }
-    await away.start();
-    await away.process.logged('snapshot-received');
-    const { answer } = await lastAnswer(client);
-    // It leads next, and its application has had nothing but the snapshot and what follows.
-    for (const node of others) await node.kill();
-    await others[0]!.start();
-    expect(Number((await client.request('x')).value)).to.equal(answer + 1);
-  });
+      await lagging.start();
+      await lagging.process.logged('snapshot-received');
+      const { answer } = await lastAnswer(client);
+      // The restarted node must lead next, with a state built from the snapshot and the later entries.
+      for (const node of others) await node.kill();
+      await others[0]!.start();
+      expect(Number((await client.request('x')).value)).to.equal(answer + 1);
+    },
+  );
 });

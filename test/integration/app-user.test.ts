@@ -8,7 +8,7 @@ import { PROJECT } from '../support/process.js';
 const AS_NOBODY = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'];
 const APP = `${PROJECT}dist/test/support/deposits-app.js`;
 
-describe('integration: an application of another user', function () {
+describe('integration: an application that runs as another user', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
   const [command = '', ...words] = AS_NOBODY;
@@ -16,7 +16,7 @@ describe('integration: an application of another user', function () {
     process.getuid?.() === 0 && spawnSync(command, [...words, 'test', '-r', APP]).status === 0;
 
   (isPossible ? it : it.skip)(
-    'saves its state, and begins with it, though it gets to no file of the node (as root)',
+    'saves and loads snapshots without access to the files of the node (as root)',
     async () => {
       const all = await cluster({ nodes: 1, starting: [] });
       const [node] = all.nodes;
@@ -32,7 +32,7 @@ describe('integration: an application of another user', function () {
       await start();
       const client = all.client();
       for (let i = 1; node!.process.log('journal-compacted').length === 0; i++) {
-        expect(i, 'requests until the log begins later').to.be.below(1_000);
+        expect(i, 'requests until log compaction').to.be.below(1_000);
         expect((await client.request('ann 1')).value).to.equal(`ann has ${i}`);
       }
       const { value } = await client.read('ann');

@@ -17,17 +17,17 @@ async function appPid(node: TestNode): Promise<number> {
 describe('integration: applications that fail', function () {
   this.timeout(TEST_TIMEOUT_MS);
 
-  describe('in one cluster, each leaving it well for the next', () => {
+  describe('in a shared cluster', () => {
     const cluster = useSharedCluster(() => ({
       nodes: 3,
       app: TEST_APP,
       flags: ['--request-timeout-ms', '1500'],
     }));
     const request = async (value: string): Promise<string> => (await cluster().client().request(value)).value;
-    const troubled = async (code: string): Promise<string> =>
+    const loggedMessage = async (code: string): Promise<string> =>
       (await (await cluster().leader()).process.logged(code)).msg;
 
-    it('row 62: one that exits, with whatever code, is started again and caught up; its client gets the answer', async () => {
+    it('row 62: an application that exits with any code is restarted, and the client receives its response', async () => {
       const { leader } = await cluster().roles();
       const place = Number((await request('count')).split(':')[0]);
       for (const code of [0, 3]) {
@@ -41,12 +41,15 @@ describe('integration: applications that fail', function () {
       expect((await cluster().leader()).name).to.equal(leader.name);
     });
 
-    it('row 62: kill -9 of the application while entries wait: it is restarted, and every answer comes', async () => {
+    it('row 62: all pending requests are answered in order after the application is killed', async () => {
       const { raw, leader } = await cluster().session();
       const pid = await appPid(leader);
       const release = join(cluster().directory, 'killed');
       raw.request(1, `wait ${release}`).request(2, 'behind it').request(3, 'and behind that');
-      await leader.until('three that wait', ({ app }) => 'unanswered' in app && app.unanswered === 3);
+      await leader.until(
+        'three unanswered entries',
+        ({ app }) => 'unanswered' in app && app.unanswered === 3,
+      );
       process.kill(pid, 'SIGKILL');
       await writeFile(release, '');
       const answers = await raw.take(3);
@@ -55,13 +58,13 @@ describe('integration: applications that fail', function () {
       expect(await appPid(leader)).to.not.equal(pid);
     });
 
-    it('row 62: one that hangs is reported, clients are told unknown, its node gives way, and it answers later', async () => {
+    it('row 62: a hung application causes a timeout error and a step-down, and a later retry succeeds', async () => {
       const { raw, id, leader } = await cluster().session();
       const release = join(cluster().directory, 'hung');
       raw.request(1, `wait ${release}`);
       expect(errorCode(await raw.next())).to.equal('timeout');
       expect((await leader.process.logged('app-hanging')).msg).to.contain('for 1500 ms');
-      // If all others are too busy to stand in time, it leads again, and stays.
+      // Check the log, because the node may be re-elected if the others are too busy.
       expect((await leader.process.logged('abdicated')).msg).to.contain('application');
       await writeFile(release, '');
       const { raw: again } = await cluster().session(id);
@@ -69,24 +72,24 @@ describe('integration: applications that fail', function () {
       expect((await again.next()).value).to.match(/^waited/);
     });
 
-    it('row 62: garbage, an answer given twice, for nothing, or out of order is reported, and the node goes on', async () => {
+    it('row 62: malformed, duplicate, unsolicited and out-of-order responses are logged, and the node keeps serving', async () => {
       expect(await request('garbage')).to.equal('after garbage');
-      expect(await troubled('app-refused')).to.contain('malformed');
+      expect(await loggedMessage('app-refused')).to.contain('malformed');
       expect(await request('twice')).to.equal('first');
-      expect(await troubled('app-twice')).to.contain('ignored');
+      expect(await loggedMessage('app-twice')).to.contain('ignored');
       expect(await request('stranger')).to.equal('its own');
-      expect(await troubled('app-never-sent')).to.contain('ignored');
+      expect(await loggedMessage('app-never-sent')).to.contain('ignored');
 
       const { raw } = await cluster().session();
       raw.request(1, 'late').request(2, 'overtakes');
       const answers = await raw.take(2);
       const overtaken = answers.find((answer) => answer.request?.no === 1)!;
       expect([8, 16]).to.contain(overtaken.type);
-      expect(await troubled('app-out-of-order')).to.be.a('string');
+      expect(await loggedMessage('app-out-of-order')).to.be.a('string');
       expect(await request('still there')).to.match(/:still there$/);
     });
 
-    it('row 62: a response too large is an Error that says that the request was executed', async () => {
+    it('row 62: an oversized response yields an ExecutedError with the code answer-too-large', async () => {
       const client = cluster().client();
       for (const size of [1_200_000, 1_500_000]) {
         const error = await client.request(`large ${size}`).then(
@@ -104,7 +107,7 @@ describe('integration: applications that fail', function () {
       expect(await request('large 60000')).to.have.length(60_000);
     });
 
-    it('row 63: AppResponse, and ClientApp, of an ordinary client make it no application', async () => {
+    it("row 63: an ordinary client's AppResponse is rejected, also after it has sent ClientApp", async () => {
       const { raw, leader } = await cluster().session();
       raw.send({ type: 14, request: {}, entry: 0, value: 'forged' });
       expect(errorCode(await raw.next())).to.equal('not-allowed');
@@ -122,10 +125,10 @@ describe('integration: applications that fail', function () {
     });
   });
 
-  describe('in clusters of their own', () => {
+  describe('in a cluster per test', () => {
     const cluster = useClusters();
 
-    it('row 62: an entry that kills it again and again is named in status and log, and the node stays up', async () => {
+    it('row 62: an entry that repeatedly crashes the application is reported in the status and the log', async () => {
       const all = await cluster({ nodes: 1, app: TEST_APP });
       const { raw, leader } = await all.session();
       const cure = join(all.directory, 'cured');
@@ -134,60 +137,57 @@ describe('integration: applications that fail', function () {
       const { app } = await leader.until('a failing application', (status) => status.app.state === 'failing');
 
       await writeFile(cure, '');
-      await raw.until('the answers', () => raw.all.filter(({ type }) => type === 8).length >= 3);
+      await raw.until('the responses', () => raw.all.filter(({ type }) => type === 8).length >= 3);
       const answers = raw.all.filter(({ type }) => type === 8);
       expect(answers.map(({ value }) => value)).to.eql(['1:harmless', 'survived', '2:behind it']);
       expect(app).to.deep.include({ failing_entry: answers[1]?.entry });
       expect((await leader.process.logged('app-failing')).entry).to.equal(answers[1]?.entry);
-      await leader.until('a sound application', (status) => status.app.state === 'connected');
+      await leader.until('a healthy application', (status) => status.app.state === 'connected');
     });
 
-    itSlow(
-      'a value that kills it on every node is passed over when an operator says so, for good',
-      async () => {
-        const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--app-on', 'all'] });
-        const { raw, id } = await all.session();
-        const deadly = `die ${join(all.directory, 'no-cure')}`;
-        raw.request(1, 'harmless').request(2, deadly).request(3, 'behind it');
-        expect((await raw.next()).value).to.equal('1:harmless');
-        // The lead goes round once.
-        const entry = await eventually('a leader that says what to type', async () => {
-          const status = await (await all.leader()).status();
-          const [, at, typed] =
-            /crashes repeatedly at entry (\d+): .*: paxosd skip (\d+)$/.exec(status?.reason ?? '') ?? [];
-          return at !== undefined && at === typed ? Number(at) : undefined;
-        });
+    itSlow('paxosd skip permanently skips an entry that crashes the application on every node', async () => {
+      const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--app-on', 'all'] });
+      const { raw, id } = await all.session();
+      const deadly = `die ${join(all.directory, 'no-cure')}`;
+      raw.request(1, 'harmless').request(2, deadly).request(3, 'behind it');
+      expect((await raw.next()).value).to.equal('1:harmless');
+      // Each node leads once first.
+      const entry = await eventually('a leader that suggests paxosd skip', async () => {
+        const status = await (await all.leader()).status();
+        const [, at, typed] =
+          /crashes repeatedly at entry (\d+): .*: paxosd skip (\d+)$/.exec(status?.reason ?? '') ?? [];
+        return at !== undefined && at === typed ? Number(at) : undefined;
+      });
 
-        /** What the command says as soon as it is this. */
-        const skip = (at: number, wanted: RegExp): Promise<string> => {
-          let last = '';
-          const look = async (): Promise<string | undefined> => {
-            const { stdout, stderr } = await all.command('skip', String(at), '--ask', all.running[0]!.name);
-            last = stdout + stderr;
-            return wanted.test(last) ? last : undefined;
-          };
-          return eventually(`"paxosd skip" to say ${wanted.source}`, look, { seen: () => last });
+      /** Repeats `paxosd skip` until its output matches `wanted`. */
+      const skip = (at: number, wanted: RegExp): Promise<string> => {
+        let last = '';
+        const poll = async (): Promise<string | undefined> => {
+          const { stdout, stderr } = await all.command('skip', String(at), '--ask', all.running[0]!.name);
+          last = stdout + stderr;
+          return wanted.test(last) ? last : undefined;
         };
-        await skip(entry - 1, /^paxosd: change-refused: the application crashes at entry \d+, not at/);
-        const { follower: away } = await all.roles();
-        await away.process.end('SIGKILL');
-        await skip(entry, /member \d may have executed entry \d+: start it, or remove it/);
-        await away.start();
-        await skip(entry, /^entry \d+ is skipped: its client receives an error, and later entries/);
+        return eventually(`"paxosd skip" to print ${wanted.source}`, poll, { seen: () => last });
+      };
+      await skip(entry - 1, /^paxosd: change-refused: the application crashes at entry \d+, not at/);
+      const { follower: away } = await all.roles();
+      await away.process.end('SIGKILL');
+      await skip(entry, /member \d may have executed entry \d+: start it, or remove it/);
+      await away.start();
+      await skip(entry, /^entry \d+ is skipped: its client receives an error, and later entries/);
 
-        const { raw: again } = await all.session(id);
-        again.request(2, deadly).request(3, 'behind it');
-        const answers = await again.take(2);
-        expect(answers.map(errorCode)).to.have.members(['skipped', undefined]);
-        expect(answers.map(({ value }) => value)).to.include('2:behind it');
-        await Promise.all(all.nodes.map((node) => node.process.end('SIGTERM')));
-        await Promise.all(all.nodes.map((node) => node.start()));
-        expect((await all.client().request('count')).value).to.equal('3:count');
-        await Promise.all(all.nodes.map((node) => node.until('a ready node', ({ ready }) => ready)));
-      },
-    );
+      const { raw: again } = await all.session(id);
+      again.request(2, deadly).request(3, 'behind it');
+      const answers = await again.take(2);
+      expect(answers.map(errorCode)).to.have.members(['skipped', undefined]);
+      expect(answers.map(({ value }) => value)).to.include('2:behind it');
+      await Promise.all(all.nodes.map((node) => node.process.end('SIGTERM')));
+      await Promise.all(all.nodes.map((node) => node.start()));
+      expect((await all.client().request('count')).value).to.equal('3:count');
+      await Promise.all(all.nodes.map((node) => node.until('a ready node', ({ ready }) => ready)));
+    });
 
-    it('a leader whose application is given the log again is not ready, and says how far that is', async () => {
+    it('a leader is not ready while its application replays the log, and reports the progress', async () => {
       const all = await cluster({ nodes: 1, app: TEST_APP });
       const { raw, leader } = await all.session();
       const release = join(all.directory, 'release');
@@ -197,9 +197,9 @@ describe('integration: applications that fail', function () {
         raw.request(i + 1, value);
         places.push((await raw.next()).entry);
       }
-      // The log names the version of the application soon, in an entry of its own.
+      // Wait for the entry that records the application version.
       const { entries } = await leader.until(
-        'a version that decides',
+        'an active version',
         ({ ready, deciding: active }) => ready && typeof active === 'string',
       );
       await rm(release);
@@ -211,7 +211,7 @@ describe('integration: applications that fail', function () {
       await leader.until('a ready node', ({ ready }) => ready);
     });
 
-    it('an --app that does not exist, may not be run, or is half a command is refused at the start', async () => {
+    it('start exits with code 2 if --app is missing, not executable or has an unclosed quote', async () => {
       const all = await cluster({ nodes: 1, starting: [] });
       const node = all.nodes[0]!;
       const plain = join(all.directory, 'plain-file');
@@ -227,7 +227,7 @@ describe('integration: applications that fail', function () {
       }
     });
 
-    it('row 62: without --app the first ClientApp connection is the application, the second a follower, until the first leaves', async () => {
+    it('row 62: without --app, the first ClientApp connection is the application and the second only follows the log', async () => {
       const all = await cluster({ nodes: 1 });
       const { raw, leader } = await all.session();
       const first = await all.connect(leader);
@@ -256,7 +256,7 @@ describe('integration: applications that fail', function () {
       expect((await raw.next()).value).to.equal('nobody there');
     });
 
-    it('kvapp by name, by ./path with the two flags alone, and with the environment alone', async () => {
+    it('--app accepts a bundled name or a relative path, and passes the address in both flags and variables', async () => {
       const kvapp = `'${process.execPath}' '${PROJECT}dist/clients/typescript/kvapp.js'`;
       const all = await cluster({ nodes: 1, app: 'kvapp' });
       const node = all.nodes[0]!;
@@ -277,14 +277,14 @@ describe('integration: applications that fail', function () {
   });
 });
 
-/** An executable script in the cluster's folder, which its nodes run in. */
+/** Writes an executable script to the working directory of the nodes. */
 async function shell(all: Cluster, name: string, line: string): Promise<void> {
   const file = join(all.directory, name);
   await writeFile(file, `#!/bin/sh\n${line}\n`);
   await chmod(file, 0o755);
 }
 
-/** As an application: answers the next entry that comes. */
+/** Responds to the next entry as the application. */
 async function answerNext(app: Awaited<ReturnType<Cluster['connect']>>, value: string): Promise<void> {
   await app.until('an entry', () => app.all.some(({ type }) => type === 12));
   const { entry = 0, request } = app.all.find(({ type }) => type === 12)!;

@@ -8,41 +8,41 @@ import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../sup
 import { testToken } from '../support/keyed.js';
 import { eventually } from '../support/process.js';
 
-/** Runs `paxosd`, which has to succeed. */
-async function done(all: Cluster, ...words: readonly string[]): Promise<string> {
+/** Runs `paxosd`, expects success, and returns its output. */
+async function runCommand(all: Cluster, ...words: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await all.command(...words);
   expect({ code, stderr }, words.join(' ')).to.eql({ code: 0, stderr: '' });
   return stdout;
 }
 
-/** The values in the log of a node that are requests, in their order. */
+/** Waits until `node` leads, and returns the request values in its log. */
 async function values(all: Cluster, node: TestNode): Promise<string[]> {
   await node.until('a leader', ({ role }) => role === 'leader');
   return requests(all, node);
 }
 
-/** The same of one that may follow. */
+/** Returns the request values in the log of a node in any role. */
 async function requests(all: Cluster, node: TestNode): Promise<string[]> {
-  const { entries } = await node.until('an answer', () => true);
+  const { entries } = await node.until('its status', () => true);
   const log = await all.log(node, entries.chosen);
   return log.filter(({ id }) => id > 0).map(({ value }) => value);
 }
 
-/** A node of its own, made by `paxosd restore` or `recover` with these words. */
+/** Creates and starts a new node with `paxosd restore` or `recover`. */
 async function rebuilt(all: Cluster, ...words: readonly string[]): Promise<TestNode> {
   return rebuiltAt(all, await all.another(), ...words);
 }
 
-/** The same at the address of a node that has stopped, whose directory was moved away. */
+/** Like `rebuilt`, at the address of a stopped node whose directory has been moved. */
 async function rebuiltAt(all: Cluster, node: TestNode, ...words: readonly string[]): Promise<TestNode> {
-  await done(all, ...words, '--listen', node.name, '--data-dir', node.directory);
+  await runCommand(all, ...words, '--listen', node.name, '--data-dir', node.directory);
   await node.start();
   return node;
 }
 
 /**
- * Resolves when `node` says of the member at the address of `other` that it belongs to this cluster. Agents with a key may not get
- * so far: then the other one lets it in by none of the ids that it may have.
+ * Waits until `node` reports that the peer `other` belongs to `cluster`. With a cluster key, authentication may fail
+ * first, with a less specific reason.
  */
 async function refuses(node: TestNode, other: TestNode, cluster: string): Promise<void> {
   const text = `${other.name} belongs to ${cluster}.`;
@@ -58,7 +58,7 @@ describe('integration: backups', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('taken under load hold all that was answered before, and make a cluster that others can join', async () => {
+  it('taken under load contain all earlier writes and sessions, and restore to a cluster that can grow', async () => {
     const all = await cluster({ nodes: 3 });
     const { follower } = await all.roles();
     const client = all.client();
@@ -70,32 +70,32 @@ describe('integration: backups', function () {
       for (let i = 0; !over.signal.aborted; i++) await client.request(`during ${i}`);
     })();
     const copy = join(all.directory, 'copy');
-    expect(await done(all, 'backup', copy, '--ask', follower.name)).to.match(
+    expect(await runCommand(all, 'backup', copy, '--ask', follower.name)).to.match(
       / contains all entries below \d+, from /,
     );
     over.abort();
     await load;
-    expect(await done(all, 'backup', '--check', copy)).to.match(
+    expect(await runCommand(all, 'backup', '--check', copy)).to.match(
       /^whole: all entries below \d+, of a cluster of 3\n$/,
     );
     expect(await readdir(all.directory)).to.not.include('copy.part');
 
     const node = await rebuilt(all, 'restore', copy);
     expect((await values(all, node)).slice(0, answered.length)).to.eql(answered);
-    // Asked again, what was answered in the old cluster gets the same answer, and isn't executed a second time.
+    // A retry of a request from the old cluster gets the original response and is not executed again.
     const raw = await all.connect(node);
     expect((await raw.hello(first.id)).request?.id).to.equal(first.id);
     raw.send({ type: 7, request: { no: first.no }, value: first.value });
-    const { entry = 0, value } = await raw.next('the answer of then');
+    const { entry = 0, value } = await raw.next('the original response');
     expect({ entry, value }).to.eql({ entry: first.entry, value: first.value });
 
     const next = await all.another();
-    await done(all, 'add', next.name, '--ask', node.name);
-    await done(all, 'init', '--listen', next.name, '--join', node.name, '--data-dir', next.directory);
+    await runCommand(all, 'add', next.name, '--ask', node.name);
+    await runCommand(all, 'init', '--listen', next.name, '--join', node.name, '--data-dir', next.directory);
     await next.start();
-    expect(await done(all, 'members', '--wait', node.name)).to.include('2 of 2 voters are reachable');
+    expect(await runCommand(all, 'members', '--wait', node.name)).to.include('2 of 2 voters are reachable');
 
-    // Of the old cluster one member is left: whether it knows of all that was answered, nobody can say.
+    // With only one old member left, the completeness of a backup cannot be confirmed.
     for (const other of all.nodes) if (other !== follower) await other.kill();
     const late = join(all.directory, 'late');
     const words = ['backup', late, '--ask', follower.name, '--timeout-ms', '2000'];
@@ -103,8 +103,10 @@ describe('integration: backups', function () {
     expect(refused).to.deep.include({ code: 1, stdout: '' });
     expect(refused.stderr).to.match(/^paxosd: cannot confirm that the backup would be complete: /);
     const [accepted = ''] = /--accept-loss \d+$/.exec(refused.stderr.trim()) ?? [];
-    expect(await done(all, ...words, ...accepted.split(' '))).to.include(' contains all entries below ');
-    expect(await done(all, 'backup', '--check', late)).to.match(
+    expect(await runCommand(all, ...words, ...accepted.split(' '))).to.include(
+      ' contains all entries below ',
+    );
+    expect(await runCommand(all, 'backup', '--check', late)).to.match(
       /^whole: .*: later entries may be missing\n$/,
     );
   });
@@ -113,16 +115,16 @@ describe('integration: backups', function () {
     const single = useSharedCluster(() => ({ nodes: 1 }));
     before(async () => {
       await single().client().request('before');
-      await done(single(), 'backup', join(single().directory, 'copy'), '--ask', single().servers);
+      await runCommand(single(), 'backup', join(single().directory, 'copy'), '--ask', single().servers);
     });
 
-    itSlow('make another cluster each time, and these refuse each other and go on', async () => {
+    itSlow('restore to a distinct cluster each time, and two such clusters reject each other', async () => {
       const all = single();
       const copy = join(all.directory, 'copy');
       const pair = [await rebuilt(all, 'restore', copy), await rebuilt(all, 'restore', copy)] as const;
       const [one, two] = pair;
-      await done(all, 'add', two.name, '--learner', '--ask', one.name);
-      await done(all, 'add', one.name, '--learner', '--ask', two.name);
+      await runCommand(all, 'add', two.name, '--learner', '--ask', one.name);
+      await runCommand(all, 'add', one.name, '--learner', '--ask', two.name);
       const theOther = 'another cluster that was rebuilt from the same one';
       await Promise.all([refuses(one, two, theOther), refuses(two, one, theOther)]);
       const sessions = new Set<number | undefined>();
@@ -132,28 +134,28 @@ describe('integration: backups', function () {
         sessions.add(client.session?.id);
         expect(await values(all, node)).to.eql(['before', `at ${node.name}`]);
       }
-      expect(sessions.size, 'whose sessions have other ids').to.equal(2);
-      // Who takes a node for a member of the old cluster doesn't get its log either.
+      expect(sessions.size, 'distinct session ids').to.equal(2);
+      // A request for the log that names the old cluster's members is rejected too.
       const raw = await all.connect(one);
       raw.send({ type: 13, request: { noset: true }, members: all.nodes[0]?.name });
       expect((await raw.next('a refusal')).error).to.match(
         /^not-allowed: this node belongs to another cluster/,
       );
 
-      // A client that knows nodes of both stays with the one that it has met.
+      // A client configured with nodes of both clusters stays with the first one that it has used.
       const client = all.client({ servers: `${one.name},${two.name}`, beside_ms: TEST_TIMEOUT_MS });
       await client.request('written at the first');
       await one.kill();
       const why = `${two.name}: this node belongs to another cluster`;
       let message = '';
-      // A busy machine gets more time, until the client has come to the reason.
+      // Increase the timeout until the client has tried the other node, which takes longer on a busy machine.
       for (
         let timeout_ms = 1000;
         timeout_ms < TEST_TIMEOUT_MS / 2 && !message.includes(why);
         timeout_ms *= 4
       ) {
         const error = await client.request('next', { timeout_ms }).then(
-          () => expect.fail('it has changed clusters'),
+          () => expect.fail('the client switched clusters'),
           (reason: unknown) => reason as RequestError,
         );
         expect(error).to.include({ certainty: 'definite' });
@@ -162,7 +164,7 @@ describe('integration: backups', function () {
       expect(message).to.include(why);
     });
 
-    it('are no data directories, and say when they are damaged', async () => {
+    it('cannot be started as a data directory or overwritten, and --check detects truncation', async () => {
       const all = single();
       const copy = join(all.directory, 'copy');
       const refused = await all.command('start', '--data-dir', copy);
@@ -178,22 +180,31 @@ describe('integration: backups', function () {
   });
 
   itSlow(
-    'make clusters whose members are never taken for each other, with the same ids and addresses',
+    'restore to clusters that reject each other’s members even with identical ids and addresses',
     async () => {
       const all = await cluster({ nodes: 1 });
       await all.client().request('before');
       const copy = join(all.directory, 'copy');
-      await done(all, 'backup', copy, '--ask', all.servers);
+      await runCommand(all, 'backup', copy, '--ask', all.servers);
       const [node, next] = [await all.another(), await all.another()];
       const joined = async (): Promise<void> => {
         await rebuiltAt(all, node, 'restore', copy);
-        await done(all, 'add', next.name, '--learner', '--ask', node.name);
-        await done(all, 'init', '--listen', next.name, '--join', node.name, '--data-dir', next.directory);
+        await runCommand(all, 'add', next.name, '--learner', '--ask', node.name);
+        await runCommand(
+          all,
+          'init',
+          '--listen',
+          next.name,
+          '--join',
+          node.name,
+          '--data-dir',
+          next.directory,
+        );
       };
       await joined();
       await next.start();
       await all.settled([node, next]);
-      // All that it has learnt is to be on its disk.
+      // A clean stop flushes all learned entries.
       await next.process.end('SIGTERM');
       await node.kill();
       await rename(node.directory, `${node.directory}-first`);
@@ -201,7 +212,7 @@ describe('integration: backups', function () {
 
       await joined();
       await all.client({ servers: node.name }).request('after');
-      // The machine of the second one's learner comes up with the disk of the first one's.
+      // Start the second cluster's learner with the disk of the first cluster's learner.
       await rm(next.directory, { recursive: true });
       await rename(`${next.directory}-first`, next.directory);
       await next.start();
@@ -212,20 +223,20 @@ describe('integration: backups', function () {
     },
   );
 
-  itSlow('begin with a snapshot where the log does', async () => {
+  itSlow('of a compacted log include the snapshot', async () => {
     const flags = ['--snapshot-log-bytes', '100000', '--app-on', 'all'];
     const all = await cluster({ nodes: 3, app: 'kvapp', flags, segment_bytes: 128 * 1024 });
     const { follower } = await all.roles();
     const client = all.client();
     const put = (key: string, value: string) => client.request(JSON.stringify({ op: 'put', key, value }));
     await put('first', 'kept');
-    await eventually('a log that begins later', async () => {
+    await eventually('log compaction', async () => {
       await Promise.all(Array.from({ length: 50 }, (_, i) => put(`k${i}`, 'x'.repeat(1000))));
       const { log_from = 0 } = (await follower.status())?.snapshots ?? {};
       return log_from > 0 || undefined;
     });
     const copy = join(all.directory, 'copy');
-    await done(all, 'backup', copy, '--ask', follower.name);
+    await runCommand(all, 'backup', copy, '--ask', follower.name);
     const node = await rebuilt(all, 'restore', copy);
     const read = all.client({ servers: node.name });
     expect((await read.request('{"op":"get","key":"first"}')).value).to.include('kept');
@@ -236,7 +247,7 @@ describe('integration: recovery without a majority', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('says what may be lost, does nothing until told to, and loses nothing where a majority is there', async () => {
+  it('requires --accept-loss with a minority of the directories, and loses nothing with a majority', async () => {
     const all = await cluster({ nodes: 3, app: TEST_APP });
     const { leader, followers } = await all.roles();
     const client = all.client();
@@ -258,19 +269,19 @@ describe('integration: recovery without a majority', function () {
     const [, known = ''] = /--accept-loss (\d+)$/m.exec(refused.stderr) ?? [];
     expect((await all.command(...words, '--accept-loss', String(Number(known) + 1))).code).to.equal(1);
     expect(await readdir(all.directory)).to.not.include('new');
-    await done(all, ...words, '--accept-loss', known);
+    await runCommand(all, ...words, '--accept-loss', known);
     await rm(target, { recursive: true });
 
     const node = await rebuilt(all, 'recover', one.directory, two.directory);
     expect(await values(all, node)).to.eql(answered);
-    // What is left of the old cluster goes its own way.
+    // The remaining old members form their own cluster, without affecting the new one.
     await leader.start();
     await one.start();
     await all.leader([leader, one]);
     expect((await node.status())?.role).to.equal('leader');
   });
 
-  itSlow('makes a cluster that old members refuse when they come back, and it refuses them', async () => {
+  itSlow('creates a cluster that rejects returning old members and is rejected by them', async () => {
     const all = await cluster({ nodes: 3 });
     const { leader, followers } = await all.roles();
     await all.client().request('before');
@@ -278,7 +289,7 @@ describe('integration: recovery without a majority', function () {
     const [one, two] = followers as [TestNode, TestNode];
     await rename(leader.directory, `${leader.directory}-old`);
     const node = await rebuiltAt(all, leader, 'recover', one.directory, two.directory);
-    await done(all, 'add', one.name, '--learner', '--ask', node.name);
+    await runCommand(all, 'add', one.name, '--learner', '--ask', node.name);
     await Promise.all([one.start(), two.start()]);
     await refuses(node, one, 'the cluster from which this one was rebuilt');
     for (const old of [one, two]) await refuses(old, node, 'a cluster that was rebuilt from this one');

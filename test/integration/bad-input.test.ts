@@ -10,11 +10,11 @@ import { withToken } from '../support/keyed.js';
 import { isOnPath, runToEnd } from '../support/process.js';
 import { errorCode, RawUdp, type RawClient } from '../support/process-wire.js';
 
-/** Whether there is an nc that closes its half of the connection behind its input. */
+/** Whether nc supports -N, which half-closes the connection at the end of its input. */
 const NC = isOnPath('nc') && /-\w*N/.test(spawnSync('nc', ['-h'], { encoding: 'utf8' }).stderr);
 
-/** What must not change by input that is refused. */
-async function standing(nodes: readonly TestNode[]): Promise<unknown> {
+/** The state that rejected input must not change. */
+async function consensusState(nodes: readonly TestNode[]): Promise<unknown> {
   return Promise.all(
     nodes.map(async (node) => {
       const { role, leader, promised_round, entries } = (await node.status())!;
@@ -23,14 +23,22 @@ async function standing(nodes: readonly TestNode[]): Promise<unknown> {
   );
 }
 
-/** Nobody else may lead on a busy machine, whatever is sent. */
-const PATIENT = ['--heartbeat-ms', '100', '--leader-timeout-ms', '1000'];
+/** Prevents spurious elections on a busy machine. */
+const STABLE_LEADER_FLAGS = ['--heartbeat-ms', '100', '--leader-timeout-ms', '1000'];
 
-describe('integration: input that nobody should send', function () {
+describe('integration: invalid input', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useSharedCluster(() => ({
     nodes: 3,
-    flags: [...PATIENT, '--max-connections', '40', '--idle-ms', '1500', '--max-buffered-bytes', '300000'],
+    flags: [
+      ...STABLE_LEADER_FLAGS,
+      '--max-connections',
+      '40',
+      '--idle-ms',
+      '1500',
+      '--max-buffered-bytes',
+      '300000',
+    ],
   }));
 
   let before_pids: number[];
@@ -38,7 +46,7 @@ describe('integration: input that nobody should send', function () {
     before_pids = cluster().nodes.map((node) => node.process.pid);
   });
 
-  // After each of them everybody is up and serves others.
+  // After each test, all nodes must still run and serve requests.
   afterEach(async () => {
     expect(cluster().nodes.map((node) => node.running && node.process.pid)).to.eql(before_pids);
     const client = cluster().client();
@@ -46,17 +54,17 @@ describe('integration: input that nobody should send', function () {
     client.close();
   });
 
-  /** Sends lines one after the other on one connection, and returns the code that each was refused with. */
+  /** Sends the lines sequentially on one connection, and returns the error code for each. */
   async function refusals(raw: RawClient, lines: readonly string[]): Promise<(string | undefined)[]> {
     const codes: (string | undefined)[] = [];
     for (const line of lines) {
       raw.write(`${line}\n`);
-      codes.push(errorCode(await raw.next(`what is said of ${line.slice(0, 80)}`)));
+      codes.push(errorCode(await raw.next(`the response to ${line.slice(0, 80)}`)));
     }
     return codes;
   }
 
-  it('row 68: what is no message is refused as malformed, with the field and why; the connection goes on', async () => {
+  it('row 68: an invalid message gets a malformed error that names the field, and the connection stays usable', async () => {
     const { raw, leader } = await cluster().session();
     const before = (await leader.status())!.refused['malformed'] ?? 0;
     const lines = [
@@ -84,12 +92,12 @@ describe('integration: input that nobody should send', function () {
     raw.request(1, 'after all that');
     expect((await raw.next()).value).to.equal('after all that');
     await leader.until(
-      'them counted',
+      'a count of the errors',
       ({ refused }) => (refused['malformed'] ?? 0) >= before + lines.length + 1,
     );
   });
 
-  it('a page in a browser can neither write to a node nor stop it', async () => {
+  it('an HTTP POST to the client port is rejected, and the messages in its body are not executed', async () => {
     const leader = await cluster().leader();
     const count = await cluster().settled();
     const raw = await cluster().connect(leader);
@@ -111,18 +119,18 @@ describe('integration: input that nobody should send', function () {
     expect(await cluster().settled()).to.equal(count + 1);
   });
 
-  it('requests from a file that begins with a byte order mark are taken', async () => {
+  it('a stream that starts with a byte-order mark is accepted', async () => {
     const raw = await cluster().connect(await cluster().leader());
     raw.write(withToken('\ufeff{"type":11}\r\n{"type":7,"request":{"no":1,"value":"from a file"}}\r\n'));
     const [hello, answer] = await raw.take(2);
     expect([hello!.type, answer!.value]).to.eql([10, 'from a file']);
   });
 
-  it('row 63: types that only agents or only nodes may send are refused by name, also before any hello', async () => {
+  it('row 63: message types reserved for nodes are rejected with not-allowed on a client connection', async () => {
     const leader = await cluster().leader();
     const raw = await cluster().connect(leader);
     await cluster().settled();
-    const before = await standing(cluster().nodes);
+    const before = await consensusState(cluster().nodes);
     const here = { fromaddress: '127.0.0.1', fromport: cluster().nodes[0]!.port };
     const place = { leaderaddress: '127.0.0.1', leaderport: '1' };
     const agents = [1, 2, 3, 4, 5].map((type) => ({
@@ -138,10 +146,10 @@ describe('integration: input that nobody should send', function () {
     ];
     const lines = messages.map((message) => JSON.stringify(message));
     expect(await refusals(raw, lines)).to.eql(lines.map(() => 'not-allowed'));
-    expect(await standing(cluster().nodes)).to.eql(before);
+    expect(await consensusState(cluster().nodes)).to.eql(before);
   });
 
-  it('row 59: a request before the hello, of an unknown session, or whose value is too large is refused', async () => {
+  it('row 59: a request is rejected before the hello, with a foreign session id, or with an oversized value', async () => {
     const leader = await cluster().leader();
     const raw = await cluster().connect(leader);
     expect(errorCode(await raw.request(1, 'x').next())).to.equal('not-connected');
@@ -156,7 +164,7 @@ describe('integration: input that nobody should send', function () {
     await cluster().settled();
   });
 
-  it('row 74: a line without end is refused, and reading goes on behind its newline', async () => {
+  it('row 74: an overlong line is rejected, and the line after it is processed', async () => {
     const { raw } = await cluster().session();
     raw.write(`{"type":7,"request":{"no":1,"value":"${'x'.repeat(1_400_000)}`);
     expect(errorCode(await raw.next())).to.equal('line-too-long');
@@ -164,13 +172,13 @@ describe('integration: input that nobody should send', function () {
     expect((await raw.next()).value).to.equal('behind it');
   });
 
-  it('row 67: nesting 100,000 deep is refused', async () => {
+  it('row 67: deeply nested JSON is rejected as malformed', async () => {
     const { raw } = await cluster().session();
     const deep = '{"a":'.repeat(30_000) + '1' + '}'.repeat(30_000);
     expect(await refusals(raw, ['['.repeat(100_000), deep])).to.eql(['malformed', 'malformed']);
   });
 
-  it('row 71: odd values come back equal; what is not UTF-8 is refused', async () => {
+  it('row 71: unusual characters are echoed unchanged, and invalid UTF-8 is rejected', async () => {
     const { raw } = await cluster().session();
     const values = ['', '\0', '\u2028\u2029', '😀 ß', '\ud800', '{"type":15}', '\u001b[2J', '__proto__'];
     for (const [i, value] of values.entries()) {
@@ -181,7 +189,7 @@ describe('integration: input that nobody should send', function () {
     expect(errorCode(await raw.next())).to.equal('malformed');
   });
 
-  it('row 74: byte by byte, several on a line, with CRLF, blank lines and no newline at the end', async () => {
+  it('row 74: messages are parsed byte by byte, several per line, with CRLF and without a final newline', async () => {
     const leader = await cluster().leader();
     const raw = await cluster().connect(leader);
     for (const byte of withToken('{"type":11}\r\n\r\n  \n{"type":7,"request":{"no":1,"value":"a"}}')) {
@@ -194,7 +202,7 @@ describe('integration: input that nobody should send', function () {
     expect((await raw.take(2)).map(({ value }) => value)).to.eql(['b', 'c']);
   });
 
-  it('row 28: a half-closed connection is answered to its end, and then closed', async () => {
+  it('row 28: a half-closed connection receives all its responses and is then closed', async () => {
     const raw = await cluster().connect(await cluster().leader());
     raw.send({ type: 11 }).request(1, 'a').request(2, 'b');
     raw.socket.end('{"type":7,"request":{"no":3,"value":"no newline"}}');
@@ -203,7 +211,7 @@ describe('integration: input that nobody should send', function () {
   });
 
   (NC ? it : it.skip)(
-    `Visher: printf … | nc is a client, answered to the end of its half-closed connection${NC ? '' : ' (skipped: no nc -N)'}`,
+    `Visher: printf … | nc works as a client and receives all responses${NC ? '' : ' (skipped: no nc -N)'}`,
     async () => {
       const { address, port } = await cluster().leader();
       const lines = withToken('{"type":11}\\n{"type":7,"request":{"no":1,"value":"by hand"}}\\n');
@@ -214,17 +222,17 @@ describe('integration: input that nobody should send', function () {
     },
   );
 
-  it('row 28: connections that are reset in the middle of a request hurt nobody', async () => {
+  it('row 28: connections that are reset during a request are released', async () => {
     const { leader } = await cluster().session();
     for (let i = 0; i < 20; i++) {
       const raw = await cluster().connect(leader);
       raw.write('{"type":11}\n{"type":7,"request":{"no":1,"value":"half');
       raw.socket.resetAndDestroy();
     }
-    await leader.until('them gone', ({ clients }) => clients.connections < 20);
+    await leader.until('the release of the connections', ({ clients }) => clients.connections < 20);
   });
 
-  it('row 27: a client that never reads its answers is cut off, and the others are served meanwhile', async () => {
+  it('row 27: a client that never reads is disconnected while other clients are served', async () => {
     const leader = await cluster().leader();
     const value = 'z'.repeat(60_000);
     const { entry } = await cluster().client().request(value);
@@ -241,47 +249,50 @@ describe('integration: input that nobody should send', function () {
     expect((await leader.status())!.refused['slow-reader']).to.be.above(0);
   });
 
-  it('row 75: silent connections are told and closed; one too many is refused; peers keep their places', async () => {
+  it('row 75: idle connections and connections above the limit get an error and are closed', async () => {
     const leader = await cluster().leader();
-    await leader.until('nobody else connected', ({ clients }) => clients.connections < 3);
-    const silent = await Promise.all(Array.from({ length: 45 }, () => cluster().connect(leader)));
-    await leader.until('some turned away', ({ refused }) => (refused['too-many-connections'] ?? 0) > 0);
-    await Promise.all(silent.map((raw) => raw.ended()));
-    const told = silent.map((raw) => errorCode(raw.all[0] ?? {}));
-    expect(told.filter((code) => code === 'idle')).to.have.length.within(30, 40);
-    expect(told.filter((code) => code === 'too-many-connections')).to.have.length.above(0);
+    await leader.until('no other connections', ({ clients }) => clients.connections < 3);
+    const idle = await Promise.all(Array.from({ length: 45 }, () => cluster().connect(leader)));
+    await leader.until('rejected connections', ({ refused }) => (refused['too-many-connections'] ?? 0) > 0);
+    await Promise.all(idle.map((raw) => raw.ended()));
+    const codes = idle.map((raw) => errorCode(raw.all[0] ?? {}));
+    expect(codes.filter((code) => code === 'idle')).to.have.length.within(30, 40);
+    expect(codes.filter((code) => code === 'too-many-connections')).to.have.length.above(0);
     expect((await leader.status())!.refused['idle']).to.be.at.least(30);
   });
 
-  it('rows 73, 76 and 77: forged and strange datagrams change nothing, and are counted', async () => {
+  it('rows 73, 76 and 77: forged and malformed datagrams from an unknown sender are counted and have no effect', async () => {
     await cluster().settled();
-    const before = await standing(cluster().nodes);
+    const before = await consensusState(cluster().nodes);
     const target = await cluster().leader();
     const peer = cluster().nodes.find((node) => node !== target)!;
-    const stranger = await RawUdp.bind({ address: '127.0.0.1', port: '0' });
+    const unknown_sender = await RawUdp.bind({ address: '127.0.0.1', port: '0' });
     const forged = { fromaddress: peer.address, fromport: peer.port, request: {} };
     const garbage = ['', '{', 'null', '\u0000'.repeat(100), 'x'.repeat(65_000)];
     for (let i = 0; i < 20; i++) {
-      await stranger.send(target, { type: 1, ...forged, round: 1_000 + i });
-      await stranger.send(target, { type: 4, ...forged, round: 1_000 + i, value: 'forged' });
-      await stranger.send(target, {
+      await unknown_sender.send(target, { type: 1, ...forged, round: 1_000 + i });
+      await unknown_sender.send(target, { type: 4, ...forged, round: 1_000 + i, value: 'forged' });
+      await unknown_sender.send(target, {
         type: 6,
         ...forged,
         leaderaddress: peer.address,
         leaderport: peer.port,
         round: 2_000,
       });
-      await stranger.send(target, { type: 15 }, { type: 15, ...forged });
-      for (const bytes of garbage) await stranger.send(target, bytes);
+      await unknown_sender.send(target, { type: 15 }, { type: 15, ...forged });
+      for (const bytes of garbage) await unknown_sender.send(target, bytes);
     }
-    await target.until('them counted', ({ refused }) => (refused['datagram-stranger'] ?? 0) >= 100);
-    expect(await standing(cluster().nodes)).to.eql(before);
-    expect(stranger.received, 'nothing is ever sent to a stranger').to.eql([]);
-    await stranger.close();
+    await target.until(
+      'a count of the rejected datagrams',
+      ({ refused }) => (refused['datagram-stranger'] ?? 0) >= 100,
+    );
+    expect(await consensusState(cluster().nodes)).to.eql(before);
+    expect(unknown_sender.received, 'datagrams sent to the unknown sender').to.eql([]);
+    await unknown_sender.close();
     expect(target.process.log('datagram-stranger')).to.have.length.below(20);
   });
 
-  it('row 79: what strangers send does not reach the log with escapes in it', async () => {
+  it('row 79: terminal escape sequences in input do not reach the error response or the log', async () => {
     const leader = await cluster().leader();
     const raw = await cluster().connect(leader);
     raw.write('{"type":"\\u001b[2J\u001b[31m"}\n');
@@ -289,9 +300,9 @@ describe('integration: input that nobody should send', function () {
     expect(leader.process.stderr).to.not.contain('\u001b');
   });
 
-  it('row 65: a storm of connections that say nothing sensible leaves no descriptor behind', async () => {
+  it('row 65: many connections that send garbage leak no file descriptors', async () => {
     const leader = await cluster().leader();
-    await leader.until('nobody connected', ({ clients }) => clients.connections < 3);
+    await leader.until('no other connections', ({ clients }) => clients.connections < 3);
     const descriptors = (): number => readdirSync(`/proc/${leader.process.pid}/fd`).length;
     const before = descriptors();
     for (let wave = 0; wave < 5; wave++) {
@@ -309,8 +320,8 @@ describe('integration: input that nobody should send', function () {
         socket.destroy();
       }
     }
-    await leader.until('them gone', ({ clients }) => clients.connections < 3);
-    // A few come and go: a connection for the status, another for a file of the journal.
+    await leader.until('the release of the connections', ({ clients }) => clients.connections < 3);
+    // Allow for a status connection and a journal segment.
     expect(descriptors()).to.be.within(before - 4, before + 4);
   });
 });

@@ -13,8 +13,8 @@ import type { Client } from '../../clients/typescript/index.js';
 
 const APP = `'${process.execPath}' '${PROJECT}dist/test/support/orders-app.js'`;
 
-/** One call is left, of a name that no node knows. */
-async function shows(leader: TestNode): Promise<void> {
+/** Expects that the status shows one pending call without a handler, and that the metrics match the reference. */
+async function expectCallReports(leader: TestNode): Promise<void> {
   const { stdout } = await runToEnd(paxosd('status', leader.http_port));
   expect(stdout).to.match(/^1 call: bill, for which this node has no --call$/m);
   const metrics = (await scrape(leader)) ?? '';
@@ -39,13 +39,13 @@ describe('integration: calls', function () {
   beforeEach(async () => (charges = await Charges.open()));
   afterEach(() => charges.close());
 
-  /** Resolves when an order has come to this. */
+  /** Waits until a read of the order returns `expected`. */
   const untilIs = (client: Client, order: string, expected: string): Promise<true> =>
     eventually(`${order}: ${expected}`, async () =>
       (await client.read(order)).value === expected ? true : undefined,
     );
 
-  it('row 85: are made under one key by one leader after the other, and the application hears what came of them', async () => {
+  it('row 85: retries a call with the same key after a failover, and delivers each outcome to the application', async () => {
     const all = await cluster({
       nodes: 3,
       app: APP,
@@ -57,7 +57,7 @@ describe('integration: calls', function () {
     const client = all.client();
     const leader = await all.leader();
     const killed = new Promise<void>((resolve, reject) => {
-      // The answer to a call waits until nobody is there to hear it.
+      // Kill the leader before the service responds.
       charges.onMoment = async (moment) => {
         if (moment === 'after') await leader.kill().then(() => resolve(), reject);
       };
@@ -75,7 +75,7 @@ describe('integration: calls', function () {
       const { value } = await client.read('mail:ann');
       return /^refused mail:ann to [0-9a-f]{32}\.\d+\.[0-9a-f]{16}$/.test(value) ? true : undefined;
     });
-    await shows(await all.leader());
+    await expectCallReports(await all.leader());
   });
 
   /** Orders through a service that responds only once `leader` has begun to wait for its calls. */

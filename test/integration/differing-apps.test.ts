@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 
-describe('integration: applications that differ', function () {
+describe('integration: nondeterministic applications', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('are named with the first entry that was answered otherwise than by the leader’s', async () => {
+  it('are reported by each follower with the first entry whose response differs from the leader’s', async () => {
     const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--app-on', 'all'] });
     const client = all.client();
     await client.request('alike');

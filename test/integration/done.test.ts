@@ -10,13 +10,13 @@ const DONE = { type: 15 };
 describe('integration: Done', function () {
   this.timeout(TEST_TIMEOUT_MS);
 
-  describe('in one cluster, of which all nodes run again after each', () => {
+  describe('in a shared cluster', () => {
     const shared = useSharedCluster(() => ({ nodes: 3, app: TEST_APP }));
-    /** Has something executed; resolves with its place among all that ever was. */
+    /** Executes a value, and returns its position among all executed values. */
     const placeOf = async (value: string): Promise<number> =>
       Number((await shared().client().request(value)).value.replace(`:${value}`, ''));
 
-    it('Visher: Done to a follower ends it properly; the others go on, and it is not told so again by its journal', async () => {
+    it('Visher: Done stops a follower cleanly without affecting the cluster, and is not replayed at its restart', async () => {
       const all = shared();
       const { leader, follower } = await all.roles();
       const before = await placeOf('before');
@@ -32,7 +32,7 @@ describe('integration: Done', function () {
       expect(await placeOf('with it again')).to.equal(before + 2);
     });
 
-    it('Visher: Done to the leader ends it and its application; another leads, with an application of its own', async () => {
+    it('Visher: Done stops the leader and its application, and another node takes over', async () => {
       const all = shared();
       const leader = await all.leader();
       const before = await placeOf('before');
@@ -48,15 +48,15 @@ describe('integration: Done', function () {
       await leader.start();
     });
 
-    it('a client whose request is open when the node is told Done hears that it may ask elsewhere', async () => {
+    it('a client with a pending request gets a stopping error, and can resume its session at another node', async () => {
       const all = shared();
       const { raw, id, leader } = await all.session();
       const release = join(all.directory, 'release');
       raw.request(1, `wait ${release}`);
       await leader.until('the request in the log', ({ app }) => 'unanswered' in app && app.unanswered > 0);
       (await all.connect(leader)).send(DONE);
-      const told = await raw.next('the goodbye');
-      expect(told.error).to.match(/^stopping: /);
+      const response = await raw.next('the stopping error');
+      expect(response.error).to.match(/^stopping: /);
       await raw.ended();
       await leader.process.ended;
       expect((await all.session(id)).id).to.equal(id);
@@ -67,26 +67,26 @@ describe('integration: Done', function () {
 
   const cluster = useClusters();
 
-  it("row 63: a peer's Done over UDP is obeyed, a stranger's is not, nor one in a peer's name from another port", async () => {
+  it("row 63: a peer's Done over UDP stops the node, but one from an unknown or forged sender is dropped", async () => {
     const all = await cluster({ nodes: 3 });
     const { leader, followers } = await all.roles();
     const [peer, target] = followers;
     await peer!.kill();
-    const stranger = await RawUdp.bind({ address: leader.address, port: '0' });
+    const unknown_sender = await RawUdp.bind({ address: leader.address, port: '0' });
     const asPeer = { ...DONE, fromaddress: peer!.address, fromport: peer!.port };
-    await stranger.send(target!, DONE);
-    await stranger.send(target!, asPeer);
-    await stranger.close();
+    await unknown_sender.send(target!, DONE);
+    await unknown_sender.send(target!, asPeer);
+    await unknown_sender.close();
     await target!.until('both dropped', ({ refused }) => (refused['datagram-stranger'] ?? 0) >= 2);
     expect(target!.running).to.equal(true);
 
-    const played = await RawUdp.bind(peer!);
-    await played.send(target!, asPeer);
+    const peer_socket = await RawUdp.bind(peer!);
+    await peer_socket.send(target!, asPeer);
     expect(await target!.process.ended).to.eql({ code: 0, signal: null });
-    await played.close();
+    await peer_socket.close();
   });
 
-  it('Done to a single node, and SIGTERM, leave a log that the next life goes on with', async () => {
+  it('a single node retains its log across a stop by Done or SIGTERM', async () => {
     const all = await cluster({ nodes: 1, app: TEST_APP });
     const node = all.nodes[0]!;
     await all.client().request('first');

@@ -4,10 +4,10 @@ import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
 
-/** Longer than a successor takes on the busiest machine: whoever leads by then was called, and did not wait for a time-out. */
-const PATIENT = ['--heartbeat-ms', '100', '--leader-timeout-ms', '1000'];
+/** Longer than any leadership transfer, so that no election is caused by a timeout. */
+const STABLE_LEADER_FLAGS = ['--heartbeat-ms', '100', '--leader-timeout-ms', '1000'];
 
-/** Clients that ask without a pause, until they are told to stop; rejects with the first error that one of them gets. */
+/** Starts clients that send requests continuously. `stop` rejects with the first error of any client. */
 function load(all: Cluster, clients: number): { done: () => number; stop: () => Promise<void> } {
   let going = true;
   let done = 0;
@@ -19,7 +19,7 @@ function load(all: Cluster, clients: number): { done: () => number; stop: () => 
     }
   };
   const all_done = Promise.all(Array.from({ length: clients }, (_, i) => each(all.client(), i)));
-  // Whoever stops the load hears of it.
+  // `stop` reports the error.
   all_done.catch(() => undefined);
   return {
     done: () => done,
@@ -30,22 +30,23 @@ function load(all: Cluster, clients: number): { done: () => number; stop: () => 
   };
 }
 
-/** How often nodes stood, and how often because their leader had called them. */
+/** Counts all elections, and those that a leadership transfer has triggered. */
 function elections(nodes: readonly TestNode[]): { standing: number; called: number } {
   const count = (code: string): number =>
     nodes.reduce(
-      (sum, { incarnations: lives }) => sum + lives.reduce((of, life) => of + life.log(code).length, 0),
+      (sum, { incarnations: incarnations }) =>
+        sum + incarnations.reduce((of, incarnation) => of + incarnation.log(code).length, 0),
       0,
     );
   return { standing: count('standing'), called: count('called') };
 }
 
-describe('integration: handing over', function () {
+describe('integration: leadership transfer', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('transfer-leader there and back, and SIGTERM: another leads at once, and no client under load gets an error', async () => {
-    const all = await cluster({ nodes: 3, flags: PATIENT });
+  it('transfer-leader and SIGTERM move leadership without a timeout or a client error under load', async () => {
+    const all = await cluster({ nodes: 3, flags: STABLE_LEADER_FLAGS });
     const first = await all.leader();
     const clients = load(all, 4);
     const other = all.nodes.find((node) => node !== first)!;
@@ -59,17 +60,17 @@ describe('integration: handing over', function () {
 
     expect(await first.process.end('SIGTERM')).to.eql({ code: 0, signal: null });
     const done = clients.done();
-    await eventually('more answers', () => clients.done() > done + 40 || undefined);
+    await eventually('more responses', () => clients.done() > done + 40 || undefined);
     await clients.stop();
 
-    // Whoever stood was called: nobody did on account of a time-out.
+    // Every election was triggered by a transfer.
     const after = elections(all.nodes);
     expect(after).to.eql({ standing: before.standing + 3, called: before.called + 3 });
     expect(first.process.log('hands-over')).to.have.length(2);
     const successor = await all.leader();
 
     const { stdout } = await all.command('members', other.name);
-    // An application may have its answers compared at that moment.
+    // Ignore the lines about an application whose responses are still being compared.
     const lines = stdout
       .trimEnd()
       .split('\n')

@@ -9,40 +9,44 @@ import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks
 import { testToken } from '../support/keyed.js';
 import { eventually, isOnPath, runToEnd } from '../support/process.js';
 
-interface Told {
+interface HttpResult {
   readonly status: number;
   readonly json: Readonly<Record<string, unknown>>;
 }
 
-/** Many times what an answer takes. */
+/** Far longer than a response takes. */
 const UNANSWERED_MS = 500;
 
 describe('integration: requests over HTTP', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  async function ask(
+  async function fetchJson(
     node: TestNode,
     path: string,
     init: RequestInit = {},
     token = testToken(),
-  ): Promise<Told> {
+  ): Promise<HttpResult> {
     const shown: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` };
     const headers = { ...shown, ...(init.headers as Record<string, string> | undefined) };
     const answer = await fetch(`http://${node.address}:${node.http_port}${path}`, { ...init, headers });
-    return { status: answer.status, json: (await answer.json()) as Told['json'] };
+    return { status: answer.status, json: (await answer.json()) as HttpResult['json'] };
   }
 
-  const post = (node: TestNode, body: string, key?: string): Promise<Told> =>
-    ask(node, '/requests', { method: 'POST', body, ...(key && { headers: { 'idempotency-key': key } }) });
+  const post = (node: TestNode, body: string, key?: string): Promise<HttpResult> =>
+    fetchJson(node, '/requests', {
+      method: 'POST',
+      body,
+      ...(key && { headers: { 'idempotency-key': key } }),
+    });
 
-  it('executes what is sent with one key once, at whatever node, also when the leader dies in between', async () => {
+  it('executes a request once per idempotency key, at any node and across a failover', async () => {
     const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--http-requests'] });
     const { leader, followers } = await all.roles();
     const [one, other] = followers as [TestNode, TestNode];
-    const { json: session } = await ask(leader, '/sessions', { method: 'POST' });
-    const { json: nothing } = await ask(leader, '/nothing');
-    const { json: described } = await ask(leader, '/openapi.json');
+    const { json: session } = await fetchJson(leader, '/sessions', { method: 'POST' });
+    const { json: nothing } = await fetchJson(leader, '/nothing');
+    const { json: described } = await fetchJson(leader, '/openapi.json');
     const paths = String(nothing['error'])
       .split('the available paths are ')[1]
       ?.split(/, | and /);
@@ -50,9 +54,9 @@ describe('integration: requests over HTTP', function () {
     const key = String(session['idempotency_key']);
     const first = await post(leader, 'a', key);
     expect(first.json).to.include({ value: '1:a', idempotency_key: key });
-    // Both want the session at the same time, and each gets its answer.
+    // Two nodes compete for the session, and both return the response.
     expect(await Promise.all([post(one, 'a', key), post(other, 'a', key)])).to.eql([first, first]);
-    // Nothing of this is answered before the others have elected a leader.
+    // These requests wait until a new leader is elected.
     const dead = leader.kill();
     const meanwhile = [post(one, 'b', `${String(session['value'])}:2`), post(other, 'c')];
     await dead;
@@ -66,7 +70,7 @@ describe('integration: requests over HTTP', function () {
     expect((await post(one, 'd')).json['value']).to.equal('4:d');
   });
 
-  it('asks a cluster with a key by a client file of its own, and only for who may', async () => {
+  it('creates its own client credentials in a cluster with a key, and enforces the role of each token', async () => {
     const all = await cluster({ nodes: 1, starting: [] });
     const keys = join(all.directory, 'cluster.key');
     await all.command('key', 'new', keys);
@@ -77,14 +81,16 @@ describe('integration: requests over HTTP', function () {
     const node = all.nodes[0]!;
     await node.start('--http-requests', '--key', keys);
     const [reader, writer] = [await tokenFor('read'), await tokenFor('write')];
-    const say = (token: string, path = '/requests', more: RequestInit = {}): Promise<Told> =>
-      ask(node, path, { method: 'POST', body: 'a', ...more }, token);
-    expect((await say(writer)).json).to.include({ value: 'a' });
-    expect((await say(reader)).status).to.equal(401);
-    // Nothing answers reads here but the log, to which a reader may add nothing.
-    expect((await say(writer, '/reads')).json).to.include({ value: 'a' });
+    const postAs = (token: string, path = '/requests', more: RequestInit = {}): Promise<HttpResult> =>
+      fetchJson(node, path, { method: 'POST', body: 'a', ...more }, token);
+    expect((await postAs(writer)).json).to.include({ value: 'a' });
+    expect((await postAs(reader)).status).to.equal(401);
+    // Without an application, reads go through the log, which the read role may not write.
+    expect((await postAs(writer, '/reads')).json).to.include({ value: 'a' });
     const signal = AbortSignal.timeout(UNANSWERED_MS);
-    const outcome = await say(reader, '/reads', { signal }).catch((error: unknown) => (error as Error).name);
+    const outcome = await postAs(reader, '/reads', { signal }).catch(
+      (error: unknown) => (error as Error).name,
+    );
     expect(outcome).to.equal('TimeoutError');
     expect(await readFile(join(node.directory, 'http-write.client'), 'utf8')).to.match(
       /^token pxt1\.write\.http-1\./,
@@ -92,29 +98,33 @@ describe('integration: requests over HTTP', function () {
   });
 
   const withCurl = isOnPath('curl') && testToken() === undefined ? it : it.skip;
-  withCurl('answers as docs/reference/http.md shows it (with curl, and no key)', async () => {
+  withCurl('responds as the curl examples in docs/reference/http.md show (without a key)', async () => {
     const flags = ['--http-requests', '--http-name', 'kv.example.com'];
     const { nodes } = await cluster({ nodes: 1, app: 'kvapp', flags });
     const text = codeBlocks(readText('docs/reference/http.md'), 'console').join('');
     const commands = text.match(/^\$ .*$/gm)!.map((line) => line.slice(2));
     const here = `127.0.0.1:${nodes[0]!.http_port}`;
     const script = commands.join('\necho\n').replaceAll(/127\.0\.0\.1:800\d/g, here);
-    const said = await runToEnd(['bash', '-c', `curl() { command curl -sS --noproxy '*' "$@"; }\n${script}`]);
+    const result = await runToEnd([
+      'bash',
+      '-c',
+      `curl() { command curl -sS --noproxy '*' "$@"; }\n${script}`,
+    ]);
     const plain = (lines: string): string[] =>
       lines
         .replaceAll(/"\d+:1"/g, '"SESSION:1"')
         .replaceAll(/"entry":\d+/g, '"entry":N')
         .split('\n')
         .filter((line) => line !== '' && !line.startsWith('$ '));
-    expect(plain(said.stdout)).to.eql(plain(text));
+    expect(plain(result.stdout)).to.eql(plain(text));
     const watch = ['-sSN', '--noproxy', '*', '-H', 'accept: text/event-stream', `${here}/kv/greeting`];
     const curl = spawn('curl', watch, { stdio: ['ignore', 'pipe', 'inherit'] });
     const events: string[] = [];
     curl.stdout.setEncoding('utf8').on('data', (event: string) => events.push(event));
     for (const value of ['hi', 'good evening']) {
-      const look = (): true | undefined => (events.at(-1)?.includes(`"value":"${value}"`) ? true : undefined);
-      await eventually(`an event with "${value}"`, look);
-      await ask(nodes[0]!, '/kv/greeting', { method: 'PUT', body: 'good evening' });
+      const poll = (): true | undefined => (events.at(-1)?.includes(`"value":"${value}"`) ? true : undefined);
+      await eventually(`an event with "${value}"`, poll);
+      await fetchJson(nodes[0]!, '/kv/greeting', { method: 'PUT', body: 'good evening' });
     }
     expect(events.join('')).to.match(
       /^id: (\d+)\ndata: \{"value":"hi","entry":\1\}\n\nid: (\d+)\ndata: .*"entry":\2\}\n\n$/,

@@ -12,10 +12,10 @@ const TIMEOUT_MS = 120_000;
 /** Only the deeper run waits for the real polling interval of the key file. */
 const FAST_RELOAD = { NODE_OPTIONS: `--import=${import.meta.resolve('./fast-key-reload.js')}` };
 
-/** Between two requests of a client, which go on for all that time. */
+/** The pause between a client's requests, which continue throughout the test. */
 const PACE_MS = 50;
 
-/** `paxosd key` with these words, which has to succeed. */
+/** Runs `paxosd key`, expects success, and returns its output. */
 async function key(all: Cluster, ...words: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await all.command('key', ...words);
   expect({ code, stderr }, words[0]).to.deep.equal({ code: 0, stderr: '' });
@@ -28,7 +28,7 @@ async function clientFile(all: Cluster, name: string, keys: string): Promise<str
   return path;
 }
 
-/** Restarts one node after the other, each when the last one is back. */
+/** Restarts the nodes one at a time under load. */
 async function roll(all: Cluster, work: Load, flagsOf: (node: TestNode) => readonly string[]): Promise<void> {
   for (const node of all.nodes) {
     await node.process.end('SIGTERM');
@@ -37,7 +37,7 @@ async function roll(all: Cluster, work: Load, flagsOf: (node: TestNode) => reado
   }
 }
 
-describe('integration: a cluster that gets a key', function () {
+describe('integration: adding a cluster key', function () {
   this.timeout(TIMEOUT_MS);
   const cluster = useClusters();
   const { PAXOSD_CLIENT } = process.env;
@@ -46,7 +46,7 @@ describe('integration: a cluster that gets a key', function () {
     else process.env['PAXOSD_CLIENT'] = PAXOSD_CLIENT;
   });
 
-  it('is secured in two rolling restarts, and its key exchanged without one, while clients go on', async () => {
+  it('takes two rolling restarts, and rotating it takes none, while clients keep writing', async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp', env: EVERY ? {} : FAST_RELOAD });
     const keys = join(all.directory, 'cluster.key');
     await key(all, 'new', keys);
@@ -64,24 +64,24 @@ describe('integration: a cluster that gets a key', function () {
     const secured = load(all, { client: () => all.client({ credentials: old }), pace_ms: PACE_MS });
     await secured.more(50);
     await roll(all, secured, (node) => ['--key', copyOf(node)]);
-    const stranger = all.client({ credentials: '', timeout_ms: 2_000 });
-    const refusal: unknown = await stranger
+    const unauthenticated = all.client({ credentials: '', timeout_ms: 2_000 });
+    const refusal: unknown = await unauthenticated
       .request('{"op":"get","key":"a"}')
       .catch((error: unknown) => error);
     expect(String(refusal)).to.match(/not-allowed/);
 
-    /** Resolves when every node has taken over a file with so many keys. */
-    const taken = async (count: number, work: Load): Promise<void> => {
+    /** Waits until every node has reloaded a key file with `count` keys. */
+    const reloaded = async (count: number, work: Load): Promise<void> => {
       const line = new RegExp(
         `key file reloaded; now using key ${Array(count).fill('\\w{8}').join(' and ')}"`,
       );
-      const look = (): true | undefined => all.nodes.every(({ output }) => line.test(output)) || undefined;
-      await eventually(`${count} keys on every node`, look, { timeout_ms: 60_000 });
+      const poll = (): true | undefined => all.nodes.every(({ output }) => line.test(output)) || undefined;
+      await eventually(`${count} keys on every node`, poll, { timeout_ms: 60_000 });
       await work.more(50);
     };
     await key(all, 'rotate', keys);
     await copy();
-    await taken(2, secured);
+    await reloaded(2, secured);
     const fresh = await clientFile(all, 'fresh', keys);
     await secured.stop();
     expectInLog((await sameLog(all)).slice(first), secured.acknowledged, secured.refused);
@@ -89,7 +89,7 @@ describe('integration: a cluster that gets a key', function () {
     const renewed = load(all, { client: () => all.client({ credentials: fresh }), pace_ms: PACE_MS });
     await key(all, 'rotate', '--finish', keys);
     await copy();
-    await taken(1, renewed);
+    await reloaded(1, renewed);
     const late = all.client({ credentials: old, timeout_ms: 2_000 });
     const refused: unknown = await late.request('{}').catch((error: unknown) => error);
     expect(String(refused)).to.match(/request a new token|does not match/);

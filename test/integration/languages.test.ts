@@ -13,12 +13,12 @@ import { itSlow } from '../faults/support/mode.js';
 
 const TIMEOUT_MS = 120_000;
 
-const PATIENCE_MS = 30_000;
+const REQUEST_TIMEOUT_MS = 30_000;
 
-/** Answered requests of each language between one failure and the next. */
+/** Acknowledged requests per language between two faults. */
 const PORTION = 5;
 
-/** Between two requests of a client: otherwise the quick ones take the processors from those for whom all wait. */
+/** The pause between requests. Without it, fast clients would starve the slow ones of CPU. */
 const PACE_MS = 200;
 
 type Start = (node: TestNode) => Promise<void>;
@@ -35,7 +35,7 @@ const here = LANGUAGES.filter(({ missing }) => missing === undefined);
 const absent = LANGUAGES.filter(({ missing }) => missing !== undefined).map(({ missing }) => missing);
 const note = absent.length === 0 ? '' : ` (without some: ${absent.join(', ')})`;
 
-/** Requests of one language's client, one after the other; each is the next in its own count. */
+/** Sequential puts from the client of one language. */
 class Load {
   readonly name: string;
   readonly acknowledged = new Map<string, number>();
@@ -54,21 +54,21 @@ class Load {
   async #run(): Promise<void> {
     for (let i = 0; this.#going; i++) {
       const value = JSON.stringify({ op: 'put', key: this.name, value: `${i}` });
-      this.#driver.send({ do: 'request', client: 'c', call: `${i}`, value, timeout_ms: PATIENCE_MS });
-      const { answer, entry, ...rest } = await this.#driver.result(`${i}`, 2 * PATIENCE_MS);
+      this.#driver.send({ do: 'request', client: 'c', call: `${i}`, value, timeout_ms: REQUEST_TIMEOUT_MS });
+      const { answer, entry, ...rest } = await this.#driver.result(`${i}`, 2 * REQUEST_TIMEOUT_MS);
       expect(answer, `${value}: ${JSON.stringify(rest)}`).to.equal(`{"ok":true,"value":"${i}"}`);
       this.acknowledged.set(value, Number(entry));
       await pause(PACE_MS);
     }
   }
 
-  /** Resolves after some more answers. */
+  /** Waits for `PORTION` further responses. */
   async more(): Promise<void> {
     const enough = this.acknowledged.size + PORTION;
     const reached = eventually(
-      `${enough} answers to ${this.name}`,
+      `${enough} responses to ${this.name}`,
       () => (this.acknowledged.size >= enough ? true : undefined),
-      { timeout_ms: PATIENCE_MS },
+      { timeout_ms: REQUEST_TIMEOUT_MS },
     );
     await Promise.race([reached, this.#end]);
   }
@@ -93,7 +93,7 @@ describe(`integration: every language${note}`, function () {
     else process.env['PAXOSD_CLIENT'] = PAXOSD_CLIENT;
   });
 
-  /** A cluster with a key that takes plain text, too, and the file of a client. */
+  /** Starts a cluster with a key that also accepts plaintext, and creates client credentials. */
   async function openCluster(): Promise<{ all: Cluster; credentials: string; start: Start }> {
     const all = await cluster({ nodes: 3, starting: [] });
     const [key, credentials] = [join(all.directory, 'cluster.key'), join(all.directory, 'tests.client')];
@@ -103,7 +103,7 @@ describe(`integration: every language${note}`, function () {
     process.env['PAXOSD_CLIENT'] = credentials;
     const flags = ['--key', key, '--plain', 'all', '--anonymous', 'write', '--app-on', 'all'];
     const start: Start = (node) => {
-      // Each node's application is written in another language, the latest first, and all have to answer alike.
+      // Each node runs the application in another language, and all must return identical responses.
       const language = here.at(-1 - (all.nodes.indexOf(node) % here.length))!;
       return node.start(...flags, '--app', kvappOf(language));
     };
@@ -112,7 +112,7 @@ describe(`integration: every language${note}`, function () {
   }
 
   itSlow(
-    'has its requests logged once while leaders are killed, with a key and without, and answers alike',
+    'executes each request once across leader kills, with and without a key, and the applications agree',
     async () => {
       const { all, credentials, start } = await openCluster();
       const loads = here.flatMap((language) => [
@@ -134,7 +134,7 @@ describe(`integration: every language${note}`, function () {
         for (const [value, entry] of acknowledged) {
           const places = log.filter((one) => one.value === value);
           expect(places[0]?.entry, `${name}: ${value}`).to.equal(entry);
-          // Whoever leads next may log it again; with the same number it is executed once.
+          // The next leader may log it again, but with the same number, so it is executed once.
           expect(new Set(places.map(({ id, no }) => `${id}.${no}`)).size, `${name}: ${value}`).to.equal(1);
         }
       }
@@ -142,17 +142,17 @@ describe(`integration: every language${note}`, function () {
     },
   );
 
-  itSlow('takes over, as a new version of the application, from each other language', async () => {
+  itSlow('can continue from the state of another language in a rolling application upgrade', async () => {
     const [first, ...others] = here;
     const versionOf = (language: Language): string[] => [
       ...['--app', kvappOf(language)],
       ...['--app-version', language.name],
     ];
     const all = await cluster({ nodes: 3, flags: ['--app-on', 'all', ...versionOf(first!)] });
-    const client = all.client({ timeout_ms: PATIENCE_MS });
-    const ask = async (request: KvRequest): Promise<string> =>
+    const client = all.client({ timeout_ms: REQUEST_TIMEOUT_MS });
+    const execute = async (request: KvRequest): Promise<string> =>
       (await client.request(encodeKvRequest(request))).value;
-    const put = (value: string): Promise<string> => ask({ op: 'put', key: 'latest', value });
+    const put = (value: string): Promise<string> => execute({ op: 'put', key: 'latest', value });
     const is_active = ({ name }: Language): Promise<unknown> =>
       Promise.all(all.nodes.map((node) => node.until(name, ({ deciding: active }) => active === name)));
     await put(first!.name);
@@ -164,8 +164,10 @@ describe(`integration: every language${note}`, function () {
         await node.start(...versionOf(language));
       }
       await is_active(language);
-      const latest = await ask({ op: 'get', key: 'latest' });
-      expect(latest, `what ${language.name} begins with`).to.equal(`{"ok":true,"value":"${here[i]!.name}"}`);
+      const latest = await execute({ op: 'get', key: 'latest' });
+      expect(latest, `the initial state of ${language.name}`).to.equal(
+        `{"ok":true,"value":"${here[i]!.name}"}`,
+      );
       expect(await put(language.name)).to.equal(`{"ok":true,"value":"${language.name}"}`);
     }
   });

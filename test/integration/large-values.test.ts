@@ -5,14 +5,14 @@ import { itSlow } from '../faults/support/mode.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { PROJECT } from '../support/process.js';
 
-/** A value of 1 MiB that is told from others by its name. */
+/** A value of 1 MiB that starts with `name`. */
 const named = (name: string): string => name.padEnd(MAX_VALUE_COST, 'x');
 
 describe('integration: values of 1 MiB', function () {
   this.timeout(2 * TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('are written, read back, survive their leader, and come to who was away', async () => {
+  it('are committed and read back across a failover, and replicated to a node that was down', async () => {
     const all = await cluster({ nodes: 3 });
     const client = all.client({ timeout_ms: 30_000 });
     const written = ['first', 'second', 'third'].map(named);
@@ -41,28 +41,31 @@ describe('integration: values of 1 MiB', function () {
     expect(texts[2]).to.eql(texts[0]);
     expect(
       texts[0]!.filter((text) => text.includes(` ${MAX_VALUE_COST} `)),
-      'each once',
+      'entries with a large value',
     ).to.have.length(5);
   });
 
-  itSlow('reach an application, and come back in its answers, also to who asks again elsewhere', async () => {
-    const all = await cluster({ nodes: 3, app: TEST_APP });
-    const client = all.client({ timeout_ms: 30_000 });
-    const value = 'x'.repeat(MAX_VALUE_COST - 100);
-    const answer = await client.request(value);
-    expect(answer.value.endsWith(value) && answer.value.length > value.length).to.equal(true);
-    const leader = await all.leader();
-    await leader.kill();
-    const asked = { id: answer.id, no: answer.no, value, entry: undefined };
-    const again = await all.client({ timeout_ms: 30_000 }).askAgain(asked);
-    expect(again.value === answer.value && again.entry === answer.entry).to.equal(true);
-  });
+  itSlow(
+    'reach the application, and its large response is returned again on a retry after a failover',
+    async () => {
+      const all = await cluster({ nodes: 3, app: TEST_APP });
+      const client = all.client({ timeout_ms: 30_000 });
+      const value = 'x'.repeat(MAX_VALUE_COST - 100);
+      const answer = await client.request(value);
+      expect(answer.value.endsWith(value) && answer.value.length > value.length).to.equal(true);
+      const leader = await all.leader();
+      await leader.kill();
+      const request = { id: answer.id, no: answer.no, value, entry: undefined };
+      const again = await all.client({ timeout_ms: 30_000 }).askAgain(request);
+      expect(again.value === answer.value && again.entry === answer.entry).to.equal(true);
+    },
+  );
 
-  it('are refused while a member does not say that it can take them', async () => {
+  it('are rejected while a member has not confirmed that it supports them', async () => {
     const all = await cluster({ nodes: 3, starting: [0, 1] });
     const program = `${PROJECT}dist/test/support/cluster-literal-peer.js`;
     const literal = all.run('literal peer', [process.execPath, program, all.nodes[2]!.name]);
-    await literal.until('that it listens', () => (literal.stdout.includes('listens') ? true : undefined));
+    await literal.until('its socket', () => (literal.stdout.includes('listens') ? true : undefined));
     await all.leader();
     const client = all.client({ servers: all.running.map(({ name }) => name) });
     const refusal = await client.request(named('too early')).then(
@@ -75,6 +78,6 @@ describe('integration: values of 1 MiB', function () {
       .to.include(`current limit of ${SMALL_COST} bytes`)
       .and.to.include(`${all.nodes[2]!.name} has not confirmed that it supports this operation`);
     const small = 'x'.repeat(SMALL_COST);
-    expect((await client.request(small)).value === small, 'what was always taken').to.equal(true);
+    expect((await client.request(small)).value === small, 'a value within the original limit').to.equal(true);
   });
 });

@@ -15,7 +15,7 @@ describe('integration: clusters of real processes', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('Visher: one node is a cluster: it leads at once and serves its application', async () => {
+  it('Visher: a single node elects itself and serves its application', async () => {
     const one = await cluster({ nodes: 1, app: 'kvapp' });
     const leader = await one.leader();
     const client = one.client();
@@ -26,7 +26,7 @@ describe('integration: clusters of real processes', function () {
   });
 
   for (const nodes of some(1, [3, 5])) {
-    it(`Nappo: ${nodes} nodes elect unasked, put and get through every node, and keep one log`, async () => {
+    it(`Nappo: ${nodes} nodes elect a leader, serve puts and gets through every node, and have identical logs`, async () => {
       const all = await cluster({ nodes, app: 'kvapp', default_times: true });
       const { leader, followers } = await all.roles();
 
@@ -47,16 +47,16 @@ describe('integration: clusters of real processes', function () {
       const count = await all.settled(all.nodes, 2 * nodes + 2);
       const logs = await Promise.all(all.nodes.map((node) => all.log(node, count)));
       for (const log of logs) expect(log).to.eql(logs[0]);
-      // Besides the requests the cluster logs what it has agreed on about itself.
+      // Besides requests, the log contains the cluster configuration.
       const [agreed, ...others] = logs[0]!.filter(({ id, noset }) => id === 0 && !noset);
       expect(agreed?.value).to.contain('"format":2');
-      // The version of the application is named there, or in an entry of its own.
+      // The application version is in that entry or in a separate one.
       for (const { value } of others) expect(value).to.contain('"app":{"version":"kvapp-');
       expect(logs[0]!.filter(({ id }) => id !== 0)).to.have.length(2 * nodes + 1);
     });
   }
 
-  it('Fauerbach: four peers install a leader at start without any client, and execute an update by printing', async () => {
+  it('Fauerbach: four nodes elect a leader without any client, and printapp prints an executed request', async () => {
     const four = await cluster({ nodes: 4, app: 'printapp' });
     const leader = await four.leader();
     const before = await Promise.all(four.nodes.map((node) => node.status()));
@@ -67,16 +67,16 @@ describe('integration: clusters of real processes', function () {
     expect(value).to.equal('move the ship to C7');
     const line = `app | entry ${entry}, client ${id}, request ${no}: "move the ship to C7"`;
     await leader.process.logged('app-output', ({ msg }) => msg === line);
-    // Behind it stands an entry that names the version of the application.
+    // The next entry records the application version.
     expect(await four.settled(four.nodes, entry + 2)).to.equal(entry + 2);
   });
 
-  it('Nappo: every process can be initialised and started by hand, with the log level from its environment', async () => {
+  it('Nappo: a node takes its log level from LOG_LEVEL, and init refuses an initialized directory', async () => {
     const one = await cluster({ nodes: 1, env: { LOG_LEVEL: 'debug' } });
     const { value } = await one.client().request('say it aloud');
     expect(value).to.equal('say it aloud');
     const node = one.nodes[0]!;
-    const debug = await node.process.until('the way of the request in the log', () => {
+    const debug = await node.process.until('debug lines in the log', () => {
       const lines = node.process.log().filter(({ level }) => level === 20);
       return lines.length > 0 ? lines : undefined;
     });

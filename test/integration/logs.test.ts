@@ -6,7 +6,7 @@ describe('integration: logs', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('at level debug an entry can be followed from its request to its response, over all nodes', async () => {
+  it('at level debug, the leader and a follower log each step of a request in order', async () => {
     const all = await cluster({ nodes: 3, app: TEST_APP, env: { LOG_LEVEL: 'debug' } });
     await all.client().request('before');
     const { id, no, entry, value } = await all.client().request('followed');
@@ -14,8 +14,11 @@ describe('integration: logs', function () {
     await all.settled(all.nodes, entry + 1);
     const { leader, follower } = await all.roles();
 
-    /** The places of these lines in the log of a node; each is looked for behind the one before. */
-    const way = (lines: readonly LogLine[], steps: readonly ((line: LogLine) => boolean)[]): number[] => {
+    /** Returns the index of the line for each step, searching after the previous one. */
+    const findSteps = (
+      lines: readonly LogLine[],
+      steps: readonly ((line: LogLine) => boolean)[],
+    ): number[] => {
       const places: number[] = [];
       for (const is of steps)
         places.push(lines.findIndex((line, i) => i > (places.at(-1) ?? -1) && is(line)));
@@ -26,14 +29,14 @@ describe('integration: logs', function () {
     const ours = (test: (line: LogLine) => boolean) => (line: LogLine) =>
       test(line) && line['id'] === id && line['no'] === no;
 
-    /** One vote may stand for several entries that were accepted together, and names the last one. */
+    /** One vote may cover a batch of entries, and names the last one. */
     const vote = (code: string) => (line: LogLine) =>
       line.code === code && line.msg.includes('Accepted') && Number(line['entry']) >= entry;
 
     await leader.process.logged('reply', ours(of('reply', 'ClientResponse')));
     const at_leader = leader.process.log();
     const persisted = at_leader.find(of('persist-accepted', 'accepted'));
-    const led = way(at_leader, [
+    const led = findSteps(at_leader, [
       (line) => line.code === 'request' && line['id'] === id && line['no'] === no,
       ours(of('send', 'AcceptRequest')),
       vote('receive'),
@@ -46,7 +49,7 @@ describe('integration: logs', function () {
     );
     expect(persisted?.['position']).to.be.a('number');
 
-    // A quorum may have chosen the entry before this node's own disk has it: the last two lines come in either order.
+    // A quorum may commit the entry before this follower has flushed it, so these two lines come in either order.
     const { process } = follower;
     const accepted = await process.logged('persist-accepted', of('persist-accepted', 'accepted'));
     const isOnDisk = (line: LogLine): boolean => Number(line['position']) >= Number(accepted['position']);
@@ -55,7 +58,7 @@ describe('integration: logs', function () {
     const at_follower = process.log();
     const sent = at_follower.find(vote('send'));
     expect(sent?.['after']).to.be.at.least(Number(accepted['position']));
-    const followed = way(at_follower, [
+    const followed = findSteps(at_follower, [
       ours(of('receive', 'AcceptRequest')),
       of('persist-accepted', 'accepted'),
       vote('send'),
@@ -64,7 +67,7 @@ describe('integration: logs', function () {
     expect(followed).to.satisfy((places: number[]) => places.every((place) => place >= 0));
   });
 
-  it('at level info no line is written for a request', async () => {
+  it('at level info, requests are not logged', async () => {
     const all = await cluster({ nodes: 1 });
     const node = await all.leader();
     const client = all.client();

@@ -6,12 +6,12 @@ import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually, paxosd, Program } from '../support/process.js';
 import { itSlow } from '../faults/support/mode.js';
 
-/** Messages name the command as it can be typed here. */
+/** Replaces the machine-specific command path in a message with `paxosd`. */
 function plainly(text: string): string {
   return text.replaceAll(/"\S+ \S*paxosd\.js /g, '"paxosd ');
 }
 
-/** Runs `paxosd` and expects that it fails with this text, in which `1`, `2`, `3` and `new` stand for addresses. */
+/** Expects `paxosd` to fail with `text`. In both arguments, `@N` is replaced by the address of node N. */
 async function refused(all: Cluster, command: string, text: string): Promise<void> {
   const names = (words: string): string =>
     words.replaceAll(/@(\d)/g, (_, node: string) => all.nodes[Number(node) - 1]!.name);
@@ -23,51 +23,55 @@ async function refused(all: Cluster, command: string, text: string): Promise<voi
   });
 }
 
-describe('integration: members that come and go', function () {
+describe('integration: membership changes', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  itSlow('refuses what would stop the cluster or can’t be meant, and says what to do', async () => {
+  itSlow('an invalid or unsafe change is rejected with the cause and a remedy', async () => {
     const all = await cluster({ nodes: 3 });
     await all.another();
     const { leader, followers } = await all.roles();
     const [one, two] = followers.map((node) => all.nodes.indexOf(node) + 1) as [number, number];
     const first = all.nodes.indexOf(leader) + 1;
-    const ask = `--ask @${first}`;
-    await refused(all, `add @${one} ${ask}`, `change-refused: @${one} is the address of member ${one}`);
-    await refused(all, `remove 7 ${ask}`, 'change-refused: there is no member 7; the members are 1, 2 and 3');
+    const ask_flag = `--ask @${first}`;
+    await refused(all, `add @${one} ${ask_flag}`, `change-refused: @${one} is the address of member ${one}`);
     await refused(
       all,
-      `replace 7 @4 ${ask}`,
+      `remove 7 ${ask_flag}`,
+      'change-refused: there is no member 7; the members are 1, 2 and 3',
+    );
+    await refused(
+      all,
+      `replace 7 @4 ${ask_flag}`,
       'change-refused: there is no member 7; the members are 1, 2 and 3',
     );
     await refused(
       all,
       `init --listen @4 --join @${first} --data-dir ${all.directory}/x`,
-      `change-refused: no member has been added at @4; run "paxosd add @4 ${ask}" on a member's machine first`,
+      `change-refused: no member has been added at @4; run "paxosd add @4 ${ask_flag}" on a member's machine first`,
     );
 
     await refused(
       all,
-      `add 10.0.0.4:7001 ${ask}`,
+      `add 10.0.0.4:7001 ${ask_flag}`,
       'change-refused: 10.0.0.4:7001 and member 1 at @1 could not reach each other: one is a loopback address',
     );
 
     const { code, stdout } = await all.command('add', all.nodes[3]!.name, '--ask', leader.name, '--json');
     expect({ code, stdout }).to.eql({ code: 0, stdout: '{"member":4}\n' });
     const waiting = new Program('members --wait', paxosd('members', leader.name, '--wait'));
-    await waiting.until('why it waits', () => (waiting.stderr === '' ? undefined : true));
+    await waiting.until('the reason for waiting', () => (waiting.stderr === '' ? undefined : true));
     expect(waiting.stderr).to.equal(
       `paxosd: waiting: member 4 is joining; member 4 has not responded yet; start it at ${all.nodes[3]!.name}\n`,
     );
-    // Asked again, the same is done: nothing more.
+    // Repeating the command has no further effect.
     const again = await all.command('add', all.nodes[3]!.name, '--ask', leader.name, '--json');
     expect(again.stdout).to.equal('{"member":4}\n');
     await refused(
       all,
-      `remove ${one} ${ask}`,
+      `remove ${one} ${ask_flag}`,
       `change-refused: member 4 is joining, and only one change can run at a time; wait with "paxosd members --wait @${first}", ` +
-        `or cancel it with "paxosd remove 4 ${ask}"`,
+        `or cancel it with "paxosd remove 4 ${ask_flag}"`,
     );
     expect((await all.command('remove', '4', '--ask', leader.name)).code).to.equal(0);
     expect((await waiting.over('the change')).code).to.equal(0);
@@ -76,42 +80,39 @@ describe('integration: members that come and go', function () {
     const others = [first, two].sort().join(' and ');
     await refused(
       all,
-      `remove ${one} ${ask}`,
+      `remove ${one} ${ask_flag}`,
       `change-refused: without member ${one} the voters are ${others}, and ${two} does not respond: ` +
         `the cluster would lose its quorum; start ${two}, or remove it first`,
     );
 
     await all.nodes[one - 1]!.kill();
     const replace = ['replace', String(one), '127.0.0.1:1', '--ask', leader.name];
-    const told = await eventually('the way out', async () => {
+    const error = await eventually('the no-leader error', async () => {
       const { stderr } = await all.command(...replace);
       return stderr.startsWith('paxosd: no-leader') && stderr.includes('majority') ? stderr : undefined;
     });
-    expect(told).to.include('paxosd.js recover --help');
+    expect(error).to.include('paxosd.js recover --help');
   });
 
-  itSlow(
-    'asked for two at once, gives each an id of its own, or says that the other came first',
-    async () => {
-      const all = await cluster({ nodes: 1 });
-      const [first] = all.nodes;
-      const places = [await all.another(), await all.another(), await all.another()];
-      const answers = await Promise.all(
-        places.map(({ name }) => all.command('add', name, '--learner', '--json', '--ask', first!.name)),
+  itSlow('concurrent additions get distinct ids, or fail with an error that suggests a retry', async () => {
+    const all = await cluster({ nodes: 1 });
+    const [first] = all.nodes;
+    const places = [await all.another(), await all.another(), await all.another()];
+    const answers = await Promise.all(
+      places.map(({ name }) => all.command('add', name, '--learner', '--json', '--ask', first!.name)),
+    );
+    const given = answers.filter(({ code }) => code === 0).map(({ stdout }) => stdout);
+    expect(given).to.not.be.empty;
+    expect(new Set(given).size).to.equal(given.length);
+    for (const { stderr } of answers.filter(({ code }) => code !== 0))
+      expect(stderr).to.equal(
+        'paxosd: change-refused: another membership change was applied first; try again\n',
       );
-      const given = answers.filter(({ code }) => code === 0).map(({ stdout }) => stdout);
-      expect(given).to.not.be.empty;
-      expect(new Set(given).size).to.equal(given.length);
-      for (const { stderr } of answers.filter(({ code }) => code !== 0))
-        expect(stderr).to.equal(
-          'paxosd: change-refused: another membership change was applied first; try again\n',
-        );
-      const { stdout } = await all.command('members', first!.name);
-      expect(stdout.match(/ learner /g)).to.have.length(given.length);
-    },
-  );
+    const { stdout } = await all.command('members', first!.name);
+    expect(stdout.match(/ learner /g)).to.have.length(given.length);
+  });
 
-  itSlow('one that has only followed gets its vote when it is added again', async () => {
+  itSlow('adding an existing learner again promotes it to a voter', async () => {
     const all = await cluster({ nodes: 1 });
     const first = all.nodes[0]!;
     const next = await all.another();
@@ -119,8 +120,8 @@ describe('integration: members that come and go', function () {
     const { raw } = await all.session();
     await raw.send({ type: 11, watch: true }).next();
     expect((await all.command(...add, '--learner')).code).to.equal(0);
-    const news = await raw.next('where the members are by now');
-    expect(news, 'who is connected hears of it').to.include({
+    const update = await raw.next('a membership update');
+    expect(update, 'the update sent to a connected client').to.include({
       type: 10,
       members: `${first.name},${next.name}`,
     });
@@ -141,7 +142,7 @@ describe('integration: members that come and go', function () {
     );
   });
 
-  it('a new disk takes the place of the old one at the same address, and an empty one without a word does not', async () => {
+  it('a new disk joins at an existing address only after paxosd replace, and the old disk is then refused', async () => {
     const all = await cluster({ nodes: 3 });
     const { leader, follower } = await all.roles();
     const { value } = await all.client().request('before');
@@ -161,16 +162,16 @@ describe('integration: members that come and go', function () {
     expect(stdout).to.match(new RegExp(`^4 +${follower.name} +voter`, 'm'));
     expect((await all.executed(follower, 1))[0]?.value).to.equal('before');
 
-    // The old disk was never told, and comes back where another member is at home by now.
+    // The old disk has not seen its removal, and starts at the address that now belongs to another member.
     await follower.kill();
     await rename(follower.directory, `${follower.directory}-new`);
     await rename(`${follower.directory}-old`, follower.directory);
-    const { code } = await follower.launch().over('word that it was removed');
+    const { code } = await follower.launch().over('its exit as a removed member');
     expect(code, follower.output).to.equal(3);
     expect(follower.output).to.match(/this node \(member \d\) was removed.* --ask /);
   });
 
-  it('a leader that moves hands over first, and is waited for until it was heard at its new address', async () => {
+  it('moving the leader transfers leadership first, and completes once the node runs at its new address', async () => {
     const all = await cluster({ nodes: 3 });
     const { leader, follower } = await all.roles();
     const place = await all.another();

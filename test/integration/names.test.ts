@@ -13,13 +13,13 @@ import { eventually } from '../support/process.js';
 
 const NAMES = ['db-1', 'db-2', 'db-3'];
 
-/** Machines that go by names: a name server of the test says where they are. */
+/** In-process agents that are addressed by host name, with a fake resolver. */
 class Machines {
   readonly where = new Map<string, string>();
   readonly #agents = new Map<string, Agent>();
 
   private constructor(
-    readonly folder: string,
+    readonly directory: string,
     readonly port: number,
   ) {}
 
@@ -34,12 +34,12 @@ class Machines {
 
   async initialise(agents: readonly Address[]): Promise<void> {
     for (const [i, self] of agents.entries())
-      await initialise(join(this.folder, NAMES[i]!), { self, agents });
+      await initialise(join(this.directory, NAMES[i]!), { self, agents });
   }
 
   async start(name: string, listen?: Address): Promise<Agent> {
     const agent = createAgent({
-      data_dir: join(this.folder, name),
+      data_dir: join(this.directory, name),
       ...testKey(),
       lookup: (host) => {
         const found = this.where.get(host);
@@ -59,7 +59,7 @@ class Machines {
 
   async end(): Promise<void> {
     for (const name of NAMES) await this.stop(name);
-    await rm(this.folder, { recursive: true, force: true });
+    await rm(this.directory, { recursive: true, force: true });
   }
 
   client(host: string): Client {
@@ -72,17 +72,17 @@ class Machines {
   }
 }
 
-/** Resolves when each of these three hears the others and has requests answered. */
+/** Waits until every agent is ready and has recently received a message from each peer. */
 async function complete(agents: readonly Agent[]): Promise<void> {
   const isComplete = (): boolean =>
     agents.every(
       ({ status: { ready, peers } }) =>
         ready && peers.every(({ last_heard_ms_ago }) => (last_heard_ms_ago ?? Infinity) < 500),
     );
-  await eventually('a complete cluster', () => isComplete() || undefined);
+  await eventually('a healthy cluster', () => isComplete() || undefined);
 }
 
-describe('integration: members that go by names', function () {
+describe('integration: members with host names', function () {
   this.timeout(30_000);
   let machines: Machines;
 
@@ -92,7 +92,7 @@ describe('integration: members that go by names', function () {
 
   afterEach(() => machines.end());
 
-  it('answer, redirect clients by name, and find one that comes back under another address', async () => {
+  it('redirect clients to the leader, and find a member whose name resolves to a new address', async () => {
     for (const [i, name] of NAMES.entries()) machines.where.set(name, `127.0.0.${i + 2}`);
     await machines.initialise(NAMES.map((name) => machines.at(name)));
     const agents = await Promise.all(NAMES.map((name) => machines.start(name)));
@@ -100,7 +100,7 @@ describe('integration: members that go by names', function () {
     const follower = NAMES.find((_, i) => agents[i]!.status.role !== 'leader')!;
     const client = machines.client(follower);
     expect((await client.request('before')).value).to.equal('before');
-    // This one knows a node by its address, and has nobody who looks names up.
+    // This client uses an IP address and cannot resolve names.
     const apart = new Client({
       servers: `${machines.where.get(follower)}:${machines.port}`,
       lookup: () => undefined,
@@ -117,30 +117,31 @@ describe('integration: members that go by names', function () {
     client.close();
   });
 
-  it('move from addresses to names, and to other addresses, with what they know', async () => {
+  it('can move to an unused address while enough voters are reachable, and remember it across restarts', async () => {
     const homes = [2, 3, 4].map((n) => machines.at(`127.0.0.${n}`));
     await machines.initialise(homes);
     const agents = await Promise.all(NAMES.map((name) => machines.start(name)));
     await complete(agents);
     const credentials = await readCredentials(undefined);
-    const ask = (action: string): Promise<unknown> => requestMembers(homes[0], action, 10_000, credentials);
-    expect(await ask(`move 2 127.0.0.4:${machines.port}`)).to.deep.include({
+    const change = (action: string): Promise<unknown> =>
+      requestMembers(homes[0], action, 10_000, credentials);
+    expect(await change(`move 2 127.0.0.4:${machines.port}`)).to.deep.include({
       ok: false,
       error: `change-refused: 127.0.0.4:${machines.port} is the address of member 3`,
     });
 
     await machines.stop('db-2');
     const apart = /^change-refused: 2 other voters must be reachable before member 3 moves, and 1 are/;
-    expect(await ask(`move 3 127.0.0.97:${machines.port}`))
+    expect(await change(`move 3 127.0.0.97:${machines.port}`))
       .to.have.property('error')
       .that.matches(apart);
-    expect(await ask(`move 2 0.0.0.0:${machines.port}`)).to.include({ ok: false });
+    expect(await change(`move 2 0.0.0.0:${machines.port}`)).to.include({ ok: false });
     const elsewhere = machines.at('127.0.0.98');
-    expect(await ask(`move 2 127.0.0.98:${machines.port}`)).to.include({ ok: true });
-    // It was away when that was logged.
+    expect(await change(`move 2 127.0.0.98:${machines.port}`)).to.include({ ok: true });
+    // The member was down when its move was logged.
     const second = await machines.start('db-2', elsewhere);
     await complete([agents[0]!, second, agents[2]!]);
-    // Where to listen is said once.
+    // The listen address needs to be given only once.
     await machines.stop('db-2');
     const again = await machines.start('db-2');
     expect(again.address).to.deep.equal(elsewhere);

@@ -4,22 +4,22 @@ import { Driver, RunningProgram } from '../clients/programs.js';
 import { itSlow, some } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 
-/** Requests of a load; the leader dies in the middle of it. */
+/** The leader is killed after a quarter of these requests. */
 const REQUESTS = 400;
 
 describe('integration: applications and clients in compiled languages', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
-  /** If the tests run with a key: others have programs begin without. */
+  /** Passes on the client credentials if the tests run with a key. */
   const credentials = { PAXOSD_CLIENT: process.env['PAXOSD_CLIENT'] ?? '' };
 
   const compiled = LANGUAGES.filter(({ prepare }) => prepare !== undefined);
-  // All of them have requests logged while leaders die, in languages.test.ts.
+  // languages.test.ts covers leader kills for every language.
   for (const language of some(1, compiled)) {
     describeLanguage(language, () => {
       const command = (program: Program): string => language.command(program).join(' ');
 
-      itSlow('answer each request of a load once, over a failover', async () => {
+      itSlow('execute each of many concurrent requests once across a failover', async () => {
         const all = await cluster({ nodes: 3, app: `${command('driver')} app` });
         const driver = new Driver(language, credentials);
         driver.send({ do: 'open', client: 'c', servers: all.servers });
@@ -41,7 +41,7 @@ describe('integration: applications and clients in compiled languages', function
         expect(values.map((value) => logged.get(value))).to.deep.equal(entries);
       });
 
-      it('put a key, and find it after a failover', async () => {
+      it('put a key and read it after a failover', async () => {
         const all = await cluster({ nodes: 3, app: command('kvapp') });
         const kv = (...words: string[]): Promise<unknown> =>
           new RunningProgram(language, 'kvclient', [all.servers, ...words], credentials).ended();

@@ -5,20 +5,20 @@ import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, PROJECT } from '../support/process.js';
 import { itSlow } from '../faults/support/mode.js';
 
-/** An application whose accounts hold so much at most. */
+/** The command of `deposits-app.ts` with this account limit. */
 const withLimit = (limit: number, states = ''): string =>
   `'${process.execPath}' '${PROJECT}dist/test/support/deposits-app.js' ${limit} ${states}`;
 
-/** What a node says at /readyz, when it is something like this. */
+/** Waits until `/readyz` fails with a matching reason, or succeeds if `reason` is undefined. */
 function readiness(node: TestNode, reason: RegExp | undefined): Promise<unknown> {
   let last: unknown;
-  const look = async (): Promise<true | undefined> => {
+  const poll = async (): Promise<true | undefined> => {
     const { status, body } = await node.get('/readyz');
     last = { status, body };
     const isMeant = reason === undefined ? status === 200 : reason.test(String(body['reason']));
     return isMeant && status === (reason === undefined ? 200 : 503) ? true : undefined;
   };
-  return eventually(`${node.name} to be ${reason?.source ?? 'ready'}`, look, { seen: () => last });
+  return eventually(`${node.name} to be ${reason?.source ?? 'ready'}`, poll, { seen: () => last });
 }
 
 async function restart(node: TestNode, app: string): Promise<void> {
@@ -26,15 +26,15 @@ async function restart(node: TestNode, app: string): Promise<void> {
   await node.start('--app', app);
 }
 
-/** Resolves, when all nodes that run know of it, to the version that decides, if it is another one than before. */
+/** Waits until all running nodes report the same active version, other than `before`, and returns it. */
 const active = (all: Cluster, before?: string): Promise<string> =>
-  eventually('another version that decides', async () => {
+  eventually('a new active version', async () => {
     const states = await Promise.all(all.running.map((node) => node.status()));
     const [first, ...others] = states.map((status) => status?.deciding ?? undefined);
     return first !== before && others.every((other) => other === first) ? first : undefined;
   });
 
-/** What each node's metric says of it. */
+/** Returns `paxosd_application_waits` of each node. */
 async function waiting(all: Cluster): Promise<number[]> {
   const samples = await samplesOf(all);
   return [...samples].flatMap(([series, value]) =>
@@ -42,7 +42,7 @@ async function waiting(all: Cluster): Promise<number[]> {
   );
 }
 
-describe('integration: another version of an application', function () {
+describe('integration: a new application version', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
@@ -54,23 +54,23 @@ describe('integration: another version of an application', function () {
     return answers;
   };
 
-  it('waits on the first machine, takes over with the second, and gives back in the same way', async () => {
+  it('is on standby on the first node, becomes active with the second, and can be rolled back the same way', async () => {
     const all = await cluster({ nodes: 3, app: withLimit(9999, 'saves'), flags: ['--app-on', 'all'] });
     expect(await deposits(all, 'ann 900', 'ann 600')).to.deep.equal(['ann has 900', 'ann has 1500']);
     const old = await active(all);
     const { leader, followers } = await all.roles();
     const [first, second] = followers as [TestNode, TestNode];
-    // What a node has yet to hear of when it stops, the new version answers after it.
+    // Otherwise the new version would execute the entries that the node had not yet learned.
     await all.settled();
 
-    // The new version goes on from what the old one has saved, and doesn't answer these requests again.
+    // The new version loads the old version's snapshot instead of executing these requests again.
     await readiness(first, undefined);
     await restart(first, withLimit(1000, 'cannot-load'));
     await readiness(first, /is blocked: the application cannot load its state/);
     await restart(first, withLimit(1000, 'saves'));
     await readiness(first, undefined);
     expect(await deposits(all, 'bob 2000')).to.deep.equal(['bob has 2000']);
-    const members = await eventually('a difference to be shown', async () => {
+    const members = await eventually('a reported difference', async () => {
       const { stdout } = await all.command('members', second.name);
       return /has 2000/.test(stdout) ? stdout : undefined;
     });
@@ -79,7 +79,7 @@ describe('integration: another version of an application', function () {
       /the first difference is at entry \d+: bob 2000\n +\w+ +bob has 2000\n +\w+ +too much/,
     );
     const status = await all.command('status', leader.http_port);
-    expect(status.stdout, 'the same as "paxosd members" says').to.match(
+    expect(status.stdout, 'the same report as "paxosd members"').to.match(
       /^Version \w+ of the application is active\.$/m,
     );
     expect(status.stdout).to.match(/^ +\w+ +too much$/m);
@@ -94,15 +94,15 @@ describe('integration: another version of an application', function () {
       'too much',
       'cora has 7',
     ]);
-    expect((await all.client().read('ann')).value, 'what was answered stays').to.equal('ann has 1500');
+    expect((await all.client().read('ann')).value, 'an acknowledged balance').to.equal('ann has 1500');
 
-    // The way back: the machine that still has the old version counts.
+    // Roll back. The node that still has the old version counts towards the majority.
     await restart(first, withLimit(9999, 'saves'));
     expect(await active(all, next)).to.equal(old);
     expect(await deposits(all, 'ann 0', 'cora 1001')).to.deep.equal(['ann has 1500', 'cora has 1008']);
   });
 
-  itSlow('goes on where all nodes were stopped at once, with what was saved then', async () => {
+  itSlow('continues from the snapshots taken at shutdown when all nodes restart with it', async () => {
     const all = await cluster({ nodes: 3, app: withLimit(9999, 'saves'), flags: ['--app-on', 'all'] });
     expect(await deposits(all, 'ann 900', 'ann 600')).to.deep.equal(['ann has 900', 'ann has 1500']);
     await active(all);
@@ -113,7 +113,7 @@ describe('integration: another version of an application', function () {
   });
 
   itSlow(
-    'answers nobody where it would have to take back what it can’t go on from, until one has the old one again',
+    'that diverges without a snapshot serves no requests until the old version returns or paxosd rewrite is run',
     async () => {
       const all = await cluster({ nodes: 3, app: withLimit(9999), flags: ['--app-on', 'all'] });
       const restartAll = async (limit: number): Promise<void> => {
@@ -124,7 +124,7 @@ describe('integration: another version of an application', function () {
       await active(all);
 
       await restartAll(1600);
-      expect(await deposits(all, 'ann 0'), 'a version that has answered alike').to.deep.equal([
+      expect(await deposits(all, 'ann 0'), 'a version with identical responses').to.deep.equal([
         'ann has 1500',
       ]);
       await restartAll(1000);

@@ -12,7 +12,7 @@ describe(`integration: Python${PYTHON ? '' : ' (skipped: no python3 on PATH)'}`,
   const when = PYTHON ? it : it.skip;
 
   (PYTHON ? itSlow : it.skip)(
-    'a Python application and a Python client against TypeScript nodes, over a failover',
+    'the Python application and client put and get a key across a failover',
     async () => {
       const all = await cluster({ nodes: 3, app: `python3 ${DIRECTORY}/kvapp.py` });
       const kv = async (...words: string[]): Promise<string> => {
@@ -38,7 +38,7 @@ describe(`integration: Python${PYTHON ? '' : ' (skipped: no python3 on PATH)'}`,
     },
   );
 
-  when('Fauerbach: the printing application in Python', async () => {
+  when('Fauerbach: printapp.py prints each executed request', async () => {
     const all = await cluster({ nodes: 1, app: `python3 ${DIRECTORY}/printapp.py` });
     const { id, no, entry } = await all.client().request('move\nthe ship');
     const line = `app | entry ${entry}, client ${id}, request ${no}: "move\\nthe ship"`;

@@ -14,37 +14,37 @@ function numberIn({ value }: Answer): number {
   return Number((JSON.parse(value) as { readonly value: string }).value);
 }
 
-/** The number that a read finds. */
+/** Reads the number stored under the key. */
 async function read(client: Client, options: ReadOptions = {}): Promise<number> {
   return numberIn(await client.read(GET, { timeout_ms: 30_000, ...options }));
 }
 
-/** What is put last: whoever watches has seen all then. */
+/** The final value, at which watchers stop. */
 const LAST = 1_000_000_000;
 
-/** Watches until the last number, and says how many it was told. None may be older than the one before. */
+/** Watches until `LAST`, expects no update to be older than the previous one, and returns the number of updates. */
 async function watchAll(client: Client): Promise<number> {
-  let [told, latest] = [0, 0];
+  let [updates, latest] = [0, 0];
   for await (const { value } of client.watch(GET, { timeout_ms: 30_000 })) {
     const n = Number((JSON.parse(value) as { readonly value?: string }).value ?? 0);
-    expect(n, 'older than what it was told before').to.be.above(latest - 1);
-    [told, latest] = [told + 1, n];
+    expect(n, 'the watched value').to.be.above(latest - 1);
+    [updates, latest] = [updates + 1, n];
     if (n === LAST) break;
   }
-  return told;
+  return updates;
 }
 
-/** Where every node has an application that is ready. */
+/** Runs the application on every node. */
 const EVERYWHERE = { nodes: 3, app: 'kvapp', flags: ['--app-on', 'all'] };
 
-describe('integration: reads off the log', function () {
+describe('integration: reads that bypass the log', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('take no entry, and find what was put just before', async () => {
+  it('add no entry, and return the latest write', async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp' });
     const [writer, reader] = [all.client(), all.client()];
-    // Its application has answered, and so is there; while it is being started a leader logs reads, too.
+    // A response proves that the application has started. Until then, the leader logs reads too.
     await writer.request(put(2));
     for (let n = 3; n < 40; n++) {
       await writer.request(put(n));
@@ -57,65 +57,62 @@ describe('integration: reads off the log', function () {
     );
   });
 
-  itSlow(
-    'never go back while one leader after the other is killed, nor do those that are watched',
-    async () => {
-      const all = await cluster(EVERYWHERE);
-      const limits = { silence_ms: 500, greeting_ms: 500 };
-      const writer = all.client(limits);
-      await writer.request(put(0));
-      let written = 0;
-      let reads = 0;
-      let going = true;
-      const write = async (): Promise<void> => {
-        for (let n = 1; going; n++) {
-          await writer.request(put(n), { timeout_ms: 30_000 });
-          written = n;
-        }
-      };
-      const writing = write();
-      // One of the leader, the others of any node, each beginning with another.
-      const reading = [false, true, true].map(async (anywhere, i) => {
-        const names = all.nodes.map(({ name }) => name);
-        const reader = all.client({ ...limits, servers: [...names.slice(i), ...names.slice(0, i)] });
-        for (let latest = 0; going; reads++) {
-          const least = Math.max(written, latest);
-          latest = await read(reader, { anywhere });
-          expect(latest, 'older than what had been answered before').to.be.at.least(least);
-        }
-      });
-      const watching = all.nodes.map(({ name }, i) => {
-        const others = all.nodes.filter((_, j) => j !== i);
-        return watchAll(all.client({ ...limits, servers: [name, ...others.map((other) => other.name)] }));
-      });
-      const failed = Promise.race([writing, ...reading, ...watching]);
-      for (let round = 0; round < 2; round++) {
-        const leader = await all.leader();
-        for (const kill of [true, false]) {
-          const goal = reads + 50;
-          const look = (): true | undefined => (reads >= goal ? true : undefined);
-          await Promise.race([failed, eventually('more reads', look, { timeout_ms: 30_000 })]);
-          if (kill) await leader.kill();
-        }
-        await leader.start();
+  itSlow('and watches never return an older value while leaders are killed', async () => {
+    const all = await cluster(EVERYWHERE);
+    const limits = { silence_ms: 500, greeting_ms: 500 };
+    const writer = all.client(limits);
+    await writer.request(put(0));
+    let written = 0;
+    let reads = 0;
+    let going = true;
+    const write = async (): Promise<void> => {
+      for (let n = 1; going; n++) {
+        await writer.request(put(n), { timeout_ms: 30_000 });
+        written = n;
       }
-      going = false;
-      await Promise.all([writing, ...reading]);
-      await writer.request(put(LAST), { timeout_ms: 30_000 });
-      for (const told of await Promise.all(watching)) expect(told).to.be.above(10);
-    },
-  );
+    };
+    const writing = write();
+    // One reader uses the leader. The others read from any node, and start at different ones.
+    const reading = [false, true, true].map(async (anywhere, i) => {
+      const names = all.nodes.map(({ name }) => name);
+      const reader = all.client({ ...limits, servers: [...names.slice(i), ...names.slice(0, i)] });
+      for (let latest = 0; going; reads++) {
+        const least = Math.max(written, latest);
+        latest = await read(reader, { anywhere });
+        expect(latest, 'the value, which must not be older than an earlier response').to.be.at.least(least);
+      }
+    });
+    const watching = all.nodes.map(({ name }, i) => {
+      const others = all.nodes.filter((_, j) => j !== i);
+      return watchAll(all.client({ ...limits, servers: [name, ...others.map((other) => other.name)] }));
+    });
+    const failed = Promise.race([writing, ...reading, ...watching]);
+    for (let round = 0; round < 2; round++) {
+      const leader = await all.leader();
+      for (const kill of [true, false]) {
+        const goal = reads + 50;
+        const poll = (): true | undefined => (reads >= goal ? true : undefined);
+        await Promise.race([failed, eventually('more reads', poll, { timeout_ms: 30_000 })]);
+        if (kill) await leader.kill();
+      }
+      await leader.start();
+    }
+    going = false;
+    await Promise.all([writing, ...reading]);
+    await writer.request(put(LAST), { timeout_ms: 30_000 });
+    for (const updates of await Promise.all(watching)) expect(updates).to.be.above(10);
+  });
 
-  it('are answered by every node, as new as by the leader, and older without one', async () => {
+  it('return the latest write at every node, and a stale value without a quorum if age_ms allows it', async () => {
     const all = await cluster(EVERYWHERE);
     const writer = all.client();
     await writer.request(put(1));
     const readers = all.nodes.map(({ name }) => all.client({ servers: name }));
     for (const reader of readers) {
-      // Until its application is there, the leader answers for it.
+      // The leader serves the read until this node's application has started.
       const first = async (): Promise<true | undefined> =>
         (await reader.read(GET, { anywhere: true })).id === 0 ? true : undefined;
-      await eventually('an answer of its own', first, { timeout_ms: 30_000 });
+      await eventually('a local response', first, { timeout_ms: 30_000 });
     }
     for (let n = 2; n < 12; n++) {
       await writer.request(put(n));
@@ -131,14 +128,14 @@ describe('integration: reads off the log', function () {
     expect([answer.id, numberIn(answer)]).to.deep.equal([0, 11]);
   });
 
-  it('are logged where no application answers them, with the same answer', async () => {
+  it('are executed through the log if there is no application, while watches are rejected', async () => {
     const all = await cluster({ nodes: 3 });
     const client = all.client();
     const watched = await client
       .watch('anything')
       .next()
       .catch((error: unknown) => error);
-    expect(watched, 'is never logged').to.include({ code: 'not-connected' });
+    expect(watched, 'a watch').to.include({ code: 'not-connected' });
     const first = await client.read('anything');
     expect(first.value).to.equal('anything');
     expect((await client.read('more')).entry).to.equal(first.entry + 1);

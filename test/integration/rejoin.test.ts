@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import type { Client } from '../../clients/typescript/index.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 
-/** More than an acceptor's window and than what nodes keep in memory. */
+/** More than an acceptor's window and than the entries that nodes cache in memory. */
 const MISSED_ENTRIES = 5_500;
 
 async function writeMany(clients: readonly Client[], count: number): Promise<void> {
@@ -14,11 +14,11 @@ async function writeMany(clients: readonly Client[], count: number): Promise<voi
   );
 }
 
-describe('integration: those who fell behind', function () {
+describe('integration: catch-up', function () {
   this.timeout(2 * TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it(`Fauerbach: reconciliation: a node that missed ${MISSED_ENTRIES} entries catches up and can lead`, async () => {
+  it(`Fauerbach: a node that missed ${MISSED_ENTRIES} entries catches up durably and completes a quorum`, async () => {
     const all = await cluster({ nodes: 3 });
     const { follower: absent } = await all.roles();
     await all.client().request('before');
@@ -36,7 +36,7 @@ describe('integration: those who fell behind', function () {
     expect(log.map(({ entry }) => entry)).to.eql(Array.from({ length: count }, (_, i) => i));
     expect(log).to.eql(await all.log(present, count));
 
-    // Its own disk holds all of it: with either of the others it goes on, and old entries are read back.
+    // It has stored all entries: after a restart it serves old ones and forms a quorum with one other node.
     await absent.kill();
     await present.kill();
     await all.start([absent]);
@@ -47,7 +47,7 @@ describe('integration: those who fell behind', function () {
     expect(await all.settled([absent, third], count + 1)).to.be.above(count);
   });
 
-  it('an application that starts when there are thousands of entries is given all of them in order', async () => {
+  it('an application that starts on a log of thousands of entries executes all of them', async () => {
     const all = await cluster({ nodes: 1 });
     await writeMany([all.client(), all.client()], 2_000);
     const node = all.nodes[0]!;

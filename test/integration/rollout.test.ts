@@ -38,7 +38,7 @@ describe('integration: rollouts that go wrong', function () {
   const app = (word: string, traits = 'none'): string =>
     `'${process.execPath}' '${directory}/app/app.mjs' ${word} ${traits}`;
 
-  async function ask(all: Cluster, value = 'next'): Promise<string> {
+  async function request(all: Cluster, value = 'next'): Promise<string> {
     const client = all.client();
     return (await client.request(value).finally(() => client.close())).value;
   }
@@ -46,7 +46,7 @@ describe('integration: rollouts that go wrong', function () {
   /** Starts a cluster and waits until the log names its version. */
   async function start(nodes: number, command: string, ...flags: string[]): Promise<Cluster> {
     const all = await cluster({ nodes, app: command, flags: ['--app-on', 'all', ...flags] });
-    await ask(all);
+    await request(all);
     await Promise.all(
       all.nodes.map((node) => node.until('a version', ({ deciding: active }) => Boolean(active))),
     );
@@ -86,7 +86,7 @@ describe('integration: rollouts that go wrong', function () {
     const { leader, followers } = await all.roles();
     await succeed(leader, 'remove', followers[0]!.name, '--ask', leader.name);
     await followers[0]!.kill();
-    expect(await ask(all)).to.equal('seat 2');
+    expect(await request(all)).to.equal('seat 2');
     const poison = all.client().request('poison', { timeout_ms: TEST_TIMEOUT_MS });
     await leader.until('a crash loop', ({ app }) => 'failing_entry' in app && app.failing_entry !== null);
     await restart(leader, app('place', 'state'));
@@ -99,7 +99,7 @@ describe('integration: rollouts that go wrong', function () {
       const all = await start(1, app('seat', 'state'));
       const node = all.nodes[0]!;
       await restart(node, app('place', 'state'));
-      expect(await ask(all)).to.equal('place 2');
+      expect(await request(all)).to.equal('place 2');
       const backup = await backUp(all, node);
       await node.kill();
       return { all, backup };
@@ -115,7 +115,7 @@ describe('integration: rollouts that go wrong', function () {
     it('continue with the new version', async () => {
       const { all, backup } = await upgradeAndBackUp();
       await restore(all, backup);
-      expect(await ask(all)).to.equal('place 3');
+      expect(await request(all)).to.equal('place 3');
     });
 
     itSlow('warn in recover if the other directory predates the upgrade', async () => {
@@ -123,7 +123,7 @@ describe('integration: rollouts that go wrong', function () {
       const old = all.nodes[0]!;
       const backup = await backUp(all, old);
       await restart(old, app('place', 'state'));
-      await ask(all);
+      await request(all);
       await old.kill();
       rmSync(join(old.directory, 'snapshots'), { recursive: true });
       const { name, directory } = await all.another();
@@ -150,7 +150,7 @@ describe('integration: rollouts that go wrong', function () {
         node.directory,
       );
       await node.start('--app', app('place', 'state'));
-      expect(await ask(all)).to.equal('place 3');
+      expect(await request(all)).to.equal('place 3');
     });
 
     itSlow('report a continuous backup without the snapshot', async () => {
@@ -161,10 +161,10 @@ describe('integration: rollouts that go wrong', function () {
           .filter((name) => /\/snapshots\/\d[^/]*$/.test(name))
           .toSorted();
       await restart(node, app('seat', 'state'), '--backup-to', store);
-      await ask(all);
+      await request(all);
       await eventually('the first snapshot', () => manifests()[0]);
       await restart(node, app('place', 'state'), '--backup-to', store);
-      expect(await ask(all)).to.equal('place 3');
+      expect(await request(all)).to.equal('place 3');
       const newest = await eventually('the second snapshot', () => manifests()[1]);
       await node.process.end('SIGTERM');
       await succeed(node, 'backup', '--check', store);
@@ -184,7 +184,7 @@ describe('integration: rollouts that go wrong', function () {
       await restart(node, app('place', 'state'), '--app-version', 'replayed');
       const [, entry = ''] = /paxosd rewrite (\d+)/.exec(await blocked(node, /paxosd rewrite/)) ?? [];
       await succeed(node, 'rewrite', entry, '--ask', node.name);
-      expect(await ask(all)).to.equal('place 3');
+      expect(await request(all)).to.equal('place 3');
     });
   });
 
@@ -200,7 +200,7 @@ describe('integration: rollouts that go wrong', function () {
       const { stdout } = await all.command('members', leader.name);
       return /on members \d and \d is blocked: .*not serializable/.test(stdout) || undefined;
     });
-    expect(await ask(all)).to.equal('seat 2');
+    expect(await request(all)).to.equal('seat 2');
   });
 
   itSlow('remember a crash of the standby after the next snapshot', async () => {
@@ -208,10 +208,10 @@ describe('integration: rollouts that go wrong', function () {
     const { follower } = await all.roles();
     await restart(follower, app('seat', 'state,crashes'));
     await ready(follower);
-    await ask(all, 'poison');
+    await request(all, 'poison');
     await blocked(follower, /crashed at entry/);
     await eventually('a run from a later snapshot', async () => {
-      await ask(all, 'x'.repeat(20_000));
+      await request(all, 'x'.repeat(20_000));
       return (await follower.status())?.app.state === 'connected' || undefined;
     });
     await blocked(follower, /crashed at entry/);
@@ -223,13 +223,13 @@ describe('integration: rollouts that go wrong', function () {
     const { leader, followers } = await all.roles();
     for (const node of followers) await restart(node, app('place', 'state'));
     await eventually('a cutover', async () => {
-      await ask(all);
+      await request(all);
       return (await leader.status())?.deciding === 'one+changed.1' || undefined;
     });
     await restart(leader, app('place', 'state'));
     await Promise.all(all.nodes.map((node) => ready(node)));
     await (await all.leader()).kill();
-    expect(await ask(all)).to.match(/^place /);
+    expect(await request(all)).to.match(/^place /);
   });
 
   itSlow('replay a log with an oversized response and lost digests', async () => {
@@ -244,12 +244,12 @@ describe('integration: rollouts that go wrong', function () {
     await Promise.all(all.nodes.map((node) => node.kill()));
     for (const node of all.nodes) rmSync(join(node.directory, 'answers'));
     await Promise.all(all.nodes.map((node) => node.start()));
-    expect(await ask(all)).to.equal('seat 402');
+    expect(await request(all)).to.equal('seat 402');
     for (const node of all.nodes) {
       await restart(node, app('seat', 'state'));
       await ready(node);
     }
-    expect(await ask(all)).to.equal('seat 403');
+    expect(await request(all)).to.equal('seat 403');
   });
 
   itSlow('block a replay that could change reads, unless the version is declared equal', async () => {
@@ -261,6 +261,6 @@ describe('integration: rollouts that go wrong', function () {
       await restart(node, app('seat', 'reads,state'), '--app-version', version);
       await ready(node);
     }
-    expect(await ask(all)).to.equal('seat 2');
+    expect(await request(all)).to.equal('seat 2');
   });
 });

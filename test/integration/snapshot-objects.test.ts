@@ -8,8 +8,8 @@ import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cl
 import { PROJECT } from '../support/process.js';
 import { backUp, rebuildAt, succeed } from '../support/restoring.js';
 
-const objectsApp = (folder: string): string =>
-  `'${process.execPath}' '${PROJECT}dist/test/support/objects-app.js' '${folder}'`;
+const objectsApp = (directory: string): string =>
+  `'${process.execPath}' '${PROJECT}dist/test/support/objects-app.js' '${directory}'`;
 
 const OPTIONS = {
   nodes: 3,

@@ -6,20 +6,20 @@ describe('integration: status over HTTP', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
-  it('/healthz, /readyz and /status tell a node without a leader from a cluster that works', async () => {
+  it('/healthz, /readyz and /status distinguish a healthy cluster from a node without a leader', async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp' });
     const { leader, followers } = await all.roles();
     await all.client().request('{"op":"put","key":"k","value":"v"}');
     const chosen = await all.settled(all.nodes, 1);
     const { status, body } = await leader.get('/readyz');
-    // Where nodes have a key, everybody gets a yes or no only.
-    const told = testToken() === undefined ? { leader: leader.name } : {};
+    // With a cluster key, `/readyz` reports only readiness.
+    const details = testToken() === undefined ? { leader: leader.name } : {};
     expect(status).to.equal(200);
-    expect(body).to.include({ ready: true, ...told });
+    expect(body).to.include({ ready: true, ...details });
 
-    // The log names the version of the application right behind the first request.
+    // The entry with the application version follows the first request.
     const at_leader = await leader.until(
-      'an application that has all',
+      'an application that has caught up',
       ({ app, entries: { accepted, applied } }) => app.state === 'connected' && accepted === applied,
     );
     expect(at_leader).to.deep.include({
@@ -36,8 +36,8 @@ describe('integration: status over HTTP', function () {
       expect(peer.last_message).to.be.a('string');
       expect(peer.last_heard_ms_ago).to.be.a('number');
     }
-    // It hears from the leader, a heartbeat later, that the application is there.
-    const at_follower = await followers[0]!.until('a leader that answers', ({ ready }) => ready);
+    // The follower learns from the next heartbeat that the leader's application is connected.
+    const at_follower = await followers[0]!.until('a ready leader', ({ ready }) => ready);
     expect(at_follower).to.deep.include({ role: 'follower', leader: leader.name, ready: true });
     expect(at_follower.promised_round).to.equal(at_leader.promised_round);
     expect(at_follower.app.state).to.equal('stopped');

@@ -8,7 +8,7 @@ import { paxosd, PROJECT, type Program } from '../support/process.js';
 
 const SAVING_APP = `'${process.execPath}' '${PROJECT}dist/test/support/saving-app.js'`;
 
-/** Runs the command behind it on a terminal of its own, and passes on what is written there. */
+/** A command prefix that runs a program on a pseudoterminal and forwards its output. */
 const ON_TERMINAL = [
   'python3',
   '-c',
@@ -17,22 +17,22 @@ const ON_TERMINAL = [
 
 const MIB = 2 ** 20;
 
-/** Large enough that much can happen before it is across, at the pace of a node that has clients. */
+/** Large enough for the transfer to be interrupted at the rate of a node under load. */
 const STATE_BYTES = 48 * MIB;
 
-const REQUESTS_AT_ONCE = 20;
+const CONCURRENT_REQUESTS = 20;
 
-/** Has requests logged until `isEnough`. */
+/** Sends requests until `isEnough` is true. */
 async function logUntil(all: Cluster, isEnough: () => boolean | Promise<boolean>): Promise<void> {
   const client = all.client();
   while (!(await isEnough()))
-    await Promise.all(Array.from({ length: REQUESTS_AT_ONCE }, () => client.request('x')));
+    await Promise.all(Array.from({ length: CONCURRENT_REQUESTS }, () => client.request('x')));
 }
 
 const countOf = (node: TestNode, code: string): number => node.process.log(code).length;
 
-/** Resolves when so much of a snapshot has come. */
-async function untilCome(node: TestNode, bytes: number): Promise<number> {
+/** Waits until the node has received `bytes` of a snapshot. */
+async function untilReceived(node: TestNode, bytes: number): Promise<number> {
   const { snapshots } = await node.until(
     `${bytes} bytes of a snapshot`,
     (status) => (status.snapshots?.coming?.bytes ?? 0) >= bytes,
@@ -40,32 +40,35 @@ async function untilCome(node: TestNode, bytes: number): Promise<number> {
   return snapshots?.coming?.bytes ?? 0;
 }
 
-/** An application that takes its time to load is shown on a terminal, below all else that is written there, and by status. */
+/** Expects that a slow snapshot load appears in `paxosd status` and in a temporary progress line on the terminal. */
 async function expectShown(all: Cluster, node: TestNode, text: string, launch: () => Program): Promise<void> {
   const slow = join(all.directory, 'wait-to-load');
   await writeFile(slow, '');
   const terminal = launch();
   await terminal.until(
-    'a line at the bottom',
+    'the progress line',
     () => terminal.stdout.includes(`\r\u001b[K${text}: `) || undefined,
   );
   const { stdout: status } = await all.command('status', node.http_port);
   expect(status).to.contain(`${node.name} is loading the application snapshot: `);
   await rm(slow);
-  await terminal.until('its end', () => terminal.stdout.endsWith('\r\u001b[K') || undefined);
+  await terminal.until(
+    'the removal of the progress line',
+    () => terminal.stdout.endsWith('\r\u001b[K') || undefined,
+  );
   await all.command('done', node.name);
-  expect((await terminal.over('the end of the node')).code).to.equal(0);
-  // Whatever was drawn on a line is gone when another text begins there.
+  expect((await terminal.over('the exit of the node')).code).to.equal(0);
+  // Erasing a line removes the text before it.
   const lines = terminal.stdout.split('\r\n').map((line) => line.slice(line.lastIndexOf('\u001b[K') + 1));
   expect(lines.filter((line) => line.includes(text))).to.be.empty;
 }
 
-describe('integration: snapshots on their way to a node that was away', function () {
+describe('integration: snapshot transfers to a lagging node', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
   itSlow(
-    'row 82: go on where they were, after death of the receiver and of the sender, and votes go on all the time',
+    'row 82: resume after the receiver and the sender are killed, while the receiver keeps voting',
     async () => {
       const all = await cluster({
         nodes: 3,
@@ -78,7 +81,7 @@ describe('integration: snapshots on their way to a node that was away', function
       await away.kill();
       await logUntil(all, () => countOf(other, 'snapshot') === 1);
       await all.client().request(`grow ${STATE_BYTES}`);
-      // The leader copies the large one, unless the log grows too much meanwhile.
+      // The leader copies the large snapshot from the follower, unless the log grows too much in the meantime.
       await logUntil(all, async () => {
         const { app } = (await other.status()) ?? {};
         return (
@@ -88,48 +91,48 @@ describe('integration: snapshots on their way to a node that was away', function
       await other.process.logged('journal-compacted');
       await logUntil(all, () => countOf(leader, 'snapshot-coming') > 1);
       await leader.process.logged('journal-compacted');
-      expect(countOf(leader, 'snapshot'), 'snapshots of the leader’s own').to.equal(0);
+      expect(countOf(leader, 'snapshot'), 'snapshots saved by the leader').to.equal(0);
 
       await other.kill();
       await away.start();
-      const came = await untilCome(away, STATE_BYTES / 16);
+      const received = await untilReceived(away, STATE_BYTES / 16);
       await away.kill();
       await away.start();
       const resumed = await away.process.logged('snapshot-resumed');
-      expect(resumed['bytes']).to.be.within(came, STATE_BYTES);
-      // Nothing can be logged without its vote.
+      expect(resumed['bytes']).to.be.within(received, STATE_BYTES);
+      // Every commit now needs the receiver's vote.
       let isOver = false;
       const load = logUntil(all, () => isOver);
-      await untilCome(away, Number(resumed['bytes']) + MIB);
+      await untilReceived(away, Number(resumed['bytes']) + MIB);
       await other.start();
       expect(countOf(away, 'snapshot-received')).to.equal(0);
       await leader.kill();
       isOver = true;
       await load;
       await away.process.logged('snapshot-received');
-      expect(countOf(away, 'snapshot-coming'), 'snapshots begun anew').to.equal(0);
-      // The application looks whether what it is given is what was saved.
-      await away.until('an application that goes on with it', ({ app, entries }) => {
+      expect(countOf(away, 'snapshot-coming'), 'restarted transfers').to.equal(0);
+      // The application verifies the checksum of the snapshot.
+      await away.until('an application that has caught up', ({ app, entries }) => {
         return 'done' in app && app.done === entries.chosen;
       });
       expect(countOf(away, 'app-exited')).to.equal(0);
     },
   );
 
-  itSlow('are left alone where any node still has the log', async () => {
+  itSlow('are not used if any node still has the missing entries', async () => {
     const flags = ['--app-on', 'all'];
     const all = await cluster({ nodes: 3, app: SAVING_APP, segment_bytes: 32 * 1024, flags, starting: [] });
     const [keeps, cuts, away] = all.nodes as [TestNode, TestNode, TestNode];
     const often = ['--snapshot-log-bytes', String(32 * 1024)];
     await Promise.all([keeps.start(), cuts.start(...often), away.start()]);
-    // The cluster has to agree first that logs may end.
+    // The cluster must first agree to enable log compaction.
     await logUntil(all, () => countOf(cuts, 'snapshot') > 0);
     await away.kill();
     await logUntil(all, () => countOf(cuts, 'journal-compacted') > 1);
     await away.start();
     const { entries } = (await cuts.status())!;
     const { snapshots } = await away.until(
-      'all that it has missed',
+      'its catch-up',
       ({ entries: own }) => own.chosen >= entries.chosen,
     );
     expect(snapshots?.log_from).to.equal(0);
@@ -137,7 +140,7 @@ describe('integration: snapshots on their way to a node that was away', function
   });
 
   itSlow(
-    'row 83: are not for earlier releases, and an application that can load no state heals when it is put back',
+    'row 83: are not offered to old releases, and a failing or slow snapshot load is reported and retried',
     async () => {
       const all = await cluster({
         nodes: 1,
@@ -149,7 +152,7 @@ describe('integration: snapshots on their way to a node that was away', function
       await logUntil(all, () => countOf(node, 'journal-compacted') > 0);
       const { value: count } = await all.client().request('x');
 
-      // Release 0.1.0 asks its peers for the log like this, and can't take a snapshot.
+      // Release 0.1.0 requests the log this way, and does not support snapshots.
       const peer = await all.connect(node);
       peer.send({ type: 13, request: { noset: true } });
       const refusal = await peer.next();
@@ -160,7 +163,7 @@ describe('integration: snapshots on their way to a node that was away', function
       const broken = join(all.directory, 'cant-load');
       await writeFile(broken, '');
       await node.start();
-      // Three times the newest state, then the one before.
+      // The node tries the newest snapshot three times, and then the previous one.
       await node.process.until('four failures', () =>
         countOf(node, 'app-load-failed') < 4 ? undefined : true,
       );
@@ -174,7 +177,7 @@ describe('integration: snapshots on their way to a node that was away', function
 
       await node.kill();
       await expectShown(all, node, 'loading the application snapshot', () => node.launchUnder(ON_TERMINAL));
-      // The same node, as `paxosd cluster` finds it.
+      // Rename the directory so that `paxosd cluster` starts the same node.
       await rename(node.directory, join(all.directory, `node-${node.port}`));
       const places = [
         '--base-port',

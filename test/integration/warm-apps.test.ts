@@ -6,30 +6,30 @@ import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../sup
 import type { TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';
 
-/** The process of a node's application, once that has had all that is chosen. */
+/** Waits until a node's application has executed all chosen entries, and returns its pid. */
 async function readyApp(node: TestNode): Promise<number> {
   const { app } = await node.until(
-    'an application that has had the log',
+    'an application that has caught up',
     ({ app, entries }) => 'done' in app && app.done === entries.chosen,
   );
   return 'pid' in app ? (app.pid ?? 0) : 0;
 }
 
-/** On one machine it has to be asked for. */
+/** This is not the default when the nodes share a machine. */
 const EVERYWHERE = ['--app-on', 'all'];
 
-/** How often a node gave way because of its application. */
-function gaveWay(node: TestNode): number {
+/** Counts a node's step-downs that its application has caused. */
+function stepDowns(node: TestNode): number {
   return node.process.log('abdicated').filter(({ msg }) => msg.includes('application')).length;
 }
 
 describe('integration: applications on every node', function () {
   this.timeout(TEST_TIMEOUT_MS);
 
-  describe('in one cluster, of which all nodes run again after each', () => {
+  describe('in a shared cluster', () => {
     const shared = useSharedCluster(() => ({ nodes: 3, app: TEST_APP, flags: EVERYWHERE }));
 
-    it('a new leader answers from the application that it has had all along, and who asks again gets the first answer', async () => {
+    it('a new leader uses its already running application, and a retry gets the original response', async () => {
       const all = shared();
       const { raw, id, leader } = await all.session();
       for (const no of [1, 2, 3]) {
@@ -48,41 +48,43 @@ describe('integration: applications on every node', function () {
       await leader.start();
     });
 
-    it('row 62: a leader whose application is killed gives way to one whose application runs', async () => {
+    it('row 62: a leader whose application is killed transfers leadership to a node with a running one', async () => {
       const all = shared();
       const client = all.client();
       const place = Number((await client.request('first')).value.replace(':first', ''));
       const leader = await all.leader();
       await Promise.all(all.nodes.map(readyApp));
-      const before = gaveWay(leader);
+      const before = stepDowns(leader);
       process.kill(await readyApp(leader), 'SIGKILL');
       expect((await client.request('second')).value).to.equal(`${place + 1}:second`);
-      await eventually('that it gave way', () => gaveWay(leader) > before || undefined);
-      expect(gaveWay(leader)).to.equal(before + 1);
-      // It is started again, and catches up.
+      await eventually('the step-down', () => stepDowns(leader) > before || undefined);
+      expect(stepDowns(leader)).to.equal(before + 1);
+      // The application is restarted and catches up.
       await readyApp(leader);
     });
 
     itSlow(
-      'row 62: a value that ends every application changes the leader once on each node at most',
+      'row 62: a value that crashes every application makes each node step down at most once',
       async () => {
         const all = shared();
-        const before = all.nodes.map(gaveWay);
+        const before = all.nodes.map(stepDowns);
         const cure = join(all.directory, 'cured');
         const answer = all.client().request(`die ${cure}`);
-        const named = all.nodes.map((node) => node.until('its name', ({ app }) => app.state === 'failing'));
+        const named = all.nodes.map((node) =>
+          node.until('a failing application', ({ app }) => app.state === 'failing'),
+        );
         await Promise.all(named);
         await writeFile(cure, '');
         expect((await answer).value).to.equal('survived');
         for (const [i, node] of all.nodes.entries())
-          expect(gaveWay(node) - before[i]!, node.name).to.be.at.most(1);
+          expect(stepDowns(node) - before[i]!, node.name).to.be.at.most(1);
       },
     );
   });
 
   const cluster = useClusters();
 
-  it('where nodes share a machine, and unless it is asked for, it runs on the leader only', async () => {
+  it('by default, only the leader runs the application when the nodes share a machine', async () => {
     const all = await cluster({ nodes: 3, app: TEST_APP });
     expect((await all.client().request('first')).value).to.equal('1:first');
     const { leader, followers } = await all.roles();

@@ -11,26 +11,28 @@ import { urlOf } from '../support/project.js';
 import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 /**
- * Each deliberate mistake of the core is seen by a net, and nothing is wrong there without it: so the nets have no hole of
- * that shape (tools/mutants/table.ts has the table). The plans in `plans` are runs of the simulator, named after their mutants.
+ * Checks that each mutant of the core (tools/mutants/table.ts) is detected, and that the same run passes without it.
+ * The files in `plans` are simulator plans, named after their mutants.
  */
 
 const PLANS = urlOf('test/mutants/plans/');
 const SCENARIOS = urlOf('test/scenarios/');
 
-/** Seeds that a plan gets: every change of the core moves the chances of a run about. */
+/** The number of seeds tried per plan, because any change to the core alters the random choices of a run. */
 const CANDIDATES = 100;
 
 /**
- * What a simulated cluster breaks with each mistake, as the simulator calls it. Three need more than chance:
+ * The kind of failure that the simulator reports for each mutant. Three need a specific plan:
  *
- * - `taken_taken_for_above` can't show where rounds never meet. The plan gives one node a list of agents with one address
- *   too many (`strange_lists`), so that its rounds meet those of others.
- * - `holes_unreported` only costs a round trip for each hole. The plan leaves very many of them in two followers whose
- *   leader is gone; then each stands before the other has reported all of its own, and they overtake each other for ever.
- * - `accept_over_chosen` is harmless to the votes. The harm is in the journal: the latest acceptance of an entry is what a
- *   peer is streamed. The plan delivers a deposed leader's request late to an agent that has learnt another value and never
- *   promised it away, and then makes this agent the leader from whom the others catch up.
+ * `taken_taken_for_above` requires colliding rounds. Its plan gives one node a member list with an extra address
+ * (`strange_lists`).
+ *
+ * `holes_unreported` only costs a round trip per hole. Its plan leaves many holes in two followers without a leader, so
+ * that each starts a new election before the other has finished reporting, indefinitely.
+ *
+ * `accept_over_chosen` affects the journal, not the votes: a peer is streamed the latest acceptance of an entry. Its
+ * plan delivers a deposed leader's request late to an agent that has learned another value without a higher promise,
+ * and then makes that agent the source for catch-up.
  */
 const SIMULATED: Readonly<Partial<Record<Mutant, string>>> = {
   promise_not_durable: '3 durable',
@@ -83,16 +85,16 @@ const SIMULATED: Readonly<Partial<Record<Mutant, string>>> = {
   unknown_is_alike: '15 versions',
 };
 
-interface Told {
+interface ScenarioCase {
   readonly scenario: string;
-  /** The scenario is told up to this command, and then goes on with `then`. */
+  /** The scenario runs up to this command, and continues with `then`. */
   readonly upto: string;
   readonly then: readonly string[];
   readonly breaks: RegExp;
 }
 
-/** Mistakes for whose harm too much has to come together by chance. */
-const TOLD: Readonly<Partial<Record<Mutant, Told>>> = {
+/** Mutants whose failure is too unlikely in a random run. */
+const IN_SCENARIOS: Readonly<Partial<Record<Mutant, ScenarioCase>>> = {
   leader_installs: {
     scenario: 'a-snapshot-for-a-deposed-leader.txt',
     upto: '> stream 0',
@@ -102,7 +104,7 @@ const TOLD: Readonly<Partial<Record<Mutant, Told>>> = {
   notice_after_foreign_learn: {
     scenario: 'trace-12-commit-notifications-of-a-deposed-leader.txt',
     upto: '> stream 0',
-    // The next message of a leader that should be none any more says that entry 0 is chosen.
+    // The deposed leader's next message claims that entry 0 is chosen.
     then: ['client ann request no=2 value=y', 'deliver all'],
     breaks: /an agent considers an unchosen value chosen/,
   },
@@ -168,14 +170,14 @@ const TOLD: Readonly<Partial<Record<Mutant, Told>>> = {
   },
 };
 
-/** Mistakes about members that come and go, which a bag of messages shows in no time (test/core/random-network.test.ts). */
-const DRAWN: Readonly<Partial<Record<Mutant, RegExp>>> = {
+/** Membership mutants, which a random network detects quickly (test/core/random-network.test.ts). */
+const IN_RANDOM_NETWORK: Readonly<Partial<Record<Mutant, RegExp>>> = {
   two_changes_in_reign: /two values are chosen|a voter set that was never chosen/,
   new_voters_in_old_reign: /considers an unchosen value chosen/,
   promised_unread: /the fence never exceeds the applied generation of voters/,
 };
 
-/** Mistakes that other tests turn on themselves, by the names of these. */
+/** Mutants that other test files enable. */
 const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   claims_unarmed: 'test/simulator/model-checker/tiebreaker.test.ts',
   armed_survives_change: 'test/simulator/model-checker/tiebreaker.test.ts',
@@ -210,8 +212,8 @@ function storedPlan(mutant: Mutant): Plan {
   return JSON.parse(readFileSync(new URL(`${mutant}.json`, PLANS), 'utf8')) as Plan;
 }
 
-/** A plan by which the simulator sees the mistake as it should; undefined if there is none among the candidates. */
-async function deadlyPlan(mutant: Mutant, breaks: string): Promise<Plan | undefined> {
+/** Returns a plan with which the simulator reports the expected failure, or undefined if no candidate seed does. */
+async function detectingPlan(mutant: Mutant, breaks: string): Promise<Plan | undefined> {
   const plan = storedPlan(mutant);
   for (let i = 0; i < CANDIDATES; i++) {
     const candidate = { ...plan, seed: plan.seed + i };
@@ -220,26 +222,26 @@ async function deadlyPlan(mutant: Mutant, breaks: string): Promise<Plan | undefi
   return undefined;
 }
 
-/** A bag of messages among agents that come and go. */
-function draw(seed: number): void {
+/** Runs a random network with membership changes. */
+function runRandomNetwork(seed: number): void {
   const odds = { ...DEFAULT_ODDS, members: 0.02, crash: 0.003, fresh: 0.7, compact: 0.02 };
   new RandomNetwork(new SeededRandom(seed), 1 + (seed % 5), odds).run(4_000);
 }
 
-/** The seed of the first bag that breaks with the mistake, of as many as a plan has candidates. */
-function deadlyBag(mutant: Mutant, breaks: RegExp): number {
+/** Returns the first candidate seed with which the random network detects the mutant. */
+function detectingSeed(mutant: Mutant, breaks: RegExp): number {
   for (let seed = 1; seed <= CANDIDATES; seed++) {
     try {
-      withMutant(mutant, () => draw(seed));
+      withMutant(mutant, () => runRandomNetwork(seed));
     } catch (error) {
       expect(String(error)).to.match(breaks);
       return seed;
     }
   }
-  return expect.fail(`survives ${CANDIDATES} bags`);
+  return expect.fail(`survives ${CANDIDATES} random networks`);
 }
 
-function tell({ scenario, upto, then }: Told): void {
+function runScenario({ scenario, upto, then }: ScenarioCase): void {
   const lines = readFileSync(new URL(scenario, SCENARIOS), 'utf8').split('\n');
   const last = lines.indexOf(upto);
   expect(last, upto).to.be.above(0);
@@ -251,8 +253,10 @@ function tell({ scenario, upto, then }: Told): void {
 describe('mutants', function () {
   this.timeout(60_000);
 
-  itWithMutants('are all looked for, and rest when nobody looks', () => {
-    const found = [SIMULATED, TOLD, DRAWN, ELSEWHERE].flatMap((some) => Object.keys(some));
+  itWithMutants('each have a detecting test, and are disabled again after a test throws', () => {
+    const found = [SIMULATED, IN_SCENARIOS, IN_RANDOM_NETWORK, ELSEWHERE].flatMap((some) =>
+      Object.keys(some),
+    );
     expect(found).to.have.members(namesOf(PROTOCOL_MUTANTS));
     for (const [mutant, test] of Object.entries(ELSEWHERE))
       expect(readFileSync(urlOf(test), 'utf8'), test).to.include(`'${mutant}'`);
@@ -263,24 +267,24 @@ describe('mutants', function () {
   });
 
   for (const [mutant, breaks] of Object.entries(SIMULATED) as [Mutant, string][]) {
-    itWithMutants(`${mutant} is seen in a simulated cluster`, async () => {
-      const plan = await deadlyPlan(mutant, breaks);
+    itWithMutants(`${mutant} is detected by the simulator`, async () => {
+      const plan = await detectingPlan(mutant, breaks);
       if (plan === undefined) expect.fail(`survives ${CANDIDATES} seeds of its plan`);
       expect((await simulate(plan)).failure?.message).to.equal(undefined);
     });
   }
 
-  for (const [mutant, told] of Object.entries(TOLD) as [Mutant, Told][]) {
-    itWithMutants(`${mutant} is seen in a scenario`, () => {
-      expect(() => withMutant(mutant, () => tell(told))).to.throw(told.breaks);
-      tell(told);
+  for (const [mutant, example] of Object.entries(IN_SCENARIOS) as [Mutant, ScenarioCase][]) {
+    itWithMutants(`${mutant} is detected by a scenario`, () => {
+      expect(() => withMutant(mutant, () => runScenario(example))).to.throw(example.breaks);
+      runScenario(example);
     });
   }
 
-  for (const [mutant, breaks] of Object.entries(DRAWN) as [Mutant, RegExp][]) {
-    itWithMutants(`${mutant} is seen in a bag of messages`, () => {
-      // The same bag is whole without it.
-      draw(deadlyBag(mutant, breaks));
+  for (const [mutant, breaks] of Object.entries(IN_RANDOM_NETWORK) as [Mutant, RegExp][]) {
+    itWithMutants(`${mutant} is detected by a random network`, () => {
+      // The same seed passes without the mutant.
+      runRandomNetwork(detectingSeed(mutant, breaks));
     });
   }
 });

@@ -1,8 +1,9 @@
 /**
- * An application that is told the time, and hears later: `node alarm-app.js`. `in MS NAME` has it hear NAME after so many
- * milliseconds, `in MS NAME COUNT` so many alarms `NAME.0`, `NAME.1`, … at once, and `off NAME` gives one up. `heard N` is answered
- * with what it has heard, from the Nth on, each as `NAME MS`: how long after its time. It saves its state, and
- * dies when it hears `deadly`.
+ * An application that sets alarms: `node alarm-app.js`. It supports snapshots, and exits when the alarm `deadly` fires.
+ *
+ * - `in MS NAME` sets the alarm NAME; `in MS NAME COUNT` sets `NAME.0`, `NAME.1`, … in one response.
+ * - `off NAME` cancels an alarm.
+ * - `heard N` returns the fired alarms from index N, each as `NAME DELAY_MS`.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -22,19 +23,19 @@ interface Message {
 
 const { PAXOS_ADDR: host = '', PAXOS_PORT: port } = process.env;
 let due = new Map<string, number>();
-let heard: string[] = [];
+let fired: string[] = [];
 
 function answer({ value = '', later, time_ms = 0 }: Message): object {
   if (later === true) {
     if (value === 'deadly') process.exit(1);
-    // NaN if nobody wanted to hear it.
-    heard.push(`${value} ${time_ms - (due.get(value) ?? NaN)}`);
+    // NaN if the alarm was not set.
+    fired.push(`${value} ${time_ms - (due.get(value) ?? NaN)}`);
     due.delete(value);
     return {};
   }
   const [word, first = '', name = '', count] = value.split(' ');
-  // While the application starts, reads come as entries.
-  if (word === 'heard') return { value: JSON.stringify(heard.slice(Number(first))) };
+  // While the application starts, reads arrive as log entries.
+  if (word === 'heard') return { value: JSON.stringify(fired.slice(Number(first))) };
   if (word !== 'in') {
     due.delete(first);
     return { value: 'off', later: [{ value: first }] };
@@ -47,11 +48,11 @@ function answer({ value = '', later, time_ms = 0 }: Message): object {
 }
 
 function useFile({ save, load }: Message): object {
-  if (save !== undefined) writeFileSync(save, JSON.stringify([[...due], heard]));
+  if (save !== undefined) writeFileSync(save, JSON.stringify([[...due], fired]));
   if (load !== undefined) {
     const state = JSON.parse(readFileSync(load, 'utf8')) as [[string, number][], string[]];
     due = new Map(state[0]);
-    heard = state[1];
+    fired = state[1];
   }
   return { save, load };
 }

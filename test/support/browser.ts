@@ -1,25 +1,25 @@
 import { chromium, type Browser } from 'playwright-core';
 import { findOnPath } from './process.js';
 
-/** As distributions call it. */
+/** The executable names that distributions use. */
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome', 'chrome'] as const;
 
 const PROGRAM = NAMES.map(findOnPath).find((place) => place !== undefined);
 
-/** A title that says so if the tests below it are skipped, for lack of a browser. */
+/** Marks the title as skipped if no browser is installed. */
 export function browserTitle(title: string): string {
   return PROGRAM === undefined ? `${title} (skipped: no chromium)` : title;
 }
 
-/** For what needs a browser, in the place of `describe`. */
+/** `describe`, skipped if no browser is installed. */
 export function describePages(title: string, body: (this: Mocha.Suite) => void): void {
   if (PROGRAM === undefined) describe.skip(title, body);
   else describe(title, body);
 }
 
-/** A browser that asks nobody but the pages' own servers. */
+/** Starts a browser with background networking disabled. */
 export function startBrowser(): Promise<Browser> {
-  if (PROGRAM === undefined) throw new Error('there is no browser');
+  if (PROGRAM === undefined) throw new Error('no browser is installed');
   const quiet = ['quic', 'background-networking', 'component-update', 'sync'];
   return chromium.launch({ executablePath: PROGRAM, args: quiet.map((what) => `--disable-${what}`) });
 }

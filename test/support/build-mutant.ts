@@ -6,12 +6,12 @@ import { PROJECT, urlOf } from './project.js';
 
 const HERE = urlOf('package.json').href;
 
-/** A piece of the sources that stands there once, and what stands there instead. */
+/** A text that occurs exactly once in the sources, and its replacement. */
 export type SourcePatch = readonly [right: string, wrong: string];
 
 /**
- * Some files below `src` as one module, built from the sources with these changes. So what guards a cluster has no switch in it
- * by which it could be turned off.
+ * Bundles files below `src` into one module with the patches applied, so that the product needs no switch to disable a
+ * safeguard.
  */
 export async function buildMutant<Modules>(
   files: readonly string[],
@@ -27,9 +27,9 @@ export async function buildMutant<Modules>(
     write: false,
     format: 'esm',
     platform: 'node',
-    // What is looked up from there is found as if the module stood in the project.
+    // Resolve paths as if the module were stored in the project.
     define: { 'import.meta.url': JSON.stringify(HERE), __filename: JSON.stringify(HERE) },
-    // Packages of the older kind ask for Node's own modules by this.
+    // CommonJS packages load Node.js modules with `require`.
     banner: {
       js: `import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(${JSON.stringify(HERE)});`,
     },
@@ -50,12 +50,12 @@ export async function buildMutant<Modules>(
     ],
   });
   const lost = changes.filter((_, index) => found[index] !== 1).map(([original]) => original);
-  if (lost.length > 0) throw new Error(`not once in these sources: ${lost.join('; ')}`);
+  if (lost.length > 0) throw new Error(`these patches do not match exactly once: ${lost.join('; ')}`);
   const text = Buffer.from(outputFiles[0]!.contents).toString('base64');
   return (await import(`data:text/javascript;base64,${text}`)) as Modules;
 }
 
-/** That tools/mutants/README.md has a row for each of these mistakes. */
+/** Expects a row in tools/mutants/README.md for each mutant. */
 export function expectInTable(mutants: readonly string[]): void {
   const rows = readFileSync(urlOf('tools/mutants/README.md'), 'utf8').split('\n');
   const lost = mutants.filter((name) => !rows.some((row) => row.startsWith(`| \`${name}\` |`)));

@@ -4,16 +4,16 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { LOOPBACK } from './cluster-ports.js';
 
-/** When somebody looks at a request: nothing is charged yet, or all is but the answer. */
+/** A point in the handling of a request: before the charge, or after it but before the response. */
 export type Moment = 'before' | 'after';
 
-/** A service that takes money once for each Idempotency-Key, whatever becomes of its answers. */
+/** A payment service that charges once per Idempotency-Key, even if responses are lost. */
 export class Charges {
-  /** What was charged, by key. */
+  /** The charged orders by key. */
   readonly charged = new Map<string, string>();
-  /** How often each key came. */
+  /** The number of requests per key. */
   readonly tries = new Map<string, number>();
-  /** Called in the middle of each request, which waits for it. */
+  /** Awaited at each `Moment` of a request. */
   onMoment: (moment: Moment, order: string) => void | Promise<void> = () => undefined;
   readonly #server: Server;
 
@@ -22,7 +22,7 @@ export class Charges {
       response.on('error', () => undefined);
       void text(request).then(
         (order) => this.#charge(String(request.headers['idempotency-key']), order, response),
-        () => undefined, // whoever has asked is gone
+        () => undefined, // the client has disconnected
       );
     });
   }

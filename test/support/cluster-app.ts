@@ -1,12 +1,11 @@
 /**
- * An application that does what a value tells it to, well or badly: `node cluster-app.js`. Every other value is
- * appended to a list, and answered with its place in it: `3:value` is the third that was executed.
+ * An application whose values are commands to misbehave: `node cluster-app.js`. It counts any other value and responds
+ * with its position: `3:value` for the third.
  */
 import { existsSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { readAppAddress } from '../../clients/typescript/app.js';
 
-/** How often one that waits for a file looks for it. */
 const POLL_MS = 10;
 
 interface Value {
@@ -24,7 +23,7 @@ let appended = 0;
 let rest = '';
 const queue: Value[] = [];
 let busy = false;
-/** An answer that waits to be overtaken by the next one. */
+/** A response that is withheld until after the next one. */
 let held: { entry: number; value: string } | undefined;
 
 function send(message: object): void {
@@ -35,7 +34,7 @@ function answer(entry: number, value: string): void {
   send({ type: 14, request: {}, entry, value });
 }
 
-/** Creates a file the first time; returns whether it was there. */
+/** Creates the file if necessary, and returns whether it existed. */
 function seenBefore(file: string): boolean {
   if (existsSync(file)) return true;
   writeFileSync(file, '');
@@ -55,13 +54,13 @@ function appears(file: string): Promise<void> {
 async function execute({ entry, value }: Value): Promise<string> {
   const [what = '', first = '', second = ''] = value.split(' ');
   switch (what) {
-    case 'exit': // exit CODE FILE: once, as the file tells
+    case 'exit': // exit CODE FILE: exits once; FILE records that it has
       if (!seenBefore(second)) process.exit(Number(first));
       return 'survived';
-    case 'die': // die FILE: at every life until the file is there
+    case 'die': // die FILE: kills itself in every run until FILE exists
       if (!existsSync(first)) process.kill(process.pid, 'SIGKILL');
       return 'survived';
-    case 'wait': // wait FILE: hangs until the file is there
+    case 'wait': // wait FILE: blocks until FILE exists
       await appears(first);
       return `waited, ${appended} before`;
     case 'garbage':
@@ -70,10 +69,10 @@ async function execute({ entry, value }: Value): Promise<string> {
     case 'twice':
       answer(entry, 'first');
       return 'second';
-    case 'stranger': // answers what it was never sent
+    case 'stranger': // responds to an entry that it never received
       answer(entry + 1_000_000, 'never sent');
       return 'its own';
-    case 'pid': // answers what isn't the same on every node
+    case 'pid': // returns a response that differs between nodes
       return String(process.pid);
     case 'large':
       return 'x'.repeat(Number(first));

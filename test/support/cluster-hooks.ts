@@ -2,10 +2,10 @@ import { existsSync } from 'node:fs';
 import { Cluster, type ClusterOptions } from './cluster.js';
 import { PAXOSD, PROJECT } from './process.js';
 
-/** Longer than starting or ending all processes of a test takes on a busy machine, also where one has to be killed. */
+/** Enough to start or kill all processes of a test on a busy machine. */
 const HOOK_TIMEOUT_MS = 60_000;
 
-/** Longer than any test of real processes takes on a machine that does other things as well. */
+/** Enough for any test with real processes on a busy machine. */
 export const TEST_TIMEOUT_MS = 120_000;
 
 /** `cluster-app.ts`, as an `--app` command. */
@@ -13,7 +13,7 @@ export const TEST_APP = `'${process.execPath}' '${PROJECT}dist/test/support/clus
 
 const live = new Set<Cluster>();
 
-/** Whatever ends this process ends the nodes that it started. */
+/** Kills the nodes when this process exits for any reason. */
 function endAll(): void {
   for (const cluster of live) for (const node of cluster.running) node.process.signal('SIGKILL');
 }
@@ -34,10 +34,10 @@ async function release(cluster: Cluster, failed: boolean): Promise<void> {
   const output = failed ? cluster.output : '';
   await cluster.release();
   live.delete(cluster);
-  if (output !== '') process.stderr.write(`\nWhat the nodes of the failed test wrote:\n${output}\n`);
+  if (output !== '') process.stderr.write(`\nOutput of the nodes of the failed test:\n${output}\n`);
 }
 
-/** Clusters of single tests: each is gone after its test, and if that failed its logs are shown. */
+/** Returns a factory for clusters that are released after each test. A failed test prints their logs. */
 export function useClusters(): (options: ClusterOptions) => Promise<Cluster> {
   let mine: Cluster[] = [];
   before(requireBuild);
@@ -56,7 +56,7 @@ export function useClusters(): (options: ClusterOptions) => Promise<Cluster> {
   };
 }
 
-/** One cluster for all tests of a suite, which must leave it well. */
+/** One cluster for all tests of a suite. Each test must leave it healthy. */
 export function useSharedCluster(options: () => ClusterOptions | Promise<ClusterOptions>): () => Cluster {
   let shared: Cluster | undefined;
   let failed = false;

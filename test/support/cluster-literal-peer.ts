@@ -1,7 +1,7 @@
 /**
- * An acceptor as the base text has it, and nothing more: `node cluster-literal-peer.js HOST:PORT`. It keeps promises
- * and acceptances for each entry by itself, knows no optional field, sends one object per datagram, and can't read a
- * datagram that holds two. It writes what it does on standard output.
+ * A minimal acceptor that follows only the original specification: `node cluster-literal-peer.js HOST:PORT`. It tracks
+ * promises and acceptances per entry, supports no optional field, and sends and parses only one object per datagram. It
+ * logs its actions to standard output.
  */
 import { createSocket } from 'node:dgram';
 
@@ -36,7 +36,7 @@ function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** Zero values are left out, at the top and one level below, as the base text's encoder does. */
+/** Omits zero values, as the encoder of the original specification does. */
 function lean(message: object): object {
   return Object.fromEntries(
     Object.entries(message)

@@ -1,3 +1,3 @@
-/** The loopback and its free ports, which the bench needs as the tests do. */
+/** Loopback helpers shared with the benchmarks. */
 export { LOOPBACK } from '../../bench/paths.js';
 export { freePorts } from '../../bench/ports.js';

@@ -19,47 +19,47 @@ import { plainFlags, authorizationHeader } from './keyed.js';
 import { RawClient, type Place, type Raw } from './process-wire.js';
 
 /**
- * Short enough for quick tests, long enough that a busy machine elects nobody by mistake. Nodes that heard from each other more
- * often would take a good part of two processors for that alone.
+ * Short enough for fast tests, and long enough to avoid spurious elections on a busy machine. More frequent heartbeats
+ * would use a large share of two cores.
  */
 const QUICK_FLAGS = ['--heartbeat-ms', '100', '--leader-timeout-ms', '500'];
 
 /** For tests that rely on an unchanged primary: a stall on a busy machine causes no pause and no failover. */
 export const STABLE_PRIMARY_FLAGS = ['--leader-timeout-ms', '2000'];
 
-/** Quick to make; tests that need several files fill more than one. */
+/** Small, so that a segment is created quickly and tests can fill several. */
 const SEGMENT_BYTES = 1024 * 1024;
 
-/** How long a node may take to answer over HTTP before it counts as silent: one that runs answers, however busy the machine is. */
+/** The timeout of an HTTP request to a node. A running node meets it even on a busy machine. */
 const HTTP_TIMEOUT_MS = 5_000;
 
-/** How often all nodes are asked for their status, which costs each of them some milliseconds. */
+/** The interval for polling the status of all nodes. Each poll costs a node several milliseconds. */
 const ALL_POLL_MS = 60;
 
-/** How often a cluster whose ports were taken meanwhile is made anew. */
+/** The number of attempts to create a cluster when another process takes one of its ports. */
 const MAX_PORT_TRIES = 3;
 
-/** Where a node runs, if not simply here. */
+/** The network location of a node that does not run on loopback. */
 export interface Host {
   readonly address: string;
-  /** The words before its command that bring it there. */
+  /** The command prefix that runs a program on this host. */
   readonly within: readonly string[];
 }
 
 export interface ClusterOptions {
   readonly nodes: number;
-  /** One for each node; all run on the loopback, if absent. */
+  /** One per node. By default, all nodes run on loopback. */
   readonly hosts?: readonly Host[];
-  /** The application's command; none: values are answered with themselves. */
+  /** The application's command. Without one, nodes echo each value. */
   readonly app?: string;
-  /** More flags of `paxosd start`. */
+  /** Additional flags for `paxosd start`. */
   readonly flags?: readonly string[];
-  /** The base text's own timers. */
+  /** Use the default timeouts instead of `QUICK_FLAGS`. */
   readonly default_times?: boolean;
   readonly env?: NodeJS.ProcessEnv;
-  /** Size of the journal's files. */
+  /** The size of a journal segment. */
   readonly segment_bytes?: number;
-  /** The indices of the nodes that are started at first; all, if absent. */
+  /** The indices of the nodes to start initially; all by default. */
   readonly starting?: readonly number[];
 }
 
@@ -72,13 +72,13 @@ export interface LogEntry {
   readonly value: string;
 }
 
-/** A member of a test's cluster: an address, a data directory, and the process that runs it at the moment. */
+/** A node of a test cluster: its address, its data directory and its current process. */
 export class TestNode implements Place {
   readonly address: string;
   readonly port: string;
   readonly http_port: string;
   readonly directory: string;
-  /** What puts a program on its machine. */
+  /** The command prefix that runs a program on the node's host. */
   readonly within: readonly string[];
   /** The `paxosd` script that its next start runs; compatibility tests set that of an earlier release. */
   script: string = PAXOSD;
@@ -111,12 +111,12 @@ export class TestNode implements Place {
     return `${this.address}:${this.port}`;
   }
 
-  /** The processes of all its lives, the latest last. */
+  /** The process of each incarnation, oldest first. */
   get incarnations(): readonly Program[] {
     return this.#incarnations;
   }
 
-  /** The process of its latest life. */
+  /** The process of the latest incarnation. */
   get process(): Program {
     const latest = this.#incarnations.at(-1);
     if (latest === undefined) throw new Error(`${this.name} was never started`);
@@ -127,19 +127,19 @@ export class TestNode implements Place {
     return this.#incarnations.at(-1)?.running === true;
   }
 
-  /** What its lives wrote, for a test that failed. */
+  /** The output of all incarnations, for a failure report. */
   get output(): string {
     return this.#incarnations
       .map(({ pid, stderr, stdout }) => `--- ${this.name}, pid ${pid}\n${stdout}${stderr}`)
       .join('');
   }
 
-  /** Starts it without waiting for anything. */
+  /** Spawns the node without waiting. */
   launch(...flags: readonly string[]): Program {
     return this.launchUnder([], ...flags);
   }
 
-  /** Starts it by a command that replaces itself with the one behind it, such as `env` or `strace -D`. */
+  /** Spawns the node under a prefix that execs its arguments, such as `env` or `strace -D`. */
   launchUnder(prefix: readonly string[], ...flags: readonly string[]): Program {
     const http = ['--http', `${this.address}:${this.http_port}`];
     const start = [
@@ -158,12 +158,12 @@ export class TestNode implements Place {
     return program;
   }
 
-  /** Starts it, and resolves when it listens. */
+  /** Starts the node and waits until it listens. */
   async start(...flags: readonly string[]): Promise<void> {
     await this.launch(...flags).logged('started');
   }
 
-  /** Starts it expecting that it refuses: its exit code and what it said. */
+  /** Starts a node that is expected to exit with an error, and returns its exit code and stderr. */
   async refusal(...flags: readonly string[]): Promise<{ code: number | null; text: string }> {
     const program = this.launch(...flags);
     const end = await program.over(`the refusal of ${this.name}`);
@@ -174,13 +174,13 @@ export class TestNode implements Place {
     return this.process.end('SIGKILL');
   }
 
-  /** What it says about itself; undefined if it doesn't answer. */
+  /** Fetches `/status`; undefined if the request fails. */
   async status(): Promise<AgentStatus | undefined> {
     const { status, body } = await this.get('/status');
     return status === 200 ? (body as unknown as AgentStatus) : undefined;
   }
 
-  /** Asks over HTTP; status 0 if nobody answers. */
+  /** Sends an HTTP GET request. The status is 0 without a response. */
   async get(path: string): Promise<{ status: number; body: Record<string, unknown> }> {
     try {
       const url = `http://${this.address}:${this.http_port}${path}`;
@@ -210,10 +210,10 @@ export class TestNode implements Place {
   }
 }
 
-/** Several nodes with everything that is connected to them. `release` ends all of it. */
+/** A set of nodes with their clients and auxiliary programs. `release` stops all of them. */
 export class Cluster {
   readonly directory: string;
-  /** All that there ever were. */
+  /** All nodes, including stopped and removed ones. */
   readonly nodes: TestNode[] = [];
   readonly #clients: Client[] = [];
   readonly #connections: RawClient[] = [];
@@ -249,7 +249,7 @@ export class Cluster {
       this.#make(ports[i]!, ports[options.nodes + i]!, options.hosts?.[i]);
   }
 
-  /** A cluster whose data directories have been made; nothing runs yet. */
+  /** Initializes the data directories without starting any node. */
   static async create(options: ClusterOptions): Promise<Cluster> {
     const directory = await mkdtemp(join(tmpdir(), 'paxosd-'));
     const ports = await freePorts(2 * options.nodes);
@@ -262,13 +262,13 @@ export class Cluster {
     return cluster;
   }
 
-  /** One more node on the loopback, without a directory yet. */
+  /** Adds a node without creating its data directory. */
   async another(host?: Host): Promise<TestNode> {
     const [port = 0, http_port = 0] = await freePorts(2);
     return this.#make(port, http_port, host);
   }
 
-  /** A cluster whose nodes listen. Somebody else may have taken a port meanwhile: then on other ports. */
+  /** Creates and starts a cluster. Retries on other ports if another process has taken one. */
   static async started(options: ClusterOptions): Promise<Cluster> {
     for (let tries = 1; ; tries++) {
       const cluster = await Cluster.create(options);
@@ -285,7 +285,7 @@ export class Cluster {
     }
   }
 
-  /** All nodes' names, as a client takes them. */
+  /** The addresses of all nodes, in the format of the client's `servers` option. */
   get servers(): string {
     return this.nodes.map(({ name }) => name).join(',');
   }
@@ -300,21 +300,21 @@ export class Cluster {
     return [...notes, ...this.nodes.map(({ output }) => output), ...others].join('');
   }
 
-  /** Adds to `output` what whoever reads of a failure has to know. */
+  /** Adds a line to the failure report in `output`. */
   note(text: string): void {
     this.#notes.add(text);
   }
 
-  /** Starts those of `nodes` that don't run. */
+  /** Starts those of `nodes` that are not running. */
   async start(nodes: readonly TestNode[] = this.nodes): Promise<void> {
     await Promise.all(nodes.filter(({ running }) => !running).map((node) => node.start()));
   }
 
-  /** The node that all of `among` follow, itself being one that leads. */
+  /** Waits until all of `among` agree on a leader that is one of them. */
   async leader(among: readonly TestNode[] = this.running): Promise<TestNode> {
     let last: unknown;
     return eventually(
-      'one leader whom all follow',
+      'a leader that all nodes follow',
       async () => {
         const all = await Promise.all(among.map((node) => node.status()));
         last = all.map((status) => [status?.role, status?.leader, status?.promised_round]);
@@ -327,14 +327,14 @@ export class Cluster {
     );
   }
 
-  /** A leader among the running nodes, and one that follows it. */
+  /** Returns the leader and the followers among the running nodes. */
   async roles(): Promise<{ leader: TestNode; follower: TestNode; followers: TestNode[] }> {
     const leader = await this.leader();
     const followers = this.running.filter((node) => node !== leader);
     return { leader, follower: followers[0] ?? leader, followers };
   }
 
-  /** Resolves when all of `among` know the same entries chosen, at least `count`. */
+  /** Waits until all of `among` have the same commit index, at least `count`. */
   async settled(among: readonly TestNode[] = this.running, count = 0): Promise<number> {
     let last: unknown;
     return eventually(
@@ -342,7 +342,7 @@ export class Cluster {
       async () => {
         const all = await Promise.all(among.map((node) => node.status()));
         const chosen = all.map((status) => status?.entries.chosen ?? -1);
-        // A leader has nothing under way; who led before may keep a tail that nobody else ever accepted.
+        // Only the leader must have no entry in flight. A former leader may retain a tail that no other node accepted.
         const leaders = all.filter((status) => status?.role === 'leader');
         const accepted = leaders.map((status) => status?.entries.accepted ?? -1);
         last = { chosen, accepted };
@@ -360,14 +360,14 @@ export class Cluster {
     return client;
   }
 
-  /** Connects by hand. */
+  /** Opens a raw connection. */
   async connect(to: Place, options: { reading?: boolean; allowHalfOpen?: boolean } = {}): Promise<RawClient> {
     const connection = await RawClient.connect(to, options);
     this.#connections.push(connection);
     return connection;
   }
 
-  /** Connects to the leader and says hello; the session's id comes with it. */
+  /** Opens a session at the leader, or resumes the session `id`. */
   async session(id?: number): Promise<{ raw: RawClient; id: number; leader: TestNode }> {
     return eventually('a session', async () => {
       const leader = await this.leader();
@@ -379,7 +379,7 @@ export class Cluster {
     });
   }
 
-  /** The raw log of a node, no-ops and all, up to `count` entries. */
+  /** Reads a node's raw log, including no-ops, from `first` up to `count`. */
   async log(node: TestNode, count: number, first = 0): Promise<LogEntry[]> {
     const raw = await this.connect(node);
     raw.send({ type: 13, entry: first, request: { noset: true } });
@@ -388,10 +388,10 @@ export class Cluster {
     return lines.map(toLogEntry);
   }
 
-  /** What a follower of a node is streamed: executed requests only. `count` of them. */
+  /** Reads the first `count` executed requests from a node's log, without no-ops and duplicates. */
   async executed(node: TestNode, count: number): Promise<LogEntry[]> {
     const raw = await this.connect(node);
-    // The first to ask could become the application; a raw reader can't.
+    // Use a raw reader, because an ordinary subscriber could be registered as the application.
     const entries: LogEntry[] = [];
     raw.send({ type: 13, request: { noset: true } });
     const seen = new Set<string>();
@@ -406,19 +406,19 @@ export class Cluster {
     return entries;
   }
 
-  /** Runs another program beside the nodes; it is ended with them. */
+  /** Runs an auxiliary program, which `release` kills. */
   run(name: string, command: readonly string[], env: NodeJS.ProcessEnv = {}, cwd = PROJECT): Program {
     const program = new Program(name, command, { env, cwd });
     this.#others.push(program);
     return program;
   }
 
-  /** `paxosd` with these words, to its end. */
+  /** Runs a `paxosd` command to completion. */
   command(...words: readonly string[]): ReturnType<typeof runToEnd> {
     return runToEnd(paxosd(...words));
   }
 
-  /** Ends every process and connection, and removes the files unless somebody is to look at them. */
+  /** Kills all processes, closes all connections and, by default, removes the files. */
   async release({ keeping_files = false } = {}): Promise<void> {
     for (const client of this.#clients.splice(0)) client.close();
     for (const connection of this.#connections.splice(0)) connection.close();

@@ -2,10 +2,10 @@ import { CommanderError, type Command } from 'commander';
 import { split } from 'shlex';
 import { createProgram } from '../../src/cli/program.js';
 
-/** What stands for something that the reader knows. */
+/** Sample values for placeholders. */
 const FILLED: Readonly<Record<string, string>> = { 'HOST:PORT': '10.0.0.9:7001', MEMBER: '2' };
 
-/** Of whoever only names a command nobody expects all that it needs. */
+/** Errors that are acceptable in a fragment, which may omit required arguments. */
 const LACKING: ReadonlySet<string> = new Set([
   'commander.missingArgument',
   'commander.optionMissingArgument',
@@ -14,15 +14,15 @@ const LACKING: ReadonlySet<string> = new Set([
   'commander.helpDisplayed',
 ]);
 
-/** What a shell would not hand to the command. */
+/** Shell syntax that follows the arguments. */
 const SHELL = /\s(?:[|>;&#)]|2>).*$/s;
 
-/** Why `paxosd` doesn't take this line, which begins with it; undefined: it does. Nothing is done. */
+/** Parses a `paxosd` command line without executing it. Returns the usage error, or undefined if it is valid. */
 export async function usageErrorOf(line: string, isComplete: boolean): Promise<string | undefined> {
   const program = createProgram();
   for (const command of program.commands) [command, ...command.commands].forEach(disarm);
   disarm(program);
-  // What may be left out stands in brackets, and where more may follow there are dots.
+  // Brackets mark optional arguments, and an ellipsis marks omitted ones.
   const words = split(line.replace(SHELL, ''))
     .slice(1)
     .map((word) => word.replace(/^\[([A-Z:]+)\]$/, '$1').replace(/…$/, ''))

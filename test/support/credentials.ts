@@ -8,13 +8,13 @@ import { newKeyLine } from '../../src/keys/cluster-key.js';
 import { parseKeyring, type Keyring } from '../../src/keys/keyring.js';
 import type { Role } from '../../src/keys/roles.js';
 
-/** The key of a cluster that tests play, and the files of its clients. */
+/** A cluster key and client credential files for tests. */
 export class TestCredentials {
   readonly keyring: Keyring = parseKeyring(newKeyLine(), 'a key file');
   readonly #directory = mkdtempSync(join(tmpdir(), 'paxosd-lock-'));
   readonly #texts = new Map<string, string>();
 
-  /** The path of a client file. */
+  /** Writes a client credentials file and returns its path. */
   file(role: Role, name: string = role): string {
     const path = join(this.#directory, `${name}.client`);
     const text = this.#texts.get(path) ?? credentialsFile(this.keyring, { name, role, ends_s: 0 });
@@ -23,38 +23,38 @@ export class TestCredentials {
     return path;
   }
 
-  /** The token in that file. */
+  /** The token in the credentials file of the client `name`. */
   token(name: string): string {
     return /^token (.*)/.exec(this.#texts.get(join(this.#directory, `${name}.client`)) ?? '')![1]!;
   }
 
-  /** A place beside these files. */
+  /** A path in the directory of the credentials. */
   path(name: string): string {
     return join(this.#directory, name);
   }
 
-  /** A file there. */
+  /** Writes a file to that directory. */
   write(name: string, text: string | Buffer, mode = 0o600): string {
     const path = this.path(name);
     writeFileSync(path, text, { mode });
     return path;
   }
 
-  /** One client's file in the place of another's, at once. */
+  /** Atomically replaces the credentials file of `over` with that of `name`. */
   copy(name: string, over: string): void {
     const copy = this.write('copy', this.#texts.get(this.path(`${name}.client`))!);
     renameSync(copy, this.path(`${over}.client`));
   }
 
-  /** Speaks TLS as a node of this cluster does; it need not listen itself. */
+  /** Creates a TLS server with a node certificate of this cluster. It does not listen yet. */
   server(onConnection: (socket: TLSSocket) => void): Server {
     const { cert, key } = nodeCertificate(this.keyring.keys[0], [], Date.now());
     const server = createServer({ cert, key, minVersion: 'TLSv1.3' }, (socket) => {
-      // No record is as long as it may be, nor as long as what clients read at once.
+      // Use records smaller than both the TLS maximum and the clients' read size.
       socket.setMaxSendFragment(9000);
       onConnection(socket);
     });
-    // Whoever finds that this is another cluster leaves in the middle of the handshake.
+    // A client of another cluster aborts the handshake.
     return server.on('tlsClientError', () => undefined);
   }
 

@@ -1,6 +1,6 @@
 /**
- * Accounts with a limit: `node deposits-app.js LIMIT [saves|cannot-load]`. `ann 900` is answered with what ann has by then, and a read
- * of `ann` with the same. The limit is what differs between its versions. More words may follow, which the node adds.
+ * Accounts with a limit that differs between versions: `node deposits-app.js LIMIT [saves|cannot-load]`. The value `ann
+ * 900` deposits and returns the balance; a read of `ann` returns the balance. The node may append further arguments.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { runApp } from '../../clients/typescript/app.js';

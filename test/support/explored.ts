@@ -5,10 +5,10 @@ import { SHIPPED } from '../simulator/model-checker/protocol.js';
 
 type Agents = readonly AgentState[];
 
-/** A landmark on the way to a mistake that lies deep. */
+/** An intermediate state on the path to a violation that is too deep for an exhaustive search. */
 export type Waypoint = (agents: Agents) => boolean;
 
-/** More than any mistake needs to show behind its landmarks. */
+/** Enough to detect any mutant after its last waypoint. */
 const MAX_STATES = 50_000;
 
 export function preset(name: string): Bounds {
@@ -17,7 +17,7 @@ export function preset(name: string): Bounds {
   return bounds;
 }
 
-/** What the explorer finds behind these landmarks, each on a shortest way from the one before. */
+/** Follows the shortest path through the waypoints, then explores from the last one. */
 export function exploreAfter(bounds: Bounds, waypoints: readonly Waypoint[], protocol = SHIPPED): Result {
   const explorer = new ModelChecker(bounds, 'full', protocol);
   for (const wanted of waypoints) explorer.goTo(wanted);

@@ -12,34 +12,34 @@ interface Due {
   readonly act: () => void;
 }
 
-/** How long a message, a flush and an entry of a stream take in a healed world. */
+/** The simulated durations of a message, a flush and a streamed entry. */
 const MESSAGE_MS = 1;
 const FLUSH_MS = 1;
 const STREAM_MS = 1;
 
-/** After so much silence on a stream another source is looked for. */
+/** The idle timeout of a catch-up stream. */
 const IDLE_MS = 2_000;
 
 /**
- * A world that has become kind: time passes, every message arrives once and soon, disks flush, timers fire when they
- * are due, streams bring what was asked for. What ran before, in whatever state it left the agents, goes on from there.
+ * Continues a run from any state without faults: time advances, each message is delivered once and promptly, disks
+ * flush, timers fire when due and streams deliver the requested entries.
  */
 export class FaultFreeRun {
   now_ms = 0;
-  /** Counts what has been done since the healing. */
+  /** Counts since the start of the fault-free phase. */
   readonly counts = { messages: 0, tries: 0, terms: 0 };
   #queue: Due[] = [];
   #order = 0;
   readonly #generation = new Map<string, number>();
 
-  /** `older`: speaks as the first release did, which knew no snapshots, and no votes without their values. */
+  /** The agent `older` behaves like the first release, which has no snapshots and no votes without values. */
   constructor(
     readonly nodes: readonly CoreNode[],
     private readonly random: SeededRandom,
     private readonly older?: AgentIndex,
   ) {}
 
-  /** Takes the agents over: their running timers become due in their time, and their open streams go on. */
+  /** Takes over the agents: schedules their running timers and resumes their open streams. */
   begin(): void {
     for (const node of this.nodes) {
       if (!node.up) continue;
@@ -51,7 +51,7 @@ export class FaultFreeRun {
     }
   }
 
-  /** To be called with every message that leaves an agent. */
+  /** Must be called for every message that an agent sends. */
   sent({ from, to, message }: Sent): void {
     const node = this.nodes[to];
     if (node?.up !== true) return;
@@ -73,7 +73,7 @@ export class FaultFreeRun {
     this.now_ms = end_ms;
   }
 
-  /** Follows up the effects of a step that somebody else has made an agent take. */
+  /** Schedules the effects of a step, including one that the test has triggered. */
   applyEffects(node: CoreNode, effects: readonly Effect[]): void {
     for (const effect of effects) {
       if (effect.type === 'set-timer') this.#arm(node, effect.timer);
@@ -87,7 +87,7 @@ export class FaultFreeRun {
     if (node.pending > 0) this.#flushSoon(node);
   }
 
-  /** As the driver has it: who was removed while it led has one of the others lead. */
+  /** Like the driver, transfers leadership away from a leader that has been removed. */
   #handOver(node: CoreNode): void {
     if (!node.up || !mustTransferLeadership(node)) return;
     const successor = this.random.pick([...node.state.learner.membership.voters]);
@@ -121,7 +121,7 @@ export class FaultFreeRun {
     const generation = (this.#generation.get(key) ?? 0) + 1;
     this.#generation.set(key, generation);
     this.#after(set.min_ms + this.random.next() * (set.max_ms - set.min_ms), () => {
-      // Cleared or set anew meanwhile: this one is void.
+      // The timer was cleared or reset in the meantime.
       if (this.#generation.get(key) !== generation || node.timers.get(timer) !== set) return;
       this.applyEffects(node, node.fire(timer));
     });
@@ -133,7 +133,7 @@ export class FaultFreeRun {
     });
   }
 
-  /** One entry at a time, as long as this agent wants it and the other has it. */
+  /** Streams one entry at a time while the agent needs it and the source has it. */
   #streamSoon(node: CoreNode, since_ms = this.now_ms): void {
     this.#after(STREAM_MS, () => {
       const { source } = node.state.catchup;
@@ -157,14 +157,14 @@ export class FaultFreeRun {
       } else if (this.now_ms - since_ms > IDLE_MS) {
         return this.applyEffects(
           node,
-          node.step({ type: 'fetch-ended', peer: source, reason: 'it is silent' }),
+          node.step({ type: 'fetch-ended', peer: source, reason: 'it is idle' }),
         );
       }
       if (node.state.catchup.source !== undefined) this.#streamSoon(node, since_ms);
     });
   }
 
-  /** What it lacks is in a snapshot only. */
+  /** Transfers a snapshot, because the missing entries have been compacted. */
   #transfer(node: CoreNode, peer: CoreNode): void {
     const snapshot = peer.snapshots.at(-1);
     if (node.self === this.older || snapshot === undefined) {
@@ -185,7 +185,7 @@ function mustTransferLeadership({ self, state }: CoreNode): boolean {
   return leads && !learner.membership.voters.includes(self);
 }
 
-/** Whether this is a vote that leaves out the value which was proposed. */
+/** Whether the message is a vote that omits the proposed value. */
 function isShortened({ state }: CoreNode, message: PeerMessage): boolean {
   if (message.type !== MessageType.Accepted) return false;
   const flight = state.proposer.term?.in_flight.get(message.entry);

@@ -1,7 +1,7 @@
 import { Transform, type Duplex } from 'node:stream';
 import { TextScanner, type Fault, type Found } from '../../src/wire/stream/scanner.js';
 
-/** A text to decode, or why there is none. */
+/** A text to decode, or a framing error. */
 export type Framed = { readonly ok: true; readonly text: string } | ({ readonly ok: false } & Fault);
 
 export interface LineReaderOptions {
@@ -12,7 +12,7 @@ function framed(found: Found): Framed {
   return 'code' in found ? { ok: false, ...found } : { ok: true, text: found.toString('utf8') };
 }
 
-/** What the scanner finds, as texts. */
+/** Adapts `TextScanner` to return strings. */
 export class LineReader {
   readonly #scanner: TextScanner;
 

@@ -8,7 +8,7 @@ export async function segments(node: TestNode): Promise<string[]> {
   return (await readdir(directory)).sort().map((name) => join(directory, name));
 }
 
-/** The offset behind the last byte that was written. */
+/** The offset after the last nonzero byte. */
 export async function endOf(file: string): Promise<number> {
   const bytes = await readFile(file);
   let end = bytes.length;
@@ -16,7 +16,7 @@ export async function endOf(file: string): Promise<number> {
   return end;
 }
 
-/** The last file with records: the one after it is only prepared. */
+/** The last segment that contains records. The next one is only preallocated. */
 export async function lastSegment(node: TestNode): Promise<string> {
   for (const file of (await segments(node)).reverse()) if ((await endOf(file)) > 0) return file;
   throw new Error(`${node.directory} holds no journal`);

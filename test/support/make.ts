@@ -1,2 +1,2 @@
-/** Tests of all rooms write messages and configurations down as the laboratory does. */
+/** The laboratory's builders for messages and configurations, shared by all tests. */
 export * from '../../tools/lab/make.js';

@@ -2,10 +2,10 @@ import type { Member, MemberList, Membership } from '../../src/core/types/member
 import { addresses } from './make.js';
 import type { SeededRandom } from './random.js';
 
-/** As many belong to a cluster at most that members come to and go from at random. */
+/** The maximum size of a cluster under random membership changes. */
 const MAX_MEMBERS = 6;
 
-/** Some change that may come next: somebody is added, gets a vote, or is removed. `started`: those who can get one. */
+/** Returns a random valid change: an addition, a promotion or a removal. Only `started` members are promoted. */
 export function anyChange(
   random: SeededRandom,
   { next, members }: Membership,
@@ -13,7 +13,7 @@ export function anyChange(
 ): MemberList {
   const voters = members.filter(({ role }) => role === 'voter');
   const joining = members.filter(({ role, id }) => role === 'joining' && started(id));
-  // Who is gone is forgotten with the next change of voters.
+  // The next change of voters drops removed members from the list.
   const staying = members.filter(({ role }) => role !== 'gone');
   if (joining.length > 0 && random.chance(0.5))
     return { next, members: withRole(staying, joining, 'voter', random) };

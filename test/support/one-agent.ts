@@ -14,13 +14,13 @@ import { textOf } from '../../src/core/types/value.js';
 import type { AgentConfig, AgentState } from '../../src/core/state/state.js';
 import { accepted, agent as agentOf, ask, config, connection, decree, hello, promise } from './make.js';
 
-/** One agent's core, whose peers, clients and disk are played by the test. */
+/** The core of one agent. The test simulates its peers, clients and disk. */
 export class OneAgent {
   readonly state: AgentState;
-  /** What the last call brought about, the disk's part included. */
+  /** The effects of the last call, including those of its flushes. */
   effects: Effect[] = [];
   readonly records: JournalRecord[] = [];
-  /** Whether everything is durable at once. */
+  /** Whether records become durable immediately. */
   fast_disk = true;
 
   constructor(self = 0, agents = 3, changes: Partial<AgentConfig> = {}) {
@@ -60,12 +60,12 @@ export class OneAgent {
     return this.step({ type: 'client', connection: connection(n), message });
   }
 
-  /** Lets its leader timer and its random wait run out: it stands. */
+  /** Fires the leader timeout and the election timer, so that the agent becomes a candidate. */
   campaign(): this {
     return this.timer('leader').timer('election');
   }
 
-  /** Makes it the leader, with one peer that reports an empty log, at the round that it chose. */
+  /** Elects the agent with a promise from one peer that reports no accepted entries. */
   lead(from = (this.state.config.self + 1) % 3): this {
     this.campaign();
     const { round } = this.state.proposer.candidate!;
@@ -75,7 +75,7 @@ export class OneAgent {
     );
   }
 
-  /** As leader of three: member 3 has no vote any more, and its next round begins as soon as its promise is durable. */
+  /** As the leader of three, removes member 3. The next term begins once the agent's own promise is durable. */
   removeThirdVoter(): this {
     const { next: e, round } = this.state.proposer.term!;
     const { next, members, no } = this.state.learner.membership;
@@ -91,7 +91,7 @@ export class OneAgent {
     return this.message(1, promise(e + 1, candidate!.round, { committed: entry(e + 1) }));
   }
 
-  /** As leader: a client's request, chosen at once. Connects connection `n` if it hasn't yet. */
+  /** As the leader, commits a client request. Opens connection `n` if necessary. */
   log(value: string, no: number, n = 1): this {
     if (this.state.clients.connections.get(connection(n)) === undefined) this.client(n, hello());
     const e = this.state.proposer.term!.next;
@@ -100,7 +100,7 @@ export class OneAgent {
     return this.accept(e, value, id, no);
   }
 
-  /** A peer accepts what this leader proposed at entry `e`. */
+  /** Delivers a peer's vote for this leader's proposal at entry `e`. */
   accept(e: number, value: string, id: number, no: number, from = (this.state.config.self + 1) % 3): this {
     return this.message(from, accepted(e, this.state.proposer.term!.round, decree(value, id, no)));
   }
@@ -113,7 +113,7 @@ export class OneAgent {
     return this.state.learner.committed;
   }
 
-  /** The effects of one type among the last. */
+  /** Filters `effects` by type. */
   of<T extends Effect['type']>(type: T): (Effect & { type: T })[] {
     return this.effects.filter((effect): effect is Effect & { type: T } => effect.type === type);
   }
@@ -130,7 +130,7 @@ export class OneAgent {
       .map(({ message }) => message);
   }
 
-  /** Each reply to a client as a short text. */
+  /** Formats each reply on connection `n` as a short text. */
   replyTexts(n = 1): string[] {
     return this.replies(n).map((reply) => {
       switch (reply.type) {

@@ -1,7 +1,7 @@
 /**
- * An application that has its orders paid by an outside service: `node orders-app.js`. An order is a text; the answer to it, and to a read,
- * says how it is with the order. `NAME:TEXT` has it done by another name than `pay`, and `NAME+MS:TEXT` within so many milliseconds.
- * `node orders-app.js free` is its first version, which takes no money.
+ * An application that pays for orders through an external service: `node orders-app.js`. A value is an order; the
+ * response to it, or to a read, is its state. `NAME:TEXT` uses the call NAME instead of `pay`, and `NAME+MS:TEXT` adds
+ * a deadline. `node orders-app.js free` is an earlier version that makes no calls.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { runApp } from '../../clients/typescript/app.js';

@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 import { WAIT_TIMEOUT_MS, Watchers } from './process.js';
 import { testToken } from './keyed.js';
 
-/** A received object, as it came: what isn't there is undefined. */
+/** A received message without defaults: omitted fields are undefined. */
 export interface Raw {
   readonly type?: number;
   readonly entry?: number;
@@ -16,21 +16,21 @@ export interface Raw {
   readonly [field: string]: unknown;
 }
 
-/** A place to connect to. */
+/** A host and port. */
 export interface Place {
   readonly address: string;
   readonly port: string;
 }
 
-/** A client of a few lines: it writes text, and takes one object per line. */
+/** A minimal client that writes text and parses one JSON object per line. */
 export class RawClient {
   readonly socket: Socket;
-  /** Everything that came, in order. */
+  /** All received messages, in order. */
   readonly all: Raw[] = [];
   #taken = 0;
   #rest = '';
   #over: string | undefined;
-  /** Shown in the first message, where nodes have a key. */
+  /** Sent with the first message if the nodes have a key. */
   #token = testToken();
   readonly #watchers = new Watchers();
 
@@ -41,7 +41,7 @@ export class RawClient {
     socket.on('close', () => this.#finish('closed'));
   }
 
-  /** Connects; `reading: false` leaves whatever comes in the system's buffers. */
+  /** Connects. With `reading: false`, incoming data stays in the kernel's buffers. */
   static connect(
     to: Place,
     options: { reading?: boolean; allowHalfOpen?: boolean } = {},
@@ -56,12 +56,12 @@ export class RawClient {
     });
   }
 
-  /** Whether the other side has ended the connection, and how. */
+  /** The reason why the connection has closed; undefined while it is open. */
   get over(): string | undefined {
     return this.#over;
   }
 
-  /** Begins to read. */
+  /** Starts reading. */
   read(): void {
     this.socket.setEncoding('utf8').on('data', (chunk: unknown) => this.#take(String(chunk)));
   }
@@ -71,7 +71,7 @@ export class RawClient {
     return this;
   }
 
-  /** Sends objects, each on its line. */
+  /** Sends one message per line. */
   send(...messages: object[]): this {
     const token = this.#token;
     this.#token = undefined;
@@ -80,42 +80,42 @@ export class RawClient {
     return this.write(all.map((message) => `${JSON.stringify(message)}\n`).join(''));
   }
 
-  /** Asks for `value` as number `no` of the session `id`, or of this connection's own. */
+  /** Sends `value` as request `no` of the session `id`, by default the connection's own. */
   request(no: number, value: string, id?: number): this {
     return this.send({ type: 7, request: { ...(id !== undefined && { id }), no, value } });
   }
 
-  /** The next object that nobody has taken yet. */
-  async next(what = 'an answer'): Promise<Raw> {
+  /** Returns the next unconsumed message. */
+  async next(what = 'a response'): Promise<Raw> {
     await this.until(what, () => this.all.length > this.#taken);
     return this.all[this.#taken++]!;
   }
 
   async take(count: number): Promise<Raw[]> {
     const taken: Raw[] = [];
-    while (taken.length < count) taken.push(await this.next(`answer ${taken.length + 1} of ${count}`));
+    while (taken.length < count) taken.push(await this.next(`response ${taken.length + 1} of ${count}`));
     return taken;
   }
 
-  /** Says hello and returns what was answered. */
+  /** Sends a hello and returns the response. */
   async hello(id?: number): Promise<Raw> {
     this.send({ type: 11, ...(id !== undefined && { request: { id } }) });
-    return this.next('an answer to the hello');
+    return this.next('a response to the hello');
   }
 
-  /** Resolves when `done()` holds, looked at whenever something comes. Rejects when nothing more can come. */
+  /** Waits until `done()` is true, checking after each message. Rejects if the connection closes first. */
   async until(what: string, done: () => boolean, timeout_ms = WAIT_TIMEOUT_MS): Promise<void> {
     const end_ms = performance.now() + timeout_ms;
     while (!done()) {
       const left_ms = end_ms - performance.now();
-      const seen = `the last of ${this.all.length} answers was ${JSON.stringify(this.all.at(-1))}`;
+      const seen = `the last of ${this.all.length} responses was ${JSON.stringify(this.all.at(-1))}`;
       if (this.#over !== undefined) throw new Error(`${this.#over} while waiting for ${what}; ${seen}`);
       if (left_ms <= 0) throw new Error(`waited ${timeout_ms} ms for ${what}; ${seen}`);
       await this.#watchers.next(left_ms);
     }
   }
 
-  /** Resolves when the other side has ended the connection. */
+  /** Waits until the connection closes. */
   async ended(what = 'the end of the connection', timeout_ms = WAIT_TIMEOUT_MS): Promise<void> {
     const end_ms = performance.now() + timeout_ms;
     while (this.#over === undefined) {
@@ -142,12 +142,12 @@ export class RawClient {
   }
 }
 
-/** The code at the beginning of an Error's text; undefined if it isn't an Error. */
+/** The code of an Error message; undefined for other messages. */
 export function errorCode(message: Raw): string | undefined {
   return message.type === 16 ? message.error?.split(':')[0] : undefined;
 }
 
-/** What an answer says, with the zero values that were left out. */
+/** Returns the main fields of a response, with omitted zero values restored. */
 export function withDefaults({ type = 0, entry = 0, value = '' }: Raw): {
   type: number;
   entry: number;
@@ -156,7 +156,7 @@ export function withDefaults({ type = 0, entry = 0, value = '' }: Raw): {
   return { type, entry, value };
 }
 
-/** A bare datagram socket: a stranger, or a peer played by hand. */
+/** A raw UDP socket that acts as an unknown sender or impersonates a peer. */
 export class RawUdp {
   readonly #socket: UdpSocket;
   readonly received: string[] = [];
@@ -175,7 +175,7 @@ export class RawUdp {
     });
   }
 
-  /** The port that it was given. */
+  /** The bound port. */
   get port(): number {
     return this.#socket.address().port;
   }

@@ -3,19 +3,19 @@ import { accessSync, constants, readFileSync } from 'node:fs';
 import type { Readable } from 'node:stream';
 import { PROJECT } from './project.js';
 
-/** The folder of the package. */
+/** The root directory of the package. */
 export { PROJECT };
 
 /** The built command; `npm test` builds before it tests. */
 export const PAXOSD = `${PROJECT}dist/src/cli/paxosd.js`;
 
-/** Longer than anything here takes on a busy machine, shorter than the patience with tests of real nodes. Only what fails waits so long. */
+/** The default timeout of a wait: enough for a busy machine, and shorter than the timeout of a test with real nodes. */
 export const WAIT_TIMEOUT_MS = 60_000;
 
-/** How often what can't be waited for as an event is looked at. */
+/** The polling interval for conditions that have no event. */
 const POLL_MS = 20;
 
-/** How long a process that was killed may take to be gone. */
+/** The time that a signalled process has to exit before it is killed. */
 const GONE_MS = 5_000;
 
 /** One line of a node's log. */
@@ -25,7 +25,7 @@ export interface LogLine {
   readonly [detail: string]: unknown;
 }
 
-/** Looks again and again until `look` finds something; the error says what was waited for, and what was seen last. */
+/** Polls until `poll` returns a value. On timeout, the error contains the description and the last observation. */
 export async function eventually<T>(
   what: string,
   poll: () => T | undefined | Promise<T | undefined>,
@@ -44,7 +44,7 @@ export async function eventually<T>(
   }
 }
 
-/** Whether a process runs; one that has ended and was not fetched by its parent doesn't. */
+/** Whether a process is running. A zombie is not. */
 export function isAlive(pid: number): boolean {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
@@ -54,22 +54,22 @@ export function isAlive(pid: number): boolean {
   }
 }
 
-/** Resolves when a process is gone that is no child of this one. */
+/** Waits for the exit of a process that is not a child of this one. */
 export async function gone(pid: number): Promise<void> {
-  await eventually(`the end of process ${pid}`, () => (isAlive(pid) ? undefined : true));
+  await eventually(`the exit of process ${pid}`, () => (isAlive(pid) ? undefined : true));
 }
 
-/** How a process ended. */
+/** The exit status of a process. */
 export interface End {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }
 
-/** Those who wait until something has happened, to look again. */
+/** A condition variable. */
 export class Watchers {
   readonly #waiting = new Set<() => void>();
 
-  /** Resolves when anything happens next, or when the time is up. */
+  /** Resolves at the next `wake`, or after the timeout. */
   next(timeout_ms: number): Promise<void> {
     return new Promise((resolve) => {
       const done = (): void => {
@@ -87,7 +87,7 @@ export class Watchers {
   }
 }
 
-/** A real process whose output is kept. */
+/** A child process whose output is captured. */
 export class Program {
   readonly name: string;
   readonly pid: number;
@@ -146,7 +146,7 @@ export class Program {
     return this.#stderr;
   }
 
-  /** The lines of its log with this code, of all codes if none is given. */
+  /** The log lines with this code, or all log lines. */
   log(code?: string): LogLine[] {
     return this.#stderr.split('\n').flatMap((text) => {
       const line = parseLine(text);
@@ -154,21 +154,21 @@ export class Program {
     });
   }
 
-  /** Resolves when `look` finds something in what the process has put out. Rejects if it ends without. */
+  /** Waits until `poll` returns a value, checking after each output. Rejects if the process exits first. */
   async until<T>(what: string, poll: () => T | undefined, timeout_ms = WAIT_TIMEOUT_MS): Promise<T> {
     const end_ms = performance.now() + timeout_ms;
     for (;;) {
       const found = poll();
       if (found !== undefined) return found;
       const left_ms = end_ms - performance.now();
-      if (this.#end !== undefined) throw new Error(`${this.name} ended before ${what}: ${this.#stderr}`);
+      if (this.#end !== undefined) throw new Error(`${this.name} exited before ${what}: ${this.#stderr}`);
       if (left_ms <= 0)
         throw new Error(`waited ${timeout_ms} ms for ${what} of ${this.name}: ${this.#stderr}`);
       await this.#watchers.next(left_ms);
     }
   }
 
-  /** The next line with this code that satisfies `test`. */
+  /** Waits for the first log line with this code that satisfies `test`. */
   logged(code: string, test: (line: LogLine) => boolean = () => true): Promise<LogLine> {
     return this.until(`a line "${code}"`, () => this.log(code).find(test));
   }
@@ -177,7 +177,7 @@ export class Program {
     if (this.running) this.#child.kill(signal);
   }
 
-  /** Resolves when it has ended by itself. */
+  /** Waits until the process exits on its own. */
   async over(what: string, timeout_ms = WAIT_TIMEOUT_MS): Promise<End> {
     const end_ms = performance.now() + timeout_ms;
     while (this.#end === undefined) {
@@ -188,9 +188,9 @@ export class Program {
     return this.#end;
   }
 
-  /** Ends it, and resolves when it is gone. */
+  /** Signals the process and waits for its exit. */
   async end(signal: NodeJS.Signals = 'SIGKILL'): Promise<End> {
-    // A stopped process acts on no signal but SIGKILL until it goes on.
+    // A stopped process handles no signal except SIGKILL until it is continued.
     this.signal(signal);
     this.signal('SIGCONT');
     const timer = setTimeout(() => this.signal('SIGKILL'), GONE_MS);
@@ -211,7 +211,7 @@ function parseLine(text: string): LogLine | undefined {
   }
 }
 
-/** Runs a program to its end, which must come by itself. */
+/** Runs a program to completion. */
 export async function runToEnd(
   command: readonly string[],
   options: { env?: NodeJS.ProcessEnv; cwd?: string; timeout_ms?: number } = {},
@@ -219,7 +219,7 @@ export async function runToEnd(
   const { timeout_ms = WAIT_TIMEOUT_MS } = options;
   const program = new Program(command.join(' '), command, options);
   const end = await program
-    .over(`the end of ${command.join(' ')}`, timeout_ms)
+    .over(`the exit of ${command.join(' ')}`, timeout_ms)
     .catch(async (error: unknown) => {
       await program.end();
       throw error;
@@ -228,7 +228,7 @@ export async function runToEnd(
   return { ...end, stdout, stderr };
 }
 
-/** Where the program of this name lies; undefined: there is none. */
+/** The path of an executable on PATH, or undefined. */
 export function findOnPath(name: string): string | undefined {
   const places = (process.env['PATH'] ?? '').split(':').map((directory) => `${directory}/${name}`);
   return places.find((place) => {
@@ -241,12 +241,11 @@ export function findOnPath(name: string): string | undefined {
   });
 }
 
-/** Whether a program of this name can be run here. */
 export function isOnPath(name: string): boolean {
   return findOnPath(name) !== undefined;
 }
 
-/** `paxosd` with these words, by the interpreter that runs the tests. */
+/** The command line that runs `paxosd` with the Node.js binary of the tests. */
 export function paxosd(...words: readonly string[]): string[] {
   return [process.execPath, PAXOSD, ...words];
 }

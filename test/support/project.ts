@@ -1,9 +1,9 @@
 import { packageDirectory } from '../../src/cluster/common/version.js';
 
-/** The project's folder, with a slash: tests run from `dist/`, or from their sources. */
+/** The project's root directory, with a trailing slash. Tests run from `dist/` or from source. */
 export const PROJECT = `${packageDirectory()}/`;
 
-/** The URL of a file, from the project's folder. */
+/** The URL of a path relative to the project's root. */
 export function urlOf(path: string): URL {
   return new URL(path, `file://${PROJECT}`);
 }

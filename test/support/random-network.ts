@@ -11,20 +11,20 @@ import { anyChange } from './members.js';
 import { SafetyChecker } from '../../tools/lab/safety-checker.js';
 import type { Sent } from '../../tools/lab/network.js';
 
-/** How often things happen, per event. What is left over are deliveries. */
+/** The probability of each kind of event. The remainder are message deliveries. */
 export interface Odds {
   readonly timer: number;
   readonly flush: number;
   readonly crash: number;
   readonly request: number;
   readonly stream: number;
-  /** Share of deliveries drawn from what was never delivered; the rest come from all that was ever sent. */
+  /** The share of deliveries drawn from undelivered messages; the rest are drawn from all messages ever sent. */
   readonly fresh: number;
-  /** Snapshots, and what follows from them. */
+  /** Snapshots and log compaction. */
   readonly compact?: number;
-  /** Members that come and go, where somebody leads. */
+  /** Membership changes, proposed by a leader. */
   readonly members?: number;
-  /** Chance that another message for the same agent comes at once with one. */
+  /** The probability that another message for the same agent is delivered in the same batch. */
   readonly batch: number;
 }
 
@@ -38,28 +38,33 @@ export const DEFAULT_ODDS: Odds = {
   batch: 0.3,
 };
 
-/** Past this many of a type, the oldest is left to the bag alone: it is late until it turns up there. */
+/** Above this many undelivered messages of a type, the oldest can only be drawn from the pool of all messages. */
 const MAX_FRESH_PER_AGENT = 10;
 
-/** Timers that are long beside the way of a message: without some patience no try and no reign gets anywhere. */
+/**
+ * Timers that are long relative to message latency. If they fired as often as others, no election or term would
+ * complete.
+ */
 const SLOW: ReadonlySet<TimerName> = new Set(['leader', 'election', 'try', 'progress']);
 
-/** Chance that a slow timer fires when it is its turn: calm, in which reigns last, up to turmoil. It changes at times. */
+/**
+ * Probabilities that a selected slow timer fires, from stable terms to constant elections. A run switches between them.
+ */
 const SLOW_TIMER_CHANCES = [0.02, 0.1, 0.5] as const;
 const TIMER_CHANCE_CHANGES = 0.002;
 
-/** Leaders take new requests up to this many entries in flight: reporting a long tail takes longer than a try has. */
+/** The limit of entries in flight, because reporting a long uncommitted tail outlasts an election attempt. */
 const MAX_IN_FLIGHT = 6;
 
-/** How often one of those who have been added starts, per event: much may be logged until then. */
+/** The probability per event that an added member starts. It is low, so that the log can grow first. */
 const JOINS = 0.005;
 
-/** No more members are added than this: each one takes a place in memory for ever. */
+/** Limits added members, because each stays in memory for the whole run. */
 const MAX_IDS = 40;
 
 /**
- * Messages by type, so that the many Promises of a long log don't crowd out the rest. `fresh` are those not yet
- * delivered, `all` every one ever sent.
+ * Groups messages by type, so that the many Promises of a long log do not dominate. `fresh` holds the undelivered
+ * messages, and `all` every message ever sent.
  */
 class MessagePool {
   readonly #all = new Map<MessageType, Sent[]>();
@@ -88,7 +93,7 @@ class MessagePool {
     return lists.length === 0 ? undefined : takeAny(this.random, this.random.pick(lists));
   }
 
-  /** A message for an agent that has others already: one not yet delivered if there is one of the type picked, or any. */
+  /** Picks a further message for the agent `to`, preferring an undelivered one. */
   another(to: AgentIndex): Sent | undefined {
     const lists = [...this.#all.keys()];
     if (lists.length === 0) return undefined;
@@ -117,8 +122,8 @@ function listOf(lists: Map<MessageType, Sent[]>, type: MessageType): Sent[] {
 }
 
 /**
- * Agents in a world without time. Every message ever sent stays in a bag and is delivered at random, any number of
- * times, in any order; what is not durable is lost in crashes; any timer may fire at any moment.
+ * Runs agents without a clock. Every sent message can be delivered any number of times in any order, a crash loses
+ * records that are not durable, and any timer may fire at any point.
  */
 export class RandomNetwork {
   readonly watch: SafetyChecker;
@@ -140,14 +145,14 @@ export class RandomNetwork {
     renewals: 0,
     added: 0,
   };
-  /** What becomes of each message that leaves; a test may take them over. */
+  /** Handles each sent message. A test may replace it. */
   onSent: (sent: Sent) => void = (sent) => this.pool.put(sent);
-  /** Looks at an agent after each of its steps. */
+  /** Called after each step of an agent. */
   onStep: (node: CoreNode) => void = () => undefined;
   #slow_timer_chance: number = SLOW_TIMER_CHANCES[0];
-  /** How many there were in the beginning. */
+  /** The initial number of agents. */
   readonly #agents: number;
-  /** What those who have been added, by their agents, were told of the members when their directories were made. */
+  /** For each added agent, the membership with which its data directory was initialized. */
   readonly #invited = new Map<AgentIndex, Membership>();
   #values = 0;
   #connections = 0;
@@ -205,7 +210,7 @@ export class RandomNetwork {
     }
   }
 
-  /** A leader is to log the next change among the members, whichever that may be. */
+  /** Makes a leader propose a random membership change. */
   #change(node: CoreNode): void {
     const { proposer, learner } = node.state;
     if (proposer.term === undefined || learner.membership.next > MAX_IDS) return;
@@ -214,7 +219,7 @@ export class RandomNetwork {
     this.#observe(node, node.step({ type: 'configure', configuration }));
   }
 
-  /** Those who have been added and haven't started yet may ask anybody how to begin, and ask again. */
+  /** An added member that has not started may fetch its initial membership from any node, repeatedly. */
   #invite(membership: Membership): void {
     for (let i = this.nodes.length; i < membership.next - 1; i++) {
       const agent = agentIndex(i);
@@ -225,7 +230,7 @@ export class RandomNetwork {
     }
   }
 
-  /** The next of them starts: it knows who belonged to the cluster when it asked, and nothing else. */
+  /** Starts the next added member, with only the membership that it has fetched. */
   #join(): void {
     const self = agentIndex(this.nodes.length);
     const joined = this.#invited.get(self);
@@ -269,7 +274,7 @@ export class RandomNetwork {
     this.#observe(node, node.step({ type: 'client-closed', connection: from }));
   }
 
-  /** Catch-up: the source hands on the next entries that it knows chosen, one or some, or the stream breaks. */
+  /** Advances catch-up: the source sends its next chosen entries, or the stream fails. */
   #stream(node: CoreNode): void {
     const { source } = node.state.catchup;
     if (source === undefined) return;
@@ -298,9 +303,9 @@ export class RandomNetwork {
     this.#observe(node, effects);
   }
 
-  /** Its peer has compacted what it lacks: it is told so, and then, perhaps, has the snapshot in place. */
+  /** The peer has compacted the missing entries. It first offers its snapshot; a later step installs it. */
   #transfer(node: CoreNode, peer: AgentIndex, snapshot: Snapshot | undefined): void {
-    if (snapshot === undefined) throw new Error('what was compacted has left no snapshot');
+    if (snapshot === undefined) throw new Error('the log was compacted without a snapshot');
     if (!node.state.catchup.installs) {
       this.#observe(node, node.step({ type: 'snapshot-offered', peer }));
       return;
@@ -314,7 +319,7 @@ export class RandomNetwork {
     const sent = (random.chance(this.odds.fresh) ? pool.takeFresh() : undefined) ?? pool.any();
     if (sent === undefined) return;
     const node = this.nodes[sent.to];
-    // It has been added, and hasn't started.
+    // The member was added but has not started.
     if (node === undefined) return;
     const events: Event[] = [];
     for (let next: Sent | undefined = sent; next !== undefined;) {

@@ -1,4 +1,4 @@
-/** A seeded source of chance for tests (mulberry32): the same seed makes the same run. */
+/** A seeded random number generator (mulberry32) for reproducible tests. */
 export class SeededRandom {
   #state: number;
 
@@ -6,7 +6,7 @@ export class SeededRandom {
     this.#state = seed >>> 0;
   }
 
-  /** Evenly drawn from [0, 1). */
+  /** Uniformly distributed in [0, 1). */
   next(): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0;
     let t = this.#state;
@@ -15,7 +15,7 @@ export class SeededRandom {
     return ((t ^ (t >>> 14)) >>> 0) / 2 ** 32;
   }
 
-  /** A whole number from 0 to `bound` − 1. */
+  /** An integer from 0 to `bound` − 1. */
   below(bound: number): number {
     return Math.floor(this.next() * bound);
   }

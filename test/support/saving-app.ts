@@ -1,22 +1,21 @@
 /**
- * An application that saves its state, of any size: `node saving-app.js`. `grow BYTES` makes the state so much larger; every other
- * value counts one up, and is answered with the count. In its folder, the file `cant-load` has it die while it loads a state,
- * and `wait-to-load` has it wait there until that file is gone.
+ * An application with a state of any size: `node saving-app.js`. `grow BYTES` sets the size of the filler; any other
+ * value increments a counter and returns it. If its working directory contains `cant-load`, it exits while loading a
+ * snapshot. While `wait-to-load` exists, loading blocks.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { runApp } from '../../clients/typescript/app.js';
 
-/** How often one that waits for a file to go looks for it. */
 const POLL_MS = 10;
 
-/** In front of the filler: the count, and a checksum of all behind it. */
+/** The header: the counter and the checksum of the filler. */
 const HEAD_BYTES = 8 + 32;
 
 let count = 0;
 let filler: Buffer = Buffer.alloc(0);
 
-/** No two places are alike, so that a file put together wrongly is noticed. */
+/** Every word is distinct, so that an incorrectly reassembled file is detected. */
 function grown(bytes: number): Buffer {
   return Buffer.from(Uint32Array.from({ length: Math.ceil(bytes / 4) }, (_, i) => i).buffer);
 }
@@ -36,7 +35,8 @@ async function load(path: string): Promise<void> {
   const state = readFileSync(path);
   count = state.readDoubleLE();
   filler = state.subarray(HEAD_BYTES);
-  if (!checksum().equals(state.subarray(8, HEAD_BYTES))) throw new Error(`${path} isn't what was saved`);
+  if (!checksum().equals(state.subarray(8, HEAD_BYTES)))
+    throw new Error(`${path} does not match its checksum`);
 }
 
 function handle(value: string): string {

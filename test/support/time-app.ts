@@ -1,6 +1,6 @@
 /**
- * An application that is told the time: `node time-app.js`. It answers each value with the time of its entry, and a read with the
- * time of now.
+ * An application that responds to a value with the timestamp of its entry, and to a read with the current time: `node
+ * time-app.js`.
  */
 import { connect } from 'node:net';
 import { createInterface } from 'node:readline';

@@ -66,10 +66,10 @@ export const rows: Rows = {
       const stubs = await startStubs(site);
       await startHaproxy(site);
       const response = send(BALANCER, 80, { path: '/hold', note: 'held', timeout_ms: 30_000 });
-      const holder = await eventually('the request', () =>
+      const target = await eventually('the request', () =>
         stubs.find(({ stderr }) => stderr.includes('holding')),
       );
-      await site.network.plug(stubs.indexOf(holder), 'down');
+      await site.network.plug(stubs.indexOf(target), 'down');
       expect((await response).status).to.equal(502);
     }),
 

@@ -15,13 +15,13 @@ function startKeepalived({ root, host }: Machine): Program {
 
 /** Waits until the primary, and no other of the machines, has the virtual address and accepts a write at it. */
 async function expectAddressAtPrimary(machines: readonly Machine[], note: string): Promise<Machine> {
-  const look = async (): Promise<Machine | undefined> => {
+  const poll = async (): Promise<Machine | undefined> => {
     const primary = await primaryOf(machines);
     const shown = await Promise.all(machines.map((machine) => machine.run('ip', 'address', 'show', 'eth0')));
     const isRight = machines.every((machine, i) => shown[i]!.includes(VIRTUAL) === (machine === primary));
     return isRight && (await send(VIRTUAL, 8090, { timeout_ms: 2_000 })).status === 200 ? primary : undefined;
   };
-  const primary = await eventually('the virtual address at the primary', look, { poll_ms: 200 });
+  const primary = await eventually('the virtual address at the primary', poll, { poll_ms: 200 });
   expect(await send(VIRTUAL, 8090, { note })).to.include({ status: 303 });
   return primary;
 }

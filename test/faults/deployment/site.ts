@@ -25,7 +25,7 @@ const ADDRESSES: Readonly<Record<string, string>> = {
 const PRIVATE_PATH = /(?<![\w/.])\/(etc\/paxosd|var\/lib\/paxosd|srv|data|run\/secrets)\b/g;
 
 /** A busy test machine would otherwise cause elections. */
-const PATIENT = ['--leader-timeout-ms', '2000'];
+const STABLE_LEADER_FLAGS = ['--leader-timeout-ms', '2000'];
 
 const REQUEST_TIMEOUT_MS = 100_000;
 
@@ -83,7 +83,7 @@ export class Machine {
 
   /** Starts the node, by default with the command of the systemd template. */
   start(words = unitCommand()): Program {
-    const command = this.#command([...words, ...PATIENT]);
+    const command = this.#command([...words, ...STABLE_LEADER_FLAGS]);
     this.nodes.push(new Program(this.host.address, command, { cwd: this.local('/srv/notes') }));
     return this.node;
   }

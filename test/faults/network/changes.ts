@@ -7,20 +7,20 @@ import { slowRows, deep } from '../support/mode.js';
 import type { Rows } from '../support/rows.js';
 import { indicesOf, others } from './support.js';
 
-/** How long a cut lasts: longer than an election takes. */
+/** The duration of a partition, longer than an election. */
 const CUT_MS = deep(1_000, 10_000);
 
-/** Machines that burn down, one after the other. */
-const FIRES = deep(1, 10);
+/** The number of machines that are lost, one at a time. */
+const LOST_MACHINES = deep(1, 10);
 
 export const rows: Rows = slowRows<Rows>({
-  'row 81: a machine is replaced, while the new one, the leader and all of them are cut off': async ({
+  'row 81: a replacement completes despite partitions of the new node, the leader and all nodes': async ({
     start,
   }) => {
     const flags = ['--allow-remote-members'];
     const { all, network } = await start({ nodes: 3, app: 'kvapp', flags });
     const work = load(all);
-    for (let fire = 0; fire < FIRES; fire++) {
+    for (let loss = 0; loss < LOST_MACHINES; loss++) {
       await work.more(30);
       const { leader, followers } = await all.roles();
       const [lost, other] = followers as [(typeof followers)[0], (typeof followers)[0]];
@@ -41,7 +41,7 @@ export const rows: Rows = slowRows<Rows>({
       await work.more(30);
       await pause(CUT_MS);
       await network.heal();
-      // Whatever has been logged of the change by now, somebody goes on with it.
+      // The next leader continues the change from whichever step has been logged.
       await network.partition([here[0]!], [here[1]!, there]);
       await pause(CUT_MS);
       await network.partition([here[0]!], [here[1]!], [there]);
@@ -51,7 +51,7 @@ export const rows: Rows = slowRows<Rows>({
       const voters = (await memberList(all, other)).map(({ address, role }) => `${address} ${role}`);
       expect(voters).to.have.members([leader, other, next].map(({ name }) => `${name} voter`));
 
-      // The new one is needed now.
+      // The quorum now needs the new node.
       await network.partition([here[0]!], [here[1]!, there]);
       await all.leader([other, next]);
       await work.more(30);

@@ -11,21 +11,21 @@ import { indicesOf, others, STABLE_LEADER_FLAGS } from './support.js';
 
 const FLAPPING_MS = deep(5_000, 120_000);
 
-/** A cable is in or out for a random time of these. */
+/** The range of the time for which the link stays up or down. */
 const MIN_FLAP_MS = 150;
 const MAX_FLAP_MS = 450;
 
-/** Some of these are long enough to cost the leader its place. */
-const HASTY = ['--heartbeat-ms', '50', '--leader-timeout-ms', '250'];
+/** Some outages exceed this leader timeout. */
+const SHORT_LEADER_TIMEOUT = ['--heartbeat-ms', '50', '--leader-timeout-ms', '250'];
 
-/** The least that every IPv4 host takes. */
+/** The minimum that every IPv4 host must accept. */
 const SMALL_MTU_BYTES = 576;
 
-/** 500 requests under way: a group of them takes several packets. */
-const MUCH = ['--clients', '10', '--in-flight', '50', '--seconds', String(deep(6, 60))];
+/** 500 requests in flight, so that a batch spans several packets. */
+const HEAVY_LOAD = ['--clients', '10', '--in-flight', '50', '--seconds', String(deep(6, 60))];
 const IN_FLIGHT = 500;
 
-/** Near the largest value there is. */
+/** Close to the maximum value size. */
 const LARGE_LENGTH = 60_000;
 
 async function round(node: TestNode): Promise<number> {
@@ -33,8 +33,10 @@ async function round(node: TestNode): Promise<number> {
 }
 
 export const rows: Rows = slowRows<Rows>({
-  'row 20: the leader’s cable flaps every 150 to 450 ms: rounds grow slowly': async ({ start }) => {
-    const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: HASTY });
+  'row 20: when the leader’s link flaps every 150 to 450 ms, there is at most one election per flap': async ({
+    start,
+  }) => {
+    const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: SHORT_LEADER_TIMEOUT });
     const work = load(all);
     await work.more(50);
     const [host] = indicesOf(all, [await all.leader()]);
@@ -50,35 +52,42 @@ export const rows: Rows = slowRows<Rows>({
     await network.plug(host!, 'up');
     await all.leader();
     const grown = (await round(watched!)) - before;
-    // A node's next round is as many higher as there are nodes: on average less than one election for each flap.
+    // An election raises the round by up to the number of nodes.
     expect(grown).to.be.within(0, flaps * all.nodes.length);
     await work.more(50);
     await expectConsistent(all, work);
   },
 
-  'row 26: no fragment arrives, much is asked, and the leader dies': async ({ start }) => {
-    const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
-    const leader = await all.leader();
-    await network.loseFragments();
-    const addresses = all.nodes.map(({ name }) => name);
-    const much = new Program('load', [process.execPath, PAXOSD, 'bench', ...addresses, ...MUCH, '--json']);
-    const { entries } = await leader.until(
-      'many answers',
-      ({ entries: { chosen } }) => chosen > 2 * IN_FLIGHT,
-    );
-    await leader.kill();
-    const { code } = await much.ended;
-    expect(code, much.stderr).to.equal(0);
-    const { totals } = JSON.parse(much.stdout) as { totals: { answered: number; unanswered: number } };
-    expect(totals.unanswered).to.equal(0);
-    expect(totals.answered, 'more than the dead leader had chosen and under way').to.be.above(
-      entries.chosen + IN_FLIGHT,
-    );
-    expect((await sameLog(all)).length).to.be.at.least(totals.answered);
-  },
-  'row 26: interfaces that carry no more than 576 bytes at a time, and values of 60,000': async ({
-    start,
-  }) => {
+  'row 26: every request of a heavy load is answered when IP fragments are dropped and the leader is killed':
+    async ({ start }) => {
+      const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
+      const leader = await all.leader();
+      await network.loseFragments();
+      const addresses = all.nodes.map(({ name }) => name);
+      const bench = new Program('load', [
+        process.execPath,
+        PAXOSD,
+        'bench',
+        ...addresses,
+        ...HEAVY_LOAD,
+        '--json',
+      ]);
+      const { entries } = await leader.until(
+        'many committed entries',
+        ({ entries: { chosen } }) => chosen > 2 * IN_FLIGHT,
+      );
+      await leader.kill();
+      const { code } = await bench.ended;
+      expect(code, bench.stderr).to.equal(0);
+      const { totals } = JSON.parse(bench.stdout) as { totals: { answered: number; unanswered: number } };
+      expect(totals.unanswered).to.equal(0);
+      expect(
+        totals.answered,
+        'responses, which must exceed the killed leader’s committed and in-flight entries',
+      ).to.be.above(entries.chosen + IN_FLIGHT);
+      expect((await sameLog(all)).length).to.be.at.least(totals.answered);
+    },
+  'row 26: values of 60,000 bytes commit with an MTU of 576 bytes': async ({ start }) => {
     const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
     for (const host of all.nodes.keys()) await network.setMtu(host, SMALL_MTU_BYTES, { both: true });
     const work = load(all);
@@ -93,7 +102,7 @@ export const rows: Rows = slowRows<Rows>({
     await expectConsistent(all, work);
   },
 
-  'row 26: longer packets than 576 bytes vanish on their way to the one follower that is left': async ({
+  'row 26: requests commit when packets above 576 bytes to the only remaining follower are dropped': async ({
     start,
   }) => {
     const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
@@ -103,12 +112,12 @@ export const rows: Rows = slowRows<Rows>({
     const [host] = indicesOf(all, [followers[0]!]);
     await network.setMtu(host!, SMALL_MTU_BYTES, { both: false });
     await followers[1]!.kill();
-    // What coalesces is lost; what is sent again comes alone, and passes.
+    // Coalesced messages are dropped; a retransmission is sent alone and passes.
     await work.more(300);
     await followers[1]!.start();
     const large = encodeKvRequest({ op: 'put', key: 'large', value: 'x'.repeat(LARGE_LENGTH) });
     await all.client().request(large);
-    // The two others choose it, and the third fetches it.
+    // The other two nodes commit the value, and the third fetches it.
     await expectConsistent(all, work);
   },
 });

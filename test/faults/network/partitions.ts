@@ -9,25 +9,25 @@ import type { Network } from '../support/namespaces.js';
 import type { Rows, World } from '../support/rows.js';
 import { expectStableLeader, expectSameTerm, indicesOf, others, STABLE_LEADER_FLAGS } from './support.js';
 
-/** How long a partition lasts, beyond the time that the majority needs to go on. */
+/** How long a partition continues after the majority has resumed. */
 const CUT_MS = deep(1_000, 60_000);
 
-/** A node of which nothing was heard for so long is cut off: it answers dozens of requests a second. */
-const SILENT_MS = 500;
+/** Under this load, a peer that sends nothing for this long is partitioned. */
+const UNREACHABLE_MS = 500;
 
-/** How often clients lose their leader's answers, and then the leader its clients' requests. */
+/** The number of times that the link between the clients and the leader is cut. */
 const LOST_ANSWERS = deep(2, 30);
 
-/** How long; and after how long what was on its way has arrived even on a busy machine. */
+/** The duration of that cut, and the time for packets in flight to arrive on a busy machine. */
 const LOST_MS = 1_500;
 const ARRIVED_MS = 500;
 
-/** The minority's answers while it is cut off: none of them may say that a request was executed. */
+/** Expects only errors from a partitioned minority. */
 function expectNoAnswers(answers: readonly Raw[]): void {
   for (const answer of answers) expect(errorCode(answer), JSON.stringify(answer)).to.not.equal(undefined);
 }
 
-/** Cuts the leader off with `companions` followers, asks it for something, and heals after a while. */
+/** Partitions the leader with `companions` followers, sends it a request, and later heals the partition. */
 async function cutLeaderOff({ start }: World, companions: number): Promise<void> {
   const { all, network } = await start({ nodes: 5, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
   const work = load(all);
@@ -40,7 +40,7 @@ async function cutLeaderOff({ start }: World, companions: number): Promise<void>
   expect((await raw.next()).type).to.equal(8);
 
   await network.partition(indicesOf(all, minority), indicesOf(all, majority));
-  // Answers to what was accepted before the cut may still be on their way; this comes after them.
+  // Sent after the partition, unlike requests whose responses may still be in flight.
   raw.request(2, request);
   const successor = await all.leader(majority);
   expect(successor).to.not.equal(leader);
@@ -58,26 +58,27 @@ async function cutLeaderOff({ start }: World, companions: number): Promise<void>
   expect([...executedIn(log).values()].filter(({ value }) => value === request)).to.have.length(1);
 }
 
-/** A follower whose sends, or whose ears, are cut: the leader stays, in the round that it has. */
-async function cutFollower({ start }: World, can: 'hear' | 'speak'): Promise<void> {
+/** Cuts one direction of a follower's links, and expects the leader and its round to stay the same. */
+async function cutFollower({ start }: World, can: 'receive' | 'send'): Promise<void> {
   const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
   const work = load(all);
   await work.more(50);
   const { leader, follower } = await all.roles();
   const [half, rest] = [indicesOf(all, [follower]), indicesOf(all, others(all, follower))];
   await expectSameTerm(leader, async () => {
-    if (can === 'hear') {
+    if (can === 'receive') {
       await network.cut(half, rest);
-      await leader.until('its silence', ({ peers }) =>
+      await leader.until('the follower to become unreachable', ({ peers }) =>
         peers.some(
-          ({ address, last_heard_ms_ago }) => address === follower.name && last_heard_ms_ago! > SILENT_MS,
+          ({ address, last_heard_ms_ago }) =>
+            address === follower.name && last_heard_ms_ago! > UNREACHABLE_MS,
         ),
       );
       const { chosen } = (await leader.until('its status', () => true)).entries;
-      await follower.until('what it hears', ({ entries }) => entries.chosen > chosen);
+      await follower.until('new entries', ({ entries }) => entries.chosen > chosen);
     } else {
       await network.cut(rest, half);
-      // It hears nobody, so it stands, and nobody follows.
+      // It receives no heartbeats, so it starts an election, which must fail.
       await follower.process.logged('standing');
     }
     await work.more(200);
@@ -89,19 +90,19 @@ async function cutFollower({ start }: World, can: 'hear' | 'speak'): Promise<voi
   await expectConsistent(all, work);
 }
 
-/** A leader whose sends, or whose ears, are cut: another one leads, and stays. */
-async function cutLeader({ start }: World, can: 'hear' | 'speak'): Promise<void> {
+/** Cuts one direction of the leader's links, and expects a stable successor. */
+async function cutLeader({ start }: World, can: 'receive' | 'send'): Promise<void> {
   const { all, network } = await start({ nodes: 3, app: 'kvapp' });
   const work = load(all);
   await work.more(50);
   const leader = await all.leader();
   const rest = others(all, leader);
-  const [half, sound] = [indicesOf(all, [leader]), indicesOf(all, rest)];
-  await (can === 'hear' ? network.cut(half, sound) : network.cut(sound, half));
+  const [half, healthy] = [indicesOf(all, [leader]), indicesOf(all, rest)];
+  await (can === 'receive' ? network.cut(half, healthy) : network.cut(healthy, half));
   await all.leader(rest);
   await work.more(100);
   await expectStableLeader(rest, work);
-  if (can === 'hear') {
+  if (can === 'receive') {
     await leader.until('its successor', (status) => status.role === 'follower' && status.leader !== null);
   }
   await network.heal();
@@ -110,7 +111,7 @@ async function cutLeader({ start }: World, can: 'hear' | 'speak'): Promise<void>
   await expectConsistent(all, work);
 }
 
-/** Leaves only these links between nodes, both ways. */
+/** Cuts all links between nodes except these. */
 async function leaveLinks(
   all: Cluster,
   network: Network,
@@ -124,7 +125,7 @@ async function leaveLinks(
   }
 }
 
-/** Five nodes, some of whose links are cut: somebody who can lead leads, calmly, and healed all are one again. */
+/** Applies a partial partition to five nodes. Expects a stable leader, and consistency after the partition heals. */
 async function cutPartly(
   { start }: World,
   cut: (all: Cluster, network: Network, leader: TestNode) => Promise<void>,
@@ -142,7 +143,7 @@ async function cutPartly(
   await expectConsistent(all, work);
 }
 
-/** Cuts the way between clients and the leader, whoever it is, in one direction: nothing is acknowledged meanwhile. */
+/** Cuts one direction between the clients and the leader, and expects no acknowledgement in the meantime. */
 async function cutClientsOff({ start }: World, lost: 'answers' | 'requests'): Promise<void> {
   const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
   const work = load(all);
@@ -153,7 +154,7 @@ async function cutClientsOff({ start }: World, lost: 'answers' | 'requests'): Pr
     await pause(ARRIVED_MS);
     const before = work.acknowledged.length;
     await pause(LOST_MS);
-    expect(work.acknowledged.length, 'acknowledged by a leader that cannot be heard').to.equal(before);
+    expect(work.acknowledged.length, 'acknowledgements during the cut').to.equal(before);
     await network.heal();
   }
   await work.more(50);
@@ -161,19 +162,22 @@ async function cutClientsOff({ start }: World, lost: 'answers' | 'requests'): Pr
 }
 
 export const rows: Rows = {
-  'row 17: a leader cut off alone acknowledges nothing, the four others go on, and healed they are one': (
-    world,
-  ) => cutLeaderOff(world, 0),
+  'row 17: an isolated leader acknowledges nothing, the other four fail over, and the logs converge after healing':
+    (world) => cutLeaderOff(world, 0),
   ...slowRows({
-    'row 18: a leader that hears and cannot speak gives way for good': (world) => cutLeader(world, 'hear'),
-    'rows 56 and 60: the leader hears its clients, and its answers are lost; they ask again': (world) =>
-      cutClientsOff(world, 'answers'),
-    'row 19: constrained election: the only one that has all is one that fell behind': (world) =>
+    'row 18: a leader that can receive but not send is replaced by a stable leader': (world) =>
+      cutLeader(world, 'receive'),
+    'rows 56 and 60: requests are executed once when the leader’s responses are lost and clients retry': (
+      world,
+    ) => cutClientsOff(world, 'answers'),
+    'row 19: a stable leader is elected when only a lagging node can reach a quorum (constrained election)': (
+      world,
+    ) =>
       cutPartly(world, async (all, network, leader) => {
         const [hub] = others(all, leader);
         await network.partition(indicesOf(all, [hub!]), indicesOf(all, others(all, hub!)));
         const before = (await leader.until('its status', () => true)).entries.chosen;
-        await leader.until('what the hub misses', ({ entries }) => entries.chosen > before + 100);
+        await leader.until('entries that the hub misses', ({ entries }) => entries.chosen > before + 100);
         await network.heal();
         const rest = others(all, hub!, leader);
         await leaveLinks(
@@ -182,24 +186,30 @@ export const rows: Rows = {
           rest.map((node) => [hub!, node] as const),
         );
       }),
-    'row 18: a follower that speaks and cannot hear stands in vain': (world) => cutFollower(world, 'speak'),
-    'row 60: the clients hear the leader, and their requests are lost; they ask again': (world) =>
-      cutClientsOff(world, 'requests'),
-    'row 17: so does a leader with one of four followers': (world) => cutLeaderOff(world, 1),
-    'row 18: a follower that hears and cannot speak disturbs nobody': (world) => cutFollower(world, 'hear'),
-    'row 18: a leader that speaks and cannot hear gives way for good': (world) => cutLeader(world, 'speak'),
-    'row 19: quorum loss: all lose each other but one that has all of them, and it leads': (world) =>
+    'row 18: a follower that can send but not receive does not depose the leader': (world) =>
+      cutFollower(world, 'send'),
+    'row 60: requests are executed once when they are lost before reaching the leader and clients retry': (
+      world,
+    ) => cutClientsOff(world, 'requests'),
+    'row 17: a leader partitioned with one of four followers acknowledges nothing, and the majority fails over':
+      (world) => cutLeaderOff(world, 1),
+    'row 18: a follower that can receive but not send does not depose the leader': (world) =>
+      cutFollower(world, 'receive'),
+    'row 18: a leader that can send but not receive is replaced by a stable leader': (world) =>
+      cutLeader(world, 'send'),
+    'row 19: a stable leader is elected when the nodes are connected only through one follower (quorum loss)':
+      (world) =>
+        cutPartly(world, async (all, network, leader) => {
+          const [hub] = others(all, leader);
+          await leaveLinks(
+            all,
+            network,
+            others(all, hub!).map((node) => [hub!, node] as const),
+          );
+        }),
+    'row 19: a stable leader is elected when the nodes are connected in a chain': (world) =>
       cutPartly(world, async (all, network, leader) => {
-        const [hub] = others(all, leader);
-        await leaveLinks(
-          all,
-          network,
-          others(all, hub!).map((node) => [hub!, node] as const),
-        );
-      }),
-    'row 19: chained: each has two neighbours, the outermost one': (world) =>
-      cutPartly(world, async (all, network, leader) => {
-        // The leader stands at an end, where it has no quorum.
+        // The leader is at one end of the chain, where it has no quorum.
         const chain = [leader, ...others(all, leader)];
         await leaveLinks(
           all,

@@ -4,16 +4,16 @@ import { eventually } from '../../support/process.js';
 import type { Load } from '../support/load.js';
 import { deep } from '../support/mode.js';
 
-/** Times by which a busy machine elects nobody by mistake, for rows that count elections. */
+/** Timeouts that prevent spurious elections on a busy machine. */
 export const STABLE_LEADER_FLAGS = ['--heartbeat-ms', '100', '--leader-timeout-ms', '800'];
 
-/** As long as several elections take by the times of most tests. */
+/** The duration of several elections with the usual test timeouts. */
 const STABLE_MS = deep(1_500, 5_000);
 
-/** How long a cluster may take to calm down: more than the longest back-off after a try, some times over. */
+/** Several times the longest election backoff. */
 const STABILIZE_TIMEOUT_MS = 40_000;
 
-/** The hosts' numbers of these nodes. */
+/** The host indices of these nodes. */
 export function indicesOf(all: Cluster, nodes: readonly TestNode[]): number[] {
   return nodes.map((node) => all.nodes.indexOf(node));
 }
@@ -22,7 +22,7 @@ export function others(all: Cluster, ...but: readonly TestNode[]): TestNode[] {
   return all.nodes.filter((node) => !but.includes(node));
 }
 
-/** Leaves the leader where it was, and in its round. */
+/** Expects that the leader keeps its role and round while the callback runs. */
 export async function expectSameTerm(leader: TestNode, what: () => Promise<void>): Promise<void> {
   const before = await leader.until('its status', () => true);
   await what();
@@ -32,14 +32,13 @@ export async function expectSameTerm(leader: TestNode, what: () => Promise<void>
 }
 
 /**
- * Elections come to an end: one leader among these stays the one, in one round, for as long as several elections take,
- * while requests are answered.
+ * Waits until one of `among` has been the only leader, in one round, for `STABLE_MS`, and then for further responses.
  */
 export async function expectStableLeader(among: readonly TestNode[], work: Load): Promise<void> {
   let since_ms = performance.now();
   let last = '';
   await eventually(
-    'a leader that stays',
+    'a stable leader',
     async () => {
       const found = await Promise.all(among.map((node) => node.status()));
       const terms = found.flatMap((status) =>

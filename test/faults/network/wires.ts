@@ -5,26 +5,25 @@ import type { WireFaults } from '../support/namespaces.js';
 import type { Rows, World } from '../support/rows.js';
 import { expectStableLeader, expectSameTerm, STABLE_LEADER_FLAGS } from './support.js';
 
-/** One heartbeat in so long is lost. */
+/** One heartbeat is dropped per interval. */
 const LOSS_INTERVAL_MS = 1_000;
 
-/** Heartbeats that are lost while the leader stays. */
 const LOST_HEARTBEATS = deep(6, 200);
 
-/** Requests that must be answered over each kind of bad wire. */
+/** The number of requests that must be answered under each fault. */
 const REQUESTS = deep(60, 1_000);
 
-/** Longer than so many requests take at seconds each. */
+/** Allows for several seconds per request. */
 const PROGRESS_MS = deep(40_000, 1_800_000);
 
-/** What comes seconds late is answered too late for those who wait for half a second. */
-const UNHURRIED = { silence_ms: 10_000, greeting_ms: 10_000 };
+/** Client timeouts that tolerate delays of seconds. */
+const LONG_TIMEOUTS = { silence_ms: 10_000, greeting_ms: 10_000 };
 
-/** Requests are answered over a wire like this, and everything holds. */
+/** Expects progress under each of the faults, and consistency afterwards. */
 async function answersOver({ start }: World, faults: readonly WireFaults[]): Promise<void> {
   const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
   await all.leader();
-  const work = load(all, { client: () => all.client(UNHURRIED), clients: 30 });
+  const work = load(all, { client: () => all.client(LONG_TIMEOUTS), clients: 30 });
   for (const kind of faults) {
     await network.useFaultyRelay(kind);
     await work.more(REQUESTS, PROGRESS_MS);
@@ -33,17 +32,15 @@ async function answersOver({ start }: World, faults: readonly WireFaults[]): Pro
   await expectConsistent(all, work);
 }
 
-/** Reigns whose datagrams come again in later ones. */
-const REIGNS = deep(2, 60);
+/** The number of terms whose datagrams are replayed in later terms. */
+const TERMS = deep(2, 60);
 
 export const rows: Rows = slowRows<Rows>({
-  'row 15: a quarter and more than half of everything between nodes is lost': (world) =>
+  'row 15: requests commit with 25% and 60% packet loss between nodes': (world) =>
     answersOver(world, [{ loss: 0.25 }, { loss: 0.6 }]),
 
-  // A leader that gets no processor for so long is replaced: nothing else may run beside it.
-  'row 16: one heartbeat lost each second, by the base text’s own times, changes no leader': async ({
-    start,
-  }) => {
+  // A leader that is starved of CPU would be replaced, so this row must run alone.
+  'row 16: one lost heartbeat per second causes no election with the default timeouts': async ({ start }) => {
     const { all, network } = await start({ nodes: 3, app: 'kvapp', default_times: true });
     const wire = await network.useFaultyRelay({ lost_heartbeat_ms: LOSS_INTERVAL_MS });
     const leader = await all.leader();
@@ -63,11 +60,13 @@ export const rows: Rows = slowRows<Rows>({
     expect(log.length).to.be.at.least(writes.length);
   },
 
-  'rows 21 to 23: half as many datagrams again are old ones, of any time and reign': async ({ start }) => {
+  'rows 21 to 23: history stays consistent when datagrams of earlier terms are replayed': async ({
+    start,
+  }) => {
     const { all, network } = await start({ nodes: 3, app: 'kvapp' });
     await network.useFaultyRelay({ replaying: 0.5, delay_ms: 2 });
     const work = load(all);
-    for (let term = 0; term < REIGNS; term++) {
+    for (let term = 0; term < TERMS; term++) {
       const leader = await all.leader();
       await work.more(REQUESTS, PROGRESS_MS);
       await leader.kill();
@@ -77,11 +76,12 @@ export const rows: Rows = slowRows<Rows>({
     await expectStableLeader(all.nodes, work);
     await expectConsistent(all, work);
   },
-  'row 15: half of everything comes twice, and overtakes': (world) =>
+  'row 15: requests commit when half of all packets are duplicated and reordered': (world) =>
     answersOver(world, [
       { doubling: 0.5, delay_ms: 50 },
       { doubling: 0.5, delay_ms: 200, loss: 0.1 },
     ]),
 
-  'row 15: everything takes up to two seconds': (world) => answersOver(world, [{ delay_ms: 2_000 }]),
+  'row 15: requests commit when packets are delayed by up to two seconds': (world) =>
+    answersOver(world, [{ delay_ms: 2_000 }]),
 });

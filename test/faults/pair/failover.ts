@@ -216,8 +216,10 @@ async function run(
 }
 
 export const rows: Rows = slowRows<Rows>({
-  'a partition and a stale node with --app': (world) =>
+  'history stays linearizable through a partition and the return of a stale node with --app': (world) =>
     run(world, 'app', ['partition', 'a stale node returns alone'], 0),
-  'all kinds of faults with --app': (world) => run(world, 'app', Object.keys(FAULTS), COUNT),
-  'all kinds of faults with --keep': (world) => run(world, 'keep', Object.keys(FAULTS), COUNT),
+  'history stays linearizable through all kinds of faults with --app': (world) =>
+    run(world, 'app', Object.keys(FAULTS), COUNT),
+  'history stays linearizable through all kinds of faults with --keep': (world) =>
+    run(world, 'keep', Object.keys(FAULTS), COUNT),
 });

@@ -6,7 +6,7 @@ const EXAMPLES = urlOf('schema/examples/');
 
 const DEEP_NESTING = 100_000;
 
-/** What stands in the place of a field's value, as JSON or nearly so. */
+/** Replacements for a field's value: valid or almost valid JSON. */
 const ODD_VALUES = [
   ...['null', 'true', 'false', '""', '"7"', '"\\u0000"', '"\\ud800"', '[]', '{}', '[1]', '{"x":null}'],
   ...['-1', '1.5', '1e400', '-1e400', '9007199254740992', '123456789012345678901234567890', '-0', '0.1'],
@@ -17,7 +17,7 @@ const ODD_VALUES = [
   `"${'\\u001b[31m'.repeat(20)}"`,
 ];
 
-/** Keys that are known to no message, or to every object. */
+/** Keys that no message has, or that every object inherits. */
 const ODD_KEYS = [
   '__proto__',
   'constructor',
@@ -29,7 +29,7 @@ const ODD_KEYS = [
   '\u0000',
 ];
 
-/** Texts on their own: what parsers are known to differ about, and what is no text. */
+/** Standalone inputs: cases on which parsers disagree, and invalid UTF-8. */
 const ODD_TEXTS: readonly (string | Uint8Array)[] = [
   ...[
     'null',
@@ -80,10 +80,10 @@ const ODD_TEXTS: readonly (string | Uint8Array)[] = [
   new Uint8Array(65_507),
 ];
 
-/** Names a client or a node: the same text, said by somebody else. */
+/** Rewrites the sender of a message. */
 export type Rename = (text: string) => string;
 
-/** The schemas' examples of this kind, of all types. */
+/** The valid or invalid schema examples of all message types. */
 export function examples(kind: 'valid' | 'invalid'): string[] {
   return readdirSync(EXAMPLES).flatMap((type) => {
     const directory = new URL(`${type}/${kind}/`, EXAMPLES);
@@ -91,7 +91,7 @@ export function examples(kind: 'valid' | 'invalid'): string[] {
   });
 }
 
-/** A generator of numbers below 2^32 from a seed, so that a run can be repeated. */
+/** A seeded generator of 32-bit integers. */
 export function numbers(seed: number): () => number {
   let state = seed >>> 0;
   return () => {
@@ -102,35 +102,36 @@ export function numbers(seed: number): () => number {
   };
 }
 
-/** Every field of a message, at any depth, with each odd value; and odd keys beside them. */
+/** Yields the message with each field, at any depth, set to each of `ODD_VALUES` and renamed to each of `ODD_KEYS`. */
 function* oddFields(text: string): Generator<string> {
   for (const { index, 0: key } of text.matchAll(/"[a-z]+"\s*:\s*/g)) {
     const from = index + key.length;
     const end = endOfValue(text, from);
     for (const value of ODD_VALUES) yield text.slice(0, from) + value + text.slice(end);
     for (const odd of ODD_KEYS) yield `${text.slice(0, index)}${JSON.stringify(odd)}:${text.slice(from)}`;
-    // Twice, and the last one counts.
+    // A duplicate key, whose last value wins.
     yield `${text.slice(0, end)},${key}[]${text.slice(end)}`;
   }
 }
 
-/** Where the JSON value that begins at `from` ends. */
+/** Returns the end offset of the JSON value that starts at `from`. */
 function endOfValue(text: string, from: number): number {
   for (let end = from + 1; end <= text.length; end++) {
     try {
       JSON.parse(text.slice(from, end));
-      // A number goes on as long as its digits do.
+      // A number extends to its last digit.
       if (!/[0-9]/.test(text[end] ?? '')) return end;
     } catch {
-      // Not yet.
+      // The value is incomplete.
     }
   }
   return text.length;
 }
 
 /**
- * Every valid example cut at each byte, one bit of each byte flipped (which one is drawn), every field with odd values;
- * the invalid examples; and odd texts. What is a message nevertheless is left out: it would do what it says.
+ * Yields the invalid examples, `ODD_TEXTS`, and each valid example truncated at every byte, with a random bit of every
+ * byte flipped, and with unusual fields. Inputs that are still valid messages are omitted, because a node would execute
+ * them.
  */
 export function* corpus(draw: () => number, rename: Rename = (text) => text): Generator<Uint8Array> {
   const valid = examples('valid').map(rename);
@@ -150,13 +151,13 @@ export function* corpus(draw: () => number, rename: Rename = (text) => text): Ge
   }
 }
 
-/** Whether any line of it, or what a line begins with, is a message, or could pass for one that ends a node. */
+/** Whether any line is a valid message, or could be parsed as Done, which stops a node. */
 function isMessage(bytes: Uint8Array): boolean {
   const text = Buffer.from(bytes).toString('utf8');
   return /"type"\s*:\s*1\.?5/.test(text) || text.split('\n').some((line) => decodeMessage(line).ok);
 }
 
-/** Ever more of the corpus, with other bits flipped each time, until there have been so many. */
+/** Yields `count` inputs, repeating the corpus with other bit flips as needed. */
 export function* manyOf(count: number, seed: number, rename?: Rename): Generator<Uint8Array> {
   const draw = numbers(seed);
   let left = count;

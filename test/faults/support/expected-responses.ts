@@ -4,7 +4,7 @@ import type { Cluster, LogEntry, TestNode } from '../../support/cluster.js';
 import { executedIn, type Acknowledged } from './load.js';
 import { seenNext } from './versioned-kvapp.js';
 
-/** What an entry that names a version says about it (spec.md, "Application versions"). */
+/** The content of a version entry (spec.md, "Application versions"). */
 interface Named {
   readonly version: string;
   readonly from?: number;
@@ -21,13 +21,13 @@ export function versionName(number: number, rule: string): string {
 }
 
 /**
- * What the application has answered to each entry, as follows from the log alone: by the rule of the version that decides it, and from all
- * that was decided before.
+ * Computes the response to each entry from the log alone, using the rule of the version that is active for the entry
+ * and the digest of all earlier entries.
  */
 export function expectedResponses(log: readonly LogEntry[]): Map<number, string> {
   const executed = new Set(executedIn(log).values());
   const responses = new Map<number, string>();
-  /** Before each entry. */
+  /** The digest before each entry. */
   const before: string[] = [];
   let rule = '';
   const decide = (from: number, end: number): void => {
@@ -52,7 +52,7 @@ export function expectedResponses(log: readonly LogEntry[]): Map<number, string>
   return responses;
 }
 
-/** Whatever a client was told is what the log says. Returns how many versions have decided. */
+/** Expects that every acknowledged response matches the log. Returns the number of version entries. */
 export function expectResponsesMatchLog(
   log: readonly LogEntry[],
   acknowledged: readonly Acknowledged[],
@@ -61,15 +61,14 @@ export function expectResponsesMatchLog(
   for (const { answer, value, read } of acknowledged) {
     if (read === true) continue;
     const { seen } = JSON.parse(answer.value) as { seen?: string };
-    expect(seen, `the answer to ${value}, entry ${answer.entry}`).to.equal(responses.get(answer.entry));
+    expect(seen, `the response to ${value}, entry ${answer.entry}`).to.equal(responses.get(answer.entry));
   }
   return log.filter((one) => namedIn(one) !== undefined).length;
 }
 
-/** How often nodes are asked for more of their log. */
 const POLL_MS = 200;
 
-/** The log of a cluster from its beginning, which the nodes themselves don't keep. */
+/** Collects a cluster's complete log while the nodes compact theirs. */
 export class LogCollector {
   readonly #log: LogEntry[] = [];
   readonly #all: Cluster;
@@ -83,7 +82,7 @@ export class LogCollector {
 
   async #run(): Promise<void> {
     while (this.#going) {
-      // Any of them may be stopped or dead by now; the others have the same log.
+      // A node may be paused or dead; the others have the same log.
       for (const node of this.#all.running) await this.#fetch(node).catch(() => undefined);
       await pause(POLL_MS);
     }
@@ -99,7 +98,7 @@ export class LogCollector {
     }
   }
 
-  /** All of it, to be asked when no more requests are on their way. */
+  /** Returns the complete log. Call it when no request is in flight. */
   async finish(): Promise<readonly LogEntry[]> {
     const count = await this.#all.settled();
     this.#going = false;

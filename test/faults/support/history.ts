@@ -1,6 +1,6 @@
 import { runPorcupine, porcupineMissing, type Verdict } from './porcupine.js';
 
-/** How many operations of a key that is to blame are shown. */
+/** The maximum number of operations printed for a failing key. */
 const MAX_SHOWN = 60;
 
 const START_NS = process.hrtime.bigint();
@@ -11,23 +11,23 @@ export interface Operation {
   readonly op: 'put' | 'get';
   readonly key: string;
   readonly call: number;
-  /** What was put, or found. */
+  /** The value written or read. */
   readonly value: string;
-  /** Whether a get found anything. */
+  /** Whether a get found the key. */
   readonly found: boolean;
-  /** Absent if nobody knows whether it happened: it may have, at any time after the call. */
+  /** Absent if the outcome is unknown: the operation may take effect at any time after the call. */
   readonly return?: number;
 }
 
-/** An operation that has begun. One of these is called once; until then the operation is open. */
+/** An operation in progress. It stays open until one of these methods is called. */
 export interface PendingOperation {
-  /** It happened; `found` is what a get found. */
+  /** The operation took effect. `found` is the result of a get. */
   returned(found?: string): void;
-  /** It certainly didn't happen, and never will: the history goes on as if nobody had asked. */
+  /** The operation definitely did not take effect and never will, so it is removed from the history. */
   refused(): void;
 }
 
-/** What clients of a key-value store asked and were answered, with when. */
+/** The timestamped operations of the clients of a key-value store. */
 export class History {
   readonly #operations = new Set<Operation>();
 
@@ -48,7 +48,7 @@ export class History {
     return this.#begin({ client, op: 'get', key, value: '', found: false, call: this.now() });
   }
 
-  /** Adds an operation as it stands, for histories that are told instead of lived. */
+  /** Adds a complete operation, for handwritten histories. */
   add(operation: Operation): this {
     this.#operations.add(operation);
     return this;
@@ -73,8 +73,8 @@ export function verdictOf(history: History): Promise<Verdict> {
 }
 
 /**
- * Rejects unless Porcupine finds the history linearizable; a check that takes too long is no proof either. Where there
- * is no checker, nothing is checked: titles say so (`checkedTitle`).
+ * Rejects unless Porcupine finds the history linearizable; a timeout also fails. Without the checker this does nothing,
+ * which `checkedTitle` notes in the title.
  */
 export async function expectLinearizable(history: History): Promise<void> {
   if (porcupineMissing() !== undefined) return;

@@ -1,13 +1,10 @@
-/**
- * What the kernel is told to lose on one link: a classic BPF program for tc, which looks at a frame's addresses and
- * draws a number. It needs neither netem nor any tool but tc.
- */
+/** Builds classic BPF programs for tc that drop packets by address and probability. They do not need netem. */
 
-/** What tc does with a packet: let it pass, or drop it. */
+/** The tc actions. */
 const PASS = 0xffff_ffff;
 const DROP = 2;
 
-/** Instructions of classic BPF, as numbers: load from a place in the frame, compare, return. */
+/** Classic BPF opcodes. */
 const LOAD_HALF = 0x28;
 const LOAD_WORD = 0x20;
 const JUMP_IF_EQUAL = 0x15;
@@ -15,23 +12,23 @@ const JUMP_IF_NOT_BELOW = 0x35;
 const JUMP_IF_ANY_BIT = 0x45;
 const RETURN = 0x06;
 
-/** Places in an Ethernet frame that carries IPv4. */
+/** Offsets in an Ethernet frame that carries IPv4. */
 const ETHERTYPE_AT = 12;
 const FRAGMENT_AT = 20;
 const SOURCE_AT = 26;
 const DESTINATION_AT = 30;
 const IPV4 = 0x0800;
 
-/** Of the half word there: that more fragments follow, or where this one belongs. Zero in what is whole. */
+/** The mask of the More Fragments flag and the fragment offset. Both are zero in an unfragmented packet. */
 const IS_FRAGMENT = 0x3fff;
 
-/** "Loading" from here draws 32 random bits. */
+/** A load from this offset returns 32 random bits. */
 const RANDOM_AT = 0xffff_f038;
 
-/** A chance of 1 as the program has it: every number drawn is below. */
+/** The threshold for a probability of 1. */
 const ALWAYS = 2 ** 32;
 
-/** How many packets in one to or from an address are lost. */
+/** The loss rate of packets to or from an address. */
 export interface Loss {
   readonly address: string;
   /** From 0 to 1. */
@@ -41,8 +38,8 @@ export interface Loss {
 type Instruction = readonly [code: number, if_true: number, if_false: number, operand: number];
 
 /**
- * The program, as tc takes it after `bytecode`: packets whose source or destination (as `match` says) is one of the
- * addresses are lost with its chance. Everything else passes, ARP in particular.
+ * Returns the `bytecode` argument of tc for a program that drops packets whose source or destination (`match`) is a
+ * listed address, with that address's probability. All other traffic passes, including ARP.
  */
 export function lossProgram(match: 'source' | 'destination', losses: readonly Loss[]): string {
   const blocks = losses.flatMap(({ address, chance }): Instruction[] => {
@@ -68,7 +65,7 @@ export function lossProgram(match: 'source' | 'destination', losses: readonly Lo
   return bytecode(program);
 }
 
-/** The program that loses every fragment of a longer packet, and nothing else. */
+/** Returns a program that drops only IP fragments. */
 export function fragmentProgram(): string {
   return bytecode([
     [LOAD_HALF, 0, 0, ETHERTYPE_AT],

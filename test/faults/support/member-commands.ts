@@ -1,14 +1,14 @@
 import { expect } from 'chai';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 
-/** `paxosd` with these words on a member's machine; it has to succeed. */
+/** Runs a `paxosd` command, expects success, and returns its output. */
 export async function runCommand(all: Cluster, ...words: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await all.command(...words);
   expect({ code, stderr }, words.join(' ')).to.eql({ code: 0, stderr: '' });
   return stdout;
 }
 
-/** A new machine, prepared by what `paxosd replace` or `add` has printed. */
+/** Initializes a new node from the `start --join` line that `paxosd replace` or `add` has printed. */
 export async function initFromOutput(all: Cluster, node: TestNode, output: string): Promise<void> {
   const [, member = '', listen] = / start --join (\S+) --listen (\S+) /.exec(output) ?? [];
   expect(listen, output).to.equal(node.name);
@@ -25,7 +25,7 @@ export async function initFromOutput(all: Cluster, node: TestNode, output: strin
   );
 }
 
-/** Whoever is a member, by id. */
+/** Returns the member list that the node `at` reports. */
 export async function memberList(
   all: Cluster,
   at: TestNode,

@@ -6,7 +6,10 @@ import { fragmentProgram, lossProgram, type Loss } from './link-filter.js';
 
 const run = promisify(execFile);
 
-/** Addresses that exist in the namespaces only. The first is this process's, which stands outside of every cut. */
+/**
+ * These addresses exist only in the namespaces. The first belongs to the test process, which node partitions do not
+ * affect.
+ */
 const SUBNET = '10.77.0.';
 const OUTSIDE_ADDRESS = `${SUBNET}1`;
 const FIRST_HOST = 10;
@@ -15,13 +18,13 @@ const OUTSIDE_PORT = 'outside';
 
 const WIRE = `${PROJECT}test/faults/support/wire.py`;
 
-/** Every program that sets up or changes a link is done in a moment. */
+/** The timeout of each `ip` and `tc` command. */
 const IP_TIMEOUT_MS = 10_000;
 
-/** What puts a program into a network and a process tree of its own, which all end with it. */
+/** Run a program in new network and PID namespaces, so that its descendants exit with it. */
 const UNSHARE_FLAGS = ['--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
-/** What this machine must be able to do, in the order of need; the same commands as below. */
+/** Tests the kernel features that `Network` uses. */
 const PROBE = [
   'ip link set lo up',
   `ip link add ${BRIDGE} type bridge`,
@@ -30,12 +33,12 @@ const PROBE = [
   `tc filter replace dev p0 ingress pref 1 handle 1 bpf da bytecode '${lossProgram('source', [{ address: OUTSIDE_ADDRESS, chance: 0.5 }])}'`,
 ].join(' && ');
 
-/** `unshare` with what this user needs to be root in there; the program's words follow. */
+/** The `unshare` prefix that runs a program as root in new namespaces. */
 export function unshareCommand(): [program: string, ...words: string[]] {
   return ['unshare', ...(process.getuid?.() === 0 ? [] : ['--map-root-user']), ...UNSHARE_FLAGS];
 }
 
-/** Why there can be no network of namespaces here, in a few words; undefined: there can. */
+/** Returns the reason why network namespaces are unavailable, or undefined if they work. */
 export function whyNoNamespaces(): string | undefined {
   const missing = ['unshare', 'nsenter', 'ip', 'tc'].find((program) => !isOnPath(program));
   if (missing !== undefined) return `no ${missing}`;
@@ -47,26 +50,26 @@ export function whyNoNamespaces(): string | undefined {
   return status === 0 ? undefined : `no network namespaces: ${stderr.trim().split('\n')[0]}`;
 }
 
-/** What `wire.py` does to whatever hosts send each other. */
+/** The faults that `wire.py` injects into traffic between hosts. */
 export interface WireFaults {
-  /** Chance that a frame is lost. */
+  /** The probability that a frame is dropped. */
   readonly loss?: number;
-  /** Chance that it comes twice. */
+  /** The probability that a frame is duplicated. */
   readonly doubling?: number;
-  /** Each is held back for a random time up to this, so that they overtake each other. */
+  /** The maximum random delay, which reorders frames. */
   readonly delay_ms?: number;
-  /** Chance that with a datagram any earlier one, of whatever age, comes again. */
+  /** The probability that a datagram is accompanied by a replay of any earlier one. */
   readonly replaying?: number;
-  /** One heartbeat in so many milliseconds is lost, on one link or another. */
+  /** One heartbeat on any link is dropped per interval. */
   readonly lost_heartbeat_ms?: number;
 }
 
-/** One who sends or receives: a host by its number, or everybody who isn't one. */
+/** An endpoint: the index of a host, or the test process. */
 export type End = number | 'outside';
 
 /**
- * Hosts with a network namespace each, joined by a bridge in the namespace of this process, which must be one of its
- * own: nothing is removed at the end, since it all goes when the process goes.
+ * Hosts with one network namespace each, connected by a bridge. The calling process must have its own namespace,
+ * because nothing is cleaned up until it exits.
  */
 export class Network {
   readonly hosts: readonly Host[];
@@ -91,20 +94,20 @@ export class Network {
     return network;
   }
 
-  /** From now on this share of the packets from one end to the other is lost, on their way there only; 0: none. */
+  /** Sets the loss rate from one endpoint to another, in that direction only. */
   async lose(from: End, to: End, chance: number): Promise<void> {
     if (chance > 0) this.#losses.set(`${from}>${to}`, chance);
     else this.#losses.delete(`${from}>${to}`);
     await this.#apply([from === 'outside' ? to : from]);
   }
 
-  /** Cuts, one way, what goes from any of `from` to any of `to`. */
+  /** Drops all packets from any of `from` to any of `to`. */
   async cut(from: readonly End[], to: readonly End[]): Promise<void> {
     for (const a of from) for (const b of to) if (a !== b) this.#losses.set(`${a}>${b}`, 1);
     await this.#apply(this.#indices());
   }
 
-  /** Cuts whatever goes between these groups, both ways. Who isn't named hears everybody. */
+  /** Drops all packets between the groups in both directions. Unlisted endpoints are unaffected. */
   async partition(...groups: readonly (readonly End[])[]): Promise<void> {
     for (const group of groups) {
       for (const other of groups) {
@@ -114,39 +117,39 @@ export class Network {
     await this.#apply(this.#indices());
   }
 
-  /** All that was lost or cut is carried again. */
+  /** Removes all packet loss and partitions. */
   async heal(): Promise<void> {
     this.#losses.clear();
     await this.#apply(this.#indices());
   }
 
-  /** Every fragment of a packet that is longer than a frame is lost, until other losses are asked for. */
+  /** Drops all IP fragments until the next change of the loss rates. */
   async loseFragments(): Promise<void> {
     await Promise.all(this.#indices().map((host) => filter(portOf(host), 'ingress', fragmentProgram())));
   }
 
-  /** Plugs or unplugs a host's cable, at the bridge. */
+  /** Connects or disconnects a host at the bridge. */
   async plug(host: number, state: 'up' | 'down'): Promise<void> {
     await ip(`link set ${portOf(host)} ${state}`);
   }
 
-  /** A host forgets the others' hardware addresses, as it does by itself half a minute after they were heard last. */
+  /** Flushes a host's ARP cache, whose entries would otherwise expire after about 30 seconds without traffic. */
   async flushArpCache(host: number): Promise<void> {
     await this.#within(host, 'neigh flush dev eth0');
   }
 
-  /** A host's own interface; without it, it has no route to anybody. */
+  /** Sets the state of a host's interface. While it is down, the host has no routes. */
   async setInterface(host: number, state: 'up' | 'down'): Promise<void> {
     await this.#within(host, `link set eth0 ${state}`);
   }
 
-  /** The longest packet that a host sends; the bridge, and with `both` the others, go on with longer ones. */
+  /** Sets the MTU of a host's interface and, with `both`, of its bridge port. */
   async setMtu(host: number, max_bytes: number, { both }: { both: boolean }): Promise<void> {
     await this.#within(host, `link set eth0 mtu ${max_bytes}`);
     if (both) await ip(`link set ${portOf(host)} mtu ${max_bytes}`);
   }
 
-  /** Carries everything by a program instead of the bridge from now on, badly. Its output tells of lost heartbeats. */
+  /** Replaces the bridge with `wire.py`, which injects the faults and prints each dropped heartbeat. */
   async useFaultyRelay(faults: WireFaults): Promise<Program> {
     if (this.#wire === undefined) {
       await ip(`link add ${OUTSIDE_PORT} type veth peer name ${OUTSIDE_PORT}-bridge`);
@@ -175,12 +178,12 @@ export class Network {
     return this.hosts.map((_, i) => i);
   }
 
-  /** Tells the kernel what is lost at the ports of these hosts. */
+  /** Installs the loss filters on the ports of these hosts. */
   async #apply(hosts: readonly End[]): Promise<void> {
     await Promise.all(
       hosts.map(async (host) => {
         if (host === 'outside') return;
-        // What a host sends comes into its port; only what this process sends it is looked at on the way out.
+        // A host's traffic is filtered at ingress. Only traffic from the test process is filtered at egress.
         const sent = [...this.#indices(), 'outside' as const].flatMap((to) => this.#loss(host, to, to));
         await filter(portOf(host), 'ingress', lossProgram('destination', sent));
         const received = this.#loss('outside', host, 'outside');
@@ -208,7 +211,7 @@ function portOf(host: number): string {
   return `port${host}`;
 }
 
-/** A process that does nothing but keep a namespace. */
+/** Starts an idle process that keeps a namespace alive. */
 async function namespaceProcess(host: number): Promise<Program> {
   const program = new Program(`namespace ${host}`, [
     'unshare',

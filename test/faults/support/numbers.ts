@@ -12,22 +12,22 @@ import { eventually } from '../../support/process.js';
 import type { PendingOperation } from './history.js';
 import { checkedValue, type Load } from './load.js';
 
-/** For one request: longer than a cluster takes to recover from anything here. */
+/** Longer than a cluster needs to recover from any fault in these tests. */
 const REQUEST_TIMEOUT_MS = 30_000;
 
-/** For one that is asked until it is answered, whoever else asks in its session. */
+/** The total time for retrying a request while other clients use its session. */
 const RETRY_TIMEOUT_MS = 60_000;
 
-/** What is said of a number that is too old. */
+/** The error code for a request number that is too old. */
 export const EXPIRED = 'session-expired';
 
-/** What is said of a number that was used for something else. */
+/** The error code for a request number that was used with another value. */
 export const REUSED = 'number-reused';
 
-/** The number in the history of the first session's client, above all of the load's. */
+/** The client number of the first session in the history, above those of the load. */
 const FIRST_CLIENT = 1_000;
 
-/** What has been asked by a number: of several requests the first in the log is executed, and nobody knows which. */
+/** A request sent under some number. Of several attempts, the first in the log is executed. */
 interface Attempt {
   readonly request: KvRequest;
   readonly value: string;
@@ -35,13 +35,13 @@ interface Attempt {
   readonly operation: PendingOperation;
 }
 
-/** What came of asking: an answer, or the code of an error after which the outcome is unknown. */
+/** A response or an error code. */
 export type Outcome = { readonly answer: Answer } | { readonly code: string };
 
 /**
- * The requests of one session by their numbers, whoever asks for them, and however often: each number is one operation
- * of the load's history, from the first call of what was executed to the first answer. Every further answer must be
- * the same, and nobody gets it who asked for something else.
+ * Tracks the requests of one session by number, across clients and retries. Each number is one operation in the load's
+ * history, from the first call of the executed attempt to the first response. Later responses must be identical, and an
+ * attempt with another value must not receive one.
  */
 export class NumberedRequests {
   static #sessions = 0;
@@ -56,7 +56,7 @@ export class NumberedRequests {
     this.id = id;
   }
 
-  /** Numbers that somebody has got an answer to. */
+  /** The count of request numbers that have a response. */
   get answered(): number {
     return this.#answers.size;
   }
@@ -65,7 +65,7 @@ export class NumberedRequests {
     return this.#answers.get(no);
   }
 
-  /** Notes that a number is asked for now. To be called before what asks for it is sent. */
+  /** Records an attempt. Call it before sending the request. */
   begin(no: number, request: KvRequest): string {
     const value = encodeKvRequest(request);
     const { history } = this.#work;
@@ -84,17 +84,17 @@ export class NumberedRequests {
     return value;
   }
 
-  /** Notes an answer. Throws if it isn't the one that the number had before, or is to nothing that was asked. */
+  /** Records a response. Throws if it differs from an earlier response or matches no attempt. */
   end(no: number, { entry, value }: Pick<Answer, 'entry' | 'value'>): Answer {
     const answer = { id: this.id, no, entry, value };
     const before = this.#answers.get(no);
     if (before !== undefined) {
-      expect(answer, `number ${no} of session ${this.id}, asked again`).to.eql(before);
+      expect(answer, `number ${no} of session ${this.id}, retried`).to.eql(before);
       return answer;
     }
     const attempts = this.#attempts.get(no) ?? [];
     const executed = attempts.length === 1 ? attempts[0] : attempts.find((one) => isAnswerTo(value, one));
-    if (executed === undefined) throw new Error(`nobody asked number ${no} for what got ${value}`);
+    if (executed === undefined) throw new Error(`the response ${value} matches no attempt of number ${no}`);
     this.#answers.set(no, answer);
     executed.operation.returned(checkedValue(executed.request, answer));
     this.#work.acknowledged.push({
@@ -111,7 +111,7 @@ export class NumberedRequests {
     return answer;
   }
 
-  /** Asks for a number once; the client asks again by itself as long as it doesn't lose the session. */
+  /** Submits a request once. The client retries internally until it loses the session. */
   async submit(client: Client, no: number, request: KvRequest): Promise<Outcome> {
     const value = this.begin(no, request);
     try {
@@ -122,22 +122,29 @@ export class NumberedRequests {
       if (!(error instanceof RequestError)) throw error;
       if (error.code === REUSED) this.#outrun(no, value);
       else
-        expect(error.certainty, `${error.message}, of what may have been asked before`).to.equal('unknown');
+        expect(error.certainty, `${error.message}, for a request that may have been sent before`).to.equal(
+          'unknown',
+        );
       return { code: error.code };
     }
   }
 
-  /** Asks for a number until it is answered, or refused for being too old, or used for something else. */
+  /** Retries a request until it has a response, or its number is rejected as expired or reused. */
   async settle(client: Client, no: number, request: KvRequest): Promise<Outcome> {
     let last: Outcome | undefined;
     const poll = async (): Promise<Outcome | undefined> => {
       last = await this.submit(client, no, request);
       return 'answer' in last || last.code === EXPIRED || last.code === REUSED ? last : undefined;
     };
-    return eventually(`the fate of number ${no}`, poll, { timeout_ms: RETRY_TIMEOUT_MS, seen: () => last });
+    return eventually(`the outcome of number ${no}`, poll, {
+      timeout_ms: RETRY_TIMEOUT_MS,
+      seen: () => last,
+    });
   }
 
-  /** Asks for a number, which can't be too old, until it is answered: if it is used, for what others have asked. */
+  /**
+   * Obtains the response for a number that has not expired. If it was reused, tries the values of the other attempts.
+   */
   async submitUntilAnswered(client: Client, no: number, request: KvRequest): Promise<Answer> {
     const codes = new Set<string>();
     for (const candidate of [request, ...(this.#attempts.get(no) ?? []).map((attempt) => attempt.request)]) {
@@ -148,7 +155,7 @@ export class NumberedRequests {
     throw new Error(`number ${no} of session ${this.id}: ${[...codes].join()}`);
   }
 
-  /** Notes that a number was refused for being too old, and never executed. */
+  /** Records that a number expired without being executed. */
   expired(no: number): void {
     if (this.#answers.has(no)) return;
     for (const { operation, request, value } of this.#attempts.get(no) ?? []) {
@@ -158,7 +165,7 @@ export class NumberedRequests {
     this.#attempts.delete(no);
   }
 
-  /** Notes that a number was refused, since something else was executed under it: this wasn't, and won't be. */
+  /** Records that this attempt will never be executed, because another value was executed under its number. */
   #outrun(no: number, value: string): void {
     const executed = this.#answers.has(no);
     const attempts = this.#attempts.get(no) ?? [];
@@ -172,7 +179,7 @@ export class NumberedRequests {
     this.#superseded(no, value);
   }
 
-  /** A put that came too late for its number is nowhere in the log as one that was executed. Gets are alike. */
+  /** Records a superseded put as refused. Gets are identical, so they cannot be identified in the log. */
   #superseded(no: number, value: string): void {
     const executed = this.#answers.get(no);
     const same = this.#attempts
@@ -182,26 +189,26 @@ export class NumberedRequests {
   }
 }
 
-/** Whether this is the answer to that put, whose value is its own. */
+/** Whether `value` is the response to this put. The values of puts are unique. */
 function isAnswerTo(value: string | undefined, { request }: Attempt): boolean {
   return request.op === 'put' && value === JSON.stringify({ ok: true, value: request.value });
 }
 
-/** A new session of which no connection is left. */
+/** Opens a session and resets its only connection. */
 export async function abandonedSession(all: Cluster): Promise<number> {
   const { raw, id } = await all.session();
   raw.socket.resetAndDestroy();
   return id;
 }
 
-/** Which numbers of a session are remembered, by the rule of spec.md, section 11. */
+/** Models which request numbers of a session are retained (spec.md, section 11). */
 export class SessionModel {
   #floor = -1;
   readonly #numbers = new Set<number>();
 
   /**
-   * What asking for a number comes to, where `highest` is the highest so far: an answer that was given before, an
-   * execution, or a refusal. `fleeting`: it is executed, and forgotten at once.
+   * Predicts the outcome of a request number, given the highest so far: a cached response (`again`), a rejection
+   * (`expired`) or an execution. A `fleeting` number is executed and immediately evicted.
    */
   classify(no: number, highest: number): 'again' | 'expired' | 'fresh' | 'gap' | 'fleeting' {
     if (this.#numbers.has(no)) return 'again';

@@ -1,19 +1,18 @@
 /**
- * The key-value application, odd in how it answers: twice, for what it was never sent, with another request's number,
- * before its turn, and with garbage in between. What it answers in time, and in its turn, is right. `node odd-kvapp.js
- * SEED LIVES WELL`: all draws come from the seed and the number of lives so far, which the file LIVES holds; as soon as
- * the file WELL is there it answers as it should.
+ * A key-value application that also sends duplicate, unsolicited, misnumbered, reordered and malformed responses: `node
+ * odd-kvapp.js SEED RUNS HEALTHY`. Its first valid response to each entry is correct. Random choices depend on the seed
+ * and on the number of runs, which the file RUNS counts. Once the file HEALTHY exists, it behaves correctly.
  */
 import { appendFileSync, existsSync, statSync } from 'node:fs';
 import { connect } from 'node:net';
 import { KvStore, readAppAddress } from '../../../clients/typescript/index.js';
 import { SeededRandom } from '../../support/random.js';
 
-/** How many of the answers are odd, and how many are overtaken by the next one, if it is there. */
+/** The shares of responses that are accompanied by a fault, and that are swapped with the next one. */
 const ODD_SHARE = 0.3;
 const OVERTAKEN_SHARE = 0.2;
 
-/** What was never put: whoever is told it was told a forged answer. */
+/** A value that is never written, so a client that receives it has received a forged response. */
 const FORGED = JSON.stringify({ ok: true, value: 'forged' });
 
 const GARBAGE = [
@@ -45,10 +44,10 @@ function send(message: object): void {
   socket.write(`${JSON.stringify(message)}\n`);
 }
 
-/** Answers; if it may be odd, in another order, and with something odd before or behind what is right. */
+/** Sends the responses. Until the application is healthy, it reorders them and adds invalid messages. */
 function answer(due: { sent: Sent; value: string }[]): void {
   const mayBeOdd = !existsSync(healthy_file);
-  // Only what has come together can change places: nothing may wait for what may never come.
+  // Reorder only within a batch, because a further request may never arrive.
   for (let i = 1; mayBeOdd && i < due.length; i++) {
     if (random.chance(OVERTAKEN_SHARE)) due.splice(i - 1, 2, due[i]!, due[i - 1]!);
   }

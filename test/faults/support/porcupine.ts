@@ -7,33 +7,33 @@ import { isOnPath, PROJECT } from '../../support/process.js';
 /** The Go program around Porcupine, https://github.com/anishathalye/porcupine. */
 const SOURCE = `${PROJECT}test/faults/porcupine`;
 
-/** A first build compiles Go's own library too. */
+/** The first build also compiles Go's standard library. */
 const BUILD_TIMEOUT_MS = 180_000;
 
-/** For all keys of a history together; a tenth of a second is usual. */
+/** The timeout for all keys of a history. A check usually takes 100 ms. */
 const CHECK_TIMEOUT_MS = 60_000;
 
-/** What Porcupine says of a history; `illegal` and `unknown` name keys. */
+/** Porcupine's result for a history. `illegal` and `unknown` list keys. */
 export interface Verdict {
   readonly verdict: 'linearizable' | 'not linearizable' | 'unknown';
   readonly operations: number;
-  /** Operations of which nobody knows whether they happened. */
+  /** The number of operations with an unknown outcome. */
   readonly open: number;
   readonly keys: number;
   readonly illegal: readonly string[];
   readonly unknown: readonly string[];
 }
 
-/** The built program, or why there is none. */
+/** The path of the built checker, or the reason why it is unavailable. */
 type Porcupine = { readonly path: string } | { readonly missing: string };
 
-/** By this a process that runs a part of the tests is told what the process that started it has found. */
+/** Passes the result of the build to child processes that run tests. */
 const BUILD_VARIABLE = 'PAXOSD_TEST_PORCUPINE';
 
 let built: Porcupine | undefined;
 
 function go(directory: string, ...words: readonly string[]): { status: number | null; text: string } {
-  // Without cgo no compiler of C is needed; without VCS stamping it doesn't matter who owns the checkout.
+  // Without cgo, no C compiler is needed. Without VCS stamping, the owner of the checkout is irrelevant.
   const env = { ...process.env, CGO_ENABLED: '0', GOFLAGS: '-buildvcs=false -mod=readonly' };
   const { status, stderr, error } = spawnSync('go', words, {
     cwd: directory,
@@ -45,8 +45,8 @@ function go(directory: string, ...words: readonly string[]): { status: number | 
 }
 
 /**
- * Builds the program, once per run of the tests, into a folder that goes with the process. A machine without Go, or
- * one that can't fetch the module, has no checker; a program that doesn't compile is an error.
+ * Builds the checker once per test run, in a temporary directory. It is unavailable if Go is missing or the module
+ * cannot be fetched. A compilation failure is an error.
  */
 function porcupine(): Porcupine {
   if (built !== undefined) return built;
@@ -66,24 +66,24 @@ function porcupine(): Porcupine {
   return (built = { path });
 }
 
-/** Why histories can't be checked here, to be named in the titles of tests; undefined if they can. */
+/** The reason why histories cannot be checked, for test titles; undefined if they can. */
 export function porcupineMissing(): string | undefined {
   const found = porcupine();
   return 'missing' in found ? found.missing : undefined;
 }
 
-/** What to add to the environment of a process that runs a part of the tests, so that it builds nothing itself. */
+/** The environment that lets a child process reuse this build. */
 export function porcupineEnvironment(): NodeJS.ProcessEnv {
   return { [BUILD_VARIABLE]: JSON.stringify(porcupine()) };
 }
 
-/** `title`, saying that histories aren't checked where that is so. */
+/** Appends a note to `title` if histories cannot be checked. */
 export function checkedTitle(title: string): string {
   const missing = porcupineMissing();
   return missing === undefined ? title : `${title} (histories are not checked: ${missing})`;
 }
 
-/** Has lines of a history checked. Rejects if it isn't readable, or if there is no checker. */
+/** Checks the lines of a history. Rejects if they are invalid or the checker is unavailable. */
 export async function runPorcupine(
   lines: readonly string[],
   timeout_ms = CHECK_TIMEOUT_MS,
@@ -95,13 +95,13 @@ export async function runPorcupine(
   let stderr = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => (stdout += text));
   child.stderr.setEncoding('utf8').on('data', (text: string) => (stderr += text));
-  // It may end before it has read everything; its exit code says why.
+  // The checker may exit before it has read all input; its exit code reports the cause.
   child.stdin.on('error', () => undefined);
   child.stdin.end(lines.map((line) => `${line}\n`).join(''));
   const code = await new Promise<number | null>((resolve, reject) => {
     child.once('error', reject);
     child.once('close', resolve);
   });
-  if (code !== 0) throw new Error(`Porcupine ended with ${code}: ${stderr}`);
+  if (code !== 0) throw new Error(`Porcupine exited with ${code}: ${stderr}`);
   return JSON.parse(stdout) as Verdict;
 }

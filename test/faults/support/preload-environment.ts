@@ -1,6 +1,6 @@
 import { PROJECT } from '../../support/process.js';
 
-/** Environment variables that make `preload.ts` part of a node, and tell it what to do there. */
+/** Environment variables that load `preload.ts` into a node and configure its faults. */
 export function preloadEnvironment(faults: Readonly<Record<string, string>>): Record<string, string> {
   const preload = 'test/faults/support/preload.js';
   const options =
@@ -10,7 +10,7 @@ export function preloadEnvironment(faults: Readonly<Record<string, string>>): Re
   return { ...faults, NODE_OPTIONS: options };
 }
 
-/** The same as a command prefix, for a single life of a node. */
+/** The same as a command prefix, for one incarnation of a node. */
 export function preloadPrefix(faults: Readonly<Record<string, string>>): string[] {
   return ['env', ...Object.entries(preloadEnvironment(faults)).map(([name, value]) => `${name}=${value}`)];
 }

@@ -1,21 +1,20 @@
 /**
- * What happens to a node from inside, as its environment says. Loaded before the program, which knows nothing of it:
+ * Injects faults into a node from a preloaded module, configured by environment variables:
  *
- * - `FAULT_THROW=PLACE:N` with `FAULT_ONCE=FILE`: the N-th passage of a place throws, in this life only: the file tells
- *   later ones. Places: `datagram` before a received one is handled, `send` while datagrams are being sent, `answer`
- *   while a client is being answered, `timer` instead of what is due.
- * - `FAULT_CLOCK=MS`: the wall clock jumps by so much, back and forth, as long as the process lives.
- * - `FAULT_AHEAD=FILE`: the wall clock is so many milliseconds ahead as stand in the file, whenever that changes.
- * - `FAULT_MUTANTS=NAME,…`: these deliberate mistakes are made (`tools/mutants/table.ts`).
- * - `FAULT_STALL=MS`: at each SIGUSR2 the event loop stands still for so long.
- * - `FAULT_SEND_BUFFER=BYTES`: what the system has as `net.core.wmem_max`.
+ * - `FAULT_THROW=PLACE:N` with `FAULT_ONCE=FILE`: throws at the Nth pass of PLACE, unless FILE records an earlier
+ * throw. PLACE is `datagram` (before handling one), `send` (sending one), `answer` (responding to a client) or `timer`.
+ * - `FAULT_CLOCK=MS`: the wall clock keeps jumping forward and back by MS.
+ * - `FAULT_AHEAD=FILE`: the wall clock is ahead by the milliseconds in FILE, which is polled.
+ * - `FAULT_MUTANTS=NAME,…`: enables these mutants (`tools/mutants/table.ts`).
+ * - `FAULT_STALL=MS`: each SIGUSR2 blocks the event loop for MS.
+ * - `FAULT_SEND_BUFFER=BYTES`: simulates this value of `net.core.wmem_max`.
  */
 import { Socket as UdpSocket } from 'node:dgram';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { enableMutants, type Mutant } from '../../../tools/mutants/switches.js';
 
-/** Applications inherit the environment; they are not meant. */
+/** Applications inherit the environment but must not be affected. */
 const isNode = process.argv[1]?.endsWith('paxosd.js') === true;
 
 type Place = 'datagram' | 'send' | 'answer' | 'timer';
@@ -50,7 +49,6 @@ function throwAt(place: Place, passage: number, once: string): void {
   };
 }
 
-/** How long the clock stays where it is. */
 const JUMP_EVERY_MS = 150;
 
 function jump(by_ms: number): void {
@@ -59,7 +57,6 @@ function jump(by_ms: number): void {
   shiftClock(() => shift_ms);
 }
 
-/** How often the file is read. */
 const READ_EVERY_MS = 50;
 
 function follow(file: string): void {

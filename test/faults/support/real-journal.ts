@@ -6,7 +6,7 @@ import { openJournal, type Journal } from '../../../src/journal/journal.js';
 import { plainRecord } from '../../journal/support.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 
-/** Everything that a data directory's journal gives back, by the shipped recovery and on the real disk. */
+/** Recovers the journal of a data directory with the production code, and returns all records. */
 export async function recoverOn(directory: string, agents: readonly Address[]): Promise<JournalRecord[]> {
   const records: JournalRecord[] = [];
   const journal = await open(directory, agents, (record) => records.push(plainRecord(record)));
@@ -33,15 +33,15 @@ function open(
   });
 }
 
-/** The agents of a cluster, as its journals know them. */
+/** The addresses of a cluster's agents, as stored in its journals. */
 export function agentsOf(all: Cluster): Address[] {
   return all.nodes.map(({ address, port }) => ({ address, port }));
 }
 
-/** Appended and committed at a time, so that memory stays bounded, here and in whoever recovers it. */
+/** Entries are committed in batches of this size, to bound memory here and during recovery. */
 const BATCH = 10_000;
 
-/** Fills the journal of a cluster of one that doesn't run with so many chosen entries. */
+/** Appends `entries` chosen entries to the journal of a stopped single-node cluster. */
 export async function fill(all: Cluster, node: TestNode, entries: number): Promise<void> {
   const journal = await open(node.directory, agentsOf(all), () => undefined, 64 * 1024 * 1024);
   const at = { round: round(0), owner: agentIndex(0) };
@@ -58,7 +58,7 @@ export async function fill(all: Cluster, node: TestNode, entries: number): Promi
   await journal.close();
 }
 
-/** Runs something on a copy of a directory, which goes with it. */
+/** Runs `work` on a temporary copy of a directory. */
 export async function onCopy<T>(directory: string, work: (copy: string) => Promise<T>): Promise<T> {
   const copy = `${directory}.copy`;
   await cp(directory, copy, { recursive: true });

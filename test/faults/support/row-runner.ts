@@ -1,13 +1,13 @@
 /**
- * Runs the row named by `PAXOSD_ROW` of the module whose URL is the argument, and tells the parent how it ended. What it
- * leaves behind lies in `PAXOSD_ROW_FOLDER`.
+ * Runs the row `PAXOSD_ROW` of the module whose URL is the argument, and reports the outcome to the parent. Temporary
+ * files go to `PAXOSD_ROW_FOLDER`.
  */
 import { runRow, type Outcome, type Rows } from './rows.js';
 
-// Without its parent nobody would end it.
+// Only the parent would stop this process, so exit with it.
 process.once('disconnect', () => process.exit(1));
 
-// Only from now on: what the loader of this module keeps for the next row lies where it always does.
+// Set this late, so that the module loader's cache stays in the usual directory for the next row.
 process.env['TMPDIR'] = process.env['PAXOSD_ROW_FOLDER'];
 
 const { rows } = (await import(process.argv[2] ?? '')) as { rows: Rows };

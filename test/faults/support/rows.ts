@@ -8,30 +8,30 @@ import { checkedTitle, porcupineEnvironment } from './porcupine.js';
 import { DEEP, FAULTS_TIMEOUT_MS } from './mode.js';
 import { unshareCommand, Network, whyNoNamespaces } from './namespaces.js';
 
-/** What a row is given: clusters whose nodes have a network namespace each. */
+/** The context of a row: it starts clusters whose nodes each have a network namespace. */
 export interface World {
-  /** Starts a cluster on a new network. One row starts one. */
+  /** Starts a cluster on a new network. Call it at most once per row. */
   readonly start: (options: ClusterOptions) => Promise<{ all: Cluster; network: Network }>;
 }
 
-/** Tests by their titles. Each is run in a process and a network of its own. */
+/** Tests by title. Each runs in its own process and network namespace. */
 export type Rows = Readonly<Record<string, (world: World) => Promise<void>>>;
 
-/** What the process that ran a row says at its end; it says nothing if it didn't get that far. */
+/** The message that a row's process sends before it exits. */
 export type Outcome = { readonly failed: false } | { readonly failed: true; readonly error: string };
 
 const RUNNER = fileURLToPath(new URL(import.meta.resolve('./row-runner.js')));
 
-/** Longer than ending a row's processes takes. */
+/** Enough to kill the processes of a row. */
 const HOOK_TIMEOUT_MS = 20_000;
 
-/** A row that takes too long ends so much before its test does: time to say what its nodes wrote. */
+/** A row times out this long before its test, so that it can still print the output of its nodes. */
 const REPORT_MARGIN_MS = 10_000;
 
 /**
- * A suite of the rows that the module at this URL exports as `rows`. The test process can't enter a namespace by
- * itself, so each row is run by a new one, which imports the module again; what it fails with is reported here. They
- * are skipped for the reason `whyNot`, if there is one.
+ * Declares a suite from the `rows` export of the module at `url`. The test process cannot enter a namespace, so each
+ * row runs in a child process that imports the module again and reports its failure. `whyNot` is a reason to skip the
+ * suite.
  */
 export function describeRows(name: string, url: string, rows: Rows, whyNot?: string): void {
   const missing = whyNot ?? whyNoNamespaces();
@@ -43,7 +43,7 @@ export function describeRows(name: string, url: string, rows: Rows, whyNot?: str
 
     afterEach(async function () {
       this.timeout(HOOK_TIMEOUT_MS);
-      // Whatever the row has started is in its tree of processes and ends with it.
+      // All processes of the row are in the runner's PID namespace and exit with it.
       if (runner !== undefined) await ended(runner);
       // The kernel kills those processes shortly after the runner has exited, so they can still create a file.
       if (directory !== undefined) await rm(directory, { recursive: true, force: true, maxRetries: 5 });
@@ -73,7 +73,7 @@ export function describeRows(name: string, url: string, rows: Rows, whyNot?: str
   });
 }
 
-/** Runs one row of a module. To be called in a process that is in a network of its own. */
+/** Runs one row. The calling process must have its own network namespace. */
 export async function runRow(rows: Rows, title: string): Promise<Outcome> {
   const row = rows[title];
   if (row === undefined) return { failed: true, error: `there is no row ${title}` };
@@ -86,17 +86,14 @@ export async function runRow(rows: Rows, title: string): Promise<Outcome> {
   };
   let timer: NodeJS.Timeout | undefined;
   const tooLong = new Promise<never>((_, reject) => {
-    timer = setTimeout(
-      () => reject(new Error('the row takes too long')),
-      FAULTS_TIMEOUT_MS - REPORT_MARGIN_MS,
-    );
+    timer = setTimeout(() => reject(new Error('the row timed out')), FAULTS_TIMEOUT_MS - REPORT_MARGIN_MS);
   });
   try {
     await Promise.race([row({ start }), tooLong]);
     return { failed: false };
   } catch (error) {
     const written = clusters.map(({ output }) => output).join('');
-    process.stderr.write(`\nWhat the nodes of the failed row wrote:\n${written}\n`);
+    process.stderr.write(`\nOutput of the nodes of the failed row:\n${written}\n`);
     return { failed: true, error: error instanceof Error ? (error.stack ?? error.message) : String(error) };
   } finally {
     clearTimeout(timer);
@@ -111,7 +108,7 @@ function outcomeOf(runner: ChildProcess): Promise<Outcome> {
     runner.once('exit', (code, signal) =>
       resolve({
         failed: true,
-        error: `the row's process ended with ${signal ?? `code ${code}`} and said nothing`,
+        error: `the row's process exited with ${signal ?? `code ${code}`} without reporting an outcome`,
       }),
     );
   });

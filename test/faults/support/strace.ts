@@ -3,38 +3,38 @@ import { readFile } from 'node:fs/promises';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import type { Program } from '../../support/process.js';
 
-/** Whether a process's system calls can be interfered with here; strace may be missing, or forbidden. */
+/** Whether strace is installed and permitted. */
 export const STRACE = spawnSync('strace', ['-f', '-qq', '-o', '/dev/null', 'true']).status === 0;
 
-/** For titles of suites that lose tests without it. */
+/** Marks the title of a suite that skips tests without strace. */
 export function tracedTitle(title: string): string {
   return STRACE ? title : `${title} (partly skipped: no strace)`;
 }
 
 /**
- * strace counts calls per thread. With a single thread for the disk the n-th call is the n-th of the node; set with
- * `env` in whatever starts the node.
+ * strace counts system calls per thread. With one I/O thread in the node's environment, the count covers all of its
+ * disk calls.
  */
 export const ONE_DISK_THREAD = { UV_THREADPOOL_SIZE: '1' } as const;
 
-/** A command prefix under which a node is started with faults in some of its calls; see strace's `inject`. */
+/** A command prefix that injects faults into a node's system calls; see `inject` in strace(1). */
 export function under(calls: string, how: string): string[] {
   return [...tracing(calls), '-o', '/dev/null', '-e', `inject=${calls}:${how}`];
 }
 
-/** A command prefix under which a node's calls are written to a file. */
+/** A command prefix that records a node's system calls in a file. */
 export function recording(calls: string, file: string): string[] {
   return [...tracing(calls), '-o', file];
 }
 
 function tracing(calls: string): string[] {
   const env = Object.entries(ONE_DISK_THREAD).map(([name, value]) => `${name}=${value}`);
-  // With -D the node is our child, not the tracer's: signals and exit codes are its own. With --seccomp-bpf strace
-  // would be faster, and lose count of the calls.
+  // With -D, the node is our child instead of the tracer's, so signals and exit codes are its own. --seccomp-bpf would
+  // be faster, but miscounts the calls.
   return ['env', ...env, 'strace', '-D', '-f', '-qq', '-e', `trace=${calls}`];
 }
 
-/** How often the thread that made it most made each call, by its name. */
+/** Returns, for each system call in the trace, the highest count of any thread. */
 export async function countCalls(file: string): Promise<Map<string, number>> {
   const perThread = new Map<string, number>();
   for (const line of (await readFile(file, 'latin1')).split('\n')) {
@@ -51,15 +51,15 @@ export async function countCalls(file: string): Promise<Map<string, number>> {
   return most;
 }
 
-/** Interferes with a running node's calls until the returned process is ended. */
+/** Injects faults into the system calls of a running node until the returned process is stopped. */
 export async function tamper(all: Cluster, node: TestNode, calls: string, how: string): Promise<Program> {
   const words = ['-f', '-o', '/dev/null', '-e', `trace=${calls}`, '-e', `inject=${calls}:${how}`];
   const strace = all.run('strace', ['strace', ...words, '-p', String(node.process.pid)]);
-  await strace.until('its hold of the node', () => /attached/.test(strace.stderr) || undefined);
+  await strace.until('the attachment to the node', () => /attached/.test(strace.stderr) || undefined);
   return strace;
 }
 
-/** Some of the numbers 1 to `last`, spread evenly, the first and the last among them; all if there are fewer. */
+/** Returns up to `count` evenly spaced numbers from 1 to `last`. */
 export function spread(last: number, count: number): number[] {
   if (last <= count) return Array.from({ length: last }, (_, i) => i + 1);
   if (count === 1) return [Math.ceil(last / 2)];

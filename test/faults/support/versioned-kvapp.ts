@@ -1,20 +1,19 @@
 /**
- * The key-value application in versions that can be told apart: `node versioned-kvapp.js RULE`. Each answer to a logged value holds a
- * digest of all values so far, and of the rule by which each was decided. The application prints when it saves, and when it loads. While
- * there is a file `hold-saves` or `hold-loads` in its folder, it waits there.
+ * A key-value application with distinguishable versions: `node versioned-kvapp.js RULE`. Each response to a logged
+ * value contains a digest of all values so far and of the rule that executed each. It prints a line when it saves or
+ * loads, and then blocks while `hold-saves` or `hold-loads` exists in its working directory.
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { decodeKvAnswer, encodeKvRequest, KvStore, runApp } from '../../../clients/typescript/index.js';
 
-/** How often one that waits for a file to go looks for it. */
 const POLL_MS = 5;
 
-/** Of a digest so many digits are enough. */
+/** The length to which digests are truncated. */
 const DIGITS = 16;
 
-/** Under this key the digest is saved; clients use others. */
+/** The key under which the digest is saved. Clients do not use it. */
 const SEEN = 'seen';
 
 /** The digest after one more value. */

@@ -1,9 +1,9 @@
 /**
- * Measures by hand, on a quiet machine, how long clients wait while another version of an application takes over:
+ * Measures client latency during application upgrades. Run it manually on an idle machine:
  *
- *     node dist/test/faults/versions/times.js [TAKEOVERS] [STATE_KIB] [--steps]
+ * `node dist/test/faults/versions/times.js [TAKEOVERS] [STATE_KIB] [--steps]`
  *
- * Versions take over one after the other, as each machine is restarted. With `--steps` each takeover shows what the nodes log meanwhile.
+ * Each upgrade is a rolling restart. `--steps` prints the nodes' logs around each cutover.
  */
 import { encodeKvRequest, type Client } from '../../../clients/typescript/index.js';
 import { Cluster, type TestNode } from '../../support/cluster.js';
@@ -15,7 +15,7 @@ const [takeovers = 10, state_kib = 1024] = words.filter((word) => !word.startsWi
 const CLIENTS = 8;
 const VALUE_KIB = 16;
 
-/** What nodes log so long before the longest wait, and after it, belongs to it. */
+/** Log lines within this margin of the longest wait are printed. */
 const AROUND_MS = 100;
 
 interface Wait {
@@ -23,7 +23,7 @@ interface Wait {
   readonly ms: number;
 }
 
-/** Clients that put one value after the other. */
+/** Clients that send sequential puts. */
 class Work {
   #longest: Wait = { from_ms: 0, ms: 0 };
   #answers = 0;
@@ -36,24 +36,24 @@ class Work {
 
   async #run(client: Client, number: number): Promise<void> {
     for (let i = 0; !this.#is_over; i++) {
-      const [from_ms, begun_ms] = [Date.now(), performance.now()];
+      const [from_ms, start_ms] = [Date.now(), performance.now()];
       await client
         .request(encodeKvRequest({ op: 'put', key: `client ${number}`, value: String(i) }))
         .catch((error: unknown) => this.errors.push(String(error)));
-      const ms = performance.now() - begun_ms;
+      const ms = performance.now() - start_ms;
       this.#answers++;
       if (ms > this.#longest.ms) this.#longest = { from_ms, ms };
     }
   }
 
-  /** The longest wait since this was asked last. */
+  /** Returns and resets the longest wait. */
   takeLongest(): Wait {
     const longest = this.#longest;
     this.#longest = { from_ms: 0, ms: 0 };
     return longest;
   }
 
-  /** Resolves when all clients have got more answers. */
+  /** Waits for about 20 further responses per client. */
   async more(): Promise<void> {
     const goal = this.#answers + 20 * CLIENTS;
     while (this.#answers < goal) await new Promise((resolve) => setTimeout(resolve, 20));
@@ -76,8 +76,8 @@ async function restart(node: TestNode, version: number): Promise<void> {
 
 function printSteps(all: Cluster, { from_ms, ms }: Wait): void {
   const lines = all.nodes.flatMap((node, i) =>
-    node.incarnations.flatMap((life) =>
-      life.log().map((line) => ({ ...line, node: i + 1, at: Number(line['time']) - from_ms })),
+    node.incarnations.flatMap((incarnation) =>
+      incarnation.log().map((line) => ({ ...line, node: i + 1, at: Number(line['time']) - from_ms })),
     ),
   );
   const near = lines.filter(({ at }) => at > -AROUND_MS && at < ms + AROUND_MS);
@@ -93,7 +93,7 @@ async function takeOver(
   const { leader, followers } = await all.roles();
   const [first, second] = followers as [TestNode, TestNode];
   await restart(first, version);
-  await first.until('an application that waits', ({ app }) => app.state === 'connected');
+  await first.until('a standby application', ({ app }) => app.state === 'connected');
   await work.more();
   const before = work.takeLongest();
   await restart(second, version);

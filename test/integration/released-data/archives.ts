@@ -5,6 +5,6 @@ import { PROJECT } from '../../support/process.js';
 export const archivePath = (name: string): string => join(PROJECT, 'test/journal/released', name);
 
 /** Unpacks an archive with its exact permissions, which a replicated directory includes. */
-export function extract(name: string, folder: string): void {
-  execFileSync('tar', ['-xzpf', archivePath(name), '-C', folder, '--no-same-owner']);
+export function extract(name: string, directory: string): void {
+  execFileSync('tar', ['-xzpf', archivePath(name), '-C', directory, '--no-same-owner']);
 }

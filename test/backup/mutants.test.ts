@@ -13,13 +13,13 @@ import type * as journal from '../../src/journal/journal.js';
 import { accepted, DIRECTORY, MEMBERS, newDisk, Opened, recover, segment, SELF } from '../journal/support.js';
 import { buildMutant, expectInTable, type SourcePatch } from '../support/build-mutant.js';
 
-let folder = '';
+let root = '';
 before(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'paxosd-mistakes-'));
+  root = await mkdtemp(join(tmpdir(), 'paxosd-mistakes-'));
 });
-after(() => rm(folder, { recursive: true, force: true }));
+after(() => rm(root, { recursive: true, force: true }));
 
-/** What an agent has promised among new voters outlives the records that said so. */
+/** Checks that the fence survives in the journal's base after its records are compacted. */
 async function keepsFence({ readBase, writeBase }: typeof base): Promise<void> {
   const storage = await newDisk();
   const before = new JournalSummaryBuilder();
@@ -36,7 +36,7 @@ async function keepsFence({ readBase, writeBase }: typeof base): Promise<void> {
   expect(new JournalSummaryBuilder(read.before)).to.deep.equal(before);
 }
 
-/** A power failure takes no record away that was reported durable, on a disk where a segment is prepared at leisure. */
+/** Checks that a power failure loses no durable record when segments are prepared in the background. */
 async function keepsSegments({ openJournal }: typeof journal): Promise<void> {
   const storage = await newDisk();
   storage.rest = () => Promise.resolve();
@@ -50,15 +50,15 @@ async function keepsSegments({ openJournal }: typeof journal): Promise<void> {
 
 let made = 0;
 
-/** Clusters that are made of one directory begin above its rounds, and each elsewhere. */
-async function beginsApart({ rebuild }: typeof rebuilding): Promise<void> {
-  const directory = join(folder, String(made++));
+/** Checks that clusters rebuilt from one directory start at distinct rounds above those of the original. */
+async function startsAtDistinctRounds({ rebuild }: typeof rebuilding): Promise<void> {
+  const directory = join(root, String(made++));
   await initialise(directory, { self: SELF, agents: [SELF], segment_bytes: 4096 });
   const source = await readRecoverySource(directory);
   const rounds: number[] = [];
   try {
     for (let times = 0; times < 2; times++) {
-      const next = join(folder, String(made++));
+      const next = join(root, String(made++));
       await rebuild([source], SELF, next);
       const rebuilt = await readRecoverySource(next);
       await rebuilt.close();
@@ -71,9 +71,9 @@ async function beginsApart({ rebuild }: typeof rebuilding): Promise<void> {
   expect(rounds[0]).not.to.equal(rounds[1]);
 }
 
-interface Mistake {
+interface Mutant {
   readonly change: SourcePatch;
-  /** What fails with it. */
+  /** The check that detects the mutant. */
   readonly check: (change: SourcePatch) => Promise<void>;
 }
 
@@ -82,12 +82,12 @@ const checkFence = async (change: SourcePatch): Promise<void> =>
 const checkSegments = async (change: SourcePatch): Promise<void> =>
   keepsSegments(await buildMutant(['journal/journal'], [change]));
 const checkRounds = async (change: SourcePatch): Promise<void> =>
-  beginsApart(await buildMutant(['backup/rebuild'], [change]));
+  startsAtDistinctRounds(await buildMutant(['backup/rebuild'], [change]));
 
 const JUMP = 'RECOVERED_ROUND_JUMP + randomInt(Math.ceil(capacity * RECOVERED_ROUND_SHARE))';
 const FLUSH = 'await storage.syncDirectory(journalPath(directory));\n}\n\n/** Writes `contents`';
 
-const MISTAKES: Readonly<Record<string, Mistake>> = {
+const MUTANTS: Readonly<Record<string, Mutant>> = {
   fence_not_in_base: {
     change: ['fence: fence === 0 ? undefined : fence,', ''],
     check: checkFence,
@@ -100,21 +100,21 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
   rebuilt_at_same_rounds: { change: [JUMP, 'RECOVERED_ROUND_JUMP + 1'], check: checkRounds },
 };
 
-describe('mistakes in what is kept on disks (tools/mutants/README.md)', () => {
-  it('are none in the sources as they are', async () => {
-    const right = new Map(Object.values(MISTAKES).map(({ check, change }) => [check, change[0]]));
+describe('mutants of the journal and of rebuilding (tools/mutants/README.md)', () => {
+  it('have checks that pass on the unmodified sources', async () => {
+    const right = new Map(Object.values(MUTANTS).map(({ check, change }) => [check, change[0]]));
     for (const [check, text] of right) await check([text, text]);
   });
 
-  for (const [name, { change, check }] of Object.entries(MISTAKES)) {
-    it(`${name} is noticed`, async () => {
-      const noticed = await check(change).then(
+  for (const [name, { change, check }] of Object.entries(MUTANTS)) {
+    it(`${name} is detected`, async () => {
+      const failure = await check(change).then(
         () => 'nothing',
         (error: unknown) => String(error),
       );
-      expect(noticed).to.match(/^(AssertionError|JournalError): /);
+      expect(failure).to.match(/^(AssertionError|JournalError): /);
     });
   }
 
-  it('stand in the table of tools/mutants/README.md', () => expectInTable(Object.keys(MISTAKES)));
+  it('are listed in tools/mutants/README.md', () => expectInTable(Object.keys(MUTANTS)));
 });

@@ -13,10 +13,10 @@ import { eventually } from '../support/process.js';
 
 const MEMBERS = 3;
 
-/** Earlier datagrams that are sent again with each new one, of whatever time. */
+/** The number of earlier datagrams replayed with each new one. */
 const REPEATED = 10;
 
-/** Many times what an election takes; whoever believes what is repeated waits longer. */
+/** Far longer than an election takes, unless a node accepts replayed heartbeats. */
 const ELECTION_MS = 10_000;
 
 interface Sent {
@@ -25,13 +25,13 @@ interface Sent {
   readonly bytes: Buffer;
 }
 
-/** Somebody on the wires between three members: all that they say passes him, and he says it again, as often as he likes. */
-class Eavesdropper {
-  /** Where members find each other, and where they really are. */
+/** A relay between three members that records all datagrams and replays them. */
+class ReplayingRelay {
+  /** The advertised addresses of the members, and the addresses on which they listen. */
   readonly places: Address[] = [];
   readonly homes: Address[] = [];
   readonly sent: Sent[] = [];
-  /** Of whom nothing new passes any more. */
+  /** The member whose new traffic is dropped. */
   cut: number | undefined;
   readonly #udp: UdpSocket[] = [];
   readonly #tcp: Server[] = [];
@@ -62,12 +62,12 @@ class Eavesdropper {
       this.sent.push(datagram);
       this.#send(datagram);
     }
-    // Whoever is gone shall seem to be there.
-    const told = this.cut === undefined ? this.sent : this.sent.filter((one) => one.from === this.cut);
-    for (let i = 0; i < REPEATED; i++) this.#send(told[this.#random.below(told.length)]!);
+    // Replay the partitioned member's datagrams, so that it appears alive.
+    const replayable = this.cut === undefined ? this.sent : this.sent.filter((one) => one.from === this.cut);
+    for (let i = 0; i < REPEATED; i++) this.#send(replayable[this.#random.below(replayable.length)]!);
   }
 
-  /** Says all once more that was ever said to a member. */
+  /** Replays every datagram ever sent to a member. */
   repeat(to: number): void {
     for (const datagram of this.sent) if (datagram.to === to) this.#send(datagram);
   }
@@ -100,55 +100,55 @@ class Eavesdropper {
   }
 }
 
-describe('integration: members with a key, whose every datagram is sent again', function () {
+describe('integration: members with a key whose datagrams are replayed', function () {
   this.timeout(60_000);
-  let folder: string;
-  let wires: Eavesdropper;
+  let directory: string;
+  let relay: ReplayingRelay;
   const agents: Agent[] = [];
 
   const start = async (i: number): Promise<void> => {
     agents[i] = createAgent({
-      data_dir: join(folder, String(i)),
-      key: join(folder, 'cluster.key'),
+      data_dir: join(directory, String(i)),
+      key: join(directory, 'cluster.key'),
       heartbeat_ms: 50,
       leader_timeout_ms: 400,
     });
     await agents[i].start();
   };
-  /** The index of the one whom these follow. */
+  /** Waits until `among` agree on a leader, and returns its index. */
   const leader = (among: readonly number[], timeout_ms?: number): Promise<number> => {
-    const look = (): number | undefined => {
+    const poll = (): number | undefined => {
       const found = among.find((i) => agents[i]!.status.role === 'leader');
       const follow = among.every((i) => agents[i]!.status.leader === agents[found ?? 0]!.status.address);
       return follow ? found : undefined;
     };
-    return eventually('a leader', look, timeout_ms === undefined ? {} : { timeout_ms });
+    return eventually('a leader', poll, timeout_ms === undefined ? {} : { timeout_ms });
   };
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-repeated-'));
-    await makeKeyFile(join(folder, 'cluster.key'));
-    wires = new Eavesdropper();
-    await wires.listen();
-    for (const [i, self] of wires.places.entries())
-      await initialise(join(folder, String(i)), { self, listen: wires.homes[i]!, agents: wires.places });
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-repeated-'));
+    await makeKeyFile(join(directory, 'cluster.key'));
+    relay = new ReplayingRelay();
+    await relay.listen();
+    for (const [i, self] of relay.places.entries())
+      await initialise(join(directory, String(i)), { self, listen: relay.homes[i]!, agents: relay.places });
   });
   afterEach(async () => {
     await Promise.all(agents.splice(0).map((agent) => agent.stop()));
-    wires.close();
-    await rm(folder, { recursive: true, force: true });
+    relay.close();
+    await rm(directory, { recursive: true, force: true });
   });
 
-  it('elect another leader when theirs is gone, and hear nothing of an earlier life; nothing leaves unsealed', async () => {
-    await Promise.all(wires.places.map((_, i) => start(i)));
-    const all = wires.places.map((_, i) => i);
+  it('replace a partitioned leader, drop datagrams sent to an earlier incarnation, and seal every datagram uniquely', async () => {
+    await Promise.all(relay.places.map((_, i) => start(i)));
+    const all = relay.places.map((_, i) => i);
     const first = await leader(all);
     const others = all.filter((i) => i !== first);
-    // Its heartbeats go on to come, but no new ones.
-    wires.cut = first;
+    // Only replays of its heartbeats arrive now.
+    relay.cut = first;
     const second = await leader(others, ELECTION_MS);
     expect(second).to.not.equal(first);
-    wires.cut = undefined;
+    relay.cut = undefined;
     await leader(all);
 
     const third = others.find((i) => i !== second)!;
@@ -156,8 +156,8 @@ describe('integration: members with a key, whose every datagram is sent again', 
     await start(third);
     await leader(all);
     const { refused } = agents[third]!.status;
-    wires.repeat(third);
-    await eventually('all of it dropped', () => {
+    relay.repeat(third);
+    await eventually('a count of the dropped replays', () => {
       const now = agents[third]!.status.refused;
       const dropped = (now['datagram-repeated'] ?? 0) + (now['datagram-unknown-seal'] ?? 0);
       const before = (refused['datagram-repeated'] ?? 0) + (refused['datagram-unknown-seal'] ?? 0);
@@ -165,7 +165,7 @@ describe('integration: members with a key, whose every datagram is sent again', 
     });
     expect(agents[third]!.status.role).to.not.equal('candidate');
 
-    const heads = wires.sent.map(({ from, to, bytes }) => {
+    const heads = relay.sent.map(({ from, to, bytes }) => {
       expect(bytes[0]).to.equal(1);
       return `${from} ${to} ${bytes.toString('hex', 0, 12)}`;
     });

@@ -5,25 +5,25 @@ import { TEST_APP, TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks
 const CLIENTS = 300;
 const REQUESTS_EACH = 6;
 
-describe('integration: a crowd of clients', function () {
+describe('integration: many clients', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
   itSlow(
-    `row 75: ${CLIENTS} connections at once, ${REQUESTS_EACH} requests each: all answered, each executed once`,
+    `row 75: ${CLIENTS} concurrent clients send ${REQUESTS_EACH} requests each, and every request is executed once`,
     async () => {
       const all = await cluster({ nodes: 3, app: TEST_APP });
       const leader = await all.leader();
-      const crowd = Array.from({ length: CLIENTS }, (_, c) => ({ c, client: all.client() }));
-      // One request of each first, so that all connections are open at the same time.
-      const first = await Promise.all(crowd.map(({ c, client }) => client.request(`${c}/0`)));
+      const writers = Array.from({ length: CLIENTS }, (_, c) => ({ c, client: all.client() }));
+      // Send one request per client first, so that all connections are open at the same time.
+      const first = await Promise.all(writers.map(({ c, client }) => client.request(`${c}/0`)));
       const { clients } = await leader.until(
         'all connections',
         (status) => status.clients.connections >= CLIENTS,
       );
       expect(clients.sessions).to.equal(CLIENTS);
       const rest = await Promise.all(
-        crowd.flatMap(({ c, client }) =>
+        writers.flatMap(({ c, client }) =>
           Array.from({ length: REQUESTS_EACH - 1 }, (_, i) => client.request(`${c}/${i + 1}`)),
         ),
       );
