@@ -37,13 +37,13 @@ await runApp((value) => {
  */
 const timed = (word: string, end = ''): string => `
 import { runApp } from '${urlOf('dist/clients/typescript/app.js').href}';
-let heard = '';
+let fired = '';
 await runApp(
   (value, { time_ms, later }) => {
     later(value, time_ms + 4000);
-    return '${word} ' + time_ms + ', heard ' + heard;
+    return '${word} ' + time_ms + ', fired ' + fired;
   },
-  { later: (value) => { heard += value + '${end}'; } },
+  { later: (value) => { fired += value + '${end}'; } },
 );
 `;
 
@@ -149,9 +149,9 @@ describe('a rehearsal', function () {
     ];
     const found = await rehearsed(await backup(log), await program('late', timed('since')), clock);
     expect(found).to.deep.include({ from: 0, compared: 3, different: 2 });
-    expect(found.first).to.include({ entry: 1, told: 'at 1000, heard ', answer: 'since 1000, heard ' });
+    expect(found.first).to.include({ entry: 1, told: 'at 1000, fired ', answer: 'since 1000, fired ' });
     const last = await rehearsed(await backup(log), await program('other', timed('at', '!')), clock);
-    expect(last.first).to.include({ entry: 3, told: 'at 5000, heard a', answer: 'at 5000, heard a!' });
+    expect(last.first).to.include({ entry: 3, told: 'at 5000, fired a', answer: 'at 5000, fired a!' });
     expect(await rehearsed(await backup(['x']), clock, clock)).to.include({ compared: 1, different: 0 });
   });
 

@@ -92,8 +92,8 @@ const NEEDS: Readonly<Record<string, boolean>> = {
 describe(tracedTitle(promtoolTitle('faults: alerts')), function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
-  for (const [what, run] of Object.entries(CASES)) {
-    (NEEDS[what] === false ? it.skip : withPromtool)(`only the matching alert fires for ${what}`, () =>
+  for (const [name, run] of Object.entries(CASES)) {
+    (NEEDS[name] === false ? it.skip : withPromtool)(`only the matching alert fires for ${name}`, () =>
       run(cluster),
     );
   }

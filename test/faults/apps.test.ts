@@ -71,11 +71,11 @@ function signal(pid: number, name: NodeJS.Signals): void {
 /** Waits until `test` holds. Returns false if the node has lost its leadership or this application. */
 async function whileLeading(
   { leader, pid }: Working,
-  what: string,
+  description: string,
   test: (status: AgentStatus) => boolean,
 ): Promise<boolean> {
   const { role, app } = await leader.until(
-    what,
+    description,
     (status) => test(status) || status.role !== 'leader' || !('pid' in status.app) || status.app.pid !== pid,
   );
   return role === 'leader' && 'pid' in app && app.pid === pid;
@@ -150,7 +150,7 @@ describe(checkedTitle('faults: applications'), function () {
   itSlow(
     'row 62: duplicate, reordered, unsolicited and malformed application responses are logged and do not reach clients',
     async () => {
-      const app = [...ODD_KVAPP, String(SEED), 'lives', 'well'].map((word) => `'${word}'`).join(' ');
+      const app = [...ODD_KVAPP, String(SEED), 'runs', 'healthy'].map((word) => `'${word}'`).join(' ');
       const all = await cluster({ nodes: 3, app });
       seededRandom(all);
       const work = load(all);
@@ -170,15 +170,15 @@ describe(checkedTitle('faults: applications'), function () {
       await work.more(BETWEEN);
       for (const code of INVALID_RESPONSE_CODES) {
         await eventually(`a node that logs ${code}`, () =>
-          all.nodes.some(({ incarnations: lives }) =>
-            lives.some((incarnation) => incarnation.log(code).length > 0),
+          all.nodes.some(({ incarnations }) =>
+            incarnations.some((incarnation) => incarnation.log(code).length > 0),
           )
             ? true
             : undefined,
         );
       }
       // Make the application healthy, so that all keys can be read.
-      await writeFile(join(all.directory, 'well'), '');
+      await writeFile(join(all.directory, 'healthy'), '');
       await expectConsistent(all, work);
     },
   );

@@ -45,7 +45,7 @@ describe('faults: expectInLog', () => {
   it('rejects a log that violates real-time order', () => {
     const late = [answered(1, 1, put('a'), 40), answered(4, 3, put('b'), 30)];
     expectInLog(LOG, [{ ...late[0]!, call: 25 }, late[1]!]);
-    expect(() => expectInLog(LOG, late)).to.throw('was asked after entry 4');
+    expect(() => expectInLog(LOG, late)).to.throw('was sent after entry 4');
   });
 });
 
@@ -60,7 +60,7 @@ describe('faults: load', () => {
       () => undefined,
       (reason: unknown) => String(reason),
     );
-    expect(error).to.contain('the answer to {"op":"put"');
+    expect(error).to.contain('the response to {"op":"put"');
     await work.stop().catch(() => undefined);
   });
 });

@@ -183,13 +183,13 @@ describe(
             raw.request(no, put(`${id}/${no}`, 'x'.repeat(LARGE_LENGTH)));
         }
         // The requests are still chosen, and queries, which do not need the application, are served.
-        const asked = SESSIONS * MAX_IN_FLIGHT;
+        const total = SESSIONS * MAX_IN_FLIGHT;
         const { entries } = await leader.until(
           'the commit of all requests',
-          (status) => status.entries.chosen >= before.chosen + asked,
+          (status) => status.entries.chosen >= before.chosen + total,
           FAULTS_TIMEOUT_MS,
         );
-        expect(entries.applied! - before.chosen, 'entries in socket buffers').to.be.below(asked / 2);
+        expect(entries.applied! - before.chosen, 'entries in socket buffers').to.be.below(total / 2);
         await pause(SLOW_MS);
         await all.settled();
         const last = await Promise.all(
@@ -213,10 +213,10 @@ describe(
             answered++;
           }
         }
-        expect(answered, 'cached responses').to.be.at.least(Math.min(asked, KEPT_ANSWERS));
+        expect(answered, 'cached responses').to.be.at.least(Math.min(total, KEPT_ANSWERS));
         const log = await expectConsistent(all, work);
         expect([...executedIn(log).values()].filter(({ value }) => value.includes('xxx'))).to.have.length(
-          asked,
+          total,
         );
       },
     );

@@ -198,7 +198,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       expect(text)
         .to.contain(file)
         .and.match(/offset \d+/);
-      expect((await client.request('the others go on')).value).to.equal('the others go on');
+      expect((await client.request('still available')).value).to.equal('still available');
       expectInLog(await sameLog(all), []);
     },
   );

@@ -89,12 +89,12 @@ describe(tracedTitle('faults: a crash at every system call'), function () {
     return countCalls(file);
   }
 
-  for (const [what, calls] of some(1, [
+  for (const [target, calls] of some(1, [
     ['the disk', DISK_CALLS],
     ['sockets and pipes', WIRE_CALLS],
   ] as const)) {
     traced(
-      `row 2: no acknowledged write is lost when a node in a bare quorum is killed at the nth call to ${what}`,
+      `row 2: no acknowledged write is lost when a node in a bare quorum is killed at the nth call to ${target}`,
       async () => {
         let wanted: Death[] | undefined;
         let deaths = 0;

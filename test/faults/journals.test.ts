@@ -296,12 +296,12 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
           ['a link to its saved copy', identity, linkToSaved],
           ['a directory', identity, (path) => mkdir(path)],
         ];
-        for (const [what, path, make] of cases) {
+        for (const [description, path, make] of cases) {
           await rename(path, `${path}.aside`);
           await make(path);
           const { code, text } = await node.refusal();
-          expect(code, `${what} at ${path}: ${text}`).to.equal(1);
-          expect(text, what).to.contain(path);
+          expect(code, `${description} at ${path}: ${text}`).to.equal(1);
+          expect(text, description).to.contain(path);
           await rm(path, { recursive: true });
           await rename(`${path}.aside`, path);
         }
@@ -343,7 +343,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
       const peak_mib = Number(/VmHWM:\s+(\d+) kB/.exec(peak)?.[1]) / 1024;
       expect(peak_mib).to.be.below(MAX_RESIDENT_MIB + (MANY_RECORDS * BYTES_PER_ENTRY) / 1024 / 1024);
       expect((await all.client().query(MANY_RECORDS - 1)).value).to.equal(`value ${MANY_RECORDS - 1}`);
-      expect((await all.client().request('goes on')).value).to.equal('goes on');
+      expect((await all.client().request('after recovery')).value).to.equal('after recovery');
     });
   });
 });

@@ -61,7 +61,7 @@ describe(tracedTitle(checkedTitle('faults: mutants on real nodes')), function ()
     const start = work.history.now();
     await work.more(BETWEEN);
     const check = (): void => expectDurableFirst(work, start, work.history.now(), FLUSH_MS);
-    expect(check).to.throw('ms to the answer');
+    expect(check).to.throw('ms until the response');
     await work.stop();
     await sameLog(all);
   });

@@ -67,7 +67,7 @@ describe(tracedTitle(checkedTitle('faults: paused processes')), function () {
     await work.more(BETWEEN);
     const { promised_round } = (await leader.status())!;
     // Followers may have been candidates in the first election.
-    const stood = followers.map((follower) => follower.process.log('standing').length);
+    const elections = followers.map((follower) => follower.process.log('standing').length);
     for (const follower of followers) {
       follower.process.signal('SIGSTOP');
       // Several leader timeouts.
@@ -79,7 +79,7 @@ describe(tracedTitle(checkedTitle('faults: paused processes')), function () {
     }
     await expectConsistent(all, work);
     for (const node of all.nodes) expect((await node.status())!.promised_round).to.equal(promised_round);
-    expect(followers.map((follower) => follower.process.log('standing').length)).to.eql(stood);
+    expect(followers.map((follower) => follower.process.log('standing').length)).to.eql(elections);
   });
 
   for (const [where, calls, n] of some(1, [

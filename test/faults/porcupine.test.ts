@@ -100,8 +100,8 @@ const BAD: Readonly<Record<string, readonly CompactOperation[]>> = {
 describe(`faults: the linearizability checker${MISSING === undefined ? '' : ` (skipped: ${MISSING})`}`, function () {
   const checked = MISSING === undefined ? it : it.skip;
 
-  for (const [what, compact] of Object.entries(GOOD)) {
-    checked(`accepts ${what}`, async () => {
+  for (const [description, compact] of Object.entries(GOOD)) {
+    checked(`accepts ${description}`, async () => {
       const verdict = await verdictOf(history(...expand(compact)));
       const open = compact.filter(([, , , , end]) => end === undefined).length;
       expect(verdict).to.deep.include({ verdict: 'linearizable', operations: compact.length, open });
@@ -109,8 +109,8 @@ describe(`faults: the linearizability checker${MISSING === undefined ? '' : ` (s
     });
   }
 
-  for (const [what, compact] of Object.entries(BAD)) {
-    checked(`rejects ${what}, and names the key`, async () => {
+  for (const [description, compact] of Object.entries(BAD)) {
+    checked(`rejects ${description}, and names the key`, async () => {
       const good = expand(GOOD['sequential operations']!, 'innocent');
       const bad = history(...good, ...expand(compact, 'guilty'));
       expect(await verdictOf(bad)).to.deep.include({

@@ -74,8 +74,8 @@ function put(key: string, value: string): KvRequest {
 }
 
 /** Each group of request numbers shares a key. */
-function keyOf(what: string, round: number, no: number): string {
-  return `${what} ${round}.${Math.floor(no / GROUP)}`;
+function keyOf(prefix: string, round: number, no: number): string {
+  return `${prefix} ${round}.${Math.floor(no / GROUP)}`;
 }
 
 /** Wraps a client to resolve the unknown outcome of a request whose session was taken over. */

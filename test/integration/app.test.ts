@@ -252,8 +252,8 @@ describe('integration: applications that fail', function () {
       first.close();
       expect(errorCode(await raw.next())).to.equal('app-left');
       await leader.until('no application', ({ app }) => app.state === 'none');
-      raw.request(3, 'nobody there');
-      expect((await raw.next()).value).to.equal('nobody there');
+      raw.request(3, 'no application');
+      expect((await raw.next()).value).to.equal('no application');
     });
 
     it('--app accepts a bundled name or a relative path, and passes the address in both flags and variables', async () => {

@@ -55,8 +55,8 @@ class ScriptedPeer {
   }
 
   /** Waits for a received message that satisfies `test`, ignoring the first `after`. */
-  receive(what: string, test: (message: Received) => boolean, after = 0): Promise<Received> {
-    return eventually(what, () => this.received.slice(after).find(test), {
+  receive(description: string, test: (message: Received) => boolean, after = 0): Promise<Received> {
+    return eventually(description, () => this.received.slice(after).find(test), {
       seen: () => this.received.slice(-3),
     });
   }
@@ -65,10 +65,10 @@ class ScriptedPeer {
   retransmitUntil(
     type: number,
     fields: object,
-    what: string,
+    description: string,
     test: (message: Received) => boolean,
   ): Promise<Received> {
-    return eventually(what, async () => {
+    return eventually(description, async () => {
       const answer = this.received.find(test);
       if (answer === undefined) await this.send(type, fields);
       return answer;

@@ -6,10 +6,10 @@ import { TEST_TIMEOUT_MS, useSharedCluster } from '../support/cluster-hooks.js';
 describe('integration: data directories', function () {
   this.timeout(TEST_TIMEOUT_MS);
 
-  describe('that are taken', () => {
+  describe('of a running node', () => {
     const cluster = useSharedCluster(() => ({ nodes: 1 }));
 
-    it('row 14: a second process on the same data directory refuses, and names the first', async () => {
+    it('row 14: a second process on the same data directory exits with the pid of the first', async () => {
       const node = cluster().nodes[0]!;
       const second = await cluster().command('start', '--data-dir', node.directory);
       expect(second.code).to.equal(1);
@@ -17,7 +17,7 @@ describe('integration: data directories', function () {
       expect((await cluster().client().request('still there')).value).to.equal('still there');
     });
 
-    it('row 14: a second node on the same port refuses, and names the port; so with the port for HTTP', async () => {
+    it('row 14: a second node exits with the address if its port or HTTP port is in use', async () => {
       const node = cluster().nodes[0]!;
       const directory = join(cluster().directory, 'same-port');
       await initialise(directory, { self: node, agents: [node] });

@@ -6,13 +6,13 @@ import { EVERY } from '../faults/support/mode.js';
 import { TEST_APP, TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
 import { errorCode, withDefaults } from '../support/process-wire.js';
 
-describe('integration: exactly once', function () {
+describe('integration: exactly-once execution', function () {
   this.timeout(TEST_TIMEOUT_MS);
 
-  describe('where nodes give requests up soon', () => {
+  describe('with a short request timeout', () => {
     const cluster = useClusters();
 
-    it('row 60: a time-out, then the commit, then asking again; "did it happen?" has an answer', async () => {
+    it('row 60: outcome() returns the response of a request that timed out, without executing it again', async () => {
       const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--request-timeout-ms', '500'] });
       await all.leader();
       const release = join(all.directory, 'release');
@@ -35,10 +35,10 @@ describe('integration: exactly once', function () {
     });
   });
 
-  describe('with numbers of all kinds', () => {
+  describe('with sessions and request numbers', () => {
     const cluster = useSharedCluster(() => ({ nodes: 3, app: TEST_APP }));
 
-    it('row 58: numbers may have gaps, be old, and come again; another value under an old one is refused', async () => {
+    it('row 58: request numbers may have gaps, be out of order and repeat, but not with another value', async () => {
       const { raw } = await cluster().session();
       raw.request(5, 'five').request(100, 'hundred').request(3, 'three');
       const fresh = await raw.take(3);
@@ -59,7 +59,7 @@ describe('integration: exactly once', function () {
       }
     });
 
-    it('a program that begins again with an older note of its session has its next write done', async () => {
+    it('a client that resumes from an outdated saved session has its next write executed', async () => {
       const before = cluster().client();
       await before.request('noted');
       const session = before.session!;
@@ -70,7 +70,7 @@ describe('integration: exactly once', function () {
       after.close();
     });
 
-    it('row 58: a number of which nobody knows any more whether it ran is refused, never run again', async () => {
+    it('row 58: a request number that is no longer retained is rejected with session-expired', async () => {
       const { raw } = await cluster().session();
       for (let first = 1; first <= 300; first += 100) {
         for (let no = first; no < first + 100; no++) raw.request(no, `number ${no}`);
@@ -82,7 +82,7 @@ describe('integration: exactly once', function () {
       expect(answers.find(({ request }) => request?.no === 300)!.value).to.match(/:number 300$/);
     });
 
-    it("row 59: somebody else's id is refused, by name of the session that the connection speaks for", async () => {
+    it("row 59: a request with another session's id is rejected with an error that names both sessions", async () => {
       const mine = await cluster().session();
       const other = await cluster().session();
       other.raw.request(1, 'not yours', mine.id);
@@ -93,7 +93,7 @@ describe('integration: exactly once', function () {
       expect((await other.raw.next()).value).to.match(/:mine$/);
     });
 
-    it('row 59: a session that nobody issued, or of a round to come, is not gone on with', async () => {
+    it('row 59: a hello with a session id that was never issued is rejected with no-such-session', async () => {
       const leader = await cluster().leader();
       const raw = await cluster().connect(leader);
       for (const id of [3 * 65_536, 2 ** 50 + 1]) {
@@ -102,7 +102,7 @@ describe('integration: exactly once', function () {
       expect(await raw.hello()).to.deep.include({ type: 10 });
     });
 
-    it('row 57: a session goes over to its newest connection; the older one is told and closed', async () => {
+    it('row 57: a new connection takes over a session, and the old one gets an error and is closed', async () => {
       const mine = await cluster().session();
       mine.raw.request(1, 'from the first');
       const { value } = await mine.raw.next();
@@ -115,16 +115,16 @@ describe('integration: exactly once', function () {
       expect(errorCode(await taker.raw.next())).to.equal('number-reused');
     });
 
-    it('row 57: two clients that fight for one id have each number executed once, and answers to their own', async () => {
+    it('row 57: when two clients share a session, each number is executed once and answered only to its sender', async () => {
       const { id, raw } = await cluster().session();
       raw.request(1, 'start');
       await raw.next();
       const session = { id, no: 2 };
-      const fighters = ['left', 'right'].map((name) => ({ name, client: cluster().client({ session }) }));
-      const results = await Promise.all(fighters.map(({ name, client }) => askInOrder(client, id, name)));
+      const contenders = ['left', 'right'].map((name) => ({ name, client: cluster().client({ session }) }));
+      const results = await Promise.all(contenders.map(({ name, client }) => sendInOrder(client, id, name)));
       const [left, right] = results;
       for (const no of left!.keys())
-        expect(right!.has(no), `number ${no} is answered to both`).to.equal(false);
+        expect(right!.has(no), `number ${no} was answered to both clients`).to.equal(false);
       const count = await cluster().settled();
       const log = await cluster().log(await cluster().leader(), count);
       const firsts = new Map<number, string>();
@@ -133,13 +133,13 @@ describe('integration: exactly once', function () {
       for (const answers of results) {
         for (const [no, value] of answers) expect(value.split(':')[1]).to.equal(firsts.get(no));
       }
-      // While they fight it may be that none hears an answer; who is left alone is served.
-      const { value } = await fighters[0]!.client.askAgain({ id, no: 22, value: 'the last word' });
+      // While they compete, neither may get a response. A single client is served again.
+      const { value } = await contenders[0]!.client.askAgain({ id, no: 22, value: 'the last word' });
       expect(value).to.match(/:the last word$/);
     });
 
-    // These are the last: with each leader more sessions have been issued.
-    it('row 56: the same request on the same node and after a failover has one effect and one answer', async () => {
+    // These tests come last, because each new leader issues further session ids.
+    it('row 56: a repeated request is executed once and gets the same response, also after a failover', async () => {
       const all = cluster();
       const first = await all.session();
       first.raw.request(1, 'a').request(1, 'a');
@@ -164,14 +164,14 @@ describe('integration: exactly once', function () {
       expect((await raw.next()).value).to.equal(`${place + 1}:b`);
     });
 
-    it('row 56: after a commit without a reply the request is asked again elsewhere, and was executed once', async () => {
+    it('row 56: a request that was committed without a response is executed once when retried after a failover', async () => {
       const all = cluster();
       const { raw, id, leader } = await all.session();
       const release = join(all.directory, 'release');
       raw.request(1, 'first').request(2, `wait ${release}`).request(3, 'third');
       const place = Number((await raw.next()).value?.replace(':first', ''));
-      // Chosen, and no answer has left: the application hangs.
-      await leader.until('two that wait', ({ app }) => 'unanswered' in app && app.unanswered >= 2);
+      // The requests are chosen but unanswered, because the application is blocked.
+      await leader.until('two unanswered entries', ({ app }) => 'unanswered' in app && app.unanswered >= 2);
       await leader.kill();
       await writeFile(release, '');
 
@@ -185,15 +185,15 @@ describe('integration: exactly once', function () {
   });
 });
 
-/** Asks for numbers 2 to 21 in a session that another client asks in too, for something else; the answers that it got. */
-async function askInOrder(client: Client, id: number, name: string): Promise<Map<number, string>> {
+/** Sends request numbers 2 to 21 in a contended session, and returns the responses that this client received. */
+async function sendInOrder(client: Client, id: number, name: string): Promise<Map<number, string>> {
   const answers = new Map<number, string>();
   for (let no = 2; no < 22; no++) {
     const value = `${name} ${no}`;
     const answer = await client.askAgain({ id, no, value }).catch((error: unknown) => {
       if (!(error instanceof RequestError)) throw error;
       if (error.code !== 'number-reused')
-        expect(error, 'no other outcome is said to be definite').to.be.instanceOf(UnknownOutcomeError);
+        expect(error, 'any error other than number-reused').to.be.instanceOf(UnknownOutcomeError);
       return undefined;
     });
     if (answer !== undefined) answers.set(no, answer.value);

@@ -3,17 +3,17 @@ import { itSlow, some } from '../faults/support/mode.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 
-/** The values of the log at `node`, once it knows as many as `values`; no-ops and repetitions left out. */
+/** Returns the first `count` executed values in the log of `node`. */
 async function valuesAt(all: Cluster, node: TestNode, count: number): Promise<string[]> {
   return (await all.executed(node, count)).map(({ value }) => value);
 }
 
-describe('integration: nodes that die and come back', function () {
+describe('integration: failover and restarts', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
 
   itSlow(
-    'row 1: kill -9 of the leader, the next write is acknowledged, and it catches up on its old port',
+    'row 1: writes continue after the leader is killed, and it catches up when it restarts',
     async () => {
       const all = await cluster({ nodes: 3, app: 'kvapp', default_times: true });
       const leader = await all.leader();
@@ -38,7 +38,7 @@ describe('integration: nodes that die and come back', function () {
     },
   );
 
-  it('a leader whose process is gone is not waited for: its machine refuses connections before its time is over', async () => {
+  it('a follower detects a killed leader by its refused connection, before the leader timeout', async () => {
     const flags = ['--heartbeat-ms', '500', '--leader-timeout-ms', '4000'];
     const all = await cluster({ nodes: 3, flags });
     const { leader, follower } = await all.roles();
@@ -52,7 +52,7 @@ describe('integration: nodes that die and come back', function () {
     expect((await all.client().request('after')).value).to.equal('after');
   });
 
-  it('row 3: all are killed, and two at a time restarted: everything is there each time', async () => {
+  it('row 3: no write is lost when all nodes are killed and only two restart', async () => {
     const all = await cluster({ nodes: 3, app: 'kvapp' });
     const values: string[] = [];
     const client = all.client();
@@ -63,7 +63,7 @@ describe('integration: nodes that die and come back', function () {
       await client.request(value);
       values.push(value);
       await Promise.all(all.running.map((node) => node.kill()));
-      // The third stays away, and has more to catch up with when its turn comes.
+      // The third stays down, and must catch up when it starts.
       await first.start();
       await second!.start();
       const got = await client.request('{"op":"get","key":"order"}');
@@ -76,7 +76,7 @@ describe('integration: nodes that die and come back', function () {
   });
 
   itSlow(
-    'Nappo: a minority of five fails and rejoins on the same ports; what was kept while the leader was down is there',
+    'Nappo: two of five nodes fail and rejoin, and no write is lost when two others fail next',
     async () => {
       const all = await cluster({ nodes: 5, app: 'kvapp' });
       const { leader, follower } = await all.roles();
@@ -92,7 +92,7 @@ describe('integration: nodes that die and come back', function () {
       const logs = await Promise.all(all.nodes.map((node) => all.log(node, count)));
       for (const log of logs) expect(log).to.eql(logs[0]);
 
-      // Now the others of the five can fail: those that came back hold everything that they need.
+      // The rejoined nodes have all entries, so two of the others may now fail.
       const next = await all.leader();
       const third = all.nodes.find((node) => ![leader, follower, next].includes(node))!;
       await Promise.all([next.kill(), third.kill()]);
@@ -100,7 +100,7 @@ describe('integration: nodes that die and come back', function () {
     },
   );
 
-  it('row 17: a minority acknowledges nothing, says that it may or may not have happened, and goes on when healed', async () => {
+  it('row 17: a leader without a quorum reports an unknown outcome, and a retry succeeds once the quorum returns', async () => {
     const all = await cluster({ nodes: 3, flags: ['--request-timeout-ms', '700'] });
     const { raw, id, leader } = await all.session();
     raw.request(1, 'with all');

@@ -8,33 +8,33 @@ import type { Cluster, TestNode } from '../support/cluster.js';
 import { paxosd, type Program } from '../support/process.js';
 import { errorCode } from '../support/process-wire.js';
 
-/** Whether a process's system calls can be made to fail here; it may be missing, or forbidden. */
+/** Whether strace is installed and permitted. */
 const STRACE = spawnSync('strace', ['-qq', '-o', '/dev/null', 'true']).status === 0;
 
-/** Longer than any request of these tests may take, in microseconds: a disk that hangs. */
+/** The flush delay of a hung disk, in microseconds. It exceeds every request in these tests. */
 const HANGING_US = 4_000_000;
 
-/** A leader looks at itself three times before such a disk goes on, and others stand for no other reason. */
-const PATIENT = ['--leader-timeout-ms', '800'];
+/** The leader checks its disk three times during that delay, and no spurious election occurs. */
+const STABLE_LEADER_FLAGS = ['--leader-timeout-ms', '800'];
 
-/** Below the size of a test's segments: the journal's file can't be written to its end. */
+/** Below the segment size, so that a journal write fails. */
 const FILE_LIMIT_KIB = 700;
 
-/** Interferes with a node's flushes from now on. */
+/** Injects a fault into a node's flushes. */
 async function tamper(all: Cluster, node: TestNode, how: string): Promise<Program> {
   const trace = ['-e', 'trace=fdatasync', '-e', `inject=fdatasync:${how}`];
   const command = ['strace', '-f', '-o', '/dev/null', ...trace, '-p', String(node.process.pid)];
   const strace = all.run('strace', command);
-  await strace.until('its hold of the node', () => /attached/.test(strace.stderr) || undefined);
+  await strace.until('the attachment to the node', () => /attached/.test(strace.stderr) || undefined);
   return strace;
 }
 
-describe(`integration: disks and peers at fault${STRACE ? '' : ' (partly skipped: no strace)'}`, function () {
+describe(`integration: disk faults and lost leadership${STRACE ? '' : ' (partly skipped: no strace)'}`, function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
   const traced = STRACE ? itSlow : it.skip;
 
-  /** All nodes hold the same log, in which each of these values stands once. */
+  /** Expects identical logs that contain each of `values` once. */
   async function expectOnce(all: Cluster, values: readonly string[]): Promise<void> {
     const count = await all.settled(all.nodes, values.length);
     const logs = await Promise.all(all.nodes.map((node) => all.log(node, count)));
@@ -43,33 +43,30 @@ describe(`integration: disks and peers at fault${STRACE ? '' : ' (partly skipped
     expect(found.sort()).to.eql([...values].sort());
   }
 
-  traced(
-    'row 30: a leader whose disk hangs gives way for that reason, and the others go on without it',
-    async () => {
-      const all = await cluster({ nodes: 3, flags: PATIENT });
-      const { raw, id, leader } = await all.session();
-      raw.request(1, 'before');
-      expect((await raw.next()).value).to.equal('before');
-      const { promised_round } = (await leader.status())!;
-      const strace = await tamper(all, leader, `delay_enter=${HANGING_US}`);
-      raw.request(2, 'while it hangs');
-      const { msg } = await leader.process.logged('abdicated');
-      expect(msg).to.contain('disk');
-      const others = all.nodes.filter((node) => node !== leader);
-      const successor = await all.leader(others);
-      expect(successor.name).to.not.equal(leader.name);
-      expect((await successor.status())!.promised_round).to.be.above(promised_round);
-      const again = await all.connect(successor);
-      expect((await again.hello(id)).request?.id).to.equal(id);
-      again.request(2, 'while it hangs');
-      const answer = await again.next();
-      expect(answer.value).to.equal('while it hangs');
-      await strace.end('SIGTERM');
-      await expectOnce(all, ['before', 'while it hangs']);
-    },
-  );
+  traced('row 30: a leader whose disk hangs steps down, and a retry succeeds at its successor', async () => {
+    const all = await cluster({ nodes: 3, flags: STABLE_LEADER_FLAGS });
+    const { raw, id, leader } = await all.session();
+    raw.request(1, 'before');
+    expect((await raw.next()).value).to.equal('before');
+    const { promised_round } = (await leader.status())!;
+    const strace = await tamper(all, leader, `delay_enter=${HANGING_US}`);
+    raw.request(2, 'while it hangs');
+    const { msg } = await leader.process.logged('abdicated');
+    expect(msg).to.contain('disk');
+    const others = all.nodes.filter((node) => node !== leader);
+    const successor = await all.leader(others);
+    expect(successor.name).to.not.equal(leader.name);
+    expect((await successor.status())!.promised_round).to.be.above(promised_round);
+    const again = await all.connect(successor);
+    expect((await again.hello(id)).request?.id).to.equal(id);
+    again.request(2, 'while it hangs');
+    const answer = await again.next();
+    expect(answer.value).to.equal('while it hangs');
+    await strace.end('SIGTERM');
+    await expectOnce(all, ['before', 'while it hangs']);
+  });
 
-  it('row 31: a disk that takes no more ends the node; with room again it recovers and catches up', async () => {
+  it('row 31: a node exits when a journal write exceeds the file size limit, and catches up after a restart', async () => {
     const all = await cluster({ nodes: 3 });
     const { follower } = await all.roles();
     await follower.kill();
@@ -82,26 +79,26 @@ describe(`integration: disks and peers at fault${STRACE ? '' : ' (partly skipped
     const values = Array.from({ length: 16 }, (_, i) => `${i}:${'x'.repeat(60_000)}`);
     const client = all.client();
     for (const value of values) expect((await client.request(value)).value).to.equal(value);
-    expect(await limited.over('the end of the full node')).to.eql({ code: 1, signal: null });
+    expect(await limited.over('the exit of the node')).to.eql({ code: 1, signal: null });
     expect(limited.log('failed')).to.have.length(1);
     await follower.start();
     await expectOnce(all, values);
   });
 
   itSlow(
-    'row 64: leadership lost while the application works: unknown, and asked again it is answered once',
+    'row 64: a request pending at a deposed leader fails with leadership-lost, and is executed once on retry',
     async () => {
       const all = await cluster({ nodes: 3, app: TEST_APP });
       const { raw, id, leader } = await all.session();
       const release = join(all.directory, 'released');
       raw.request(1, 'counted').request(2, `wait ${release}`);
       expect((await raw.next()).value).to.equal('1:counted');
-      await leader.until('the application at work', ({ app }) => 'unanswered' in app && app.unanswered > 0);
+      await leader.until('an unanswered entry', ({ app }) => 'unanswered' in app && app.unanswered > 0);
       leader.process.signal('SIGSTOP');
       const successor = await all.leader(all.nodes.filter((node) => node !== leader));
       leader.process.signal('SIGCONT');
-      expect(errorCode(await raw.next('what the deposed leader says'))).to.equal('leadership-lost');
-      await leader.until('its application gone', ({ app }) => app.state === 'stopped');
+      expect(errorCode(await raw.next('the response of the deposed leader'))).to.equal('leadership-lost');
+      await leader.until('the stop of its application', ({ app }) => app.state === 'stopped');
 
       await writeFile(release, '');
       const again = await all.connect(successor);

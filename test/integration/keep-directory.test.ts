@@ -166,7 +166,7 @@ describe('integration: --keep DIR', function () {
     expect((await replicas[0].list()).uploads).to.include.keys(name);
   });
 
-  itSlow('admits clients at once after a migration that keeps the primary', async () => {
+  itSlow('admits clients immediately after a migration that keeps the primary', async () => {
     // No test waits as long as this stop timeout.
     const all = await cluster({ nodes: 1, starting: [], flags: ['--stop-timeout-ms', '600000'] });
     const [machine] = await FilesMachine.on(all);

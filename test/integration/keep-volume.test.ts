@@ -14,17 +14,17 @@ import { needsPython } from '../support/python.js';
 type Shell = (script: string) => Promise<void>;
 
 /** A volume whose test has died thaws itself after this time. */
-const MAX_LIFE_S = 300;
+const MAX_LIFETIME_S = 300;
 
 const TMPFS = 'mount -t tmpfs -o size=300m,nr_inodes=200 none "$1"';
 const EXT4 = 'truncate -s 300M "$1.img" && mkfs.ext4 -q "$1.img" && mount -o loop "$1.img" "$1"';
 
 async function mountVolume(all: Cluster, path: string, mount: string): Promise<[string[], Shell]> {
-  // The holder thaws the volume however the test ends, because a process that waits for it cannot be killed.
-  const script = `${mount} && echo mounted && { setsid sh -c 'while kill -0 $2; do sleep 0.2; done; fsfreeze -u "$1"' sh "$1" $$ >/dev/null 2>&1 & exec sleep ${MAX_LIFE_S}; }`;
-  const holder = all.run('volume', ['unshare', '--mount', 'sh', '-c', script, 'sh', path]);
-  await holder.until('the volume', () => holder.stdout.includes('mounted') || undefined);
-  const prefix = ['nsenter', '--mount', '--target', String(holder.pid)];
+  // This process thaws the volume however the test ends, because a process that waits for it cannot be killed.
+  const script = `${mount} && echo mounted && { setsid sh -c 'while kill -0 $2; do sleep 0.2; done; fsfreeze -u "$1"' sh "$1" $$ >/dev/null 2>&1 & exec sleep ${MAX_LIFETIME_S}; }`;
+  const mounter = all.run('volume', ['unshare', '--mount', 'sh', '-c', script, 'sh', path]);
+  await mounter.until('the volume', () => mounter.stdout.includes('mounted') || undefined);
+  const prefix = ['nsenter', '--mount', '--target', String(mounter.pid)];
   const shell: Shell = async (text) => {
     const { code, stderr } = await runToEnd([...prefix, 'sh', '-c', text, 'sh', path]);
     expect(code, stderr).to.equal(0);

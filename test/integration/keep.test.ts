@@ -74,7 +74,7 @@ async function expectSwitchover(all: Cluster, machines: readonly NotesMachine[])
 async function expectEvent(machine: NotesMachine, text: RegExp): Promise<void> {
   await eventually(`the event ${text}`, async () => {
     const { events, troubles } = JSON.parse(await getText(machine, '/cluster')) as ClusterView;
-    const is_healthy = !troubles.some((trouble) => trouble.text.includes('program'));
+    const is_healthy = !troubles.some((problem) => problem.text.includes('program'));
     return is_healthy && events.some((event) => text.test(event.text)) ? true : undefined;
   });
 }

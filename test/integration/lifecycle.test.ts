@@ -73,8 +73,8 @@ describe('integration: clusters of real processes', function () {
 
   it('Nappo: a node takes its log level from LOG_LEVEL, and init refuses an initialized directory', async () => {
     const one = await cluster({ nodes: 1, env: { LOG_LEVEL: 'debug' } });
-    const { value } = await one.client().request('say it aloud');
-    expect(value).to.equal('say it aloud');
+    const { value } = await one.client().request('logged');
+    expect(value).to.equal('logged');
     const node = one.nodes[0]!;
     const debug = await node.process.until('debug lines in the log', () => {
       const lines = node.process.log().filter(({ level }) => level === 20);

@@ -1,20 +1,20 @@
 import { expect } from 'chai';
 import { TEST_TIMEOUT_MS, useSharedCluster } from '../support/cluster-hooks.js';
 
-/** Longer than nodes are silent on the busiest machine: nobody stands but for want of a leader that was stopped. */
-const PATIENT = ['--heartbeat-ms', '100', '--leader-timeout-ms', '1000'];
+/** Prevents spurious elections, so that only a paused leader causes one. */
+const STABLE_LEADER_FLAGS = ['--heartbeat-ms', '100', '--leader-timeout-ms', '1000'];
 
-/** For at least so long somebody is stopped, while the others work. */
+/** The minimum duration of a pause, during which the other nodes serve requests. */
 const PAUSE_MS = 2_000;
 
 const put = (value: string): string => JSON.stringify({ op: 'put', key: 'k', value });
 const GET = '{"op":"get","key":"k"}';
 
-describe('integration: processes that are stopped for a while', function () {
+describe('integration: paused nodes', function () {
   this.timeout(TEST_TIMEOUT_MS);
-  const cluster = useSharedCluster(() => ({ nodes: 3, app: 'kvapp', flags: PATIENT }));
+  const cluster = useSharedCluster(() => ({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS }));
 
-  it('row 5: a leader stopped while another commits steps down when it goes on, and gives no stale answer', async () => {
+  it('row 5: a leader that was paused during a failover steps down and returns no stale value', async () => {
     const all = cluster();
     const { raw, id, leader } = await all.session();
     raw.request(1, put('old'));
@@ -30,11 +30,11 @@ describe('integration: processes that are stopped for a while', function () {
       newest = `{"ok":true,"value":"new ${i}"}`;
       expect((await client.request(put(`new ${i}`))).value).to.equal(newest);
     }
-    // Asked of the stopped one: the question waits in its socket, before everything that could depose it.
+    // This request waits in the paused leader's socket, ahead of the messages that depose it.
     raw.request(2, GET);
     leader.process.signal('SIGCONT');
-    const answer = await raw.next('an answer of the deposed leader');
-    expect(answer.value ?? '', 'a value can only be the newest').to.be.oneOf(['', newest]);
+    const answer = await raw.next('a response of the deposed leader');
+    expect(answer.value ?? '', 'the value, if any').to.be.oneOf(['', newest]);
     if (answer.type !== 9) expect(answer.error).to.match(/^(leadership-lost|no-leader|timeout): /);
     await leader.process.logged('abdicated');
 
@@ -48,39 +48,39 @@ describe('integration: processes that are stopped for a while', function () {
     expect(await all.log(leader, count)).to.eql(await all.log(successor, count));
   });
 
-  it('row 6: a follower stopped while heartbeats queue elects nobody when it goes on', async () => {
+  it('row 6: a paused follower catches up without starting an election', async () => {
     const all = cluster();
     const { leader, follower } = await all.roles();
     const client = all.client({ servers: leader.name });
     await client.request(put('before'));
     const { promised_round } = (await leader.status())!;
-    // Both may have stood when they began.
-    const stood = follower.process.log('standing').length;
+    // It may have been a candidate in the first election.
+    const elections = follower.process.log('standing').length;
 
     follower.process.signal('SIGSTOP');
     const end_ms = performance.now() + PAUSE_MS;
     let last = 0;
     while (performance.now() < end_ms) last = (await client.request(put('meanwhile'))).entry;
     follower.process.signal('SIGCONT');
-    await follower.until('all that it missed', ({ entries }) => entries.chosen > last);
+    await follower.until('its catch-up', ({ entries }) => entries.chosen > last);
     expect((await client.request(put('after'))).value).to.equal('{"ok":true,"value":"after"}');
 
     expect((await all.leader()).name).to.equal(leader.name);
     for (const node of all.nodes) expect((await node.status())!.promised_round).to.equal(promised_round);
-    expect(follower.process.log('standing')).to.have.length(stood);
+    expect(follower.process.log('standing')).to.have.length(elections);
   });
 
-  it('row 8: all stopped at once and going on one after the other agree and lose nothing', async () => {
+  it('row 8: a pending write commits and the logs agree after all nodes are paused and resumed one by one', async () => {
     const all = cluster();
     const client = all.client({ silence_ms: 1_000 });
     const { entry } = await client.request(put('before'));
     for (const node of all.nodes) node.process.signal('SIGSTOP');
-    const waiting = client.request(put('while nobody runs'));
+    const waiting = client.request(put('during the pause'));
     for (const node of all.nodes) {
       node.process.signal('SIGCONT');
-      await node.until('a sign of life', () => true);
+      await node.until('its status', () => true);
     }
-    expect((await waiting).value).to.equal('{"ok":true,"value":"while nobody runs"}');
+    expect((await waiting).value).to.equal('{"ok":true,"value":"during the pause"}');
     const count = await all.settled(all.nodes, entry + 2);
     const logs = await Promise.all(all.nodes.map((node) => all.log(node, count)));
     expect(logs[1]).to.eql(logs[0]);

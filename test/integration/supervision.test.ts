@@ -114,9 +114,9 @@ describe('integration: supervision and administration', function () {
     // On a busy machine the program is briefly paused now and then.
     const prints = async (words: string[], text: string): Promise<string> => {
       let stdout = '';
-      const look = async (): Promise<true | undefined> =>
+      const poll = async (): Promise<true | undefined> =>
         ({ stdout } = await all.command(...words)).stdout.includes(text) || undefined;
-      await eventually(text, look, { seen: () => stdout });
+      await eventually(text, poll, { seen: () => stdout });
       return stdout;
     };
     const [status] = await Promise.all([

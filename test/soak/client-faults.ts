@@ -5,34 +5,34 @@ import { RawUdp } from '../support/process-wire.js';
 import type { SeededRandom } from '../support/random.js';
 import type { Fault, World } from './nemesis.js';
 
-/** Datagrams of one flood: more than a receive buffer holds. */
+/** More than a receive buffer holds. */
 const FLOOD_DATAGRAMS = 3_000;
 
-/** Datagrams sent before others have a turn. */
+/** Datagrams sent before yielding to other tasks. */
 const BURST_DATAGRAMS = 100;
 
-/** Bytes of garbage of one connection. */
+/** The garbage sent per connection. */
 const GARBAGE_BYTES = 64 * 1024;
 
-/** Connections of a storm. */
+/** The range of the number of connections in a storm. */
 const MIN_STORM = 50;
 const MAX_STORM = 400;
 
-/** Connections of an overload, each with as many requests as one may have, which together is more than a leader queues. */
+/** Each connection sends its maximum number of requests; together they exceed the leader's queue. */
 const MAX_OVERLOADERS = 12;
 const REQUESTS_PER_CONNECTION = 128;
 
-/** How long one that never reads, or hardly writes, is there at most. */
+/** The maximum lifetime of a misbehaving connection. */
 const MAX_STAY_MS = 3_000;
 
-/** Requests of one that never reads; their answers are more than socket buffers hold. */
+/** The requests of a client that never reads. Their responses exceed the socket buffers. */
 const UNREAD_REQUESTS = 100;
 const UNREAD_VALUE_CHARACTERS = 20_000;
 
-/** How often a slow writer writes its next byte. */
+/** The interval between the bytes of a slow writer. */
 const SLOW_BYTE_MS = 20;
 
-/** A socket that may fail at any time without anybody minding. */
+/** Opens a socket whose errors are ignored. */
 function open(node: TestNode): Socket {
   const socket = connect({ host: node.address, port: Number(node.port), noDelay: true });
   socket.on('error', () => undefined);
@@ -51,8 +51,8 @@ function bytes(random: SeededRandom, count: number): Buffer {
   return Buffer.from(Array.from({ length: count }, () => random.below(256)));
 }
 
-/** What a stranger sends: garbage, cut messages, and messages that would matter if they came from a peer. */
-function strangeDatagram(world: World, random: SeededRandom): Buffer {
+/** Returns a forged peer message, a truncated one, or random bytes. */
+function invalidDatagram(world: World, random: SeededRandom): Buffer {
   const peer = anyNode(world, random);
   const from = { fromaddress: peer.address, fromport: peer.port };
   const round = random.below(2 ** 20);
@@ -73,14 +73,14 @@ const floodOfDatagrams: Fault = {
   kind: 'datagram-flood',
   weight: 2,
   async run(world, random) {
-    const stranger = await RawUdp.bind({ address: '127.0.0.1', port: '0' });
+    const unknown_sender = await RawUdp.bind({ address: '127.0.0.1', port: '0' });
     const target = anyNode(world, random);
     for (let sent = 0; sent < FLOOD_DATAGRAMS && !world.over; sent += BURST_DATAGRAMS) {
-      const burst = Array.from({ length: BURST_DATAGRAMS }, () => strangeDatagram(world, random));
-      // A stranger is told nothing, not even that nobody listens: what fails here is of no matter.
-      await Promise.all(burst.map((one) => stranger.send(target, one).catch(() => undefined)));
+      const burst = Array.from({ length: BURST_DATAGRAMS }, () => invalidDatagram(world, random));
+      // The target may be down, so send errors are ignored.
+      await Promise.all(burst.map((one) => unknown_sender.send(target, one).catch(() => undefined)));
     }
-    await stranger.close();
+    await unknown_sender.close();
     return true;
   },
 };
@@ -101,11 +101,11 @@ const garbage: Fault = {
   },
 };
 
-/** Ends a connection in one of the ways there are. */
+/** Resets, closes or half-closes a connection at random. */
 function leave(socket: Socket, random: SeededRandom): void {
-  const way = random.below(3);
-  if (way === 0) socket.resetAndDestroy();
-  else if (way === 1) socket.destroy();
+  const method = random.below(3);
+  if (method === 0) socket.resetAndDestroy();
+  else if (method === 1) socket.destroy();
   else socket.end('{"type":7,"request":{"no":1,"value":"half');
 }
 
@@ -124,7 +124,7 @@ const storm: Fault = {
   },
 };
 
-/** Ends what is still open a moment later, so that nothing is left of a fault. */
+/** Destroys the sockets after a short delay, so that the fault leaves none open. */
 async function closed(world: World, sockets: readonly Socket[]): Promise<void> {
   await world.wait(SLOW_BYTE_MS);
   for (const socket of sockets) socket.destroy();
@@ -221,7 +221,7 @@ const comeAndGo: Fault = {
   },
 };
 
-/** What strangers and clients do to nodes. */
+/** Faults caused by clients and unknown senders. */
 export const CLIENT_FAULTS: readonly Fault[] = [
   ...[floodOfDatagrams, garbage, storm, overload],
   ...[breakOff, neverRead, slowWriter, comeAndGo],

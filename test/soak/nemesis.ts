@@ -3,19 +3,19 @@ import type { Program } from '../support/process.js';
 import type { SeededRandom } from '../support/random.js';
 import { Violation } from './options.js';
 
-/** How often a fault that waits for nodes looks whether they are free. */
-const LOOK_MS = 20;
+/** The polling interval of a fault that waits for free nodes. */
+const POLL_MS = 20;
 
-/** What a fault may touch. */
+/** The cluster as seen by faults, with a lock per node. */
 export class World {
-  /** Nodes that a fault holds: no other one touches them, and whatever they do meanwhile is expected. */
+  /** Nodes that a fault has locked. No other fault touches them, and their failures are expected. */
   readonly #held = new Set<TestNode>();
-  /** Nodes that a fault waits for, as it needs them together; no other one begins with them. */
+  /** Nodes that a multi-node fault is waiting for. No other fault may select them. */
   readonly #wanted = new Set<TestNode>();
-  /** Lives whose end was brought about. */
+  /** Processes whose exit a fault has caused. */
   readonly #ended_by_us = new WeakSet<Program>();
   #over = new AbortController();
-  /** Faults by kind since it was last taken. */
+  /** The number of faults by kind since `begin`. */
   counts = new Map<string, number>();
 
   constructor(
@@ -27,7 +27,7 @@ export class World {
     return this.cluster.nodes;
   }
 
-  /** Whether faults are to end now. */
+  /** Whether the fault phase has ended. */
   get over(): boolean {
     return this.#over.signal.aborted;
   }
@@ -37,12 +37,12 @@ export class World {
     this.counts = new Map();
   }
 
-  /** Ends all waiting of faults, so that they heal at once. */
+  /** Ends the fault phase, so that waiting faults heal immediately. */
   end(): void {
     this.#over.abort();
   }
 
-  /** Resolves after `ms`, or as soon as faults are to end. */
+  /** Resolves after `ms`, or at the end of the fault phase. */
   wait(ms: number): Promise<void> {
     const { signal } = this.#over;
     if (signal.aborted) return Promise.resolve();
@@ -57,12 +57,12 @@ export class World {
     });
   }
 
-  /** The nodes that no fault holds, or waits for. */
+  /** The nodes that no fault has locked or is waiting for. */
   free(): TestNode[] {
     return this.nodes.filter((node) => !this.#held.has(node) && !this.#wanted.has(node));
   }
 
-  /** The node that says it leads, if any that is free does. */
+  /** Returns the leader if it is free. */
   async leader(): Promise<TestNode | undefined> {
     const free = this.free();
     const statuses = await Promise.all(free.map((node) => node.status()));
@@ -70,67 +70,71 @@ export class World {
     return free.find((node, i) => statuses[i]?.role === 'leader' && still_free.includes(node));
   }
 
-  /** A leader or a follower that is free, as chance has it. */
+  /** Picks a free node at random, with a bias towards the leader. */
   async victim(random: SeededRandom): Promise<TestNode | undefined> {
     const leader = random.chance(0.5) ? await this.leader() : undefined;
     const free = this.free();
     return leader ?? (free.length > 0 ? random.pick(free) : undefined);
   }
 
-  /** Does something to nodes that nobody else touches meanwhile; false if one of them is held already. */
-  async hold(nodes: readonly TestNode[], deed: () => Promise<void>): Promise<boolean> {
+  /** Runs `action` with the nodes locked. Returns false if one of them is already locked. */
+  async hold(nodes: readonly TestNode[], action: () => Promise<void>): Promise<boolean> {
     if (nodes.length === 0 || nodes.some((node) => this.#held.has(node))) return false;
     for (const node of nodes) this.#held.add(node);
     try {
-      await deed();
+      await action();
     } finally {
       for (const node of nodes) this.#held.delete(node);
     }
     return true;
   }
 
-  /** `hold` for several nodes: waits until all of them are free. */
-  async holdTogether(nodes: readonly TestNode[], deed: () => Promise<void>): Promise<boolean> {
+  /** Like `hold`, but waits until all of the nodes are free. */
+  async holdTogether(nodes: readonly TestNode[], action: () => Promise<void>): Promise<boolean> {
     if (nodes.some((node) => this.#wanted.has(node))) return false;
     for (const node of nodes) this.#wanted.add(node);
     try {
-      while (!this.over && nodes.some((node) => this.#held.has(node))) await this.wait(LOOK_MS);
-      return !this.over && (await this.hold(nodes, deed));
+      while (!this.over && nodes.some((node) => this.#held.has(node))) await this.wait(POLL_MS);
+      return !this.over && (await this.hold(nodes, action));
     } finally {
       for (const node of nodes) this.#wanted.delete(node);
     }
   }
 
-  /** Ends a node's life. */
+  /** Kills a node and marks its exit as expected. */
   async kill(node: TestNode, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
-    this.excuse(node);
+    this.expectExit(node);
     await node.process.end(signal);
   }
 
-  /** The present life of a node may end without that being its own fault. */
-  excuse(node: TestNode): void {
+  /** Marks the exit of the node's current process as expected. */
+  expectExit(node: TestNode): void {
     this.#ended_by_us.add(node.process);
   }
 
-  /** Throws a Violation if a life has ended that nobody ended. */
+  /** Throws a `Violation` if a node has exited unexpectedly. */
   expectNoDeaths(): void {
     for (const node of this.nodes) {
-      const death = node.incarnations.find((life) => !life.running && !this.#ended_by_us.has(life));
+      const death = node.incarnations.find(
+        (incarnation) => !incarnation.running && !this.#ended_by_us.has(incarnation),
+      );
       if (death === undefined) continue;
-      throw new Violation(`${node.name} (pid ${death.pid}) ended by itself: ${death.stderr.slice(-1_000)}`);
+      throw new Violation(
+        `${node.name} (pid ${death.pid}) exited unexpectedly: ${death.stderr.slice(-1_000)}`,
+      );
     }
   }
 }
 
-/** One kind of trouble: brought about and healed again. Resolves with false if it found nobody to trouble. */
+/** A kind of fault. `run` injects and heals it, and resolves to false if it found no target. */
 export interface Fault {
   readonly kind: string;
-  /** How often it comes beside the others. */
+  /** Its relative frequency. */
   readonly weight: number;
   run(world: World, random: SeededRandom): Promise<boolean>;
 }
 
-/** The longest pause between two faults of a lane: as long as a fault, so that they meet a cluster at work, too. */
+/** The maximum pause between two faults of a lane. It is as long as a fault, so that some hit a healthy cluster. */
 const MAX_REST_MS = 3_000;
 
 function draw(faults: readonly Fault[], random: SeededRandom): Fault {
@@ -142,7 +146,7 @@ function draw(faults: readonly Fault[], random: SeededRandom): Fault {
   return random.pick(faults);
 }
 
-/** Brings about one fault after the other until faults are to end, or `enough` says that there were enough. */
+/** Injects faults sequentially until the fault phase ends or `enough` returns true. */
 export async function lane(
   world: World,
   faults: readonly Fault[],

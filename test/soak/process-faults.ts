@@ -4,27 +4,27 @@ import type { Program } from '../support/process.js';
 import type { SeededRandom } from '../support/random.js';
 import type { Fault, World } from './nemesis.js';
 
-/** How long a node stays down, or hangs, at most: elections come and go meanwhile, and minutes hold many faults. */
+/** The maximum time that a node stays down or paused: long enough for elections, short enough for many faults. */
 const MAX_ABSENCE_MS = 3_000;
 const MIN_ABSENCE_MS = 100;
 
-/** How long the flushes of a slow disk take at most. */
+/** The maximum flush delay of a slow disk. */
 const MAX_FLUSH_MS = 1_500;
 
-/** A failing flush must come soon where requests come all the time; a node that gets none lives on. */
+/** How long to wait for a flush to fail. A node without requests does not flush. */
 const FAILURE_TIMEOUT_MS = 3_000;
 
-/** How often a node is killed in its recovery, at most. */
+/** The maximum number of consecutive kills during recovery. */
 const MAX_EARLY_DEATHS = 3;
 
-/** When it is: within what starting takes. */
-const MAX_EARLY_LIFE_MS = 400;
+/** Such a kill occurs within the duration of a start. */
+const MAX_EARLY_KILL_MS = 400;
 
 function absence_ms(random: SeededRandom): number {
   return MIN_ABSENCE_MS + random.next() * (MAX_ABSENCE_MS - MIN_ABSENCE_MS);
 }
 
-/** Kills nodes one after the other, leaves them dead for a while, and starts them in another order. */
+/** Kills the nodes, waits, and restarts them in random order. */
 async function killAndStart(world: World, nodes: readonly TestNode[], random: SeededRandom): Promise<void> {
   await Promise.all(nodes.map((node) => world.kill(node)));
   await world.wait(absence_ms(random));
@@ -44,23 +44,23 @@ async function stopFor(world: World, node: TestNode, ms: number): Promise<void> 
   }
 }
 
-/** Interferes with a node's flushes until the returned program is ended. */
+/** Injects a fault into a node's flushes until the returned process is stopped. */
 async function tamper(world: World, node: TestNode, how: string): Promise<Program> {
   const trace = ['-e', 'trace=fdatasync', '-e', `inject=fdatasync:${how}`];
   const command = ['strace', '-f', '-o', '/dev/null', ...trace, '-p', String(node.process.pid)];
   const strace = world.cluster.run('strace', command);
-  await strace.until('its hold of the node', () => /attached/.test(strace.stderr) || undefined);
+  await strace.until('the attachment to the node', () => /attached/.test(strace.stderr) || undefined);
   return strace;
 }
 
-/** The process of the application that runs beside the leader. */
+/** The pid of the leader's application. */
 async function applicationOf(world: World): Promise<number | undefined> {
   const status = await (await world.leader())?.status();
   const pid = status !== undefined && 'pid' in status.app ? status.app.pid : undefined;
   return pid !== undefined && isOurs(pid) ? pid : undefined;
 }
 
-/** Whether a process is still the application: its number may have been given away since. */
+/** Whether the pid still belongs to the application, since pids are reused. */
 function isOurs(pid: number): boolean {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('kvapp');
@@ -118,7 +118,7 @@ const killInRecovery: Fault = {
       const deaths = 1 + random.below(MAX_EARLY_DEATHS);
       for (let i = 0; i < deaths; i++) {
         victim.launch();
-        await world.wait(random.next() * MAX_EARLY_LIFE_MS);
+        await world.wait(random.next() * MAX_EARLY_KILL_MS);
         await world.kill(victim);
       }
       await victim.start();
@@ -183,11 +183,11 @@ const failingDisk: Fault = {
     const victim = await world.victim(random);
     if (victim === undefined || !world.has_strace) return false;
     return world.hold([victim], async () => {
-      world.excuse(victim);
+      world.expectExit(victim);
       const strace = await tamper(world, victim, 'error=EIO:when=1');
       await Promise.race([victim.process.ended, world.wait(FAILURE_TIMEOUT_MS)]);
       await strace.end('SIGTERM');
-      // Ended in any case: its end would be excused from now on.
+      // Kill it even if no flush failed, because its exit is now marked as expected.
       await world.kill(victim);
       await victim.start();
     });
@@ -217,7 +217,7 @@ const pauseApp: Fault = {
   },
 };
 
-/** What happens to nodes, their disks and their application. */
+/** Faults of nodes, their disks and their application. */
 export const PROCESS_FAULTS: readonly Fault[] = [
   ...[killLeader, killOne, killMajority, killAll, killInRecovery, restart],
   ...[pauseOne, pauseAll, slowDisk, failingDisk, killApp, pauseApp],

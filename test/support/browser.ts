@@ -21,5 +21,5 @@ export function describePages(title: string, body: (this: Mocha.Suite) => void):
 export function startBrowser(): Promise<Browser> {
   if (PROGRAM === undefined) throw new Error('no browser is installed');
   const quiet = ['quic', 'background-networking', 'component-update', 'sync'];
-  return chromium.launch({ executablePath: PROGRAM, args: quiet.map((what) => `--disable-${what}`) });
+  return chromium.launch({ executablePath: PROGRAM, args: quiet.map((feature) => `--disable-${feature}`) });
 }

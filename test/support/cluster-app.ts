@@ -52,8 +52,8 @@ function appears(file: string): Promise<void> {
 }
 
 async function execute({ entry, value }: Value): Promise<string> {
-  const [what = '', first = '', second = ''] = value.split(' ');
-  switch (what) {
+  const [command = '', first = '', second = ''] = value.split(' ');
+  switch (command) {
     case 'exit': // exit CODE FILE: exits once; FILE records that it has
       if (!seenBefore(second)) process.exit(Number(first));
       return 'survived';

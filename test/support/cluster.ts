@@ -197,7 +197,7 @@ export class TestNode implements Place {
 
   /** Resolves with the status once `test` holds. */
   async until(
-    what: string,
+    description: string,
     test: (status: AgentStatus) => boolean,
     timeout_ms = WAIT_TIMEOUT_MS,
   ): Promise<AgentStatus> {
@@ -206,7 +206,7 @@ export class TestNode implements Place {
       last = await this.status();
       return last !== undefined && test(last) ? last : undefined;
     };
-    return eventually(`${what} at ${this.name}`, poll, { timeout_ms, seen: () => last });
+    return eventually(`${description} at ${this.name}`, poll, { timeout_ms, seen: () => last });
   }
 }
 

@@ -86,8 +86,8 @@ export class RawClient {
   }
 
   /** Returns the next unconsumed message. */
-  async next(what = 'a response'): Promise<Raw> {
-    await this.until(what, () => this.all.length > this.#taken);
+  async next(description = 'a response'): Promise<Raw> {
+    await this.until(description, () => this.all.length > this.#taken);
     return this.all[this.#taken++]!;
   }
 
@@ -104,23 +104,24 @@ export class RawClient {
   }
 
   /** Waits until `done()` is true, checking after each message. Rejects if the connection closes first. */
-  async until(what: string, done: () => boolean, timeout_ms = WAIT_TIMEOUT_MS): Promise<void> {
+  async until(description: string, done: () => boolean, timeout_ms = WAIT_TIMEOUT_MS): Promise<void> {
     const end_ms = performance.now() + timeout_ms;
     while (!done()) {
       const left_ms = end_ms - performance.now();
       const seen = `the last of ${this.all.length} responses was ${JSON.stringify(this.all.at(-1))}`;
-      if (this.#over !== undefined) throw new Error(`${this.#over} while waiting for ${what}; ${seen}`);
-      if (left_ms <= 0) throw new Error(`waited ${timeout_ms} ms for ${what}; ${seen}`);
+      if (this.#over !== undefined)
+        throw new Error(`${this.#over} while waiting for ${description}; ${seen}`);
+      if (left_ms <= 0) throw new Error(`waited ${timeout_ms} ms for ${description}; ${seen}`);
       await this.#watchers.next(left_ms);
     }
   }
 
   /** Waits until the connection closes. */
-  async ended(what = 'the end of the connection', timeout_ms = WAIT_TIMEOUT_MS): Promise<void> {
+  async ended(description = 'the end of the connection', timeout_ms = WAIT_TIMEOUT_MS): Promise<void> {
     const end_ms = performance.now() + timeout_ms;
     while (this.#over === undefined) {
       const left_ms = end_ms - performance.now();
-      if (left_ms <= 0) throw new Error(`waited ${timeout_ms} ms for ${what}`);
+      if (left_ms <= 0) throw new Error(`waited ${timeout_ms} ms for ${description}`);
       await this.#watchers.next(left_ms);
     }
   }

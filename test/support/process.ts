@@ -27,7 +27,7 @@ export interface LogLine {
 
 /** Polls until `poll` returns a value. On timeout, the error contains the description and the last observation. */
 export async function eventually<T>(
-  what: string,
+  description: string,
   poll: () => T | undefined | Promise<T | undefined>,
   { timeout_ms = WAIT_TIMEOUT_MS, poll_ms = POLL_MS, seen = (): unknown => undefined } = {},
 ): Promise<T> {
@@ -38,7 +38,7 @@ export async function eventually<T>(
     if (performance.now() > end_ms) {
       const last = seen();
       const suffix = last === undefined ? '' : `; last seen: ${JSON.stringify(last)}`;
-      throw new Error(`waited ${timeout_ms} ms for ${what}${suffix}`);
+      throw new Error(`waited ${timeout_ms} ms for ${description}${suffix}`);
     }
     await new Promise((resolve) => setTimeout(resolve, poll_ms));
   }
@@ -155,15 +155,16 @@ export class Program {
   }
 
   /** Waits until `poll` returns a value, checking after each output. Rejects if the process exits first. */
-  async until<T>(what: string, poll: () => T | undefined, timeout_ms = WAIT_TIMEOUT_MS): Promise<T> {
+  async until<T>(description: string, poll: () => T | undefined, timeout_ms = WAIT_TIMEOUT_MS): Promise<T> {
     const end_ms = performance.now() + timeout_ms;
     for (;;) {
       const found = poll();
       if (found !== undefined) return found;
       const left_ms = end_ms - performance.now();
-      if (this.#end !== undefined) throw new Error(`${this.name} exited before ${what}: ${this.#stderr}`);
+      if (this.#end !== undefined)
+        throw new Error(`${this.name} exited before ${description}: ${this.#stderr}`);
       if (left_ms <= 0)
-        throw new Error(`waited ${timeout_ms} ms for ${what} of ${this.name}: ${this.#stderr}`);
+        throw new Error(`waited ${timeout_ms} ms for ${description} of ${this.name}: ${this.#stderr}`);
       await this.#watchers.next(left_ms);
     }
   }
@@ -178,11 +179,11 @@ export class Program {
   }
 
   /** Waits until the process exits on its own. */
-  async over(what: string, timeout_ms = WAIT_TIMEOUT_MS): Promise<End> {
+  async over(description: string, timeout_ms = WAIT_TIMEOUT_MS): Promise<End> {
     const end_ms = performance.now() + timeout_ms;
     while (this.#end === undefined) {
       const left_ms = end_ms - performance.now();
-      if (left_ms <= 0) throw new Error(`waited ${timeout_ms} ms for ${what}: ${this.#stderr}`);
+      if (left_ms <= 0) throw new Error(`waited ${timeout_ms} ms for ${description}: ${this.#stderr}`);
       await this.#watchers.next(left_ms);
     }
     return this.#end;

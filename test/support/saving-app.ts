@@ -40,8 +40,8 @@ async function load(path: string): Promise<void> {
 }
 
 function handle(value: string): string {
-  const [what, bytes] = value.split(' ');
-  if (what === 'grow') filler = grown(Number(bytes));
+  const [command, bytes] = value.split(' ');
+  if (command === 'grow') filler = grown(Number(bytes));
   else count++;
   return String(count);
 }

@@ -16,7 +16,7 @@ const HOUR_MS = 3_600_000;
 const failure = (work: Promise<unknown>): Promise<string> => work.then(() => 'no failure', describeError);
 
 describe('continuous backup', () => {
-  let folder: string;
+  let directory: string;
   let store: MemoryStore;
   let node: FakeNode;
   const restored = async (options: Parameters<FakeNode['restore']>[0] = {}): Promise<string> =>
@@ -25,12 +25,12 @@ describe('continuous backup', () => {
   const reason = (of = node): string | undefined => of.uploader.progress?.reason;
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-archive-'));
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-archive-'));
     store = new MemoryStore();
-    node = new FakeNode(store, folder);
+    node = new FakeNode(store, directory);
     await node.upload();
   });
-  afterEach(() => rm(folder, { recursive: true }));
+  afterEach(() => rm(directory, { recursive: true }));
 
   describe('uploading', () => {
     it('uploads only chosen entries, and advances only when the store has acknowledged them', async () => {
@@ -115,9 +115,9 @@ describe('continuous backup', () => {
     });
 
     it('does not upload a damaged local snapshot, and starts from a newer one', async () => {
-      node = new FakeNode((store = new MemoryStore()), folder);
+      node = new FakeNode((store = new MemoryStore()), directory);
       node.write('a');
-      await writeFile(appPath(folder, (await node.save()).name), 'damaged');
+      await writeFile(appPath(directory, (await node.save()).name), 'damaged');
       expect(await failure(node.upload('b'))).to.include('cannot upload the snapshot');
       await node.upload('c');
       expect(await restored()).to.equal('abc');
@@ -229,20 +229,22 @@ describe('continuous backup', () => {
 
     it('encrypts every object, and detects swapped objects and wrong keys', async () => {
       const keyOf = async (text: string): ReturnType<typeof readBackupKey> => {
-        await writeFile(join(folder, 'key'), `${text.repeat(32)}\n`);
-        return readBackupKey(join(folder, 'key'));
+        await writeFile(join(directory, 'key'), `${text.repeat(32)}\n`);
+        return readBackupKey(join(directory, 'key'));
       };
-      expect(await failure(new FakeNode(store, folder, await keyOf('1')).upload())).to.include(
+      expect(await failure(new FakeNode(store, directory, await keyOf('1')).upload())).to.include(
         'is not encrypted',
       );
-      node = new FakeNode((store = new MemoryStore()), folder, await keyOf('1'));
+      node = new FakeNode((store = new MemoryStore()), directory, await keyOf('1'));
       await node.upload('a');
       await node.maintain(DAY_MS);
       expect(await restored()).to.equal('a');
       for (const bytes of store.objects.values()) expect(bytes.toString('latin1', 0, 4)).to.equal('PXB1');
-      expect(await failure(new FakeNode(store, folder).restore())).to.include('is encrypted. Pass its key');
-      expect(await failure(new FakeNode(store, folder).upload())).to.include('is encrypted. Pass its key');
-      expect(await failure(new FakeNode(store, folder, await keyOf('2')).restore())).to.include(
+      expect(await failure(new FakeNode(store, directory).restore())).to.include(
+        'is encrypted. Pass its key',
+      );
+      expect(await failure(new FakeNode(store, directory).upload())).to.include('is encrypted. Pass its key');
+      expect(await failure(new FakeNode(store, directory, await keyOf('2')).restore())).to.include(
         'another key',
       );
       const [one = '', other = ''] = store.keys('/data/');

@@ -14,24 +14,24 @@ import { notesIn, succeed } from './support.js';
 const FIXTURES = `${PROJECT}test/backup/fixtures`;
 
 describe('continuous backups of each release (make-fixture.ts)', () => {
-  let folder: string;
-  beforeEach(async () => (folder = await mkdtemp(join(tmpdir(), 'paxosd-fixture-'))));
-  afterEach(() => rm(folder, { recursive: true }));
+  let directory: string;
+  beforeEach(async () => (directory = await mkdtemp(join(tmpdir(), 'paxosd-fixture-'))));
+  afterEach(() => rm(directory, { recursive: true }));
 
   for (const name of readdirSync(FIXTURES))
     it(`restores ${name} to a past time, and never overwrites the result`, async () => {
-      await runToEnd(['tar', '-xzf', join(FIXTURES, name), '-C', folder]);
-      const expected = JSON.parse(await readFile(join(folder, 'expected.json'), 'utf8')) as {
+      await runToEnd(['tar', '-xzf', join(FIXTURES, name), '-C', directory]);
+      const expected = JSON.parse(await readFile(join(directory, 'expected.json'), 'utf8')) as {
         at: string;
         notes: string[];
       };
       const is_directory = name.includes('directory');
-      const target = join(folder, 'restored');
+      const target = join(directory, 'restored');
       const words = [
         'restore',
-        join(folder, 'store'),
+        join(directory, 'store'),
         '--backup-key',
-        join(folder, 'key'),
+        join(directory, 'key'),
         '--at',
         expected.at,
         is_directory ? '--directory' : '--database',
@@ -46,8 +46,8 @@ describe('continuous backups of each release (make-fixture.ts)', () => {
 
   for (const name of readdirSync(FIXTURES))
     it(`stops ${name} before the first timestamp after each of its times`, async () => {
-      await runToEnd(['tar', '-xzf', join(FIXTURES, name), '-C', folder]);
-      const archive = await Archive.open(join(folder, 'store'), join(folder, 'key'));
+      await runToEnd(['tar', '-xzf', join(FIXTURES, name), '-C', directory]);
+      const archive = await Archive.open(join(directory, 'store'), join(directory, 'key'));
       const catalog = await readCatalog(archive);
       const { history } = await chooseRestorePoint(archive, catalog, {});
       const base = history.bases[0]!;

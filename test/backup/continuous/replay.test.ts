@@ -28,17 +28,17 @@ function change(epoch: number, no: number, before: string | undefined, after: st
 
 describe("the replay of a program's backup", function () {
   this.timeout(60_000);
-  let folder: string;
-  beforeEach(async () => (folder = await mkdtemp(join(tmpdir(), 'paxosd-replay-'))));
-  afterEach(() => rm(folder, { recursive: true }));
+  let directory: string;
+  beforeEach(async () => (directory = await mkdtemp(join(tmpdir(), 'paxosd-replay-'))));
+  afterEach(() => rm(directory, { recursive: true }));
 
   async function replay(command: string, ...values: readonly string[]): Promise<string> {
-    const node = new FakeNode(new MemoryStore(), folder);
+    const node = new FakeNode(new MemoryStore(), directory);
     await node.upload(...values);
     const { history } = node.uploader.current!;
-    await download(node.archive, join(folder, 'backup'), { history, end: history.end });
-    const backup = await readRecoverySource(join(folder, 'backup'));
-    const { replica } = await replayReplica(backup, command, folder).finally(() => backup.close());
+    await download(node.archive, join(directory, 'backup'), { history, end: history.end });
+    const backup = await readRecoverySource(join(directory, 'backup'));
+    const { replica } = await replayReplica(backup, command, directory).finally(() => backup.close());
     return (await readFile(replicaPath(replica, 0), 'latin1')).trim();
   }
 

@@ -20,10 +20,10 @@ export async function succeed(...words: readonly string[]): Promise<string> {
 
 export async function backupOf(
   node: TestNode,
-  what: string,
+  description: string,
   test: (backup: BackupStatus) => boolean,
 ): Promise<BackupStatus> {
-  return (await node.until(what, ({ backup }) => backup !== undefined && test(backup))).backup!;
+  return (await node.until(description, ({ backup }) => backup !== undefined && test(backup))).backup!;
 }
 
 export const caughtUp = (node: TestNode): Promise<BackupStatus> =>

@@ -38,12 +38,16 @@ describe('continuous backup: the uploader process', function () {
       onExit: (error) => (last = { error }),
     });
     cleanUp = () => uploader.stop().then(() => rmSync(data_dir, { recursive: true }));
-    const until = (what: string, part: RegExp, count: number): Promise<true> => {
+    const until = (description: string, part: RegExp, count: number): Promise<true> => {
       const keys = (): string[] => readdirSync(url, { recursive: true, encoding: 'utf8' });
-      return eventually(what, () => keys().filter((key) => part.test(key)).length === count || undefined, {
-        timeout_ms: PROMPT_MS,
-        seen: () => last?.error,
-      });
+      return eventually(
+        description,
+        () => keys().filter((key) => part.test(key)).length === count || undefined,
+        {
+          timeout_ms: PROMPT_MS,
+          seen: () => last?.error,
+        },
+      );
     };
     uploader.upload();
     // An earlier snapshot would be uploaded as the start of the timeline.

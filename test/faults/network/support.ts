@@ -23,9 +23,9 @@ export function others(all: Cluster, ...but: readonly TestNode[]): TestNode[] {
 }
 
 /** Expects that the leader keeps its role and round while the callback runs. */
-export async function expectSameTerm(leader: TestNode, what: () => Promise<void>): Promise<void> {
+export async function expectSameTerm(leader: TestNode, action: () => Promise<void>): Promise<void> {
   const before = await leader.until('its status', () => true);
-  await what();
+  await action();
   const after = await leader.until('its status', () => true);
   const term = ({ role, promised_round }: typeof before): object => ({ role, promised_round });
   expect(term(after)).to.eql(term(before));

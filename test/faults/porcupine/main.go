@@ -1,11 +1,11 @@
-// Checks whether the history of a key-value store is linearizable. One operation per line of standard input, the
-// verdict on standard output:
+// Checks whether the history of a key-value store is linearizable. Reads one operation per line from standard
+// input, and writes the verdict to standard output:
 //
 //	{"op":"put","key":"k","value":"v","call":10,"return":20}
 //	{"op":"get","key":"k","value":"v","found":true,"call":15,"return":30}
 //
-// An operation without "return" may have happened at any time after its call, or never. The exit status is 0 whatever
-// the verdict is, and 2 when the input is no history.
+// An operation without "return" may have happened at any time after its call, or never. The exit status is 0 for any
+// verdict, and 2 for invalid input.
 package main
 
 import (
@@ -36,7 +36,7 @@ type line struct {
 	Return *int64 `json:"return"`
 }
 
-// What a key holds, and what a get is told.
+// The state of a key, and the result of a get.
 type content struct {
 	found bool
 	value string
@@ -47,7 +47,7 @@ type input struct {
 	value string
 }
 
-// The verdict, with the keys to blame if it isn't "linearizable".
+// The verdict, with the keys that failed or timed out.
 type verdict struct {
 	Verdict    string   `json:"verdict"`
 	Operations int      `json:"operations"`
@@ -60,16 +60,16 @@ type verdict struct {
 // One key of the store: a register that is empty at first.
 var register = porcupine.Model{
 	Init: func() interface{} { return content{} },
-	Step: func(state, asked, answered interface{}) (bool, interface{}) {
-		if in := asked.(input); in.put {
+	Step: func(state, request, response interface{}) (bool, interface{}) {
+		if in := request.(input); in.put {
 			return true, content{found: true, value: in.value}
 		}
-		return answered.(content) == state.(content), state
+		return response.(content) == state.(content), state
 	},
 }
 
 func main() {
-	timeout := flag.Duration("timeout", time.Minute, "how long all keys together may take")
+	timeout := flag.Duration("timeout", time.Minute, "the timeout for all keys together")
 	flag.Parse()
 	result, err := check(os.Stdin, time.Now().Add(*timeout))
 	if err != nil {
@@ -118,7 +118,7 @@ func check(from io.Reader, deadline time.Time) (*verdict, error) {
 	return result, nil
 }
 
-// Reads the operations of each key. A get without an answer says nothing and is left out.
+// Reads the operations of each key. A get without a response has no effect and is omitted.
 func read(from io.Reader, result *verdict) (map[string][]porcupine.Operation, error) {
 	histories := map[string][]porcupine.Operation{}
 	scanner := bufio.NewScanner(from)
@@ -129,7 +129,7 @@ func read(from io.Reader, result *verdict) (map[string][]porcupine.Operation, er
 			return nil, fmt.Errorf("line %d: %v", number, err)
 		}
 		if (one.Op != "put" && one.Op != "get") || one.Call == nil || (one.Return != nil && *one.Return < *one.Call) {
-			return nil, fmt.Errorf("line %d is no operation: %s", number, scanner.Bytes())
+			return nil, fmt.Errorf("line %d is not a valid operation: %s", number, scanner.Bytes())
 		}
 		result.Operations++
 		if one.Return == nil {

@@ -94,8 +94,8 @@ function shown(history: History, key: string | undefined): string {
   const lines = operations
     .sort((a, b) => a.call - b.call)
     .map(({ client, op, value, found, call, return: end }) => {
-      const what = op === 'get' && end !== undefined && !found ? 'nothing' : value;
-      return `  client ${client} ${op} ${what} [${call}, ${end ?? 'open'}]`;
+      const text = op === 'get' && end !== undefined && !found ? 'nothing' : value;
+      return `  client ${client} ${op} ${text} [${call}, ${end ?? 'open'}]`;
     });
   const more = lines.length > MAX_SHOWN ? [`  and ${lines.length - MAX_SHOWN} more`] : [];
   return [...lines.slice(0, MAX_SHOWN), ...more].join('\n');

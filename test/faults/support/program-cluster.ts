@@ -160,9 +160,9 @@ export class HttpClient {
   #post(url: string, body: string): Promise<string> {
     return new Promise((resolve, reject) => {
       let is_connected = false;
-      const asked = { id: 0, no: 0, value: body };
+      const identity = { id: 0, no: 0, value: body };
       const fail = (error: Error): void =>
-        reject(requestError(is_connected ? 'unknown' : 'definite', 'unanswered', error.message, asked));
+        reject(requestError(is_connected ? 'unknown' : 'definite', 'unanswered', error.message, identity));
       const request = httpRequest(url, { method: 'POST', agent: this.#agent }, (response) => {
         let text = '';
         response.setEncoding('utf8').on('data', (piece: string) => (text += piece));

@@ -1,4 +1,4 @@
-"""An ordinary program with a database: python3 registers.py PORT. It keeps texts under keys, by requests of the key-value application."""
+"""A key-value store on SQLite that accepts the requests of kvapp over HTTP: python3 registers.py PORT."""
 
 import json
 import sqlite3
@@ -16,14 +16,14 @@ create index if not exists visits_by_key on visits (key, at);
 create table if not exists ballast (id integer primary key, bytes blob);
 """
 
-PATIENCE_S = 20
+BUSY_TIMEOUT_S = 20
 
 own = threading.local()
 
 
 def database():
     if not hasattr(own, "db"):
-        own.db = sqlite3.connect(DATABASE, timeout=PATIENCE_S, isolation_level=None)
+        own.db = sqlite3.connect(DATABASE, timeout=BUSY_TIMEOUT_S, isolation_level=None)
     return own.db
 
 

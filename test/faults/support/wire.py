@@ -1,17 +1,17 @@
-"""A wire that loses, doubles and delays what hosts send each other, for kernels without netem.
+"""A relay that drops, duplicates and delays frames between hosts, for kernels without netem.
 
     wire.py FAULTS OUTSIDE PORT ...
 
-Carries Ethernet frames between the interfaces named, none of which may be joined to a bridge. What comes from or goes
-to OUTSIDE is carried at once. FAULTS is a JSON object:
+Forwards Ethernet frames between the named interfaces, none of which may belong to a bridge. Traffic from or to OUTSIDE
+is forwarded without faults. FAULTS is a JSON object:
 
-    loss               chance that a frame is lost
-    doubling           chance that it is carried twice
-    delay_ms           each copy is held back for a random time up to this, so that it overtakes others
-    replaying          chance that with a datagram any earlier one is carried again
-    lost_heartbeat_ms  one heartbeat in so long is lost, on one link or another, and a line is written for it
+    loss               the probability that a frame is dropped
+    doubling           the probability that a frame is duplicated
+    delay_ms           the maximum random delay of each copy, which reorders frames
+    replaying          the probability that a datagram is accompanied by a replay of any earlier one
+    lost_heartbeat_ms  one heartbeat on any link is dropped per interval, and a line is printed
 
-Writes "ready" when it carries.
+Prints "ready" once it is forwarding.
 """
 
 import heapq
@@ -27,15 +27,15 @@ PACKET_VNET_HDR = 15
 PACKET_IGNORE_OUTGOING = 23
 ETH_P_ALL = 3
 
-# A frame comes with what its sender left to the hardware (checksums, segmentation), and is sent on with the same.
+# Each frame is preceded by its offload header (checksums, segmentation), which is forwarded unchanged.
 OFFLOAD_BYTES = 10
 LONGEST_FRAME_BYTES = 70_000
 BUFFER_BYTES = 8 * 1024 * 1024
 
-# So many datagrams are kept for replaying, of all times alike.
+# The size of the uniform sample of datagrams that is retained for replays.
 MAX_RECORDED = 20_000
 
-# Where a datagram over IPv4 without options begins in its frame.
+# Offsets in a frame that carries UDP over IPv4 without options.
 ETHERTYPE_AT = slice(12, 14)
 PROTOCOL_AT = 23
 PAYLOAD_AT = 42
@@ -111,7 +111,7 @@ class Wire:
 
     def is_due(self):
         now = time.monotonic()
-        # A leader's heartbeats leave together: chance says to whom the one goes that is lost.
+        # A leader sends all heartbeats together, so pick the dropped one at random.
         if now - self.lost_at < self.heartbeats_s or random.random() < 0.5:
             return False
         self.lost_at = now
@@ -130,7 +130,7 @@ def send(target, data):
     try:
         target.send(data)
     except OSError:
-        # A cable that is unplugged, or a full queue: lost, as on any wire.
+        # The link is down or its queue is full, so the frame is lost.
         pass
 
 

@@ -337,7 +337,7 @@ threading.Thread(target=work, daemon=True).start()`);
   itSlow('avoids members that cannot serve, and counts only the others as spares', async () => {
     const { all, list } = await machines(3);
     await startAll(list);
-    const [first, silent, misplaced] = await byRole(list);
+    const [first, hanging, misplaced] = await byRole(list);
     await first.sql("insert into t values ('acknowledged')");
     const mayFail = async (count: number): Promise<void> => {
       await eventually(
@@ -347,11 +347,11 @@ threading.Thread(target=work, daemon=True).start()`);
     };
     await mayFail(1);
 
-    silent.onStartup('import time; time.sleep(600)');
-    await silent.node.process.end('SIGTERM');
-    await silent.start('--start-timeout-ms', '500');
+    hanging.onStartup('import time; time.sleep(600)');
+    await hanging.node.process.end('SIGTERM');
+    await hanging.start('--start-timeout-ms', '500');
     misplaced.onStartup("options['path'] += '-elsewhere'");
-    for (const target of [silent, misplaced]) {
+    for (const target of [hanging, misplaced]) {
       await target.untilReady();
       const moved = await all.command('move-program', target.node.name);
       expect(moved, moved.stdout).to.include({ code: 1 });
