@@ -34,8 +34,8 @@ export interface ResponseListener {
 type Stage = 'head' | 'body' | 'until-end' | 'chunk-size' | 'chunk' | 'chunk-end' | 'trailers' | 'done';
 
 /**
- * Parses the program's response to one request (RFC 9112). It replaces the HTTP client of Node.js, which
- * costs more than the rest of the proxy. Requests come from untrusted clients, and are parsed by Node.js.
+ * Parses the program's response to one request (RFC 9112). The public alternatives cost much more CPU time
+ * (docs/reference/dependencies.md). Requests come from untrusted clients, and are parsed by Node.js.
  */
 export class ResponseParser {
   /** Once the response is complete: whether the next input can only be the response to another request. */
