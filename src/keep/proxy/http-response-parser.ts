@@ -35,7 +35,8 @@ type Stage = 'head' | 'body' | 'until-end' | 'chunk-size' | 'chunk' | 'chunk-end
 
 /**
  * Parses the program's response to one request (RFC 9112). The public alternatives cost much more CPU time
- * (docs/reference/dependencies.md). Requests come from untrusted clients, and are parsed by Node.js.
+ * (docs/explanation/sqlite-replication.md). Requests come from untrusted clients, and are parsed
+ * by Node.js.
  */
 export class ResponseParser {
   /** Once the response is complete: whether the next input can only be the response to another request. */
