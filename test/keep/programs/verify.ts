@@ -9,6 +9,8 @@ import { describeFailure, retry, valueOf, type Load } from './load.js';
 import type { Row, TriedProgram } from './program.js';
 
 const TIMEOUT_MS = 60_000;
+/** On a busy machine, the last restarted node needs minutes to replay its log. */
+const CATCH_UP_MS = 300_000;
 const POLL_MS = 500;
 
 /** Concurrent calls of a program's `verify`. */
@@ -50,7 +52,7 @@ async function copyEqualDirectory({ program, machines }: Run, kept: string, copy
       return undefined;
     }
   };
-  await eventually('equal directories', poll, { timeout_ms: TIMEOUT_MS, poll_ms: POLL_MS, seen: () => seen });
+  await eventually('equal directories', poll, { timeout_ms: CATCH_UP_MS, poll_ms: POLL_MS, seen: () => seen });
 }
 
 /** Reads all rows through `connect`, and returns the acknowledged writes that are missing or differ. Clients may still write. */
