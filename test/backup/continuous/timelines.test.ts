@@ -22,7 +22,7 @@ const CONFLICT = 'several clusters have written';
 const failure = (work: Promise<unknown>): Promise<string> => work.then(() => 'no failure', describeError);
 
 describe('continuous backup: timelines', () => {
-  let folder: string;
+  let root: string;
   let store: MemoryStore;
   let node: FakeNode;
   const restored = async (options: Parameters<FakeNode['restore']>[0] = {}): Promise<string> =>
@@ -44,12 +44,12 @@ describe('continuous backup: timelines', () => {
   }
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-timelines-'));
+    root = await mkdtemp(join(tmpdir(), 'paxosd-timelines-'));
     store = new MemoryStore();
-    node = new FakeNode(store, folder);
+    node = new FakeNode(store, root);
     await node.upload();
   });
-  afterEach(() => rm(folder, { recursive: true }));
+  afterEach(() => rm(root, { recursive: true }));
 
   describe('after a restore', () => {
     for (const how of ['automatic', {}] as const)
@@ -70,7 +70,7 @@ describe('continuous backup: timelines', () => {
       await node.upload('c');
       const summary: unknown[] = [];
       for (const [name, options] of Object.entries({ past: { at_ms: at_ms - 1 }, latest: {} })) {
-        const directory = join(folder, name);
+        const directory = join(root, name);
         await download(
           node.archive,
           directory,
@@ -110,7 +110,7 @@ describe('continuous backup: timelines', () => {
     it('replaces, but never deletes, the backup of an unrelated cluster', async () => {
       await node.upload('a');
       const name = node.timeline!;
-      node = Object.assign(new FakeNode(store, folder), { name: 'f'.repeat(32) });
+      node = Object.assign(new FakeNode(store, root), { name: 'f'.repeat(32) });
       await node.upload('x');
       for (let round = 0; round < 2; round++) await node.maintain(9 * DAY_MS);
       expect([await restored(), await restored({ name })]).to.deep.equal(['x', 'a']);
@@ -118,7 +118,7 @@ describe('continuous backup: timelines', () => {
 
     it('does not restore an unrelated timeline for a time whose own timeline has expired', async () => {
       await node.upload('a');
-      node = Object.assign(new FakeNode(store, folder), { name: 'f'.repeat(32) });
+      node = Object.assign(new FakeNode(store, root), { name: 'f'.repeat(32) });
       const at_ms = await node.upload('x');
       await node.uploader.restart();
       await node.maintain(9 * DAY_MS);
@@ -173,7 +173,7 @@ describe('continuous backup: timelines', () => {
 
     for (const skew_ms of [600_000, 400 * DAY_MS])
       it(`does not depend on a clock that was ${skew_ms / 60_000} minutes ahead`, async () => {
-        node = Object.assign(new FakeNode((store = new MemoryStore()), folder), { skew_ms });
+        node = Object.assign(new FakeNode((store = new MemoryStore()), root), { skew_ms });
         await node.upload('a');
         node = await node.replacement();
         await node.upload('b');
@@ -196,9 +196,9 @@ describe('continuous backup: timelines', () => {
 
     for (const is_same_cluster of [true, false])
       it(`is ${is_same_cluster ? 'kept' : 'in conflict'} when the first upload of ${is_same_cluster ? 'a deposed leader' : 'another cluster at the same address'} arrives late`, async () => {
-        node = new FakeNode((store = new MemoryStore()), folder);
+        node = new FakeNode((store = new MemoryStore()), root);
         const deliver = await delaySegment(() => node.upload('a', 'b'));
-        node = is_same_cluster ? node.clone() : new FakeNode(store, folder);
+        node = is_same_cluster ? node.clone() : new FakeNode(store, root);
         await node.upload('c');
         deliver();
         expect(await restored().catch(describeError)).to.include(is_same_cluster ? 'abc' : CONFLICT);
@@ -281,7 +281,7 @@ describe('continuous backup: timelines', () => {
     it('uploads nothing if it is a new cluster at the same addresses', async () => {
       await node.upload('a');
       const keys = store.keys('');
-      const other = new FakeNode(store, folder);
+      const other = new FakeNode(store, root);
       for (const values of [[], ['x', 'y', 'z']])
         expect(await failure(other.upload(...values))).to.include('the backup of another cluster');
       expect(store.keys('')).to.deep.equal(keys);

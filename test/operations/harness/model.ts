@@ -25,7 +25,7 @@ export interface Mistake {
   readonly correct: () => Promise<void>;
 }
 
-/** What must be true of the cluster, derived only from the steps so far and the responses to clients. */
+/** The expected state of the cluster, derived only from the steps so far and the responses to clients. */
 export class Model {
   /** The voters. Between steps, each runs a node unless a mistake affects it. */
   members: Machine[] = [];

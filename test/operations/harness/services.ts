@@ -37,7 +37,7 @@ export function programCommand(database: string, ...args: readonly string[]): st
 
 /** program.py under `--run`, `--keep` and `--front`. */
 export class SqliteService implements Service {
-  /** What `--keep` names. `both` is the step from the first to the last. */
+  /** The target of `--keep`. `both` is the step from the first to the last. */
   kept: 'database' | 'both' | 'directory' = 'database';
 
   flags({ database, program_volume, ports, build }: Machine): Flags {
