@@ -25,7 +25,19 @@ import type { Commit, Store } from '../store/store.js';
 import { differs } from './compare.js';
 import type { Displaced } from './displaced.js';
 import { FileWriter, MIXED } from './file-writer.js';
-import { headOf, identityOf, isSameButForNames, list, lstat, raw, shown, stampOf, typeOf } from './paths.js';
+import {
+  headOf,
+  identityOf,
+  isSameButForNames,
+  list,
+  lstat,
+  nameTooLong,
+  PATH_MAX,
+  raw,
+  shown,
+  stampOf,
+  typeOf,
+} from './paths.js';
 import type { KnownFiles } from './state-directory.js';
 import type { Node, Tree } from './tree.js';
 import { isEntryError, Unmovable, UnmovableError } from './unmovable.js';
@@ -48,9 +60,6 @@ interface Origin {
 
 /** On a replica the node needs these permissions on every directory. */
 const OWNER_ACCESS = 0o700;
-
-/** System calls refuse a path of this length. */
-const PATH_MAX = 4_096;
 
 /** A file with a longer name cannot have a journal. */
 const MAX_DATABASE_NAME_BYTES = MAX_NAME_BYTES - '-journal'.length;
@@ -291,7 +300,7 @@ export class Checkout {
     const [tree, path] = [this.#tree, `${parent}/${name}`];
     const inode = this.#store.table.get(this.#store.table.child(directory.id, name) ?? 0);
     if (inode !== undefined && !tree.isIgnored(path, inode.type))
-      throw new UnmovableError(path, Object.assign(new Error('name too long'), { code: 'ENAMETOOLONG' }));
+      throw new UnmovableError(path, nameTooLong());
     const fd = openSync(raw(parent), constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
     try {
       const short = `/proc/self/fd/${fd}/${name}`;

@@ -8,6 +8,13 @@ import type { FileType } from '../store/records.js';
  * strings, which preserve them.
  */
 
+/** System calls refuse a path of this length. */
+export const PATH_MAX = 4_096;
+
+export function nameTooLong(): Error {
+  return Object.assign(new Error('name too long'), { code: 'ENAMETOOLONG' });
+}
+
 export function toBytePath(text: string): string {
   return Buffer.from(text).toString('latin1');
 }

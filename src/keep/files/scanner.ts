@@ -11,7 +11,9 @@ import {
   isWithin,
   list,
   lstat,
+  nameTooLong,
   openFile,
+  PATH_MAX,
   raw,
   shown,
   stampOf,
@@ -122,6 +124,8 @@ export class Scanner {
       this.#setName(directory, name, undefined);
       return;
     }
+    // The program can reach such a path relative to a directory, but no replica could create it.
+    if (path.length >= PATH_MAX) throw nameTooLong();
     if (type === 'directory' && stats.dev !== tree.device) {
       const text = `${shown(path)} is on another file system. Unmount it, or add it to --keep-ignore`;
       throw new KeepError('unsupported', text);
@@ -136,9 +140,22 @@ export class Scanner {
     if (type === 'symlink') this.#readLink(node, path, handle, stats);
     else if (type === 'directory') {
       if (is_moved && tree.ignore.is_anchored) tree.markSubtree(node);
+      else if (is_moved) this.#markLongPaths(node, path.length);
     } else {
       if (known === undefined || has_event || node.stamp !== stampOf(stats)) tree.dirty_files.add(node);
       if (known === undefined) onNewFile(stats);
+    }
+  }
+
+  /** Marks the names below a directory that its move has put beyond PATH_MAX. */
+  #markLongPaths(top: Node, top_length: number): void {
+    const lengths = new Map([[top, top_length]]);
+    for (const [directory, parent_length] of lengths) {
+      for (const [name, child] of directory.entries ?? []) {
+        const length = parent_length + 1 + name.length;
+        if (length >= PATH_MAX) this.#options.tree.markName(directory, name);
+        else if (child.entries !== undefined) lengths.set(child, length);
+      }
     }
   }
 

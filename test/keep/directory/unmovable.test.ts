@@ -109,6 +109,26 @@ describe('keep, directory: entries that a replica cannot move', () => {
     expect(countFiles(first.state, 'file')).to.equal(3);
   });
 
+  for (const [title, script] of [
+    ['a renamed directory', 'mv "$1/uploads" .'],
+    ['a symbolic link', `ln -s target ${LONG_NAME}`],
+  ] as const)
+    it(`does not commit a path beyond PATH_MAX, which no replica could create (${title})`, async () => {
+      const pair = await started();
+      const [first, second] = pair.machines;
+      const levels = Math.floor((4_080 - first.path.length) / (LONG_NAME.length + 1));
+      const deepest = first.at(...Array.from({ length: levels }, () => LONG_NAME));
+      nest(first.path, levels);
+      fs.mkdirSync(first.at('uploads/2026'));
+      fs.writeFileSync(first.at('uploads/2026', LONG_NAME), 'upload');
+      const committed = await pair.replicated();
+      execFileSync('sh', ['-c', script, 'sh', first.path], { cwd: deepest });
+      expect(await pair.cut().then(() => 'committed', String)).to.include('(ENAMETOOLONG). Shorten the path');
+      await pair.promote(second);
+      expect(describeTree(second.path)).to.deep.equal(committed);
+      expect(await pair.replicated()).to.deep.equal(committed);
+    });
+
   it('restores the mode of a directory while names below it change', async () => {
     const pair = await started();
     const { primary, replica } = pair;
