@@ -25,6 +25,7 @@ import type { Commit, Store } from '../store/store.js';
 import { differs } from './compare.js';
 import type { Displaced } from './displaced.js';
 import { FileWriter, MIXED } from './file-writer.js';
+import { isLmdbLock } from './ignore.js';
 import {
   headOf,
   identityOf,
@@ -593,7 +594,7 @@ const EMPTY_INDEX_BYTES = 3;
 /** SQLite and LMDB rebuild their shared memory. A leftover one may describe writes that were rolled back. */
 function isLeftoverMemory(path: string, stats: BigIntStats): boolean {
   if (!stats.isFile()) return false;
-  if (path.endsWith('/lock.mdb')) return true;
+  if (isLmdbLock(path)) return true;
   if (!path.endsWith('-shm')) return false;
   try {
     return stats.size <= EMPTY_INDEX_BYTES || headOf(path, 4).readUInt32LE() === WAL_VERSION;

@@ -17,6 +17,8 @@ const SAMPLE_JOURNALS = ['-wal', '-journal', '-mj000000900'];
  */
 const SPARES_JOURNALS = '//journals/';
 
+const LMDB_MAGIC = 0xbeefc0de;
+
 /** Replaces a wildcard in a sample name. No pattern contains it. */
 const ANY = '\x01';
 
@@ -133,7 +135,7 @@ function sourceOf(pattern: string): string {
  * a name too, so the database must be next to it.
  */
 export function isSharedMemory(path: string): boolean {
-  if (path.endsWith('/lock.mdb')) return lstat(path.replace(/lock\.mdb$/, 'data.mdb')) !== undefined;
+  if (isLmdbLock(path)) return lstat(path.replace(/lock\.mdb$/, 'data.mdb')) !== undefined;
   if (!path.endsWith('-shm')) return false;
   const database = path.slice(0, -'-shm'.length);
   if (lstat(database)?.isFile() !== true) return false;
@@ -142,6 +144,11 @@ export function isSharedMemory(path: string): boolean {
     isDatabase(database) ||
     (lstat(`${database}-wal`) !== undefined && readHead(path).readUInt32LE() === WAL_VERSION)
   );
+}
+
+/** Microsoft Access uses the same extension. */
+export function isLmdbLock(path: string): boolean {
+  return path.endsWith('/lock.mdb') && readHead(path).readUInt32LE() === LMDB_MAGIC;
 }
 
 export function isDatabase(path: string): boolean {

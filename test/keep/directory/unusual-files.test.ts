@@ -94,6 +94,26 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
   });
 
+  it('ignores and deletes a file named lock.mdb only if LMDB has written it', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    fs.writeFileSync(replica.at('lock.mdb'), 'only copy');
+    await pair.promote();
+    for (const [directory, lock] of [
+      ['uploads', Buffer.from('upload')],
+      ['lmdb', Buffer.from('dec0efbe', 'hex')],
+    ] as const) {
+      fs.mkdirSync(primary.at(directory));
+      fs.writeFileSync(primary.at(directory, 'data.mdb'), 'data');
+      fs.writeFileSync(primary.at(directory, 'lock.mdb'), lock);
+    }
+    const locks = Object.keys(await pair.replicated()).filter((path) => path.endsWith('lock.mdb'));
+    expect([locks, replica.displaced('before-1')]).to.deep.equal([
+      ['/uploads/lock.mdb'],
+      { 'lock.mdb': 'only copy' },
+    ]);
+  });
+
   it('ends the epoch if the configured link is pointed at another directory', async () => {
     const pair = newPair();
     const { primary } = pair;
