@@ -14,6 +14,8 @@ export interface Mappings {
   readonly shared: Map<string, boolean>;
   /** Why any file that is open for writing may change without an event; undefined if only mapped ones may. */
   unseen_writes: string | undefined;
+  /** Whether the mappings of a process were unreadable, so that any file may have one. */
+  is_incomplete: boolean;
 }
 
 const SHARED_MAPPING = /^\S+ .(.).s \S+ \S+ (\d+) +(.*)$/gm;
@@ -39,7 +41,7 @@ function namesIn(path: string): string[] {
 
 /** Unless the processes are stopped, a mapping that `mremap` or `fork` moves meanwhile can be missing. */
 export function readMappings(pids: readonly number[]): Mappings {
-  const mappings: Mappings = { shared: new Map(), unseen_writes: undefined };
+  const mappings: Mappings = { shared: new Map(), unseen_writes: undefined, is_incomplete: false };
   for (const pid of pids) {
     const directory = `/proc/${pid}`;
     try {
@@ -50,7 +52,8 @@ export function readMappings(pids: readonly number[]): Mappings {
     } catch (error) {
       if (isGone(error)) continue;
       if (!hasCode(error, 'EACCES') && !hasCode(error, 'EPERM')) throw error;
-      mappings.unseen_writes = `the node may not read ${directory}/maps`;
+      mappings.unseen_writes = `the node may not read ${directory}/maps without CAP_SYS_PTRACE`;
+      mappings.is_incomplete = true;
     }
   }
   return mappings;

@@ -63,7 +63,7 @@ export class Round {
     const had_changes = findMarked(tree, undefined) !== undefined;
     yield* scanner.scan();
     const checked = yield* open.check();
-    if (this.is_stopped) open.closeUnmapped(checked, (node) => this.#mappingOf(node) !== undefined);
+    if (this.is_stopped) open.closeUnmapped(checked, (node) => this.#mayBeMapped(node));
     else if (open.has_many_leased) throw new PauseNeeded();
     const is_due =
       had_changes || (has_output && silent.size > 0) || findMarked(tree, undefined) !== undefined;
@@ -96,6 +96,10 @@ export class Round {
       shared.get(key ?? ''),
     );
     return found.includes(true) || (found[0] ?? found[1]);
+  }
+
+  #mayBeMapped(node: Node): boolean {
+    return this.#readMappings().is_incomplete || this.#mappingOf(node) !== undefined;
   }
 
   /** Call only after `OpenFiles.check`: a mapping that begins later changes a stamp that has been taken. */

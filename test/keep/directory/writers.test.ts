@@ -10,10 +10,17 @@ import { needsPython } from '../../support/python.js';
 import { libc } from '../../../src/common/linux.js';
 import { IN } from '../../../src/keep/files/inotify.js';
 import { awaitTick } from '../../../src/keep/files/file-system.js';
+import { linkTarget } from '../../../src/process/processes.js';
 import { describeTree, itDetecting, usePair, type Pair } from './support.js';
 import { loadMutantTests } from '../../support/mutants.js';
 
 const MIB = 2 ** 20;
+
+/** Python's `mmap` module would retain a descriptor of the file. */
+const MAP_BYTE = `import ctypes
+libc = ctypes.CDLL(None); libc.mmap.restype = ctypes.c_void_p
+fd = os.open('map', os.O_RDWR | os.O_CREAT); os.write(fd, b'0')
+address = libc.mmap(None, ctypes.c_size_t(1), 3, 1, fd, ctypes.c_long(0))`;
 
 /** A Python process in the primary's directory that executes one statement per request. */
 class Program {
@@ -159,10 +166,7 @@ renamed = open('a', 'ab', 0)`);
       // This is the effect of an `mremap` during the reading.
       const readIncomplete = (path: string, encoding: 'latin1'): string =>
         path === `/proc/${pair.pids[0]}/maps` && !pair.is_paused ? 'other' : readFileSync(path, encoding);
-      await program.run(`import ctypes
-libc = ctypes.CDLL(None); libc.mmap.restype = ctypes.c_void_p
-fd = os.open('map', os.O_RDWR | os.O_CREAT); os.write(fd, b'0')
-address = libc.mmap(None, ctypes.c_size_t(1), 3, 1, fd, ctypes.c_long(0))`);
+      await program.run(MAP_BYTE);
       if (descriptor === 'closed') await program.run('os.close(fd)');
       replaceFs({ readFileSync: readIncomplete });
       try {
@@ -177,6 +181,37 @@ address = libc.mmap(None, ctypes.c_size_t(1), 3, 1, fd, ctypes.c_long(0))`);
       }
     });
   }
+
+  it('replicates mapped writes if leases miss mappings, as on overlayfs, and the list is unreadable', async () => {
+    const [{ readFileSync }, { fcntl }] = [fs, libc];
+    // Only this process has writable descriptors while a lease is requested.
+    libc.fcntl = (fd) => {
+      const path = fs.readlinkSync(`/proc/self/fd/${fd}`);
+      const isWriter = (link: string): boolean =>
+        linkTarget(link) === path && (fs.lstatSync(link).mode & fs.constants.S_IWUSR) !== 0;
+      if (fs.readdirSync('/proc/self/fd').some((name) => isWriter(`/proc/self/fd/${name}`)))
+        throw Object.assign(new Error('the file has a writer'), { code: 'EAGAIN' });
+      return 0;
+    };
+    const readDenied = (path: string, encoding: 'latin1'): string => {
+      if (!/^\/proc\/\d+\/maps$/.test(path)) return readFileSync(path, encoding);
+      throw Object.assign(new Error('permission denied'), { code: 'EACCES' });
+    };
+    replaceFs({ readFileSync: readDenied });
+    try {
+      const [pair, program] = await started();
+      await program.run(`${MAP_BYTE}; os.close(fd)`);
+      for (const value of '1234') {
+        await program.run(`ctypes.memset(address, ord('${value}'), 1)`);
+        awaitTick();
+        await pair.replicated();
+        expect(readFileSync(pair.replica.at('map'), 'utf8')).to.equal(value);
+      }
+    } finally {
+      replaceFs({ readFileSync });
+      libc.fcntl = fcntl;
+    }
+  });
 
   it('completes a cut of a WAL that has no watch while the program uses AIO', async () => {
     const [pair, program] = await started();
