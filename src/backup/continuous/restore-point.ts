@@ -17,6 +17,8 @@ export interface RestorePoint {
   readonly last_ms: number;
   /** Whether the timestamps pass the requested time more than once. */
   readonly is_ambiguous?: boolean;
+  /** Whether neither a time nor a timeline was requested. */
+  readonly is_latest?: boolean;
 }
 
 export interface Catalog extends Listed {
@@ -39,9 +41,10 @@ export function hasBackup({ timelines, latest }: Catalog): boolean {
 }
 
 /** The note of a data directory that was restored to this point. */
-export function noteOfRestore({ history, end }: RestorePoint): BackupNote {
+export function noteOfRestore({ history, end, is_latest = false }: RestorePoint): BackupNote {
   return {
     timeline: history.timeline.id,
+    is_latest,
     head: end === history.end ? history.path.at(-1)?.after : undefined,
   };
 }
@@ -101,7 +104,8 @@ export async function chooseRestorePoint(
       : 'its snapshot or first segment is';
     throw refusal(`timeline ${history.timeline.id} is incomplete: ${missing} missing`, all);
   }
-  if (at_ms === undefined) return { history, end: history.end, last_ms: history.last_ms };
+  if (at_ms === undefined)
+    return { history, end: history.end, last_ms: history.last_ms, is_latest: name === undefined };
   const linesOf = async (segment: Segment): Promise<readonly string[]> =>
     (await getSegment(archive, segment)).lines;
   const crossing = await findCrossing(history, at_ms, linesOf).catch((error: unknown) => {

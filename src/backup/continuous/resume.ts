@@ -57,12 +57,19 @@ export async function planUpload(
     found = reason ?? 'diverged';
   }
   const is_rebuilt = cluster.cluster !== undefined;
-  if (is_rebuilt && !is_writer && !state.is_stored && state.may_replace !== false)
+  // A restore of the latest state is no decision to discard what was uploaded after it.
+  const may_replace = state.may_replace !== false && !(state.is_latest === true && noted !== undefined);
+  if (is_rebuilt && !is_writer && !state.is_stored && may_replace)
     return { reason: hasBackup(catalog) ? 'restored' : 'first', parent, rivals: [] };
   // The origin of a cluster that was not rebuilt is only its addresses, which a new cluster may reuse.
   if (parent === undefined || (noted === undefined && !is_rebuilt))
     return firstTimeline(archive, catalog, state);
-  const is_own = history === undefined || is_writer || history.path.at(-1)?.after === state.head;
+  // Members that have joined a restored cluster lack the note of its restore, but know where its log begins.
+  const is_restore_point =
+    history?.path.at(-1)?.after === state.head || history?.end === cluster.before.at(-1)?.entry;
+  // The log may have been compacted since an earlier attempt found a difference.
+  const has_diverged = attemptsAfter(catalog, parent, cluster).includes('diverged');
+  const is_own = !has_diverged && (history === undefined || is_writer || is_restore_point);
   return is_own && (found === 'gap' || found === 'damaged')
     ? { reason: found, parent, rivals: ids }
     : { reason: 'diverged', parent, rivals: [...ids, parent.id] };
@@ -93,17 +100,26 @@ async function writtenTimeline(
 
 /** The reason not to continue a timeline although it matches the log. */
 function whyAbandoned(
-  { timelines }: Catalog,
-  { id, info }: Timeline,
-  { origin }: ClusterDescription,
+  catalog: Catalog,
+  timeline: Timeline,
+  cluster: ClusterDescription,
   state: LogState,
 ): TimelineReason | undefined {
-  if (info === undefined) return 'damaged';
-  if (id === state.timeline && state.was_interrupted) return 'gap';
-  // A delayed upload could still complete a successor that this cluster has begun.
-  return timelines.findLast(
-    ({ info: next }) => next?.format === 2 && next.origin === origin && next.ancestors.includes(id),
-  )?.info?.reason;
+  if (timeline.info === undefined) return 'damaged';
+  if (timeline.id === state.timeline && state.was_interrupted) return 'gap';
+  // A delayed upload could still complete a successor.
+  return attemptsAfter(catalog, timeline, cluster).at(-1);
+}
+
+/** The reasons of the successors that this cluster has begun. */
+function attemptsAfter(
+  { timelines }: Catalog,
+  { id }: Timeline,
+  { origin }: ClusterDescription,
+): TimelineReason[] {
+  return timelines.flatMap(({ info }) =>
+    info?.format === 2 && info.origin === origin && info.ancestors.includes(id) ? [info.reason] : [],
+  );
 }
 
 /** For a cluster that has no timeline in the store. */

@@ -10,6 +10,8 @@ export interface BackupNote {
   readonly timeline?: string | undefined;
   /** After a restore of that timeline's end: its abbreviated chain hash there. */
   readonly head?: string | undefined;
+  /** Whether that restore was of the latest state, without `--at` or `--timeline`. */
+  readonly is_latest?: boolean;
   /** Whether that timeline was in the store at `url`. One that it was restored from may be elsewhere. */
   readonly is_stored?: boolean;
   /** Whether entries were logged without timestamps since then. */

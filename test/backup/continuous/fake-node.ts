@@ -27,6 +27,7 @@ import { clientId, entry as entryOf, requestNumber } from '../../../src/core/typ
 import { firstMembers, writeMembership } from '../../../src/core/types/membership.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import { textOf } from '../../../src/core/types/value.js';
+import type { Predecessor } from '../../../src/journal/identity.js';
 import { disk } from '../../../src/journal/storage.js';
 import type { LocalSnapshot, UploadSource } from '../../../src/server/backup/protocol.js';
 import { timestampEntry } from '../../../src/server/backup/timestamp.js';
@@ -93,9 +94,11 @@ export class FakeNode implements UploadSource {
   version_from = 0;
   /** Set if the cluster was restored. */
   name: string | undefined;
+  before: Predecessor[] = [];
   has_key = false;
   timeline: string | undefined;
   head: string | undefined;
+  is_latest = false;
   was_interrupted = false;
   is_stored = false;
   is_deposed = false;
@@ -249,6 +252,7 @@ export class FakeNode implements UploadSource {
       version_from,
       timeline,
       head,
+      is_latest: this.is_latest,
       was_interrupted,
       is_stored,
       retain_ms,
@@ -260,7 +264,7 @@ export class FakeNode implements UploadSource {
       origin: `127.0.0.1:7001${this.name ?? ''}`,
       cluster: this.name,
       agents: ['127.0.0.1:7001'],
-      before: [],
+      before: this.before,
       membership: writeMembership(MEMBERSHIP),
       round: 1,
       has_key: this.has_key,

@@ -81,6 +81,17 @@ describe('continuous backup: timelines', () => {
       expect(summary).to.deep.equal([undefined, false, node.name, true]);
     });
 
+    it('reports only a gap if a member that joined through a snapshot uploads first', async () => {
+      await node.upload('a');
+      const first = await node.replacement();
+      await first.upload();
+      node = Object.assign(first.clone(), { before: [{ cluster: 'c'.repeat(32), entry: first.log.length }] });
+      node.write('b');
+      node.first = (await node.save()).entry;
+      await node.upload('c');
+      expect([reason(), await restored()]).to.deep.equal(['gap', 'abc']);
+    });
+
     it('expires old data although the machine is replaced every day', async () => {
       const at_ms = await node.upload('a');
       for (let day = 0; day < 5; day++) {
@@ -256,6 +267,16 @@ describe('continuous backup: timelines', () => {
         expect([node.uploader.conflict, await restored()]).to.deep.equal(['', 'abc']);
       });
 
+    it('does not replace them if its log is compacted before its new timeline is complete', async () => {
+      const rolled_back = node.clone();
+      await node.upload('a');
+      node = rolled_back;
+      await delaySegment(() => node.upload('x', 'y'));
+      node.first = (await node.save()).entry;
+      await node.upload('z');
+      expect(await failure(restored())).to.include(CONFLICT);
+    });
+
     it('does not replace those that arrive after an automatic restore', async () => {
       await node.upload('a');
       const point = await automaticRestorePoint(node.archive, await readCatalog(node.archive));
@@ -263,6 +284,15 @@ describe('continuous backup: timelines', () => {
       await node.upload('b');
       expect(await failure(noteOfAutomaticRestore(node.archive, point!))).to.include('still uploading');
       await replacement.upload('x');
+      expect(await failure(restored())).to.include(CONFLICT);
+    });
+
+    it("does not replace those that arrive after an operator's restore of the latest state", async () => {
+      await node.upload('a');
+      const replacement = await node.replacement({});
+      await node.upload('b');
+      await replacement.upload('x');
+      expect(replacement.uploader.conflict).to.include(node.timeline);
       expect(await failure(restored())).to.include(CONFLICT);
     });
 
