@@ -23,7 +23,7 @@ export function generateVersions(random: Random, plan: Plan): Partial<Plan> {
     changes.push(...generateChange(random, nodes, rules.length, at_ms));
   const deaths = random.chance(0.5) ? random.spread(0.01, 0.5) : 0;
   // Without snapshots, every crash replays the entire log, which is slow to simulate.
-  const isDeadly = plan.snapshots !== undefined && random.chance(0.8);
+  const isDeadly = plan.snapshots !== undefined && random.chance(0.4);
   // Most runs complete few requests, and would meet no rare poison request. A heavy run could not afford many.
   const isHeavy = plan.prehistory > 0 || plan.clients.count >= HEAVY_CLIENTS;
   const deadly = isDeadly
