@@ -111,7 +111,7 @@ describe('bench', function () {
       expect(new Set(logged).size).to.equal(requests);
     });
 
-    it('completes every request when the leader is killed', async () => {
+    itSlow('completes every request when the leader is killed', async () => {
       const running = generator.run({ ...LOAD, servers: cluster.servers });
       await until('the first response', FIRST_RESPONSE_TIMEOUT_MS, async () =>
         (await generator.sample()).answered > 0 ? true : undefined,

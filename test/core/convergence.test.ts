@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { agentIndex, connectionId, type AgentIndex, type ConnectionId } from '../../src/core/types/ids.js';
 import { MAX_VOTED_LENGTH } from '../../src/core/types/limits.js';
 import { withMutant } from '../../tools/mutants/switches.js';
+import { EVERY } from '../faults/support/mode.js';
 import { RandomNetwork, DEFAULT_ODDS, type Odds } from '../support/random-network.js';
 import { FaultFreeRun } from '../support/fault-free-run.js';
 import { ask, hello } from '../support/make.js';
@@ -111,7 +112,8 @@ describe('core, convergence after faults (spec.md, "Liveness")', function () {
     ['4 agents', 4, 0, 20],
     ['2 agents', 2, 0, 20],
   ];
-  for (const [name, agents, down, runs] of worlds) {
+  for (const [name, agents, down, all_runs] of worlds) {
+    const runs = EVERY ? all_runs : all_runs / 4;
     it(`converges to one leader and one log with ${name}, in ${runs} random runs`, () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + runs; seed++) {
         try {

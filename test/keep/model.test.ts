@@ -3,6 +3,7 @@ import { namesOf, withMutant } from '../../tools/mutants/switches.js';
 import { REPLICATION_MUTANTS } from '../../tools/mutants/table.js';
 import { Counters } from '../simulator/report/counters.js';
 import { ENOUGH_SEEDS, run, unseen, type Options } from './model/run.js';
+import { EVERY } from '../faults/support/mode.js';
 import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 
 type Mutant = keyof typeof REPLICATION_MUTANTS;
@@ -82,13 +83,14 @@ describe('keep, model', function () {
     });
   }
 
-  itWithMutants('detects most mutants from the observations of clients alone', () => {
-    const easy = namesOf(REPLICATION_MUTANTS).filter((mutant) => !HARDLY_SEEN.includes(mutant));
-    const unnoticed = easy.filter(
-      (mutant) => withMutant(mutant, () => findSeed('seen', { only_clients: true })) === undefined,
-    );
-    expect(unnoticed).to.deep.equal([]);
-  });
+  if (EVERY)
+    itWithMutants('detects most mutants from the observations of clients alone', () => {
+      const easy = namesOf(REPLICATION_MUTANTS).filter((mutant) => !HARDLY_SEEN.includes(mutant));
+      const unnoticed = easy.filter(
+        (mutant) => withMutant(mutant, () => findSeed('seen', { only_clients: true })) === undefined,
+      );
+      expect(unnoticed).to.deep.equal([]);
+    });
 });
 
 await loadMutantTests(import.meta.url);

@@ -14,7 +14,7 @@ import { urlOf } from '../support/project.js';
 const LONGEST_MS = 8_000;
 
 /** Coverage is checked from ENOUGH_SEEDS runs on, so only with FAULTS=every. */
-const SEEDS = EVERY ? 120 : 40;
+const SEEDS = EVERY ? 120 : 15;
 
 const REGRESSIONS = urlOf('test/simulator/regressions/');
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
-import { itSlow } from '../../faults/support/mode.js';
+import { EVERY, itSlow } from '../../faults/support/mode.js';
 import { expectInTable } from '../../support/build-mutant.js';
 import { runToEnd } from '../../support/process.js';
 import { PROJECT } from '../../support/project.js';
@@ -68,7 +68,7 @@ describe('the capture of a directory, checked at every response', function () {
 
   for (const [index, file_system] of FILE_SYSTEMS.entries()) {
     const first = (index + 1) * SEEDS_PER_FILE_SYSTEM;
-    const seeds = `${first}-${first + SEEDS_PER_FILE_SYSTEM - 1}`;
+    const seeds = `${first}-${EVERY ? first + SEEDS_PER_FILE_SYSTEM - 1 : first}`;
     itOn(file_system, `passes the mapping scenarios and seeds ${seeds}`, (args) =>
       expectExit(0, ['--scenarios', MAPPING_SCENARIOS.join(','), '--seeds', seeds, ...args]),
     );
@@ -89,9 +89,8 @@ describe('the capture of a directory, checked at every response', function () {
   it('has its mutants listed in the manual', () => expectInTable(Object.keys(CAPTURE_MUTANTS)));
 
   describeWithReleases('with release 0.4.0', () => {
-    before(() => releaseDirectory('0.4.0'));
-
-    it('detects the known losses', async () => {
+    itSlow('detects the known losses', async () => {
+      await releaseDirectory('0.4.0');
       const output = await expectExit(1, [
         '--release',
         '0.4.0',

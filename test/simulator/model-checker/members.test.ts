@@ -8,6 +8,7 @@ import type { Bounds } from './bounds.js';
 import { ModelChecker } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED } from './protocol.js';
+import { EVERY } from '../../faults/support/mode.js';
 import { exploreAfter, leads, preset, type Waypoint } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
@@ -38,8 +39,7 @@ describe('model checker: membership changes', function () {
   this.timeout(60_000);
 
   const COUNTS: Record<string, number> = {
-    'add-3-1-3': 32_502,
-    'remove-2-1-3-1': 24_457,
+    ...(EVERY && { 'add-3-1-3': 32_502, 'remove-2-1-3-1': 24_457 }),
     'replace-2-2-4': 11_554,
   };
   for (const [name, count] of Object.entries(COUNTS)) {

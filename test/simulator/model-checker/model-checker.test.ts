@@ -6,6 +6,7 @@ import { decreeKey } from './items.js';
 import { ModelChecker, type Result } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED, type Protocol } from './protocol.js';
+import { EVERY } from '../../faults/support/mode.js';
 import { preset } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
@@ -74,9 +75,8 @@ describe('model checker: complete state spaces', function () {
   const COUNTS: Record<string, number> = {
     'alone-3-1-2': 1841,
     'alone-3-1-2-1': 7029,
-    'alone-3-1-3': 46229,
     'alone-3-2-2': 10507,
-    'learners-3-1-2': 20761,
+    ...(EVERY && { 'alone-3-1-3': 46229, 'learners-3-1-2': 20761 }),
   };
   for (const [name, states] of Object.entries(COUNTS)) {
     it(`${name} has ${states} states, all of them safe`, () => {

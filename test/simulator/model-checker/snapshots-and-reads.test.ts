@@ -5,6 +5,7 @@ import type { Bounds } from './bounds.js';
 import { ModelChecker } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED, type Protocol } from './protocol.js';
+import { some } from '../../faults/support/mode.js';
 import { exploreAfter, knows, leads, preset, type Waypoint } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
@@ -62,10 +63,10 @@ describe('model checker: snapshots and reads', function () {
     expect(sometimes.read_served).to.be.above(0);
   });
 
-  for (const [name, count] of [
-    ['anywhere-2-1-1', 19_910],
+  for (const [name, count] of some(1, [
     ['anywhere-2-1-2', 5_987],
-  ] as const) {
+    ['anywhere-2-1-1', 19_910],
+  ] as const)) {
     it(`finds all states of ${name} safe, in which followers serve reads`, () => {
       const { violation, complete, states, sometimes } = new ModelChecker(preset(name)).run();
       expect(violation).to.equal(undefined);
