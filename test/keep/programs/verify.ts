@@ -52,7 +52,11 @@ async function copyEqualDirectory({ program, machines }: Run, kept: string, copy
       return undefined;
     }
   };
-  await eventually('equal directories', poll, { timeout_ms: CATCH_UP_MS, poll_ms: POLL_MS, seen: () => seen });
+  await eventually('equal directories', poll, {
+    timeout_ms: CATCH_UP_MS,
+    poll_ms: POLL_MS,
+    seen: () => seen,
+  });
 }
 
 /** Reads all rows through `connect`, and returns the acknowledged writes that are missing or differ. Clients may still write. */
