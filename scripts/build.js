@@ -13,6 +13,7 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs';
@@ -78,6 +79,16 @@ function commandsWithoutCompilers() {
   };
 }
 
+/** The compiler leaves the output of a deleted or moved source file, and mocha would run such a test. */
+function removeOrphans() {
+  const directories = [...PROGRAM, 'bench', 'test'].map((path) => `dist/${path}`).filter(existsSync);
+  for (const file of directories.flatMap(filesIn)) {
+    const stem = /^dist\/(.*)\.js$/.exec(file)?.[1];
+    if (stem === undefined || existsSync(`${stem}.ts`)) continue;
+    for (const ending of ['js', 'js.map', 'd.ts']) rmSync(`dist/${stem}.${ending}`, { force: true });
+  }
+}
+
 /** Runs the outdated steps and returns whether all succeeded. */
 function build(commands) {
   const done = existsSync(FINGERPRINTS) ? read(FINGERPRINTS) : {};
@@ -87,6 +98,7 @@ function build(commands) {
     if (command === undefined) continue;
     const found = fingerprint(step, command);
     if (done[name] === found && existsSync(step.makes)) continue;
+    if (name === 'compile') removeOrphans();
     if (spawnSync(command, { shell: true, stdio: 'inherit', env }).status !== 0) return false;
     done[name] = found;
     mkdirSync('dist', { recursive: true });

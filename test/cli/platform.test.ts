@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { appendFile, copyFile, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { appendFile, copyFile, mkdir, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import { checkPlatform } from '../../src/cli/platform.js';
 import { PROJECT, runToEnd } from '../support/process.js';
@@ -138,6 +138,12 @@ describe('a build from the sources without a compiler', () => {
     expect((await build()).calls.join()).to.match(/^exec [^,]* pages$/);
     await rm(path('dist/main.js'));
     expect((await build()).calls.join()).to.match(/^exec [^,]* bundle$/);
+  });
+
+  it('deletes a module whose source file is gone', async () => {
+    await writeFile(path('dist/src/cli/removed.js'), '');
+    await build();
+    expect(await readdir(path('dist/src/cli'))).to.deep.equal(['paxosd.js']);
   });
 
   it('warns without failing the install if no compiler can be fetched', async () => {

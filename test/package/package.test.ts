@@ -122,7 +122,7 @@ describe('the package', () => {
       (path) => path.endsWith('.js') && !/^(main\.js$|replica\.js$|instrumented\/)/.test(path),
     );
     const orphans = modules.filter((path) => !existsSync(path.replace(/\.js$/, '.ts')));
-    expect(orphans, 'their sources are gone: remove dist and build again').to.deep.equal([]);
+    expect(orphans, 'modules without a source file').to.deep.equal([]);
   });
 
   it('has no install scripts', () => {
