@@ -447,7 +447,7 @@ function onNotReady(agent: AgentState, out: Outbox, not_ready: NotReadyReason | 
   }
   const led = election.ownRound(agent) !== undefined;
   stepDown(agent, out, not_ready.text);
-  if (not_ready.bars) {
+  if (not_ready.blocks_election) {
     if (agent.proposer.candidate !== undefined) dropCampaign(agent, out);
     election.forgetLeader(agent, out);
   } else if (led) out.setTimer('leader', agent.config.leader_timeout_ms);

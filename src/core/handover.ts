@@ -128,12 +128,12 @@ export function onTimer(agent: AgentState, out: Outbox): void {
 export function onTransferHeartbeat(agent: AgentState, out: Outbox, from: AgentIndex, m: Heartbeat): void {
   const successor = agentIndex((m.successor ?? 0) - 1);
   const { config, proposer, not_ready } = agent;
-  const isMeant = successor === config.self;
+  const is_successor = successor === config.self;
   // A retransmission: the campaign has already started.
-  if (isMeant && proposer.candidate !== undefined && outranks(proposer.candidate.round, m.round)) return;
+  if (is_successor && proposer.candidate !== undefined && outranks(proposer.candidate.round, m.round)) return;
   onLeaderAlive(agent, out, from, m);
-  if (!isMeant) return allowSuccessor(agent, out, successor);
-  if (not_ready?.bars === true || agent.catchup.installs || config.is_witness === true) return;
+  if (!is_successor) return allowSuccessor(agent, out, successor);
+  if (not_ready?.blocks_election === true || agent.catchup.installs || config.is_witness === true) return;
   out.note('info', 'called', 'starting an election at the request of the leader', { from });
   forgetLeader(agent, out);
   startElection(agent, out);

@@ -41,7 +41,7 @@ export function leaderSeen(agent: AgentState, out: Outbox, from: AgentIndex): vo
 }
 
 export function startElection(agent: AgentState, out: Outbox): void {
-  if (agent.not_ready?.bars === true || agent.config.is_witness === true) return;
+  if (agent.not_ready?.blocks_election === true || agent.config.is_witness === true) return;
   if (agent.proposer.term !== undefined || agent.proposer.candidate !== undefined) return;
   if (!election.isVoter(agent)) return election.scheduleElection(agent, out);
   proposer.startCampaign(agent, out);
@@ -56,7 +56,7 @@ export function startElection(agent: AgentState, out: Outbox): void {
 export function campaignAlone(agent: AgentState, out: Outbox, generation: number): void {
   const isCurrent = generation === agent.learner.membership.generation;
   if (!isCurrent || whyNoClaim(agent) !== undefined || election.isUsingClaim(agent)) return;
-  if (agent.not_ready?.bars === true || agent.catchup.installs) return;
+  if (agent.not_ready?.blocks_election === true || agent.catchup.installs) return;
   if (election.isHandingOver(agent)) stepDown(agent, out, 'its successor has failed');
   if (agent.proposer.candidate !== undefined) dropCampaign(agent, out);
   election.forgetLeader(agent, out);

@@ -26,12 +26,12 @@ const MAX_PART_ITEMS = 500;
 /** Splits a state into the parts of its large collections and the rest. */
 export function splitState(state: AgentState): { rest: AgentState; parts: Iterable<[LargeName, unknown[]]> } {
   const { acceptor, learner, clients } = state;
-  const { given } = clients.answers;
+  const { cache } = clients.answers;
   const isLarge = ({ size }: { readonly size: number }): boolean => size > MAX_PART_ITEMS;
   const accepted = isLarge(acceptor.accepted) ? acceptor.accepted : undefined;
   const chosen = isLarge(learner.chosen) ? learner.chosen : undefined;
   const sessions = isLarge(learner.sessions.sessions) ? learner.sessions.sessions : undefined;
-  const answers = isLarge(given) ? given : undefined;
+  const answers = isLarge(cache) ? cache : undefined;
   const rest: AgentState = {
     ...state,
     acceptor: { ...acceptor, ...(accepted && { accepted: new EntryMap() }) },
@@ -42,7 +42,7 @@ export function splitState(state: AgentState): { rest: AgentState; parts: Iterab
     },
     clients: {
       ...clients,
-      answers: { ...clients.answers, ...(answers && { given: new ResponseCache() }) },
+      answers: { ...clients.answers, ...(answers && { cache: new ResponseCache() }) },
     },
   };
   function* parts(): Generator<[LargeName, unknown[]], void> {
@@ -69,9 +69,9 @@ function* inParts<Name extends LargeName>(
 }
 
 /** The responses to the entries below `end`, each in its cached representation. */
-export function* answersIn(given: ResponseCache, end: Entry): Generator<Large['answers'], void> {
-  for (const [entry, value] of given.below(end)) {
-    yield { entry, value: value !== undefined && given.isRaw(entry) ? rawValue(value) : value };
+export function* answersIn(cache: ResponseCache, end: Entry): Generator<Large['answers'], void> {
+  for (const [entry, value] of cache.below(end)) {
+    yield { entry, value: value !== undefined && cache.isRaw(entry) ? rawValue(value) : value };
   }
 }
 
@@ -90,7 +90,7 @@ export function restorePart({ acceptor, learner, clients }: AgentState, name: st
       for (const [id, session] of items as Large['sessions'][]) learner.sessions.sessions.set(id, session);
       return;
     case 'answers':
-      for (const { entry, value } of items as Large['answers'][]) clients.answers.given.keep(entry, value);
+      for (const { entry, value } of items as Large['answers'][]) clients.answers.cache.keep(entry, value);
       return;
     default:
       throw new TypeError(`unknown collection ${name}`);

@@ -127,7 +127,7 @@ class Packer {
     if (data instanceof Set) return { $set: Array.from(data, (one) => this.pack(one, '')) };
     if (data instanceof EntryMap) return { $entries: [MAX_SLOTS, ...pairs(data)] };
     if (data instanceof EntrySet) return { $bits: [...data] };
-    if (data instanceof ResponseCache) return { $answers: this.#given(data) };
+    if (data instanceof ResponseCache) return { $answers: this.#responses(data) };
     // The iterables of a snapshot, which are read once: sessions, or responses with their entries.
     const isAnswers = name === 'answers';
     return Array.from(data, (one) =>
@@ -135,7 +135,7 @@ class Packer {
     );
   }
 
-  #given(answers: ResponseCache): [number, Packed][] {
+  #responses(answers: ResponseCache): [number, Packed][] {
     return Array.from(answers, ([entry, value]) => {
       if (value === undefined) return [entry, null];
       return [entry, answers.isRaw(entry) ? { $late: this.redact(value) } : this.redact(value)];

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { ask, heartbeat, hello } from '../support/make.js';
 import { OneAgent } from '../support/one-agent.js';
 
-const CUT_OFF = { text: '1 of 3 members is reachable', bars: false };
-const REPLACED = { text: 'its disk was replaced', bars: true };
+const CUT_OFF = { text: '1 of 3 members is reachable', blocks_election: false };
+const REPLACED = { text: 'its disk was replaced', blocks_election: true };
 
 describe('core, a condition that prevents service', () => {
   it('fails queued and new requests immediately with no-leader and the reason', () => {

@@ -59,10 +59,10 @@ describe('core, quorums (spec.md, "Roles")', () => {
     [31, [...Array(15).keys()], [], 'open', true],
     [31, [...Array(15).keys(), 30], [], 'won', true],
   ];
-  for (const [agents, inFavour, against, expected, others] of table) {
-    it(`with ${agents} agents, votes for {${inFavour.join()}} and against {${against.join()}} give ${expected}`, () => {
-      expect(outcome(agents, voters(...inFavour), voters(...against))).to.equal(expected);
-      expect(othersSuffice(agents, voters(...inFavour))).to.equal(others);
+  for (const [agents, in_favor, against, expected, others] of table) {
+    it(`with ${agents} agents, votes for {${in_favor.join()}} and against {${against.join()}} give ${expected}`, () => {
+      expect(outcome(agents, voters(...in_favor), voters(...against))).to.equal(expected);
+      expect(othersSuffice(agents, voters(...in_favor))).to.equal(others);
     });
   }
 

@@ -67,7 +67,7 @@ describe('core, application responses (spec.md, "Responses")', () => {
     respond(one, 0, 'first');
     respond(one, 0, 'the second is longer');
     expect(one.client(1, ask(1, 'x')).replyTexts()).to.deep.equal(['1: first at 0']);
-    expect(one.state.clients.answers.given.size).to.equal(1);
+    expect(one.state.clients.answers.cache.size).to.equal(1);
   });
 
   it('returns answer-too-large for an oversized response and for its retry', () => {
@@ -115,11 +115,11 @@ describe('core, application responses (spec.md, "Responses")', () => {
   it('bounds the cache even if the responses are empty', () => {
     const one = withApp();
     for (let e = 0; e < 700_000; e++) respond(one, e, e % 2 === 0 ? '' : undefined);
-    expect(one.state.clients.answers.given.size).to.be.below(700_000);
-    expect(one.state.clients.answers.given.length).to.be.at.most(RETAINED_ANSWER_LENGTH);
+    expect(one.state.clients.answers.cache.size).to.be.below(700_000);
+    expect(one.state.clients.answers.cache.length).to.be.at.most(RETAINED_ANSWER_LENGTH);
     for (let e = 700_000; e < 700_010; e++) respond(one, e, 'x'.repeat(RETAINED_ANSWER_LENGTH));
-    expect(one.state.clients.answers.given.size).to.be.at.most(1);
-    expect(one.state.clients.answers.given.length).to.be.at.least(0);
+    expect(one.state.clients.answers.cache.size).to.be.at.most(1);
+    expect(one.state.clients.answers.cache.length).to.be.at.least(0);
   });
 
   it('keeps responses across an application restart, and regains evicted ones from the replay', () => {

@@ -43,8 +43,8 @@ function leaderWithPendingEntries(): OneAgent {
 
 /** Returns the agent's snapshot in the form that a reader gets. */
 function saved(one: OneAgent): Snapshot {
-  const { given } = one.state.clients.answers;
-  const snapshot = snapshotOf(one.state, one.state.learner.configuration!, given);
+  const { cache } = one.state.clients.answers;
+  const snapshot = snapshotOf(one.state, one.state.learner.configuration!, cache);
   return { ...snapshot, sessions: [...snapshot.sessions], answers: [...snapshot.answers] };
 }
 
@@ -99,9 +99,9 @@ describe('core, skipped entries', () => {
       type: 'installed',
       snapshot: saved(leader),
     });
-    const { app, given } = one.state.clients.answers;
+    const { app, cache } = one.state.clients.answers;
     expect(app).to.equal('expected');
-    expect([...given].map(([at]) => at)).to.deep.equal([0]);
+    expect([...cache].map(([at]) => at)).to.deep.equal([0]);
   });
 
   /** Whether the leader proposes to skip an entry to which its application has responded. */

@@ -140,8 +140,8 @@ describe('core, application versions', () => {
     one.message(1, acceptRequest(3, round, decreeOfConfiguration(activation(2, 'new', 2))));
     one.message(1, heartbeat(1, round, 4));
     expect(one.state.learner.active_version?.version).to.equal('new');
-    const { given } = one.state.clients.answers;
-    expect([1, 2].map((e) => given.get(entry(e)))).to.deep.equal(['answer 1', undefined]);
+    const { cache } = one.state.clients.answers;
+    expect([1, 2].map((e) => cache.get(entry(e)))).to.deep.equal(['answer 1', undefined]);
   });
 
   it('keeps cached responses below the first rewritten entry, also in a snapshot', () => {
@@ -151,11 +151,11 @@ describe('core, application versions', () => {
     const app = { version: 'new', from: entry(0), void_from: entry(2) };
     expect(log(one, { ...CLUSTER, no: 2, app })).to.equal(true);
     const answers = [[1, 'answer 1']];
-    expect([...one.state.clients.answers.given]).to.deep.equal(answers);
-    const snapshot = snapshotOf(one.state, CLUSTER, one.state.clients.answers.given);
+    expect([...one.state.clients.answers.cache]).to.deep.equal(answers);
+    const snapshot = snapshotOf(one.state, CLUSTER, one.state.clients.answers.cache);
     const other = new OneAgent(1, 3, APP).step({ type: 'app-version', version: 'old' });
     other.step({ type: 'installed', snapshot });
-    expect([...other.state.clients.answers.given]).to.deep.equal(answers);
+    expect([...other.state.clients.answers.cache]).to.deep.equal(answers);
   });
 
   /** Returns an agent that joined at configuration 2 and has replayed `entries` from the start of the log. */

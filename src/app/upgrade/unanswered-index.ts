@@ -92,7 +92,7 @@ export class UnansweredIndex {
   }
 
   #trackAnswered(): void {
-    this.#answered = entryOf(Math.max(this.#answered, this.state.clients.answers.given.to));
+    this.#answered = entryOf(Math.max(this.#answered, this.state.clients.answers.cache.to));
   }
 
   lead(): void {

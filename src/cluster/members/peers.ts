@@ -483,7 +483,9 @@ export class Peers {
     if (condition !== undefined)
       this.#options.log('warn', 'obstacle', `cannot serve requests: ${condition.text}`);
     else this.#options.log('info', 'obstacle-gone', 'requests are no longer blocked');
-    this.#options.onBlocked(condition && { text: condition.text, bars: condition.code !== 'no-quorum' });
+    this.#options.onBlocked(
+      condition && { text: condition.text, blocks_election: condition.code !== 'no-quorum' },
+    );
   }
 
   /** A method, because TypeScript keeps the narrowed type of a field across an await. */

@@ -223,8 +223,8 @@ export class SnapshotScheduler {
     // No await until `app.save` is called: the session table and the application's position must refer to the
     // same entry.
     const { committed: entry } = learner;
-    const { given } = state.clients.answers;
-    const snapshot = snapshotOf({ learner }, configuration, given.below(entry, answers_from));
+    const { cache } = state.clients.answers;
+    const snapshot = snapshotOf({ learner }, configuration, cache.below(entry, answers_from));
     const known = journal.appended;
     const draft = snapshots.begin(entry);
     try {

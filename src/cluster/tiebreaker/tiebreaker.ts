@@ -357,7 +357,12 @@ export class Tiebreaker {
     if (!this.#detector.has_failure || this.#phase !== 'running' || isUsingClaim(state)) return;
     const [findings, target, peer] = [this.#findings, this.#target, this.#peer];
     if (target === undefined || peer === undefined || !this.#detector.isDue(peer, isFit())) return;
-    if (whyNoClaim(state) !== undefined || state.not_ready?.bars === true || state.catchup.installs) return;
+    if (
+      whyNoClaim(state) !== undefined ||
+      state.not_ready?.blocks_election === true ||
+      state.catchup.installs
+    )
+      return;
     if (findings.outcome === 'won') return dispatch({ type: 'claim', generation: target.generation });
     if (findings.outcome === 'lost' || this.#is_claiming || now_ms() < this.#claim_due_ms) return;
     if (findings.outcome === undefined)

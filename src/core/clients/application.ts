@@ -63,7 +63,7 @@ function onVersion(agent: AgentState, out: Outbox, version: string | undefined):
   if (runsActiveVersion(agent)) return;
   // The application was assumed to run the active version, so its cached responses may be wrong.
   if (active_version !== undefined && version === changedVersion(active_version.version))
-    answers.given.cut(entryOf(0));
+    answers.cache.cut(entryOf(0));
   detachApplication(agent, out);
 }
 
@@ -110,11 +110,11 @@ export function onLogged(
 /** The log activated another version. Detaches the local application unless it runs that version. */
 function onVersionNamed(agent: AgentState, out: Outbox, { from, void_from }: ActiveVersion): void {
   const { answers } = agent.clients;
-  if (void_from !== undefined) answers.given.cut(void_from);
+  if (void_from !== undefined) answers.cache.cut(void_from);
   if (runsActiveVersion(agent)) return;
   // Peers use this cache to learn which responses clients received. From `from` on, the local responses are
   // not those.
-  answers.given.cut(from ?? entryOf(0));
+  answers.cache.cut(from ?? entryOf(0));
   detachApplication(agent, out);
 }
 

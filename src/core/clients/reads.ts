@@ -162,7 +162,7 @@ function startCheck(agent: ReadContext, out: Outbox, term: LeaderState): void {
     reads: new Map(ready.map((read) => [read.ticket, read])),
     isAhead,
     follower_requests: reads.follower_requests,
-    few: fastQuorum(agent, term),
+    recipients: fastQuorum(agent, term),
     // The local acceptor's vote is implied: the term ends as soon as it promises a higher round.
     votes: withVoteOf(NO_VOTES, term.electorate, config.self),
   };
@@ -185,25 +185,26 @@ function indexOf({ learner }: ReadContext, { gap, inherited }: LeaderState): Ent
  * and periodically to all, since others may have become faster.
  */
 function fastQuorum({ clients }: ReadContext, { round }: LeaderState): Voters | undefined {
-  const { quick, checks } = clients.reads;
-  return quick?.round === round && checks % FULL_CHECK_INTERVAL !== 0 ? quick.votes : undefined;
+  const { fast_quorum, checks } = clients.reads;
+  return fast_quorum?.round === round && checks % FULL_CHECK_INTERVAL !== 0 ? fast_quorum.votes : undefined;
 }
 
 function sendCheck(
   agent: ReadContext,
   out: Outbox,
-  { entry, votes, few }: LeadershipCheck,
+  { entry, votes, recipients }: LeadershipCheck,
   term: LeaderState,
   again: boolean,
 ): void {
   const { electorate, round } = term;
   const { retransmit_ms } = agent.config;
   const isWanted = (to: AgentIndex): boolean =>
-    !hasVoteOf(votes, electorate, to) && (few === undefined || hasVoteOf(few, electorate, to) !== again);
+    !hasVoteOf(votes, electorate, to) &&
+    (recipients === undefined || hasVoteOf(recipients, electorate, to) !== again);
   out.broadcast(electorate.voters, prepareOf({ entry, round }, electorate), isWanted, again);
   out.setTimer(
     'probe',
-    few === undefined || again ? retransmit_ms : Math.min(FAST_QUORUM_TIMEOUT_MS, retransmit_ms),
+    recipients === undefined || again ? retransmit_ms : Math.min(FAST_QUORUM_TIMEOUT_MS, retransmit_ms),
   );
 }
 
@@ -217,7 +218,7 @@ export function onCheckTimer(agent: ReadContext, out: Outbox): void {
   if (term === undefined) onReadIndexTimer(agent, out);
   else if (check !== undefined) {
     sendCheck(agent, out, check, term, true);
-    check.few = undefined;
+    check.recipients = undefined;
   }
 }
 
@@ -259,7 +260,7 @@ export function restartCheck({ clients }: Pick<ReadContext, 'clients'>): void {
 function completeCheck(agent: ReadContext, out: Outbox, check: LeadershipCheck): void {
   const { term } = agent.proposer;
   agent.clients.reads.check = undefined;
-  agent.clients.reads.quick = term && { round: term.round, votes: check.votes };
+  agent.clients.reads.fast_quorum = term && { round: term.round, votes: check.votes };
   out.clearTimer('probe');
   sendReadIndexResponses(agent, out, check);
   confirm(agent, out, check.index, [...check.reads.values()], check.isAhead);
@@ -416,8 +417,8 @@ export function expireReads(agent: ReadContext, out: Outbox): boolean {
   for (const read of [...reads.submitted.values()])
     if (!isUnexpired(read)) reads.submitted.delete(read.ticket);
   if (reads.check !== undefined) {
-    const young = [...reads.check.reads].filter(([, read]) => isUnexpired(read));
-    reads.check = { ...reads.check, reads: new Map(young) };
+    const unexpired = [...reads.check.reads].filter(([, read]) => isUnexpired(read));
+    reads.check = { ...reads.check, reads: new Map(unexpired) };
   }
   if (reads.read_index_request !== undefined)
     reads.read_index_request.reads = reads.read_index_request.reads.filter(isUnexpired);

@@ -133,7 +133,7 @@ function failSkipped(
  */
 export function onSkipped(agent: ResponseContext, out: Outbox, entry: Entry): void {
   const { answers } = agent.clients;
-  answers.given.cut(entry);
+  answers.cache.cut(entry);
   const waiters = answers.waiters.get(entry) ?? [];
   answers.waiters.delete(entry);
   for (const { connection, requested } of waiters)
@@ -142,7 +142,7 @@ export function onSkipped(agent: ResponseContext, out: Outbox, entry: Entry): vo
 
 /** Whether the local application has executed `entry`, in this run or an earlier one. */
 export function hasExecuted({ clients: { answers } }: Pick<AgentState, 'clients'>, entry: Entry): boolean {
-  return answers.given.has(entry) || (answers.app === 'attached' && answers.answered > entry);
+  return answers.cache.has(entry) || (answers.app === 'attached' && answers.answered > entry);
 }
 
 /**
@@ -156,8 +156,8 @@ function respondFromCache(
   request: Request,
   entry: Entry,
 ): void {
-  const { given } = agent.clients.answers;
-  if (given.has(entry)) return sendResponse(agent, out, connection, request, entry, given.get(entry));
+  const { cache } = agent.clients.answers;
+  if (cache.has(entry)) return sendResponse(agent, out, connection, request, entry, cache.get(entry));
   failEvicted(agent, out, connection, request, entry);
 }
 
@@ -177,9 +177,9 @@ function failEvicted(
  * locally.
  */
 export function restoreResponses(agent: ResponseContext, answers: Snapshot['answers']): void {
-  const { given } = agent.clients.answers;
+  const { cache } = agent.clients.answers;
   for (const [entry, answer, actions_digest] of answers)
-    if (!given.has(entry)) given.keep(entry, answer, actions_digest);
+    if (!cache.has(entry)) cache.keep(entry, answer, actions_digest);
 }
 
 function refuseReused(
@@ -206,8 +206,8 @@ function respondFromEntry(
 ): void {
   const { answers } = agent.clients;
   const request = requestOf(executed);
-  if (answers.given.has(entry)) {
-    return sendResponse(agent, out, connection, request, entry, answers.given.get(entry));
+  if (answers.cache.has(entry)) {
+    return sendResponse(agent, out, connection, request, entry, answers.cache.get(entry));
   }
   if (entry < answers.answered) return failEvicted(agent, out, connection, request, entry);
   if (answers.app === 'none') respond(agent, out, connection, request, entry, executed.value);
@@ -291,8 +291,8 @@ export function onAppResponse(
   const { answers } = agent.clients;
   if (answers.app !== 'attached') return;
   answers.answered = entryOf(Math.max(answers.answered, entry + 1));
-  if (answers.given.has(entry)) return; // the first response is final, and all waiters have it
-  answers.given.keep(entry, value, actions_digest);
+  if (answers.cache.has(entry)) return; // the first response is final, and all waiters have it
+  answers.cache.keep(entry, value, actions_digest);
   const waiters = answers.waiters.get(entry) ?? [];
   answers.waiters.delete(entry);
   for (const { connection, requested } of waiters)
@@ -360,8 +360,8 @@ export function expireWaiters(agent: ResponseContext, out: Outbox): boolean {
   for (const [entry, list] of [...waiters]) {
     const old = list.filter((waiter) => waiter.ticks++ >= TICKS_PER_TIMEOUT);
     if (old.length === 0) continue;
-    const young = list.filter((waiter) => !old.includes(waiter));
-    if (young.length > 0) waiters.set(entry, young);
+    const unexpired = list.filter((waiter) => !old.includes(waiter));
+    if (unexpired.length > 0) waiters.set(entry, unexpired);
     else waiters.delete(entry);
     for (const { connection, requested } of old) {
       const text = `no response within ${agent.config.request_timeout_ms} ms; retry with the same "id" and "no"`;

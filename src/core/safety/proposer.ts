@@ -39,7 +39,14 @@ import type { Report, Candidate, LeaderState, InflightProposal } from '../state/
 import { mayLog } from './claim.js';
 
 function newReport(requested: Entry): Report {
-  return { values: new Map(), length: 0, committed: entryOf(0), missing: requested, requested, drawn: 0 };
+  return {
+    values: new Map(),
+    length: 0,
+    committed: entryOf(0),
+    missing: requested,
+    requested,
+    extra_cost: 0,
+  };
 }
 
 /**
@@ -101,7 +108,7 @@ function sendPrepare(out: Outbox, to: AgentIndex, candidate: Candidate): void {
   const { round, first, reports } = candidate;
   const known = reports.get(to);
   const entry = known === undefined ? first : firstMissing(candidate, known);
-  if (known !== undefined) Object.assign(known, { requested: entry, drawn: 0 });
+  if (known !== undefined) Object.assign(known, { requested: entry, extra_cost: 0 });
   out.send(to, prepareOf({ entry, round }, candidate.electorate), true);
 }
 
@@ -148,11 +155,14 @@ export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex,
   const length = Math.max(m.length, accepted_here ? m.entry + 1 : 0);
   reported.length = Math.max(reported.length, length);
   if (m.committed > reported.committed) reported.committed = m.committed;
-  if (isNew && m.entry !== reported.requested) reported.drawn += promiseCost(m.roundvalue.value);
+  if (isNew && m.entry !== reported.requested) reported.extra_cost += promiseCost(m.roundvalue.value);
 
   recountComplete(candidate);
   // One Prepare yields at most MAX_PROMISE_BYTES, so request the rest of a long tail immediately.
-  if (reported.drawn >= MAX_PROMISE_BYTES && !hasVoteOf(candidate.complete, candidate.electorate, from)) {
+  if (
+    reported.extra_cost >= MAX_PROMISE_BYTES &&
+    !hasVoteOf(candidate.complete, candidate.electorate, from)
+  ) {
     sendPrepare(out, from, candidate);
   }
   candidate.progress ||= isNew;
@@ -211,8 +221,8 @@ export function campaignOutcome(agent: ProposerContext): Outcome {
   const own = candidate.own_promise;
   const ownCounts = own !== undefined && own <= agent.journal.durable;
   const { electorate, complete, against } = candidate;
-  const inFavour = ownCounts ? withVoteOf(complete, electorate, agent.config.self) : complete;
-  const decided = outcome(electorate.voters.length, inFavour, against);
+  const in_favor = ownCounts ? withVoteOf(complete, electorate, agent.config.self) : complete;
+  const decided = outcome(electorate.voters.length, in_favor, against);
   return decided === 'won' && !ownCounts ? 'open' : decided;
 }
 

@@ -44,7 +44,7 @@ export interface Report {
   missing: Entry;
   /** The entry named by the last Prepare, and the total cost of the additional Promises received for it. */
   requested: Entry;
-  drawn: number;
+  extra_cost: number;
 }
 
 /** One leadership term, in one round. A term that has ended is never resumed. */

@@ -21,7 +21,7 @@ export interface ReadsState {
   /** The leadership check in flight. */
   check: LeadershipCheck | undefined;
   /** The voters that confirmed the last check, and its round. The next check goes only to them at first. */
-  quick: { readonly round: Round; readonly votes: Voters } | undefined;
+  fast_quorum: { readonly round: Round; readonly votes: Voters } | undefined;
   /** The number of each follower's latest read index request, to be confirmed by the next check. */
   follower_requests: Map<AgentIndex, number>;
   /** This follower's read index request in flight, and (`last_response`) the last response. */
@@ -61,7 +61,7 @@ export interface LeadershipCheck {
   /** The followers' read index requests that had arrived when the check was sent. */
   readonly follower_requests: ReadonlyMap<AgentIndex, number>;
   /** The only voters that it has been sent to so far; undefined for all. */
-  few: Voters | undefined;
+  recipients: Voters | undefined;
   /** The voters that confirmed, after the check was sent, that this round is their highest promise. */
   votes: Voters;
 }
@@ -79,7 +79,7 @@ export function newReads(first_read_index_request: number): ReadsState {
     known: false,
     waiting: [],
     check: undefined,
-    quick: undefined,
+    fast_quorum: undefined,
     follower_requests: new Map(),
     read_index_request: undefined,
     last_response: undefined,

@@ -8,7 +8,7 @@ export interface ResponsesState {
   /** Clients that wait for an entry to be applied, and then for the application's response. */
   readonly waiters: EntryMap<Waiter[]>;
   /** The application's latest responses. */
-  readonly given: ResponseCache;
+  readonly cache: ResponseCache;
   /**
    * The current or most recent application has responded to the entries below this, or started after them and
    * never will.
@@ -35,7 +35,7 @@ export interface Waiter {
 export function newResponses(has_app: boolean): ResponsesState {
   return {
     waiters: new EntryMap(),
-    given: new ResponseCache(),
+    cache: new ResponseCache(),
     answered: entryOf(0),
     busy: false,
     version: undefined,

@@ -41,7 +41,7 @@ export interface NotReadyReason {
   /** Human-readable description of the cause. */
   readonly text: string;
   /** Whether the agent is also barred from campaigning. */
-  readonly bars: boolean;
+  readonly blocks_election: boolean;
 }
 
 /** An input to the core. Everything outside the core reaches it as one of these events. */

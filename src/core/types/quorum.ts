@@ -41,8 +41,8 @@ export function countVoters(voters: Voters): number {
 /** `won`: a quorum is in favour. `lost`: too many are against for a quorum to form. `open`: undecided. */
 export type Outcome = 'won' | 'lost' | 'open';
 
-export function outcome(agents: number, inFavour: Voters, against: Voters = NO_VOTES): Outcome {
-  if (countVoters(inFavour) >= quorumSize(agents)) return 'won';
+export function outcome(agents: number, in_favor: Voters, against: Voters = NO_VOTES): Outcome {
+  if (countVoters(in_favor) >= quorumSize(agents)) return 'won';
   return agents - countVoters(against) < quorumSize(agents) ? 'lost' : 'open';
 }
 

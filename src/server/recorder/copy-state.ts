@@ -71,7 +71,7 @@ function copyClients(clients: ClientsState): ClientsState {
     ),
     proposed: new Map([...proposed].map(([id, numbers]) => [id, numbers.copy()])),
     queue: queue.map((queued) => ({ ...queued })),
-    answers: { ...answers, waiters, given: answers.given.view() },
+    answers: { ...answers, waiters, cache: answers.cache.view() },
     reads: copyReads(reads),
     transport: { ...transport },
   };

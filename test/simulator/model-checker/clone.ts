@@ -71,14 +71,14 @@ function cloneTerm(term: LeaderState): LeaderState {
 /** The general, slow copy. */
 function copyOf(clients: ClientsState): ClientsState {
   const { answers } = clients;
-  const pairs = { given: [...answers.given], waiters: [...answers.waiters] };
+  const pairs = { cache: [...answers.cache], waiters: [...answers.waiters] };
   const copy = structuredClone({ ...clients, proposed: new Map(), answers: { ...answers, ...pairs } });
-  const { given, waiters } = copy.answers;
+  const { cache, waiters } = copy.answers;
   const proposed = new Map([...clients.proposed].map(([id, numbers]) => [id, newNumbers(numbers)]));
   return {
     ...copy,
     proposed,
-    answers: { ...copy.answers, given: new ResponseCache(given), waiters: new EntryMap(waiters) },
+    answers: { ...copy.answers, cache: new ResponseCache(cache), waiters: new EntryMap(waiters) },
   };
 }
 
@@ -86,7 +86,7 @@ function copyOf(clients: ClientsState): ClientsState {
 function cloneClients(clients: ClientsState): ClientsState {
   const { connections, bound, proposed, queue, answers, reads, waiting_connections, ticking } = clients;
   const held = bound.size + proposed.size + queue.length + waiting_connections.size + reads.submitted.size;
-  const owed = answers.waiters.size + answers.given.size + answers.answered;
+  const owed = answers.waiters.size + answers.cache.size + answers.answered;
   if (held + owed > 0) return copyOf(clients);
   const copy = newClients(newResponses(false));
   copy.answers.app = answers.app;

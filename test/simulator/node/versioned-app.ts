@@ -189,8 +189,8 @@ export class VersionedApp implements NodeApp, ChangingApp {
 
   /** Whether the application has responded to this entry or a later one, as reported to peers. */
   hasResponded(entry: Entry): boolean {
-    const { given } = this.deps.core.state.clients.answers;
-    return this.digests(entry, 1) !== '' || given.get(entry) !== undefined;
+    const { cache } = this.deps.core.state.clients.answers;
+    return this.digests(entry, 1) !== '' || cache.get(entry) !== undefined;
   }
 
   /** The entry at which it crashes repeatedly, if any. */

@@ -152,8 +152,8 @@ export class Comparison {
     if (at < 0) this.#agree(entryOf(first + length));
     else {
       const entry = entryOf(first + at);
-      const { given } = answers;
-      const difference = differenceAt(entry, given.get(entry) ?? '', given.actionsDigestOf(entry));
+      const { cache } = answers;
+      const difference = differenceAt(entry, cache.get(entry) ?? '', cache.actionsDigestOf(entry));
       this.#differ(difference, first === this.#agreed);
     }
     const isMore = length > 0 && this.#next < answers.answered;
@@ -238,7 +238,7 @@ export class Comparison {
   #differ(difference: Difference, isFirst: boolean): void {
     if (isFirst) return this.#report(difference);
     this.#suspect = difference;
-    this.#agreed = entryOf(Math.max(this.#agreed, this.#options.state.clients.answers.given.from));
+    this.#agreed = entryOf(Math.max(this.#agreed, this.#options.state.clients.answers.cache.from));
     this.#next = this.#agreed;
   }
 

@@ -26,7 +26,7 @@ const BACKSLASH = 0x5c;
  * entry has no response or it was evicted. `sent_responses` supplies the digests recorded by earlier incarnations.
  */
 export function digestsOf(
-  { given, answered }: Pick<ResponsesState, 'given' | 'answered'>,
+  { cache, answered }: Pick<ResponsesState, 'cache' | 'answered'>,
   first: Entry,
   count: number,
   sent_responses: SentResponses = NO_SENT_RESPONSES,
@@ -35,7 +35,7 @@ export function digestsOf(
   const digests = Buffer.alloc((length * DIGEST_LENGTH) / 2);
   for (let i = 0; i < length; i++) {
     const entry = entryOf(first + i);
-    digests.writeUInt32BE(digestAt(given, entry) || sent_responses.get(entry), (i * DIGEST_LENGTH) / 2);
+    digests.writeUInt32BE(digestAt(cache, entry) || sent_responses.get(entry), (i * DIGEST_LENGTH) / 2);
   }
   return digests.toString('hex');
 }
@@ -55,8 +55,8 @@ export function asksForAnswer(message: Message): message is ClientRequest {
 }
 
 /** Returns the cached response to an entry; its value is empty if none is cached. */
-export function answerFor({ request, entry }: ClientRequest, { given }: ResponsesState): ClientResponse {
-  return { type: MessageType.ClientResponse, request, entry, value: given.get(entry) ?? '', answer: true };
+export function answerFor({ request, entry }: ClientRequest, { cache }: ResponsesState): ClientResponse {
+  return { type: MessageType.ClientResponse, request, entry, value: cache.get(entry) ?? '', answer: true };
 }
 
 /**
@@ -71,7 +71,7 @@ export function sentDigests(
 ): string {
   const answers = hasReadVersion(state)
     ? state.clients.answers
-    : { given: new ResponseCache(), answered: first };
+    : { cache: new ResponseCache(), answered: first };
   return digestsOf(answers, first, count, sent_responses);
 }
 
@@ -110,13 +110,13 @@ const QUOTE = 0x22;
 const SLASH = 0x2f;
 
 /** Returns the digest of the cached response to an entry; 0 if there is none. */
-export function digestAt(given: ResponseCache, entry: Entry): number {
-  const actions_digest = given.actionsDigestOf(entry);
-  const sum = actions_digest === 0 ? rawSum(given.textOf(entry)) : undefined;
+export function digestAt(cache: ResponseCache, entry: Entry): number {
+  const actions_digest = cache.actionsDigestOf(entry);
+  const sum = actions_digest === 0 ? rawSum(cache.textOf(entry)) : undefined;
   if (sum !== undefined) return sum || EMPTY;
-  const answer = given.get(entry);
+  const answer = cache.get(entry);
   if (answer !== undefined) return digestOf(answer, actions_digest);
-  return given.has(entry) ? TOO_LARGE : 0;
+  return cache.has(entry) ? TOO_LARGE : 0;
 }
 
 /** Computes the checksum of a raw JSON string; undefined if it must be parsed first. */

@@ -57,14 +57,14 @@ export class ResponseRecorder {
       this.recordUpTo(MAX_AT_ONCE);
       void this.record.write();
       this.#cancel = undefined;
-      if (this.#led && this.#next < this.state.clients.answers.given.to) this.#wake();
+      if (this.#led && this.#next < this.state.clients.answers.cache.to) this.#wake();
     });
   }
 
   /** Call after each batch of events, before the responses are sent. */
   soon(): void {
     const leads = this.state.proposer.term !== undefined;
-    const { to } = this.state.clients.answers.given;
+    const { to } = this.state.clients.answers.cache;
     if (leads ? to > this.#next : this.#led) this.#wake();
     if (to <= this.#next || to - this.#next > MAX_SYNC_RESPONSES || !leads) return;
     const now_ms = this.now_ms();
@@ -77,15 +77,15 @@ export class ResponseRecorder {
 
   recordUpTo(count: number): void {
     const { config, proposer, clients } = this.state;
-    const { given } = clients.answers;
+    const { cache } = clients.answers;
     const leads = proposer.term !== undefined && config.has_app && hasReadVersion(this.state);
     // The last responses are still recorded after a step-down.
     if (leads || this.#led) {
-      const first = Math.max(this.#next, given.from);
-      const end = Math.min(given.to, first + count);
+      const first = Math.max(this.#next, cache.from);
+      const end = Math.min(cache.to, first + count);
       for (let entry = entryOf(first); entry < end; entry = entryOf(entry + 1))
         // Keep an existing digest: it is the response that the first client received.
-        if (this.record.get(entry) === 0) this.record.set(entry, digestAt(given, entry));
+        if (this.record.get(entry) === 0) this.record.set(entry, digestAt(cache, entry));
       this.#next = entryOf(Math.max(first, end));
     }
     this.#led = leads;

@@ -19,7 +19,7 @@ function nodeWithResponses(
   answers.app = 'attached';
   for (let at = 0; at < count; at++) {
     const response = responseTo(at);
-    if (response !== undefined) answers.given.keep(entry(at), response);
+    if (response !== undefined) answers.cache.keep(entry(at), response);
   }
   answers.answered = entry(count);
   return state;
@@ -107,8 +107,8 @@ describe('comparing responses with the leader (spec.md, "Response digests")', ()
     const own = nodeWithResponses(0, 1, sameResponse);
     const fixture = new Fixture(own, nodeWithResponses(1, 50_000, sameResponse));
     await fixture.compareAll();
-    own.clients.answers.given.cut(entry(0));
-    for (let at = 0; at < 50_000; at++) own.clients.answers.given.keep(entry(at), wrongFrom(2_500)(at));
+    own.clients.answers.cache.cut(entry(0));
+    for (let at = 0; at < 50_000; at++) own.clients.answers.cache.keep(entry(at), wrongFrom(2_500)(at));
     own.clients.answers.answered = entry(50_000);
     await fixture.compareAll();
     expect(fixture.requests[1]).to.equal(50_000 - MAX_DIGESTS);
@@ -130,7 +130,7 @@ describe('comparing responses with the leader (spec.md, "Response digests")', ()
     const fixture = new Fixture(own, leader);
     await fixture.compareAll();
     expect(fixture.differs_at).to.equal(undefined);
-    leader.clients.answers.given.keep(entry(10), 'something else');
+    leader.clients.answers.cache.keep(entry(10), 'something else');
     leader.clients.answers.answered = entry(11);
     await fixture.compareAll();
     expect(fixture.differs_at).to.equal(10);
@@ -155,7 +155,7 @@ describe('comparing responses with the leader (spec.md, "Response digests")', ()
     expect(fixture.record.get(entry(3))).to.equal(0);
     fixture.app.unknown = entry(3);
     await fixture.compareAll();
-    leader.clients.answers.given.keep(entry(3), sameResponse(3));
+    leader.clients.answers.cache.keep(entry(3), sameResponse(3));
     await fixture.compareAll();
     expect(fixture.record.get(entry(3))).to.equal(digestOf(sameResponse(3)));
   });

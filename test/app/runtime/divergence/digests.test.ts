@@ -21,8 +21,8 @@ describe('response digests (spec.md, "Response digests")', () => {
     const values = texts.map((text) => JSON.parse(text) as string);
     const raw = new ResponseCache(texts.map((text, i) => [entry(i), new RawValue(Buffer.from(text))]));
     const read = new ResponseCache(values.map((value, i) => [entry(i), value]));
-    for (const given of [raw, read])
-      expect(values.map((_, i) => digestAt(given, entry(i)))).to.deep.equal(
+    for (const cache of [raw, read])
+      expect(values.map((_, i) => digestAt(cache, entry(i)))).to.deep.equal(
         values.map((value) => crc32(value)),
       );
     expect(digestAt(read, entry(99))).to.equal(0);
@@ -40,29 +40,29 @@ describe('response digests (spec.md, "Response digests")', () => {
   });
 
   it('distinguishes an empty response, an oversized one and a missing one', () => {
-    const given = new ResponseCache([
+    const cache = new ResponseCache([
       [entry(0), ''],
       [entry(1), new RawValue(Buffer.from('""'))],
       [entry(2), undefined],
     ]);
-    expect([0, 1, 2, 3].map((at) => digestAt(given, entry(at)))).to.deep.equal([1, 1, 2, 0]);
+    expect([0, 1, 2, 3].map((at) => digestAt(cache, entry(at)))).to.deep.equal([1, 1, 2, 0]);
     expect(digestOf('')).to.equal(1);
   });
 
   it('includes the requested actions in the digest', () => {
-    const given = new ResponseCache([
+    const cache = new ResponseCache([
       [entry(0), 'ok'],
       [entry(1), 'ok', 7],
       [entry(2), new RawValue(Buffer.from('"ok"')), 7],
       [entry(3), new RawValue(Buffer.from('"ok"')), 8],
     ]);
-    const digests = [0, 1, 2, 3].map((at) => digestAt(given, entry(at)));
+    const digests = [0, 1, 2, 3].map((at) => digestAt(cache, entry(at)));
     expect(digests[1]).to.equal(digests[2]).and.equal(digestOf('ok', 7));
     expect(new Set(digests).size).to.equal(3);
-    const copy = new ResponseCache(given);
+    const copy = new ResponseCache(cache);
     expect([0, 1, 2, 3].map((at) => digestAt(copy, entry(at)))).to.deep.equal(digests);
-    given.cut(entry(1));
-    given.keep(entry(1), 'ok');
-    expect(digestAt(given, entry(1)), 'after the response was replaced').to.equal(digests[0]);
+    cache.cut(entry(1));
+    cache.keep(entry(1), 'ok');
+    expect(digestAt(cache, entry(1)), 'after the response was replaced').to.equal(digests[0]);
   });
 });
