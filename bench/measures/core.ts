@@ -109,8 +109,8 @@ class Requests {
     );
     const proposal = this.#time('its AcceptRequest is written', () => datagramOf(proposed, LEADER, FOLLOWER));
     this.#time('and its record', () => recorded(proposed, LEADER));
-    const asked = this.#time('the AcceptRequest is read', () => read(proposal));
-    const accepted = this.#time('and handled by a follower', () => deliver(follower, LEADER, asked));
+    const request = this.#time('the AcceptRequest is read', () => read(proposal));
+    const accepted = this.#time('and handled by a follower', () => deliver(follower, LEADER, request));
     this.#time('its record is written', () => recorded(accepted, FOLLOWER));
     const vote = this.#time('and its Accepted', () => datagramOf(accepted, FOLLOWER, LEADER));
     step(follower, { type: 'durable', position: follower.journal.appended });

@@ -65,15 +65,15 @@ export const keptLarge: Measure = {
 
 async function measureRound(cluster: KeptCluster, megabytes: number): Promise<Round> {
   const path = `megabytes/${megabytes}`;
-  const bare_ms = await askOnce(cluster.bare_port, path);
+  const bare_ms = await requestOnce(cluster.bare_port, path);
   const { primary, epoch } = await cluster.placement();
-  const kept_ms = await askOnce(primary.front, path).catch(() => undefined);
-  const next_ms = await askOnce(primary.front, 'write');
+  const kept_ms = await requestOnce(primary.front, path).catch(() => undefined);
+  const next_ms = await requestOnce(primary.front, 'write');
   return { bare_ms, kept_ms, next_ms, takeovers: (await cluster.placement()).epoch - epoch };
 }
 
 /** Milliseconds from connecting until the response. */
-async function askOnce(port: number, path: string): Promise<number> {
+async function requestOnce(port: number, path: string): Promise<number> {
   const from_ms = performance.now();
   const visitor = await ProgramClient.open(port);
   await visitor.ask(path).finally(() => visitor.close());

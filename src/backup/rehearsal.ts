@@ -66,17 +66,20 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
     await rm(directory, { recursive: true, force: true });
     cancelCleanup();
   }
-  const askedAt = async (entry: Entry): Promise<string | undefined> => {
+  const requestAt = async (entry: Entry): Promise<string | undefined> => {
     const [stored] = await backup.read(entry, { entries: 1, bytes: 1 });
     return stored && textOf(stored.decree.value);
   };
   const { compared, different, first } = answers;
   const { found } = halfway;
-  const round_trip = found?.first ? { ...found, asked: await askedAt(found.first.entry) } : found;
+  const round_trip = found?.first ? { ...found, asked: await requestAt(found.first.entry) } : found;
   const result = { from, compared, different, ...(round_trip && { round_trip }) };
   if (first === undefined) return result;
-  const asked = await askedAt(first.entry);
-  return { ...result, first: { ...differenceAt(first.entry, first.now), asked, told: first.before } };
+  const request = await requestAt(first.entry);
+  return {
+    ...result,
+    first: { ...differenceAt(first.entry, first.now), asked: request, told: first.before },
+  };
 }
 
 /**

@@ -222,8 +222,8 @@ function onMessage(agent: AgentState, out: Outbox, event: Event & { type: 'messa
     });
   }
   agent.seen = higher(agent.seen, message.round);
-  const asksAcceptor = message.type === MessageType.Prepare || message.type === MessageType.AcceptRequest;
-  if (asksAcceptor && mustBeLoaded(agent, message.entry)) {
+  const is_for_acceptor = message.type === MessageType.Prepare || message.type === MessageType.AcceptRequest;
+  if (is_for_acceptor && mustBeLoaded(agent, message.entry)) {
     return out.push({ type: 'load', entry: message.entry, retry: event });
   }
   dispatch(agent, out, from, message);

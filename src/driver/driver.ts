@@ -78,7 +78,7 @@ export interface DriverCallbacks {
 
 /** Observes client requests and replies, for counters and latencies. */
 export interface RequestObserver {
-  asked(connection: ConnectionId, message: (Event & { type: 'client' })['message']): void;
+  onRequest(connection: ConnectionId, message: (Event & { type: 'client' })['message']): void;
   replied(connection: ConnectionId, message: ClientReply): void;
   closed(connection: ConnectionId): void;
   handled(state: AgentState): void;
@@ -154,7 +154,7 @@ export class Driver {
       leader_timeout_ms,
       after,
       now_ms,
-      ask: (leader, onAnswer) => ports.askPort(leader, onAnswer),
+      query: (leader, onAnswer) => ports.queryPort(leader, onAnswer),
       onGone: (leader) => this.#onLeaderGone(leader),
     });
   }
@@ -301,7 +301,7 @@ export class Driver {
   dispatchClient(connection: ClientPort, event: Event & { type: 'client' }): void {
     this.#connections.set(connection.id, connection);
     const { message } = event;
-    this.#options.watch?.asked(connection.id, message);
+    this.#options.watch?.onRequest(connection.id, message);
     const ahead = this.#options.ahead?.(message);
     if (ahead !== undefined) this.dispatchSoon({ type: 'system-entry', decree: ahead });
     const age_ms = message.type === MessageType.ClientRequest ? message.age_ms : undefined;
@@ -484,7 +484,7 @@ export class Driver {
     this.#fetch?.cancel();
     this.#fetched = undefined;
     this.#fetch_waits.clear();
-    const wanted = this.#options.transfer.ask(peer, first);
+    const wanted = this.#options.transfer.request(peer, first);
     const fetch = this.#options.ports.fetchLog(peer, {
       first,
       onEntry: (entry, decree) => this.#take(peer, entry, decree),

@@ -16,7 +16,7 @@ export interface LeaderProbeOptions {
   /** A monotonic clock. */
   readonly now_ms: () => number;
   /** Checks whether a process listens on an agent's port. Returns a function that cancels the check. */
-  readonly ask: (leader: AgentIndex, onAnswer: (answer: PortStatus) => void) => () => void;
+  readonly query: (leader: AgentIndex, onAnswer: (answer: PortStatus) => void) => () => void;
   /** Called when the leader's port starts refusing connections. */
   readonly onGone: (leader: AgentIndex) => void;
 }
@@ -38,7 +38,7 @@ export class LeaderProbe {
   #last_seen_ms = -Infinity;
   /** Whether the leader's last two messages were close together. */
   #busy = false;
-  #asked_ms = -Infinity;
+  #requested_ms = -Infinity;
   #endWait: (() => void) | undefined;
   #cancelProbe: (() => void) | undefined;
 
@@ -54,7 +54,7 @@ export class LeaderProbe {
     this.stop();
     if (leader === undefined) return;
     this.#leader = leader;
-    this.#ask(leader);
+    this.#query(leader);
   }
 
   /** Called for each message from the leader. */
@@ -65,14 +65,14 @@ export class LeaderProbe {
     if (this.#leader === undefined || this.#port === 'refused') return;
     if (this.#port === 'listens') {
       if (this.#endWait === undefined) this.#wait(this.#quiet_ms);
-    } else if (this.#cancelProbe === undefined && now_ms >= this.#asked_ms + PAUSE_MS)
-      this.#ask(this.#leader);
+    } else if (this.#cancelProbe === undefined && now_ms >= this.#requested_ms + PAUSE_MS)
+      this.#query(this.#leader);
   }
 
   stop(): void {
     this.#leader = undefined;
     this.#port = 'unknown';
-    this.#asked_ms = -Infinity;
+    this.#requested_ms = -Infinity;
     this.#endWait?.();
     this.#endWait = undefined;
     this.#cancelProbe?.();
@@ -92,22 +92,22 @@ export class LeaderProbe {
 
   #poll(): void {
     if (this.#leader === undefined) return;
-    const due_ms = Math.max(this.#last_seen_ms + this.#quiet_ms, this.#asked_ms + PAUSE_MS);
+    const due_ms = Math.max(this.#last_seen_ms + this.#quiet_ms, this.#requested_ms + PAUSE_MS);
     const wait_ms = due_ms - this.#options.now_ms();
     if (wait_ms > 0) this.#wait(wait_ms);
-    else this.#ask(this.#leader);
+    else this.#query(this.#leader);
   }
 
-  #ask(leader: AgentIndex): void {
+  #query(leader: AgentIndex): void {
     this.#cancelProbe?.();
-    this.#asked_ms = this.#options.now_ms();
-    this.#cancelProbe = this.#options.ask(leader, (answer) => {
+    this.#requested_ms = this.#options.now_ms();
+    this.#cancelProbe = this.#options.query(leader, (answer) => {
       this.#cancelProbe = undefined;
       if (answer === 'refused' && this.#port === 'listens') this.#options.onGone(leader);
       else if (this.#port !== 'listens') {
         this.#port = answer;
         // The first probe of a term does not delay the next one.
-        if (answer === 'listens') this.#asked_ms = -Infinity;
+        if (answer === 'listens') this.#requested_ms = -Infinity;
       }
     });
   }

@@ -37,7 +37,7 @@ export interface SnapshotSink {
 /** Stores snapshots received from peers. */
 export interface SnapshotReceiver {
   /** The snapshot options for a stream from `first` on; undefined to request only the log. */
-  ask(peer: AgentIndex, first: Entry): Omit<SnapshotSink, 'onPart'> | undefined;
+  request(peer: AgentIndex, first: Entry): Omit<SnapshotSink, 'onPart'> | undefined;
   /** Resolves when the part is written; with the snapshot, if that is now complete and durable. */
   take(part: SnapshotPart): Promise<Snapshot | undefined>;
 }
@@ -97,7 +97,7 @@ export interface Ports {
   /** Calls `done` once all input received so far has been handled. */
   drain(done: () => void): void;
   /** Checks whether a process listens on an agent's port. Returns a function that cancels the check. */
-  askPort(agent: AgentIndex, onAnswer: (answer: PortStatus) => void): () => void;
+  queryPort(agent: AgentIndex, onAnswer: (answer: PortStatus) => void): () => void;
   /** Streams the log of a peer, including entries that are chosen later. */
   fetchLog(peer: AgentIndex, sink: LogSink): LogFetch;
 }

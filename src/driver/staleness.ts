@@ -6,7 +6,7 @@ import type { Heartbeat } from '../core/types/message.js';
 const ANY_AGE_MS = Number.MAX_SAFE_INTEGER;
 
 /** When a read index request was first sent. */
-interface Asked {
+interface SentRequest {
   readonly no: number;
   readonly at_ms: number;
 }
@@ -18,7 +18,7 @@ interface Asked {
  */
 export class Staleness {
   /** The last two requests. The response to the older one applies until the newer one has a response. */
-  #asked: readonly Asked[] = [];
+  #requests: readonly SentRequest[] = [];
 
   constructor(
     private readonly reads: ReadsState,
@@ -30,17 +30,19 @@ export class Staleness {
     if (
       no === undefined ||
       no !== this.reads.read_index_request?.no ||
-      this.#asked.some((one) => one.no === no)
+      this.#requests.some((one) => one.no === no)
     )
       return;
-    this.#asked = [...this.#asked.slice(-1), { no, at_ms: this.now_ms() }];
+    this.#requests = [...this.#requests.slice(-1), { no, at_ms: this.now_ms() }];
   }
 
   /** A read index that is at most `age_ms` old; undefined if there is none. */
   within(age_ms: number): Entry | undefined {
     const { last_response } = this.reads;
     if (age_ms >= ANY_AGE_MS) return last_response?.index ?? entry(0);
-    const asked = this.#asked.find(({ no }) => no === last_response?.request_no);
-    return asked !== undefined && this.now_ms() - asked.at_ms <= age_ms ? last_response?.index : undefined;
+    const request = this.#requests.find(({ no }) => no === last_response?.request_no);
+    return request !== undefined && this.now_ms() - request.at_ms <= age_ms
+      ? last_response?.index
+      : undefined;
   }
 }

@@ -36,7 +36,7 @@ export interface WatchPollerOptions extends Pick<Ports, 'after' | 'clock'> {
   /** Whether the application receives the time, so that a response can change without a log entry. */
   readonly usesTime?: () => boolean;
   /** Submits reads once the application has received every entry below `index`. */
-  ask(index: Entry, reads: readonly InternalRead[]): void;
+  submit(index: Entry, reads: readonly InternalRead[]): void;
   /** Called with the response to a read; undefined if it is too large to send. */
   onAnswer(value: string, answer: Value | undefined, entry: Entry): void;
   /** Called when the application has not responded within the request timeout. */
@@ -58,7 +58,7 @@ export class WatchPoller {
   #batch_size = MIN_BATCH_SIZE;
   /** Number of the current batch. Responses to earlier batches are ignored. */
   #round = 0;
-  #asked_ms = 0;
+  #requested_ms = 0;
   #reads = 0;
   /** Cancels the wait for responses or the pause after them. Undefined if the next batch may start. */
   #stopWaiting: (() => void) | undefined;
@@ -109,9 +109,9 @@ export class WatchPoller {
       this.#watched.set(value, committed);
       this.#open.add(value);
     }
-    this.#asked_ms = clock.now_ms();
+    this.#requested_ms = clock.now_ms();
     this.#stopWaiting = after(state.config.request_timeout_ms, () => this.#expire());
-    this.#options.ask(
+    this.#options.submit(
       committed,
       values.map((value) => this.#readOf(value, round)),
     );
@@ -133,8 +133,8 @@ export class WatchPoller {
       if (due.length >= this.#batch_size) break;
       due.push(value);
     }
-    for (const [value, asked] of this.#watched) {
-      if (asked >= committed || due.length >= this.#batch_size) break;
+    for (const [value, submitted_at] of this.#watched) {
+      if (submitted_at >= committed || due.length >= this.#batch_size) break;
       if (!this.#wanted.has(value)) due.push(value);
     }
     return due;
@@ -157,7 +157,7 @@ export class WatchPoller {
 
   #pause(): void {
     const { after, clock } = this.#options;
-    const took_ms = clock.now_ms() - this.#asked_ms;
+    const took_ms = clock.now_ms() - this.#requested_ms;
     this.#batch_size =
       took_ms < FAST_BATCH_MS ? Math.min(2 * this.#batch_size, MAX_BATCH_SIZE) : MIN_BATCH_SIZE;
     this.#stopWaiting?.();

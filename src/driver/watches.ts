@@ -111,7 +111,7 @@ export class Watches {
   #new: UnconfirmedWatch[] = [];
   #confirming: UnconfirmedWatch[] = [];
   /** An internal client that obtains their read index. No real connection has this id. */
-  readonly #asker: ClientPort = {
+  readonly #internal_client: ClientPort = {
     id: connectionId(0),
     send: (reply) => this.#onConfirmed(reply),
     refuse: () => undefined,
@@ -256,7 +256,11 @@ export class Watches {
     const { value } = first.watcher;
     const type = MessageType.ClientRequest;
     const message = { type, request, entry: entryOf(0), value, read: true };
-    this.#options.driver.dispatchClient(this.#asker, { type: 'client', connection: this.#asker.id, message });
+    this.#options.driver.dispatchClient(this.#internal_client, {
+      type: 'client',
+      connection: this.#internal_client.id,
+      message,
+    });
   }
 
   /**
@@ -281,7 +285,7 @@ export class Watches {
       if (first !== undefined && this.#isOpen(first.watcher)) this.#pass(first.watcher, reply);
       this.#new.unshift(...others);
     } else {
-      this.#options.driver.clientClosed(this.#asker);
+      this.#options.driver.clientClosed(this.#internal_client);
       for (const { watcher } of confirmed) if (this.#isOpen(watcher)) this.#pass(watcher, reply);
     }
   }

@@ -17,7 +17,7 @@ import type { Counters } from '../common/counters.js';
 import type { Log } from '../common/logging.js';
 import type { Application } from '../app/runtime/application.js';
 import type { SentResponses } from '../app/runtime/divergence/sent-responses.js';
-import { answerFor, asksForAnswer, asksForDigests, digestsFor } from '../app/runtime/divergence/digests.js';
+import { answerFor, isResponseQuery, isDigestQuery, digestsFor } from '../app/runtime/divergence/digests.js';
 import type { Driver } from '../driver/driver.js';
 import type { Watches } from '../driver/watches.js';
 import { peerAddress } from '../cluster/common/listening.js';
@@ -153,11 +153,11 @@ class ClientRequests {
             'client first connected to; create a new client to use it';
           return connection.refuse('not-allowed', text, message.request);
         }
-        if (asksForDigests(message)) {
+        if (isDigestQuery(message)) {
           connection.send(digestsFor(message, state, sent_responses));
           return;
         }
-        if (asksForAnswer(message)) {
+        if (isResponseQuery(message)) {
           connection.send(answerFor(message, state.clients.answers));
           return;
         }

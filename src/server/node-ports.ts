@@ -35,7 +35,7 @@ export function nodePorts({ state, here, clock, socket, peers }: NodePortsOption
     send: (to, message, alone) => peers.send(to, message, alone),
     flush: () => socket.flush(),
     drain: (done) => void socket.drain().then(done),
-    askPort: (agent, onAnswer) => probePort(here, place(agent), onAnswer),
+    queryPort: (agent, onAnswer) => probePort(here, place(agent), onAnswer),
     fetchLog: (peer, taker) =>
       fetchLog({
         ...taker,

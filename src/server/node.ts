@@ -462,7 +462,7 @@ export class Node implements StatusSource {
       after: afterTimeout,
       driver: this.#driver,
       replies: this.#backup_sync,
-      ask: (index, reads) => application.read(index, reads),
+      submit: (index, reads) => application.read(index, reads),
       onNote: (code) => this.#refused.count(code),
     });
   }
@@ -535,7 +535,7 @@ export class Node implements StatusSource {
       app: application,
       check: application.answers,
       record,
-      ask: queryDigests,
+      query: queryDigests,
       recorder: this.#responses,
       is_replica: this.#recovered.options.members_write === true,
       newestState: () => snapshots.newest,

@@ -41,7 +41,7 @@ function stalled(): {
       send: (_to, message) => sent.push(message),
       flush: noop,
       drain: (done) => done(),
-      askPort: () => noop,
+      queryPort: () => noop,
       fetchLog: () => ({ cancel: noop, pause: noop, resume: noop }),
     },
     callbacks: {
@@ -62,7 +62,7 @@ function stalled(): {
       },
       onNote: (code) => notes.push(code),
     },
-    transfer: { ask: () => undefined, take: () => Promise.resolve(undefined) },
+    transfer: { request: () => undefined, take: () => Promise.resolve(undefined) },
     limited_log: limitedLog(
       (_level, code) => logged.push(code),
       () => 0,

@@ -26,7 +26,7 @@ class Fixture {
       return () => (this.#timers = this.#timers.filter((other) => other !== wait));
     },
     now_ms: () => this.now_ms,
-    ask: (leader, onAnswer) => {
+    query: (leader, onAnswer) => {
       const check: PortCheck = { leader, started_ms: this.now_ms, answer: onAnswer, ended: false };
       this.checks.push(check);
       return () => (check.ended = true);

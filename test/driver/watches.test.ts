@@ -88,7 +88,7 @@ class FakeNode {
       clientEnded: ({ id }) => this.ended.push(id),
       clientClosed: () => undefined,
     },
-    ask: (_index, reads) => this.submitted.push(...reads),
+    submit: (_index, reads) => this.submitted.push(...reads),
     onNote: (code) => this.notes.push(code),
   });
 

@@ -125,7 +125,7 @@ describe('keep, the log client of a node with a cluster key', () => {
   /** Forces a reconnection, which needs the credentials file, by using the session from another client. */
   async function expectToConnectAgain(): Promise<void> {
     const other = peersOf(agent).ownClient({ id: session, no: 1_000 });
-    await other.ask('in its name', false);
+    await other.submit('in its name', false);
     other.close();
     expect(await eventually('a response', () => log_client.request('again'))).to.equal('again');
   }

@@ -30,7 +30,7 @@ export interface LabClient {
   /** The highest request number used. */
   no: number;
   /** Oldest first. */
-  asked: PendingRequest[];
+  requested: PendingRequest[];
   /** The port from the last redirect. */
   elsewhere: string | undefined;
   /** Received responses, by entry. */
@@ -56,9 +56,9 @@ export class Clients {
     if (known?.at === agent) return known;
     const connection = ++this.#connections;
     const fresh = { at: agent, last: agent, connection, elsewhere: undefined };
-    const client = known ?? { ...fresh, name, id: 0, no: 0, asked: [], responses: new Map() };
+    const client = known ?? { ...fresh, name, id: 0, no: 0, requested: [], responses: new Map() };
     Object.assign(client, fresh);
-    for (const asked of client.asked) asked.sent = false;
+    for (const request of client.requested) request.sent = false;
     this.#all.set(name, client);
     return client;
   }
@@ -75,13 +75,13 @@ export class Clients {
   /** Closes a client's connection and abandons its requests. */
   close(client: LabClient): void {
     client.at = undefined;
-    client.asked = [];
+    client.requested = [];
   }
 
   onRequest(client: LabClient, no: number, value: string): void {
     client.no = Math.max(client.no, no);
-    const again = client.asked.find((one) => one.no === no);
-    if (again === undefined) client.asked.push({ no, value, sent: true });
+    const again = client.requested.find((one) => one.no === no);
+    if (again === undefined) client.requested.push({ no, value, sent: true });
     else again.sent = true;
   }
 
@@ -97,7 +97,7 @@ export class Clients {
         return;
       case MessageType.ClientResponse:
         if (message.read !== true) client.responses.set(message.entry, textOf(message.value));
-        client.asked = client.asked.filter(({ no }) => no !== message.request.no);
+        client.requested = client.requested.filter(({ no }) => no !== message.request.no);
         return;
       case MessageType.Error:
         return refused(client, message.request.no, message.error);
@@ -109,8 +109,8 @@ export class Clients {
 
 /** Handles an Error. A retry with the same number reveals the request's outcome. */
 function refused(client: LabClient, no: number, error: string): void {
-  const asked = client.asked.find((one) => one.no === no);
-  if (asked === undefined) return;
-  if (AGAIN.some((code) => error.startsWith(`${code}:`))) asked.sent = false;
-  else client.asked = client.asked.filter((one) => one !== asked);
+  const request = client.requested.find((one) => one.no === no);
+  if (request === undefined) return;
+  if (AGAIN.some((code) => error.startsWith(`${code}:`))) request.sent = false;
+  else client.requested = client.requested.filter((one) => one !== request);
 }

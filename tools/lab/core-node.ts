@@ -71,7 +71,7 @@ export class CoreNode {
     if (event.type !== 'client' || event.message.type !== MessageType.ClientRequest) return;
     const { request, read } = event.message;
     const id = this.state.clients.connections.get(event.connection)?.session ?? request.id;
-    if (read === true) this.checker.readAsked(this.self, { ...request, id });
+    if (read === true) this.checker.onReadRequest(this.self, { ...request, id });
   }
 
   #carryOut(effect: Effect): void {

@@ -115,11 +115,11 @@ function streamOf({ nodes, network }: Scenario, { self, up, paused, state }: Cor
  * Returns the next action of a client with pending requests: follow a redirect, resend, or try another node.
  */
 function nextClientAction(
-  { name, at, last, id, asked, elsewhere }: LabClient,
+  { name, at, last, id, requested: request, elsewhere }: LabClient,
   nodes: readonly CoreNode[],
 ): { after_ms: number; command: string } | undefined {
-  if (asked.length === 0) return undefined;
-  const next = asked.find(({ sent }) => !sent);
+  if (request.length === 0) return undefined;
+  const next = request.find(({ sent }) => !sent);
   const connect = (agent: number): string => `client ${name} ${agent} connect${id === 0 ? '' : ` id=${id}`}`;
   const awake = nodes.filter(({ up, paused }) => up && !paused).map(({ self }) => Number(self));
   const other = awake.find((agent) => agent > last) ?? awake.find((agent) => agent !== last);

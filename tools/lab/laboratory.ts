@@ -137,7 +137,7 @@ export class Laboratory implements View {
     return (
       this.ahead === undefined &&
       network.transit.length === 0 &&
-      clients.all.every(({ asked }) => asked.length === 0) &&
+      clients.all.every(({ requested: request }) => request.length === 0) &&
       up.filter(({ state }) => state.proposer.term !== undefined).length === 1 &&
       up.every(({ paused, state }) => !paused && state.learner.committed === first?.state.learner.committed)
     );

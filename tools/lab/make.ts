@@ -58,8 +58,8 @@ export function decree(value: string, id = 65537, no = 1): Decree {
 export { NO_OP };
 
 export function accepted_at(r: number, what: Decree): RoundValue {
-  const { value, ...asked } = what;
-  return { round: round(r), value: textOf(value), request: asked };
+  const { value, ...request } = what;
+  return { round: round(r), value: textOf(value), request };
 }
 
 export function prepare(e: number, r: number): Prepare {
@@ -96,10 +96,10 @@ export function nack(r: number, promised: number, leader?: Address): Nack {
 }
 
 export function acceptRequest(e: number, r: number, what: Decree, committed = 0): AcceptRequest {
-  const { value, ...asked } = what;
+  const { value, ...request } = what;
   return {
     type: MessageType.AcceptRequest,
-    request: asked,
+    request,
     entry: entry(e),
     round: round(r),
     value,
@@ -108,8 +108,8 @@ export function acceptRequest(e: number, r: number, what: Decree, committed = 0)
 }
 
 export function accepted(e: number, r: number, what: Decree, preceding = 0): Accepted {
-  const { value, ...asked } = what;
-  return { type: MessageType.Accepted, request: asked, entry: entry(e), round: round(r), value, preceding };
+  const { value, ...request } = what;
+  return { type: MessageType.Accepted, request, entry: entry(e), round: round(r), value, preceding };
 }
 
 export function heartbeat(from: number, r: number, committed = 0): Heartbeat {

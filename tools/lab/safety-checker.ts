@@ -41,7 +41,7 @@ function keyOf(decree: Decree): string {
  * `before` is the highest entry acknowledged when the read arrived. Its latest result reflects all entries
  * below `index`.
  */
-interface AskedRead {
+interface RequestedRead {
   readonly before: number;
   index: number;
 }
@@ -67,9 +67,9 @@ export class SafetyChecker {
   /** The highest entry acknowledged to any client. */
   #answered = -1;
   readonly #responses = new Map<Entry, string>();
-  readonly #reads = new Map<string, AskedRead>();
+  readonly #reads = new Map<string, RequestedRead>();
   /** Reads passed to applications, by agent and ticket. */
-  readonly #tickets = new Map<string, { readonly read: AskedRead; index: number }>();
+  readonly #tickets = new Map<string, { readonly read: RequestedRead; index: number }>();
 
   /** Handles a violation. Replace it to continue instead of throwing. */
   onUnsafe: (error: UnsafeError) => void = (error) => {
@@ -88,7 +88,7 @@ export class SafetyChecker {
     if (!request.noset && !this.#responses.has(entry)) this.#responses.set(entry, nameOf(request));
   }
 
-  readAsked(agent: AgentIndex, { id, no }: Request): void {
+  onReadRequest(agent: AgentIndex, { id, no }: Request): void {
     this.#reads.set(`${agent}: ${id}/${no}`, { before: this.#answered, index: 0 });
   }
 
@@ -103,8 +103,8 @@ export class SafetyChecker {
 
   /** Records the application's result, which may reach the client much later. */
   readResult(agent: AgentIndex, ticket: ReadTicket): void {
-    const asked = this.#tickets.get(`${agent}: ${ticket}`);
-    if (asked !== undefined) asked.read.index = Math.max(asked.read.index, asked.index);
+    const request = this.#tickets.get(`${agent}: ${ticket}`);
+    if (request !== undefined) request.read.index = Math.max(request.read.index, request.index);
   }
 
   /** Checks a read's result when it is sent to the client. */

@@ -241,7 +241,7 @@ export class LoadClient {
       : 'unknown';
     // A retry in an expired session would be rejected forever.
     if (no === 0 || code === 'not-connected' || code === 'session-expired') return this.#onProblem(code);
-    if (certainty === 'unknown') return this.#askAgain(no, code);
+    if (certainty === 'unknown') return this.#resend(no, code);
     const due_ms = this.#release(no);
     if (due_ms !== undefined) this.#options.onRefused(this, code, due_ms, this.#now_ms);
     else this.#options.onNote('answer-to-none');
@@ -267,7 +267,7 @@ export class LoadClient {
    * Retries a request with an unknown outcome under the same number. A former leader responds with a
    * redirect.
    */
-  #askAgain(no: number, code: string): void {
+  #resend(no: number, code: string): void {
     this.#options.onNote(code);
     const socket = this.#socket;
     setTimeout(() => {

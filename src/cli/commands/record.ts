@@ -79,8 +79,8 @@ async function fetchRecording(
   timeout_ms: number,
   credentials: Credentials | undefined,
 ): Promise<string> {
-  const asking = { timeout_ms, max_bytes: MAX_RECORDING_BYTES, credentials };
-  const { code, body } = await fetchText(node, '/recording', asking).catch((error: unknown) => {
+  const options = { timeout_ms, max_bytes: MAX_RECORDING_BYTES, credentials };
+  const { code, body } = await fetchText(node, '/recording', options).catch((error: unknown) => {
     throw new CommandFailure(`${formatAddress(node)}: ${explainHttp(error, timeout_ms, credentials)}`);
   });
   if (code === 200) return body;

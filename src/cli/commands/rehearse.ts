@@ -68,12 +68,12 @@ function textOf(found: Rehearsal, against: string, app: string): string {
 
 /** Describes a failed snapshot round trip. */
 function formatRoundTrip({ round_trip }: Rehearsal, app: string): string {
-  const { at = 0, first, asked = '' } = round_trip ?? {};
+  const { at = 0, first, asked: request = '' } = round_trip ?? {};
   if (first === undefined) return '';
   const { entry, without, answer } = first;
   return (
     `Saving and loading loses state: a new process that loaded the snapshot of "${app}" at entry ${at.toLocaleString('en')} ` +
-    `responds differently to entry ${entry.toLocaleString('en')}: ${short(asked)}\n` +
+    `responds differently to entry ${entry.toLocaleString('en')}: ${short(request)}\n` +
     `  without save and load  ${short(without)}\n  with save and load     ${short(answer)}\n`
   );
 }

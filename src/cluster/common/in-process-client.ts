@@ -50,7 +50,7 @@ export class InProcessClient {
    * Sends a write, or a read if `read` is set, and resolves to the response. Resolves to undefined on
    * failure, in which case a write may still be logged.
    */
-  ask(text: string, read: boolean): Promise<string | undefined> {
+  submit(text: string, read: boolean): Promise<string | undefined> {
     // Fall back to a regular client, whose socket provides backpressure until the disk catches up.
     if (this.#driver.disk_is_behind) this.close();
     if (!this.#is_open) return Promise.resolve(undefined);

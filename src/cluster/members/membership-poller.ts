@@ -61,7 +61,7 @@ export class MembershipPoller {
     if (now_ms - this.#polled_ms < POLL_INTERVAL_MS) return;
     this.#polled_ms = now_ms;
     this.stop();
-    for (const { index, address } of this.#options.unreachable()) this.#ask(index, address);
+    for (const { index, address } of this.#options.unreachable()) this.#query(index, address);
   }
 
   /** Cancels all open requests. */
@@ -70,19 +70,19 @@ export class MembershipPoller {
     this.#pending.clear();
   }
 
-  #ask(index: AgentIndex, address: Address): void {
+  #query(index: AgentIndex, address: Address): void {
     const { here, identify, isAhead, onGreeting } = this.#options;
     const end = queryGreeting(here, address, identify(), (greeting) => {
       // No greeting arrives if another member now has that address, because a node authenticates to one
       // specific member.
-      if (greeting === undefined || isAhead(greeting)) return this.#askMembership(index, address);
+      if (greeting === undefined || isAhead(greeting)) return this.#queryMembership(index, address);
       this.#pending.delete(index);
       onGreeting(index, greeting);
     });
     this.#pending.set(index, end);
   }
 
-  #askMembership(index: AgentIndex, address: Address): void {
+  #queryMembership(index: AgentIndex, address: Address): void {
     const { here, origin, keyring, onUpdate } = this.#options;
     const keys = keyring();
     const end = queryMembership(here, address, keys && ownCredentials(keys), (answer) => {

@@ -20,12 +20,12 @@ export function chooseSwitchoverTarget(
   wanted: number | undefined,
 ): (SwitchoverTarget & { readonly ok: true }) | { readonly ok: false; readonly text: string } {
   const others = members.filter(({ id, role }) => id !== primary && role !== 'gone');
-  const asked = others.filter(({ id }) => wanted === undefined || id === wanted);
-  const reasons = asked.flatMap((member) => whyNoTarget(member, reports) ?? []);
+  const candidates = others.filter(({ id }) => wanted === undefined || id === wanted);
+  const reasons = candidates.flatMap((member) => whyNoTarget(member, reports) ?? []);
   const rank = ({ problem }: ReplicationMember): number => (problem === undefined ? 0 : 1);
   const [best] = reports
     .filter(({ node }) =>
-      asked.some((member) => member.id === node && whyNoTarget(member, reports) === undefined),
+      candidates.some((member) => member.id === node && whyNoTarget(member, reports) === undefined),
     )
     .toSorted((a, b) => rank(a) - rank(b) || a.behind - b.behind || a.node - b.node);
   if (best !== undefined) return { ok: true, node: best.node, session: best.session };

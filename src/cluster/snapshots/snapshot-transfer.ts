@@ -31,7 +31,7 @@ function isResumable(error: unknown): boolean {
 export class SnapshotTransfer {
   #incoming: IncomingSnapshot | undefined;
   /** The entry from which the log was last requested, by peer. */
-  readonly #asked = new Map<AgentIndex, Entry>();
+  readonly #requested = new Map<AgentIndex, Entry>();
   /** Whether another snapshot may replace the partly received one. */
   #may_restart = true;
   /** Serializes the parts, even across streams. */
@@ -78,10 +78,10 @@ export class SnapshotTransfer {
    * turn, so a second request to the same peer for the same entry means that none had the log or that
    * snapshot; then any snapshot is accepted.
    */
-  ask(peer: AgentIndex, first: Entry): Pick<SnapshotSink, 'partial'> | undefined {
+  request(peer: AgentIndex, first: Entry): Pick<SnapshotSink, 'partial'> | undefined {
     const { partial } = this;
-    this.#may_restart = this.#asked.get(peer) === first;
-    this.#asked.set(peer, first);
+    this.#may_restart = this.#requested.get(peer) === first;
+    this.#requested.set(peer, first);
     return partial !== undefined || this.#may_restart ? { partial } : undefined;
   }
 

@@ -185,9 +185,9 @@ export function applyEntry(epochs: Epochs, value: string, session: number): Appl
 
 /** Responds to a read-only request. */
 export function respondToEpochCheck(epochs: Epochs, value: string): string {
-  const [asked] = numbersOf(EPOCH_CHECK, value) ?? [];
-  if (asked === undefined) return FOREIGN;
-  return asked === epochs.epoch ? counts(epochs) : over(epochs);
+  const [checked_epoch] = numbersOf(EPOCH_CHECK, value) ?? [];
+  if (checked_epoch === undefined) return FOREIGN;
+  return checked_epoch === epochs.epoch ? counts(epochs) : over(epochs);
 }
 
 /**

@@ -35,10 +35,10 @@ export class ChunkSender {
     const { part } = effect;
     if (part <= this.#counted) return this.#answer;
     this.#last = Math.max(part, this.#last);
-    const asked = this.#early.get(part) ?? this.#request(effect, part);
+    const request = this.#early.get(part) ?? this.#request(effect, part);
     const is_in_turn = !this.#early.delete(part) && this.#last === part;
     void this.#sendAhead(effect).catch(() => undefined);
-    const answer = await asked;
+    const answer = await request;
     return this.#counts(part, answer) || is_in_turn ? answer : this.#resynchronize(effect);
   }
 

@@ -72,18 +72,18 @@ export class LogClient {
 
   /** Submits a read-only request. Resolves to undefined if there was no response. */
   read(text: string): Promise<string | undefined> {
-    return this.#ask(text, true);
+    return this.#submit(text, true);
   }
 
   /** Submits a log entry. Resolves to undefined if there was no response; the entry may still be chosen. */
   request(text: string): Promise<string | undefined> {
-    return this.#ask(text, false);
+    return this.#submit(text, false);
   }
 
-  #ask(text: string, read: boolean): Promise<string | undefined> {
+  #submit(text: string, read: boolean): Promise<string | undefined> {
     const client = this.#client;
-    if (!(client instanceof InProcessClient)) return this.#askOverSocket(client, text, read);
-    if (this.#closed || (client.is_open && this.#node.leads)) return client.ask(text, read);
+    if (!(client instanceof InProcessClient)) return this.#requestOverSocket(client, text, read);
+    if (this.#closed || (client.is_open && this.#node.leads)) return client.submit(text, read);
     client.close();
     try {
       this.#client = this.#newClient(client.session);
@@ -91,7 +91,7 @@ export class LogClient {
       // The client file is unreadable. The closed client retains the session until the next attempt.
       return this.#renewCredentials().then(() => undefined);
     }
-    return this.#askOverSocket(this.#client, text, read);
+    return this.#requestOverSocket(this.#client, text, read);
   }
 
   /** The cluster key may have been rotated. A client rereads its file for each connection. */
@@ -99,7 +99,7 @@ export class LogClient {
     await this.#node.credentials().catch(() => undefined);
   }
 
-  async #askOverSocket(client: Client, text: string, read: boolean): Promise<string | undefined> {
+  async #requestOverSocket(client: Client, text: string, read: boolean): Promise<string | undefined> {
     this.#open++;
     const answer = await (read ? client.read(text) : client.request(text)).catch(() => undefined);
     this.#open--;

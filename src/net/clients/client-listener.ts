@@ -288,11 +288,11 @@ class Listener implements ClientListener {
     }
     if (this.#authentication !== undefined) this.#authentication.enter(socket);
     else if (this.#ordinaryLeft() > 0) this.#admitOrdinary(socket);
-    else if (this.#mayAskForReserved(plainHost(socket.remoteAddress))) this.#putOnProbation(socket);
+    else if (this.#mayClaimReserved(plainHost(socket.remoteAddress))) this.#putOnProbation(socket);
     else this.#rejectSocket(socket);
   }
 
-  #mayAskForReserved(remote_address: string): boolean {
+  #mayClaimReserved(remote_address: string): boolean {
     return this.#taken.reserved < this.#reserved.slots && this.#reserved.addresses.has(remote_address);
   }
 

@@ -15,11 +15,11 @@ const REFRESH_MS = 1_000;
 function useCluster(): {
   answer: ClusterResponse | undefined;
   latest: ClusterView | undefined;
-  ask: () => void;
+  refresh: () => void;
 } {
   const [answer, setAnswer] = useState<ClusterResponse>();
   const [latest, setLatest] = useState<ClusterView>();
-  const ask = useCallback(() => {
+  const refresh = useCallback(() => {
     void fetchCluster().then((response) => {
       setAnswer(response);
       if (response.ok) setLatest(response.view);
@@ -27,10 +27,10 @@ function useCluster(): {
   }, []);
   useEffect(() => {
     const isRefused = answer?.ok === false && answer.wants_token;
-    if (answer === undefined) ask();
+    if (answer === undefined) refresh();
     if (isRefused) return undefined;
     const poll = (): void => {
-      if (!document.hidden) ask();
+      if (!document.hidden) refresh();
     };
     const timer = setTimeout(poll, REFRESH_MS);
     document.addEventListener('visibilitychange', poll);
@@ -38,8 +38,8 @@ function useCluster(): {
       clearTimeout(timer);
       document.removeEventListener('visibilitychange', poll);
     };
-  }, [answer, ask]);
-  return { answer, latest, ask };
+  }, [answer, refresh]);
+  return { answer, latest, refresh };
 }
 
 /** Whether the leader is not ready, so that no request can be served. */
@@ -157,13 +157,13 @@ function Events({ view }: { view: ClusterView }): JSX.Element {
 }
 
 export function Live(): JSX.Element {
-  const { answer, latest, ask } = useCluster();
+  const { answer, latest, refresh } = useCluster();
   const problem = answer?.ok === false ? answer : undefined;
   const title = problem?.error ?? (latest && headline(latest)) ?? 'Loading';
   useEffect(() => {
     document.title = `${title} · paxosd`;
   }, [title]);
-  if (problem?.wants_token === true) return <SignIn error={problem.error} onToken={ask} />;
+  if (problem?.wants_token === true) return <SignIn error={problem.error} onToken={refresh} />;
   return (
     <>
       <header class={severity(latest, problem)}>

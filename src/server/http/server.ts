@@ -114,13 +114,13 @@ async function answerTo(
     check === undefined ? refusalWithoutKey(request, open_to, names) : check.refusalTo(request, open_to);
   if (refusal !== undefined) return refusal;
   if (route === undefined) return notFound(path, [...Object.keys(routes), ...(requests?.paths ?? [])]);
-  const asked = method === 'HEAD' ? 'GET' : method;
-  if (!route.methods.includes(asked)) {
+  const route_method = method === 'HEAD' ? 'GET' : method;
+  if (!route.methods.includes(route_method)) {
     const allow = allowed(route.methods);
     return json(405, { error: `method ${method} is not allowed for ${path}; use ${allow}` }, { allow });
   }
   try {
-    return await route.answer({ method: asked, path, query: new URLSearchParams(query), headers });
+    return await route.answer({ method: route_method, path, query: new URLSearchParams(query), headers });
   } catch (error) {
     // A failing route must not crash the node.
     return json(500, { error: `cannot generate the response: ${(error as Error).message}` });

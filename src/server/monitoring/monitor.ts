@@ -71,7 +71,7 @@ export class Monitor {
       routes: () => peers.routes,
       self: () => this.report,
       has_key: here.prove !== undefined,
-      ask: (peer, onAnswer) => queryReport(here, peer, onAnswer),
+      query: (peer, onAnswer) => queryReport(here, peer, onAnswer),
       now_ms,
     });
   }

@@ -33,7 +33,7 @@ export interface StatusCollectorOptions {
   /** Whether the cluster has a key. */
   readonly has_key: boolean;
   /** Requests a member's report. Calls `onAnswer` once, with undefined on failure. */
-  readonly ask: (peer: Address, onAnswer: (report: string | undefined) => void) => () => void;
+  readonly query: (peer: Address, onAnswer: (report: string | undefined) => void) => () => void;
   readonly now_ms: () => number;
 }
 
@@ -49,7 +49,7 @@ export class StatusCollector {
   /** The last report of each member, by ID. */
   readonly #answers = new Map<number, Answer>();
   /** The cancel function of each open request. */
-  readonly #asked = new Map<AgentIndex, () => void>();
+  readonly #pending = new Map<AgentIndex, () => void>();
   #has_stopped = false;
   #last: { readonly at_ms: number; readonly text: Promise<string> } | undefined;
 
@@ -67,35 +67,35 @@ export class StatusCollector {
 
   stop(): void {
     this.#has_stopped = true;
-    for (const end of this.#asked.values()) end();
-    this.#asked.clear();
+    for (const end of this.#pending.values()) end();
+    this.#pending.clear();
   }
 
   async #gather(): Promise<ClusterView> {
     const { self, routes, now_ms } = this.#options;
-    if (!this.#has_stopped) await this.#askAll(routes());
+    if (!this.#has_stopped) await this.#queryAll(routes());
     this.#take(self());
     return this.#view(now_ms());
   }
 
   /** Resolves when all members have responded, or after `REPORT_TIMEOUT_MS`. */
-  #askAll(routes: readonly { readonly index: AgentIndex; readonly address: Address }[]): Promise<void> {
+  #queryAll(routes: readonly { readonly index: AgentIndex; readonly address: Address }[]): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, REPORT_TIMEOUT_MS);
       const done = (): void => {
-        if (this.#asked.size > 0) return;
+        if (this.#pending.size > 0) return;
         clearTimeout(timer);
         resolve();
       };
       for (const { index, address } of routes) {
-        if (this.#asked.has(index)) continue;
-        const end = this.#options.ask(address, (text) => {
-          this.#asked.delete(index);
+        if (this.#pending.has(index)) continue;
+        const end = this.#options.query(address, (text) => {
+          this.#pending.delete(index);
           const report = text === undefined ? undefined : readReport(text);
           if (report?.member === index + 1) this.#take(report);
           done();
         });
-        this.#asked.set(index, end);
+        this.#pending.set(index, end);
       }
       done();
     });
@@ -165,10 +165,10 @@ function memberView(
 
 /** Combines the primary's statistics with the reporting node's own fields, such as its proxy ports. */
 function keptView(reports: ReadonlyMap<number, SelfReport>, { self, members }: MemberList): KeptView | null {
-  const asked = reports.get(self)?.kept;
-  if (asked === undefined || asked === null) return null;
+  const own_status = reports.get(self)?.kept;
+  if (own_status === undefined || own_status === null) return null;
   const primary = members.find(({ id, address }) => reports.get(id)?.kept?.runs_on === address);
-  const { runs_on, ...own } = asked;
+  const { runs_on, ...own } = own_status;
   const member = primary?.id ?? members.find(({ address }) => address === runs_on)?.id ?? null;
   const { since_ms, held_back, starts, epoch, unkept, connections } =
     reports.get(member ?? self)?.kept ?? own;

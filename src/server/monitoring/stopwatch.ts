@@ -53,7 +53,7 @@ export class Stopwatch {
   readonly #timed = new Map<ConnectionId, Timed[]>();
   readonly #voted = new StageTimer();
   readonly #applied = new StageTimer();
-  #asked = 0;
+  #requests = 0;
   #round = -1;
   #used: number | undefined;
   #flushing_ms: number | undefined;
@@ -63,7 +63,7 @@ export class Stopwatch {
   }
 
   /** Call for each client message. */
-  asked(connection: ConnectionId, message: ClientConnectRequest | ClientRequest): void {
+  onRequest(connection: ConnectionId, message: ClientConnectRequest | ClientRequest): void {
     if (message.type !== MessageType.ClientRequest) return;
     const { request } = message;
     if (request.noset) {
@@ -71,9 +71,9 @@ export class Stopwatch {
       return;
     }
     this.requests[message.read === true ? 'read' : 'write']++;
-    const asked = this.#asked++;
-    const isMany = asked >= TIMED_PER_SECOND;
-    if (isMany && asked % SAMPLED_ONE_IN !== 0) return;
+    const request_no = this.#requests++;
+    const isMany = request_no >= TIMED_PER_SECOND;
+    if (isMany && request_no % SAMPLED_ONE_IN !== 0) return;
     const timed = { no: request.no, came_ms: this.#now_ms(), weight: isMany ? SAMPLED_ONE_IN : 1 };
     const others = this.#timed.get(connection);
     if (others === undefined) this.#timed.set(connection, [timed]);
@@ -158,7 +158,7 @@ export class Stopwatch {
 
   /** Starts a new second, which resets sampling and the recent latencies. */
   tick(): void {
-    this.#asked = 0;
+    this.#requests = 0;
     this.recent.total.clear();
     this.recent.flush.clear();
   }

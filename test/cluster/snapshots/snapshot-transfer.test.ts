@@ -82,7 +82,7 @@ describe('receiving a snapshot (spec.md, "Installing a snapshot")', () => {
     const snapshots = await open(storage.clone());
     const transfer = new SnapshotTransfer(snapshots, () => undefined);
     transfer.resume((await snapshots.resume(entry(0)))!);
-    expect(transfer.ask(PEER, entry(0))).to.deep.equal({
+    expect(transfer.request(PEER, entry(0))).to.deep.equal({
       partial: { snapshot: parts[0]!.snapshot, offset: 2 * PART_BYTES },
     });
     expect(transfer.status).to.deep.equal({ entry: AT, bytes: 2 * PART_BYTES, total_bytes: 3 * PART_BYTES });
@@ -119,8 +119,8 @@ describe('receiving a snapshot (spec.md, "Installing a snapshot")', () => {
       const transfer = new SnapshotTransfer(await open(storage), () => undefined);
       const streams: number[] = [];
       for (let isOver = false; !isOver && streams.length < 3;) {
-        transfer.ask(PEER, entry(0));
-        transfer.ask(PEER, entry(0));
+        transfer.request(PEER, entry(0));
+        transfer.request(PEER, entry(0));
         const { offset = 0 } = transfer.partial ?? {};
         streams.push(offset);
         const rest = parts.filter((part) => offset === 0 || (part.file === 'app' && part.offset >= offset));
@@ -173,18 +173,23 @@ describe('receiving a snapshot (spec.md, "Installing a snapshot")', () => {
     const storage = await newDisk();
     const transfer = new SnapshotTransfer(await open(storage), () => undefined);
     const [A, B] = [agentIndex(1), agentIndex(2)];
-    expect([transfer.ask(A, entry(3)), transfer.ask(B, entry(3))]).to.deep.equal([undefined, undefined]);
-    expect(transfer.ask(A, entry(3)), 'no peer has the log').to.deep.equal({ partial: undefined });
+    expect([transfer.request(A, entry(3)), transfer.request(B, entry(3))]).to.deep.equal([
+      undefined,
+      undefined,
+    ]);
+    expect(transfer.request(A, entry(3)), 'no peer has the log').to.deep.equal({ partial: undefined });
     const parts = await partsOfOther();
     for (const part of parts.slice(0, 3)) await transfer.take(part);
     const partial = { snapshot: parts[0]!.snapshot, offset: 5 };
     const others = parts.map((part) => ({ ...part, snapshot: '000000000000009-0badcafe' }));
 
     // B has a different snapshot. A may return, so B's snapshot is accepted only on the second request.
-    expect(transfer.ask(B, entry(4)), 'the request is for the partial snapshot').to.deep.equal({ partial });
+    expect(transfer.request(B, entry(4)), 'the request is for the partial snapshot').to.deep.equal({
+      partial,
+    });
     expect(await transfer.take(others[0]!).catch(String)).to.contain("the peer's snapshot differs");
     expect(transfer.partial).to.deep.equal(partial);
-    expect(transfer.ask(B, entry(4))).to.deep.equal({ partial });
+    expect(transfer.request(B, entry(4))).to.deep.equal({ partial });
     for (const part of others.slice(0, 3)) await transfer.take(part);
     expect(transfer.partial).to.deep.equal({ ...partial, snapshot: others[0]!.snapshot });
     expect(filesOn(storage).some((path) => path.includes(partial.snapshot))).to.equal(false);

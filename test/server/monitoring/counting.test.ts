@@ -54,7 +54,7 @@ describe('monitoring: the stopwatch', () => {
     const watch = new Stopwatch(() => now_ms);
     const connection = connectionId(1);
     const send = (no: number): void =>
-      watch.asked(connection, {
+      watch.onRequest(connection, {
         type: MessageType.ClientRequest,
         request: request(1, no),
         entry: entry(0),
@@ -83,7 +83,12 @@ describe('monitoring: the stopwatch', () => {
     const watch = new Stopwatch(() => 0);
     const connection = connectionId(1);
     const sent = request(1, 1);
-    watch.asked(connection, { type: MessageType.ClientRequest, request: sent, entry: entry(0), value: '' });
+    watch.onRequest(connection, {
+      type: MessageType.ClientRequest,
+      request: sent,
+      entry: entry(0),
+      value: '',
+    });
     watch.replied(connection, {
       type: MessageType.Error,
       request: sent,

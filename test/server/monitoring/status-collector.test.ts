@@ -77,7 +77,7 @@ function collectorWith(
     routes: () => [1, 2].map((index) => ({ index: agentIndex(index), address: ADDRESSES[index]! })),
     self: () => reportOf(1, own),
     has_key,
-    ask: (peer, onAnswer) => {
+    query: (peer, onAnswer) => {
       queried.push(formatAddress(peer));
       const member = ADDRESSES.indexOf(peer) + 1;
       queueMicrotask(() => onAnswer(responses[member]));

@@ -160,7 +160,7 @@ export class Incarnation implements Core {
       driver,
       clock,
       after,
-      ask: (index, reads) => this.#app.read(index, reads),
+      submit: (index, reads) => this.#app.read(index, reads),
       onNote: (code) => this.#world.counters.add(`watches ended: ${code}`),
     });
   }
@@ -499,6 +499,6 @@ export class Incarnation implements Core {
 
 /** Without snapshots there is nothing to receive. */
 const NO_SNAPSHOTS: SnapshotReceiver = {
-  ask: () => undefined,
+  request: () => undefined,
   take: () => Promise.reject(new Error('no snapshot was requested')),
 };

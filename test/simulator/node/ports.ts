@@ -54,7 +54,7 @@ export class SimulatedPorts implements Ports {
   }
 
   /** As with TCP, a process that has recovered listens even while it is paused. */
-  askPort(agent: AgentIndex, onResult: (status: PortStatus) => void): () => void {
+  queryPort(agent: AgentIndex, onResult: (status: PortStatus) => void): () => void {
     const { network, random } = this.process.world;
     const here = this.process.machine.index;
     const reaches = !network.isCut(here, agent) && !network.isCut(agent, here);

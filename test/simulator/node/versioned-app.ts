@@ -121,7 +121,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
       recorder: this.#recorder,
       app: this.#application,
       check: this.#application.answers,
-      ask: this.#queryDigests,
+      query: this.#queryDigests,
       newestState: () => snapshots.newest,
     });
   }

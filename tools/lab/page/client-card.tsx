@@ -13,20 +13,21 @@ export function ClientCard({ bench }: { readonly bench: Workbench }): JSX.Elemen
   const { clients, nodes } = bench.lab.scenario;
   const client = clients.get(NAME);
   const others = clients.all.filter(
-    ({ name, asked, responses: response }) => name !== NAME && asked.length + response.size > 0,
+    ({ name, requested: request, responses: response }) =>
+      name !== NAME && request.length + response.size > 0,
   );
   const awake = nodes.find(({ up, paused }) => up && !paused);
   const text = value === '' ? suggested(bench, client?.no ?? 0) : value;
-  const ask = `client ${NAME} request no=${(client?.no ?? 0) + 1} value=${quoted(text)}`;
+  const command = `client ${NAME} request no=${(client?.no ?? 0) + 1} value=${quoted(text)}`;
   const send = (event: Event): void => {
     event.preventDefault();
     setValue('');
-    if (client?.at !== undefined) return bench.act(ask);
+    if (client?.at !== undefined) return bench.act(command);
     const id = client === undefined || client.id === 0 ? '' : ` id=${client.id}`;
-    bench.act(`client ${NAME} ${awake?.self ?? 0} connect${id}`, ask);
+    bench.act(`client ${NAME} ${awake?.self ?? 0} connect${id}`, command);
   };
   return (
-    <form class={`client ${bench.lab.isWanted(ask) ? 'wanted' : ''}`} onSubmit={send} aria-label="Client">
+    <form class={`client ${bench.lab.isWanted(command) ? 'wanted' : ''}`} onSubmit={send} aria-label="Client">
       <b>Client</b>
       <span class="said">{statusText(client)}</span>
       {others.map((one) => (
@@ -50,13 +51,13 @@ export function ClientCard({ bench }: { readonly bench: Workbench }): JSX.Elemen
 
 function statusText(client: LabClient | undefined): string {
   if (client === undefined) return '';
-  if (client.asked.length > 0) return 'waiting for a response';
+  if (client.requested.length > 0) return 'waiting for a response';
   const response = [...client.responses.values()].at(-1);
   return response === undefined ? '' : `received: “${response}”`;
 }
 
 /** Returns the default value: the lesson's, or else successive letters. */
-function suggested({ lab }: Workbench, asked: number): string {
+function suggested({ lab }: Workbench, request: number): string {
   const planned = /^client .* value=(\S+)$/.exec(lab.ahead?.yours === true ? lab.ahead.command : '')?.[1];
-  return planned ?? String.fromCharCode('a'.charCodeAt(0) + (asked % 26));
+  return planned ?? String.fromCharCode('a'.charCodeAt(0) + (request % 26));
 }

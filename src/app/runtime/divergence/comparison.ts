@@ -52,7 +52,7 @@ export interface ComparisonOptions {
   readonly newestState: () => Entry;
   /** Whether the application is the replica process, which verifies each entry itself. */
   readonly is_replica?: boolean;
-  readonly ask: typeof queryDigests;
+  readonly query: typeof queryDigests;
   /** Records the responses while this node leads. */
   readonly recorder: Pick<ResponseRecorder, 'start' | 'stop'>;
   /** This node's resolved listen address. */
@@ -142,7 +142,7 @@ export class Comparison {
     this.#skip(answers.answered);
     const first = this.#next;
     const own = readDigests(digestsOf(answers, first, MAX_DIGESTS));
-    const theirs = own.length === 0 ? [] : await this.#ask(leader, first, own.length);
+    const theirs = own.length === 0 ? [] : await this.#query(leader, first, own.length);
     if (run !== app.runs || answers.app !== 'attached') return false;
     const length = Math.min(own.length, theirs.length);
     const at = theirs.findIndex(
@@ -170,7 +170,7 @@ export class Comparison {
     // meantime.
     const first = entryOf(Math.min(next, app.unknown ?? next));
     if (first >= committed) return false;
-    const theirs = await this.#ask(leader, first, Math.min(MAX_DIGESTS, committed - first));
+    const theirs = await this.#query(leader, first, Math.min(MAX_DIGESTS, committed - first));
     this.#record(first, theirs);
     this.#learnt = entryOf(Math.max(this.#learnt, first + theirs.length));
     return first === next && theirs.length > 0 && this.#learnt < committed;
@@ -183,7 +183,7 @@ export class Comparison {
     const { state, app } = this.#options;
     const { voters } = state.learner.membership;
     for (const voter of voters)
-      if (voter !== state.config.self) this.#record(first, await this.#ask(voter, first, MAX_DIGESTS));
+      if (voter !== state.config.self) this.#record(first, await this.#query(voter, first, MAX_DIGESTS));
     return app.unknown !== first;
   }
 
@@ -198,7 +198,7 @@ export class Comparison {
   async #recheck(leader: AgentIndex, { entry, digest }: Difference): Promise<boolean> {
     const { app, check, record, newestState } = this.#options;
     if (check.verdict === 'unsteady') return false;
-    const [theirs = 0] = await this.#ask(leader, entry, 1);
+    const [theirs = 0] = await this.#query(leader, entry, 1);
     const is_matching = theirs === digest;
     const state = newestState();
     const isPast = state > Math.max(entry, this.#tried_state);
@@ -212,12 +212,12 @@ export class Comparison {
   }
 
   /** Resolves to an empty list if the peer does not respond. Never resolves after `stop`. */
-  #ask(leader: AgentIndex, entry: Entry, digests: number): Promise<readonly number[]> {
-    const { state, ask, here } = this.#options;
+  #query(leader: AgentIndex, entry: Entry, digests: number): Promise<readonly number[]> {
+    const { state, query, here } = this.#options;
     const peer = peerAddress(state, here, leader);
     if (peer === undefined) return Promise.resolve([]);
     return new Promise((resolve) => {
-      this.#cancelRequest = ask(here, peer, { entry, digests }, (text = '') => resolve(readDigests(text)));
+      this.#cancelRequest = query(here, peer, { entry, digests }, (text = '') => resolve(readDigests(text)));
     });
   }
 

@@ -46,11 +46,11 @@ export function readDigests(text: string): number[] {
   return Array.from({ length: Math.floor(bytes.length / 4) }, (_, i) => bytes.readUInt32BE(4 * i));
 }
 
-export function asksForDigests(message: Message): message is ClientRequest {
+export function isDigestQuery(message: Message): message is ClientRequest {
   return message.type === MessageType.ClientRequest && message.request.noset && message.digests !== undefined;
 }
 
-export function asksForAnswer(message: Message): message is ClientRequest {
+export function isResponseQuery(message: Message): message is ClientRequest {
   return message.type === MessageType.ClientRequest && message.request.noset && message.answer === true;
 }
 

@@ -307,9 +307,9 @@ function decodeName(name: string): string | undefined {
 }
 
 function log({ forwarder, key, signal }: RequestContext, value: string): Promise<Answered | Refused> {
-  const ask = () =>
+  const send = () =>
     key === undefined ? forwarder.request(value, signal) : forwarder.requestOnce(key, value);
-  return outcomeOf(ask, key === undefined ? 'write' : 'keyed');
+  return outcomeOf(send, key === undefined ? 'write' : 'keyed');
 }
 
 type Kind = 'read' | 'write' | 'keyed';
@@ -319,11 +319,11 @@ type Kind = 'read' | 'write' | 'keyed';
  * only if it needs it to determine the outcome, which never applies to reads.
  */
 async function outcomeOf(
-  ask: () => Promise<Partial<Reply> & Pick<Reply, 'value' | 'id' | 'no'>>,
+  send: () => Promise<Partial<Reply> & Pick<Reply, 'value' | 'id' | 'no'>>,
   kind: Kind,
 ): Promise<Answered | Refused> {
   try {
-    const { value, entry, ...asked } = await ask();
+    const { value, entry, ...asked } = await send();
     return { value, ...(entry !== undefined && { entry }), ...(kind === 'keyed' && nameOf(asked, kind)) };
   } catch (error) {
     return refusalOf(error, kind);

@@ -65,7 +65,7 @@ interface SharedClient {
   readonly client: Client;
   users: number;
   /** Values of the pending keyed requests, by request number. */
-  readonly asked: Map<number, string>;
+  readonly requested: Map<number, string>;
 }
 
 /**
@@ -86,17 +86,17 @@ export class ClusterForwarder implements RequestForwarder {
 
   async request(value: string, signal: AbortSignal): Promise<Answer> {
     try {
-      return await this.#askAsSelf('write', (client) => client.request(value, { signal }));
+      return await this.#requestAsSelf('write', (client) => client.request(value, { signal }));
     } catch (error) {
       // An HTTP client has retried an earlier request of this session at another node.
-      const { code, asked } = error as RequestError;
+      const { code, asked: requested } = error as RequestError;
       if (code !== TAKEN_OVER) throw error;
-      return this.requestOnce(asked, value);
+      return this.requestOnce(requested, value);
     }
   }
 
   read(value: string, right: Right, signal: AbortSignal): Promise<Answer> {
-    return this.#askAsSelf(right, (client) => client.read(value, { signal, anywhere: true }));
+    return this.#requestAsSelf(right, (client) => client.read(value, { signal, anywhere: true }));
   }
 
   async *watch(value: string, right: Right, signal: AbortSignal, entry: number): AsyncGenerator<News, void> {
@@ -114,7 +114,7 @@ export class ClusterForwarder implements RequestForwarder {
     for (;;) {
       const left_ms = Math.max(1, until_ms - performance.now());
       try {
-        return await this.#askAs(key, value, left_ms);
+        return await this.#requestAs(key, value, left_ms);
       } catch (error) {
         // The session is also in use at another node. Both nodes succeed in turn.
         if ((error as RequestError).code !== TAKEN_OVER || performance.now() >= until_ms) throw error;
@@ -137,11 +137,11 @@ export class ClusterForwarder implements RequestForwarder {
     for (const { client } of this.#clients) client.close();
   }
 
-  async #askAsSelf(right: Right, ask: (client: Client) => Promise<Answer>): Promise<Answer> {
+  async #requestAsSelf(right: Right, send: (client: Client) => Promise<Answer>): Promise<Answer> {
     const shared = await this.#ownClient(right);
     return this.#use(shared, async ({ client }) => {
       try {
-        return await ask(client);
+        return await send(client);
       } catch (error) {
         // Retire the session: the HTTP client may retry at another node, which then takes the session over.
         if ((error as RequestError).certainty === 'unknown' && this.#isOwn(shared)) this.#own.delete(right);
@@ -157,7 +157,7 @@ export class ClusterForwarder implements RequestForwarder {
     return shared;
   }
 
-  async #askAs({ id, no }: Key, value: string, timeout_ms: number): Promise<Answer> {
+  async #requestAs({ id, no }: Key, value: string, timeout_ms: number): Promise<Answer> {
     const make = await this.#clientFactory('write');
     const { DefiniteError, isLoggable } = await import('paxosd/client');
     const refuse = (code: string, text: string): never => {
@@ -168,14 +168,14 @@ export class ClusterForwarder implements RequestForwarder {
       [...this.#clients].find(({ client }) => client.session?.id === id) ?? make({ id, no: no + 1 });
     // Its request numbers are now shared with HTTP clients, so the node must stop assigning them.
     if (this.#own.get('write') === shared) this.#own.delete('write');
-    return this.#use(shared, async ({ client, asked }) => {
-      if ((asked.get(no) ?? value) !== value)
+    return this.#use(shared, async ({ client, requested }) => {
+      if ((requested.get(no) ?? value) !== value)
         refuse('number-reused', 'a request with this key and a different value is pending');
-      asked.set(no, value);
+      requested.set(no, value);
       try {
         return await client.askAgain({ id, no, value }, { timeout_ms });
       } finally {
-        asked.delete(no);
+        requested.delete(no);
       }
     });
   }
@@ -192,7 +192,7 @@ export class ClusterForwarder implements RequestForwarder {
         timeout_ms: TIMEOUT_MS,
         ...(session && { session }),
       });
-      const shared: SharedClient = { client, users: 0, asked: new Map() };
+      const shared: SharedClient = { client, users: 0, requested: new Map() };
       if (this.#closed) client.close();
       this.#clients.add(shared);
       return shared;
@@ -203,10 +203,10 @@ export class ClusterForwarder implements RequestForwarder {
     return [...this.#own.values()].includes(shared);
   }
 
-  async #use<T>(shared: SharedClient, ask: (shared: SharedClient) => Promise<T>): Promise<T> {
+  async #use<T>(shared: SharedClient, send: (shared: SharedClient) => Promise<T>): Promise<T> {
     shared.users++;
     try {
-      return await ask(shared);
+      return await send(shared);
     } finally {
       this.#leave(shared);
     }

@@ -52,7 +52,7 @@ class Fixture {
       recorder: { start: () => undefined, stop: () => Promise.resolve() },
       here: { address: '127.0.0.1', port: '7001' },
       newestState: () => entry(this.newest_state),
-      ask: (_self, _peer, { entry: first, digests }, onAnswer) => {
+      query: (_self, _peer, { entry: first, digests }, onAnswer) => {
         this.requests.push(first);
         onAnswer(this.leader && digestsOf(this.leader.clients.answers, first, digests));
         return () => undefined;
