@@ -88,7 +88,7 @@ async function runPhases(context: Context, cluster: BenchCluster): Promise<Phase
   context.step('catching up');
   await node.start();
   const began_ms = performance.now();
-  const [had, target] = [await chosenOf(node), await chosenAt(roles)];
+  const [initial, target] = [await chosenOf(node), await chosenAt(roles)];
   const catching_up = untilItKnows(node, target);
   const during_per_s = await rateDuring(context, catching_up);
   const seconds = ((await catching_up) - began_ms) / 1000;
@@ -97,7 +97,7 @@ async function runPhases(context: Context, cluster: BenchCluster): Promise<Phase
   const after_per_s = await rateSoon(context);
   await generator.stop();
   await running;
-  return { before_per_s, without_per_s, during_per_s, after_per_s, missed: target - had, seconds };
+  return { before_per_s, without_per_s, during_per_s, after_per_s, missed: target - initial, seconds };
 }
 
 /** Resolves with the time at which the node's commit index reached `target`. */

@@ -68,7 +68,7 @@ export class NewDirectory {
     const snapshots = await Snapshots.open({
       storage: disk,
       directory: part,
-      draw: () => randomBytes(4).toString('hex'),
+      randomSuffix: () => randomBytes(4).toString('hex'),
       log: ignore,
     });
     const made = new NewDirectory(path, part, source ?? membersOf(identity).self, snapshots);

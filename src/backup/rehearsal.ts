@@ -59,9 +59,9 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
   const answers = new Answers(from);
   const directory = await mkdtemp(absolutePath(tmpdir(), 'paxosd-rehearse-'));
   const cancelCleanup = removeOnSignal(directory);
-  const halfway = new SnapshotRoundTrip(join(directory, 'state'), from, last, state);
+  const round_trip_check = new SnapshotRoundTrip(join(directory, 'state'), from, last, state);
   try {
-    await run(programs, options, { state, last, answers, halfway });
+    await run(programs, options, { state, last, answers, round_trip_check });
   } finally {
     await rm(directory, { recursive: true, force: true });
     cancelCleanup();
@@ -71,7 +71,7 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
     return stored && textOf(stored.decree.value);
   };
   const { compared, different, first } = answers;
-  const { found } = halfway;
+  const { found } = round_trip_check;
   const round_trip = found?.first ? { ...found, asked: await requestAt(found.first.entry) } : found;
   const result = { from, compared, different, ...(round_trip && { round_trip }) };
   if (first === undefined) return result;
@@ -140,7 +140,7 @@ interface Part {
   readonly state: LoadFile | undefined;
   readonly last: Entry;
   readonly answers: Answers;
-  readonly halfway: SnapshotRoundTrip;
+  readonly round_trip_check: SnapshotRoundTrip;
 }
 
 interface ProcessPart {
@@ -200,7 +200,7 @@ export function newProcess(
 async function run(
   programs: readonly [AppProgram, AppProgram],
   options: RehearsalOptions,
-  { state, last, answers, halfway }: Part,
+  { state, last, answers, round_trip_check }: Part,
 ): Promise<void> {
   const { backup } = options;
   const began_ms = Date.now();
@@ -211,25 +211,28 @@ async function run(
       const source = sourceOf(backup, committed, began_ms);
       const take = (entry: Entry, answer: string): void => {
         answers.take(no, entry, answer);
-        if (no === 1) halfway.keep(entry, answer);
+        if (no === 1) round_trip_check.keep(entry, answer);
         processes[other].wake();
         poll();
       };
       const part = { program: programs[no], source, state, take, fail };
       if (no === 0) return newProcess(part, options);
-      return newProcess({ ...part, ...savingHalfway(part, halfway, () => processes[1], poll) }, options);
+      return newProcess(
+        { ...part, ...savingHalfway(part, round_trip_check, () => processes[1], poll) },
+        options,
+      );
     };
     const poll = (): void => {
-      if (Math.min(...answers.done) > last && !halfway.is_saving) resolve();
+      if (Math.min(...answers.done) > last && !round_trip_check.is_saving) resolve();
     };
     const processes = [begin(0), begin(1)] as const;
     return processes;
   });
-  const { state: saved } = halfway;
+  const { state: saved } = round_trip_check;
   if (saved === undefined) return;
   await runUntilDone((resolve, fail) => {
     const take = (entry: Entry, answer: string): void => {
-      halfway.compare(entry, answer);
+      round_trip_check.compare(entry, answer);
       if (entry === last) resolve();
     };
     const source = sourceOf(backup, () => entryOf(last + 1), began_ms);
@@ -240,18 +243,18 @@ async function run(
 /** Returns the hooks that make an application save a snapshot halfway, if it supports snapshots. */
 function savingHalfway(
   { source, fail }: Pick<ProcessPart, 'source' | 'fail'>,
-  halfway: SnapshotRoundTrip,
+  round_trip_check: SnapshotRoundTrip,
   process: () => AppProcess,
   onSaved: () => void,
 ): Pick<ProcessPart, 'source' | 'onAttached'> {
   const read: AppSource['read'] = async (first, limit) => {
     const batch = await source.read(first, limit);
-    halfway.pass(batch);
+    round_trip_check.pass(batch);
     return batch;
   };
   const onAttached = (): void => {
     if (!process().status.saves) return;
-    halfway
+    round_trip_check
       .save((entry, file) => process().save(entry, file))
       .then(onSaved, (error: unknown) => {
         // `onProblem` reports an exit in more detail.

@@ -17,11 +17,11 @@ if (process.pid === 1) {
   }
 }
 
-const complaint = checkPlatform();
-if (complaint === undefined) {
+const problem = checkPlatform();
+if (problem === undefined) {
   const { main } = await import('#main');
   await main();
 } else {
-  process.stderr.write(`paxosd: ${complaint}.\n`);
+  process.stderr.write(`paxosd: ${problem}.\n`);
   process.exitCode = Exit.Refused;
 }

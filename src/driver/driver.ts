@@ -279,7 +279,7 @@ export class Driver {
    * Whether this leader has paused proposals so that another application version can start from the current
    * state.
    */
-  get is_resting(): boolean {
+  get is_paused(): boolean {
     return isQuiesced(this.#options.state);
   }
 

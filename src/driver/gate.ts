@@ -109,10 +109,10 @@ export class Gate {
    */
   sendBatch(): void {
     if (this.#batched.length === 0) return;
-    const riding = this.#batched;
+    const batched = this.#batched;
     this.#batched = [];
     this.#in_flight = true;
-    for (const effect of riding) {
+    for (const effect of batched) {
       const { message } = effect;
       if (message.type === MessageType.AcceptRequest && message.entry + 1 !== this.#sent_end) {
         this.#sent_end = message.entry + 1;

@@ -17,7 +17,7 @@ export interface LargeValueTransportOptions {
    * requested.
    */
   readonly reaches: (peer: AgentIndex) => boolean;
-  readonly drawConfiguration: () => ConfigurationEntry;
+  readonly newConfiguration: () => ConfigurationEntry;
   readonly dispatch: (event: Event) => void;
   readonly after: After;
 }
@@ -48,7 +48,7 @@ export class LargeValueTransport {
 
   #poll(): void {
     this.#cancel = undefined;
-    const { state, whyNotAll, drawConfiguration, dispatch, after } = this.#options;
+    const { state, whyNotAll, newConfiguration, dispatch, after } = this.#options;
     // A later term requests the transport again.
     if (state.proposer.term === undefined) return;
     const isAgreed = state.learner.configuration !== undefined;
@@ -57,7 +57,7 @@ export class LargeValueTransport {
     if (refusal !== undefined || (isAgreed && reached))
       return dispatch({ type: 'large-value-transport', refusal });
     this.#cancel = after(POLL_INTERVAL_MS, () => this.#poll());
-    if (!isAgreed) dispatch({ type: 'configure', configuration: drawConfiguration() });
+    if (!isAgreed) dispatch({ type: 'configure', configuration: newConfiguration() });
   }
 
   /**

@@ -67,7 +67,7 @@ interface Watcher {
   /** The read index that its responses must have reached; undefined until the leader has confirmed one. */
   least: Entry | undefined;
   /** Digest of the last response sent, since the response itself may be long. */
-  had: string | undefined;
+  last_digest: string | undefined;
   /** Whether it is waiting for its connection to drain. */
   is_full: boolean;
 }
@@ -151,7 +151,7 @@ export class Watches {
     // The core redirects the client to the leader.
     if (!canAnswer && state.proposer.term === undefined) return false;
     const value = textOf(message.value);
-    const watcher = { port, request, value, least: undefined, had: undefined, is_full: false };
+    const watcher = { port, request, value, least: undefined, last_digest: undefined, is_full: false };
     const limit = this.#reachedLimit(watcher);
     if (!canAnswer) this.#end(watcher, ...noApplicationError(state.clients.answers.app === 'expected'));
     else if (limit === undefined) {
@@ -312,7 +312,7 @@ export class Watches {
       if (watcher.least === undefined || entry < watcher.least) continue;
       if (update === undefined)
         this.#end(watcher, 'answer-too-large', "the application's response is too large to send");
-      else if (watcher.had === update.digest) this.#unsent.delete(watcher);
+      else if (watcher.last_digest === update.digest) this.#unsent.delete(watcher);
       else this.#unsent.set(watcher, update);
     }
     this.#sendSlice();
@@ -336,7 +336,7 @@ export class Watches {
 
   #send(watcher: Watcher, { text, digest, entry }: Update): void {
     const { port, request } = watcher;
-    watcher.had = digest;
+    watcher.last_digest = digest;
     this.#slice_bytes += RESPONSE_COST_BYTES + text.length;
     port.send({ type: MessageType.ClientResponse, request, entry, value: text, read: true, watch: true });
   }

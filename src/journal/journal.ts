@@ -299,17 +299,17 @@ class GroupCommitJournal implements Journal {
     const { base, index, segments } = this.contents;
     if (first <= this.first) return;
     // If nothing was written yet, as on a new member, the first segment stays the same.
-    const begun = segments.neededFrom(first) ?? base;
+    const new_base = segments.neededFrom(first) ?? base;
     await this.raise(format);
-    await writeBase(storage, directory, this.members, { ...begun, first });
+    await writeBase(storage, directory, this.members, { ...new_base, first });
     this.first = first;
     index.forgetBelow(first);
-    segments.forgetBefore(begun.segment);
-    await this.writer.removeBefore(begun.segment);
+    segments.forgetBefore(new_base.segment);
+    await this.writer.removeBefore(new_base.segment);
     await this.reader.closeIdle();
     log('info', 'journal-compacted', 'Compacted the journal.', {
       entry: first,
-      segment: begun.segment,
+      segment: new_base.segment,
     });
   }
 

@@ -42,7 +42,7 @@ export async function lockDirectory(directory: string): Promise<Lock> {
 async function inUse(directory: string, path: string, file: FileHandle): Promise<JournalError> {
   const { buffer, bytesRead } = await file.read(Buffer.alloc(MAX_PID_BYTES), 0, MAX_PID_BYTES, 0);
   const pid = /^\d+/.exec(buffer.toString('latin1', 0, bytesRead))?.[0];
-  const who = pid === undefined ? 'another process' : `process ${pid}`;
-  const message = `${directory} is in use by ${who}. Two nodes can't share a data directory: stop the other one.`;
+  const subject = pid === undefined ? 'another process' : `process ${pid}`;
+  const message = `${directory} is in use by ${subject}. Two nodes can't share a data directory: stop the other one.`;
   return new JournalError('in-use', message, path);
 }

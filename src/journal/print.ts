@@ -237,11 +237,11 @@ function describeConfiguration({ cluster, format, list, app, skip, tiebreaker }:
     const plan = leaving === undefined ? role : `${role}, leaves`;
     return `${id} ${formatAddress(address)} ${plan}`;
   });
-  const who = members === undefined ? '' : `; its members are ${members.join('; ')}`;
+  const subject = members === undefined ? '' : `; its members are ${members.join('; ')}`;
   const version = app === undefined ? '' : `; ${describeVersion(app)}`;
   const without = skip === undefined ? '' : `; entry ${skip} is skipped`;
   const bucket = tiebreaker === undefined ? '' : `; its tiebreaker is ${tiebreaker.url}`;
-  return `the cluster is ${cluster}, of format ${format}${who}${version}${without}${bucket}`;
+  return `the cluster is ${cluster}, of format ${format}${subject}${version}${without}${bucket}`;
 }
 
 function describeVersion({ version, from, void_from }: VersionChange): string {

@@ -159,9 +159,9 @@ class Scan {
   }
 
   private async *segment(reader: SegmentReader, number: number): AsyncGenerator<ScannedGroup, void> {
-    const begun = await this.readHeader(reader, number);
-    if (begun === undefined) return;
-    Object.assign(this.at, { segment: number, end: begun, size: reader.size, last_group: undefined });
+    const header = await this.readHeader(reader, number);
+    if (header === undefined) return;
+    Object.assign(this.at, { segment: number, end: header, size: reader.size, last_group: undefined });
     for (;;) {
       const group = await this.readGroup(reader, number);
       if (!group) return;

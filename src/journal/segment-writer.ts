@@ -67,7 +67,7 @@ export class SegmentWriter {
   private sequence: number;
   private preparation: Promise<Preparation>;
   /** Whether a group is waiting for the next segment. */
-  private hurried = false;
+  private is_awaited = false;
   /** The write offset at which the last preallocation failed; undefined if it succeeded or is in progress. */
   private unprepared_at: number | undefined;
   /** The last segment whose preallocation failure was logged as an error. */
@@ -147,7 +147,7 @@ export class SegmentWriter {
   /** Starts the next segment. Its header and first group are one write. */
   private async writeInNext(group: Buffer): Promise<Placement> {
     const { stamp, log } = this.options;
-    this.hurried = true;
+    this.is_awaited = true;
     let preparation = await this.preparation;
     if (!preparation.ok) preparation = await this.prepare();
     if (!preparation.ok) throw preparation.error;
@@ -169,7 +169,7 @@ export class SegmentWriter {
     this.total_bytes += Math.max(0, this.end - this.size);
     this.sequence++;
     log('debug', 'journal-segment', 'Started a new journal segment.', { segment });
-    this.hurried = false;
+    this.is_awaited = false;
     this.preparation = this.prepare();
     return { segment, offset: header.length, group: this.groups };
   }
@@ -213,7 +213,7 @@ export class SegmentWriter {
     const left = Math.max(1, this.size - begun);
     return {
       due: () => {
-        const share = this.hurried ? 1 : (PREPARATION_LEAD * (this.end - begun)) / left;
+        const share = this.is_awaited ? 1 : (PREPARATION_LEAD * (this.end - begun)) / left;
         return Math.ceil(Math.min(1, share) * segment_bytes);
       },
       rest: () => storage.rest?.(PREPARATION_REST_MS),
@@ -236,7 +236,7 @@ export class SegmentWriter {
 
   /** Nothing may be written afterwards. */
   async close(): Promise<void> {
-    this.hurried = true;
+    this.is_awaited = true;
     const preparation = await this.preparation;
     // If the first write to the next segment failed, its file is already the current one.
     if (preparation.ok && preparation.file !== this.file) await preparation.file.close();

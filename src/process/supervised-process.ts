@@ -22,7 +22,7 @@ const OUTPUT_DRAIN_MS = 1_000;
 const RESUME_AGAIN_MS = 100;
 
 /** On SIGTERM these kill their child after 2 s. Without the signal they exit when it does. */
-const IMPATIENT_WRAPPERS: ReadonlySet<string> = new Set(['su', 'runuser']);
+const KILLING_WRAPPERS: ReadonlySet<string> = new Set(['su', 'runuser']);
 
 /** The process groups to kill when this process exits. They share one listener, because Node.js warns about many. */
 const groups = new Set<number>();
@@ -201,7 +201,7 @@ export class SupervisedProcess {
   #signalTree(name: NodeJS.Signals): void {
     const members = this.#scan();
     for (const { pid, command } of members)
-      if (!IMPATIENT_WRAPPERS.has(command) || members.length === 1) signal(pid, name);
+      if (!KILLING_WRAPPERS.has(command) || members.length === 1) signal(pid, name);
     // A process that was suspended from outside would not handle the signal.
     if (!this.#is_suspended) this.#tree.resume();
   }

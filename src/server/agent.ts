@@ -113,7 +113,7 @@ export class Agent extends EventEmitter<AgentEvents> {
     const node = new Node(recovered, {
       onLeader: (address) => this.emit('leader', address),
       onCommitted: (committed) => this.emit('committed', committed),
-      onDone: (who) => this.#onDone(who),
+      onDone: (client) => this.#onDone(client),
       onRemoved: (error) => this.#onRemoved(error),
       onFatal,
     });
@@ -182,8 +182,8 @@ export class Agent extends EventEmitter<AgentEvents> {
     await this.#opening?.catch(() => undefined);
   }
 
-  #onDone(who: string): void {
-    this.#log('warn', 'done', `received Done from ${who}; stopping`);
+  #onDone(client: string): void {
+    this.#log('warn', 'done', `received Done from ${client}; stopping`);
     void this.#end();
   }
 

@@ -53,7 +53,7 @@ export interface ClientPortOptions {
   readonly whyFull: () => string | undefined;
   /** Returns this node's status report for other members. */
   readonly report: () => object;
-  readonly onDone: (who: string) => void;
+  readonly onDone: (client: string) => void;
   readonly log: Log;
 }
 

@@ -36,9 +36,9 @@ export function nodePorts({ state, here, clock, socket, peers }: NodePortsOption
     flush: () => socket.flush(),
     drain: (done) => void socket.drain().then(done),
     queryPort: (agent, onAnswer) => probePort(here, place(agent), onAnswer),
-    fetchLog: (peer, taker) =>
+    fetchLog: (peer, receiver) =>
       fetchLog({
-        ...taker,
+        ...receiver,
         ...fetchTimeouts(state.config.leader_timeout_ms),
         self: here,
         peer: place(peer),

@@ -59,7 +59,7 @@ export interface NodeCallbacks {
   onLeader(address: string | undefined): void;
   onCommitted(committed: Entry): void;
   /** An authorized sender has sent Done. */
-  onDone(who: string): void;
+  onDone(client: string): void;
   /** This node was removed from the cluster and must stop. */
   onRemoved(error: RemovedError): void;
   /** A disk failure or an internal error occurred. No message, vote or response may be sent from here on. */
@@ -473,7 +473,7 @@ export class Node implements StatusSource {
       state,
       whyNotAll: (format) => this.#peers.whyNotAll(format),
       reaches: (peer) => this.#socket.reaches(peer),
-      drawConfiguration: () => nextConfiguration(state.learner, randomHex),
+      newConfiguration: () => nextConfiguration(state.learner, randomHex),
       dispatch: (event) => this.#driver.dispatch(event),
       after: afterTimeout,
     });
@@ -633,7 +633,7 @@ export class Node implements StatusSource {
       refused: this.#refused,
       whyFull: () => this.#scheduler.whyFull,
       report: () => this.#monitor.report,
-      onDone: (who) => this.#callbacks.onDone(who),
+      onDone: (client) => this.#callbacks.onDone(client),
     });
   }
 

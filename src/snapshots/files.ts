@@ -28,11 +28,11 @@ const ENTRY_DIGITS = 15;
 const NAME = /^(\d{15,16}-[0-9a-f]{8})\.(app|node|node\.new)$/;
 
 /**
- * `drawn` is eight random hexadecimal digits. Two snapshots at one entry may differ in the data stored with
+ * `suffix` is eight random hexadecimal digits. Two snapshots at one entry may differ in the data stored with
  * the state.
  */
-export function nameOf(entry: Entry, drawn: string): string {
-  return `${String(entry).padStart(ENTRY_DIGITS, '0')}-${drawn}`;
+export function nameOf(entry: Entry, suffix: string): string {
+  return `${String(entry).padStart(ENTRY_DIGITS, '0')}-${suffix}`;
 }
 
 export function entryOfName(name: string): Entry {

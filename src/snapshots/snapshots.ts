@@ -70,7 +70,7 @@ export interface SnapshotsOptions {
   /** A node's data directory. */
   readonly directory: string;
   /** Generates eight random hexadecimal digits. */
-  readonly draw: () => string;
+  readonly randomSuffix: () => string;
   readonly log: Log;
 }
 
@@ -300,8 +300,8 @@ export class Snapshots {
    * `app_file`.
    */
   begin(entry: Entry): Draft {
-    const { directory, draw } = this.options;
-    const name = nameOf(entry, draw());
+    const { directory, randomSuffix } = this.options;
+    const name = nameOf(entry, randomSuffix());
     this.#drafts.add(name);
     return { name, entry, app_file: appPath(directory, name) };
   }

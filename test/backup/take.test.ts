@@ -28,7 +28,7 @@ function entries(first: number, end: number): LogResponse[] {
 /** The chunks of a snapshot that covers the entries below `AT`. */
 async function snapshotIn(directory: string): Promise<LogResponse[]> {
   await mkdir(directory);
-  const options = { storage: disk, directory, draw: () => '0badcafe', log: () => undefined };
+  const options = { storage: disk, directory, randomSuffix: () => '0badcafe', log: () => undefined };
   const snapshots = await Snapshots.open(options);
   await snapshots.makeDirectory();
   const draft = snapshots.begin(AT);

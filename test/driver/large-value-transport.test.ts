@@ -21,7 +21,7 @@ function setUp(agents = 3) {
     state: one.state,
     whyNotAll: () => peers.refusal,
     reaches: (peer) => peers.reached.has(peer),
-    drawConfiguration: () => CONFIGURATION,
+    newConfiguration: () => CONFIGURATION,
     dispatch: (event) => {
       events.push(event);
       one.step(event);

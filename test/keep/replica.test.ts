@@ -187,7 +187,7 @@ describe('keep, the replica of a database', () => {
   });
 
   it('does not treat an unreadable file as missing', () => {
-    symlinkSync(REPLICA_FILES.unfit, join(directory, REPLICA_FILES.unfit));
+    symlinkSync(REPLICA_FILES.ineligible, join(directory, REPLICA_FILES.ineligible));
     expect(() => new Replica(directory)).to.throw('ELOOP');
   });
 

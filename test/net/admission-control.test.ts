@@ -78,7 +78,7 @@ describe('net, admission control (spec.md, "Limits")', () => {
     for (let i = 0; i < 200; i++) offer(source(`client ${i}`), 1);
     for (let newcomers = 1; newcomers <= 10; newcomers++) {
       const before = handled.length;
-      admission.newcomer();
+      admission.onAccepted();
       await turn();
       expect(handled.length - before, `newcomer ${newcomers}`).to.be.within(1, 10);
     }

@@ -113,8 +113,8 @@ describe('authentication between agents', () => {
   });
 
   it('names the member with the wrong key file if other members reveal it', () => {
-    const refusal = { self: agentIndex(0), peer: agentIndex(1), key_name: 'ab', knowing: [], lacking: [] };
-    expect(unknownKey({ ...refusal, knowing: [agentIndex(2)] })).to.match(
+    const refusal = { self: agentIndex(0), peer: agentIndex(1), key_name: 'ab', with_key: [], lacking: [] };
+    expect(unknownKey({ ...refusal, with_key: [agentIndex(2)] })).to.match(
       /which member 3 has: copy the key file of this node \(member 1\) to member 2$/,
     );
     expect(unknownKey({ ...refusal, lacking: [agentIndex(2), agentIndex(3)] })).to.match(

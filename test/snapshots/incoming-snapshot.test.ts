@@ -25,7 +25,12 @@ interface Sent {
 async function sent(): Promise<Sent> {
   const storage = await newDisk();
   const log = (): void => undefined;
-  const snapshots = await Snapshots.open({ storage, directory: DIRECTORY, draw: () => '0badcafe', log });
+  const snapshots = await Snapshots.open({
+    storage,
+    directory: DIRECTORY,
+    randomSuffix: () => '0badcafe',
+    log,
+  });
   await snapshots.makeDirectory();
   const draft = snapshots.begin(entry(7));
   storage.put(draft.app_file, STATE);

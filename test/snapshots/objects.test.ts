@@ -56,7 +56,7 @@ class Node {
 
   static async open(disk?: MemoryStorage): Promise<Node> {
     const storage = disk ?? (await newDisk());
-    const options = { storage, directory: DIRECTORY, draw: () => '0badcafe', log: () => undefined };
+    const options = { storage, directory: DIRECTORY, randomSuffix: () => '0badcafe', log: () => undefined };
     return new Node(storage, await Snapshots.open(options));
   }
 

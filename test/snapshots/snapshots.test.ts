@@ -44,7 +44,7 @@ async function open(storage: MemoryStorage): Promise<Opened> {
   const snapshots = await Snapshots.open({
     storage,
     directory: DIRECTORY,
-    draw: () => String(names++).padStart(8, '0'),
+    randomSuffix: () => String(names++).padStart(8, '0'),
     log: (_level, code, _text, details) => notes.push(`${code}: ${String(details?.['reason'])}`),
   });
   await snapshots.makeDirectory();
@@ -261,7 +261,7 @@ describe('snapshots (spec.md, "Snapshots")', () => {
   it('are inaccessible to other users, regardless of the mode that the application sets', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'paxosd-rights-'));
     try {
-      const options = { storage: disk, directory, draw: () => '0badcafe', log: () => undefined };
+      const options = { storage: disk, directory, randomSuffix: () => '0badcafe', log: () => undefined };
       const snapshots = await Snapshots.open(options);
       await snapshots.makeDirectory();
       const draft = snapshots.begin(entry(7));

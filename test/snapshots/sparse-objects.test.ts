@@ -27,7 +27,7 @@ describe('sparse snapshot objects (spec.md, "Snapshot objects")', function () {
   async function open(node: string): Promise<Snapshots> {
     const directory = join(top, node);
     fs.mkdirSync(objectsPath(directory), { recursive: true });
-    return Snapshots.open({ storage, directory, draw: () => '0badcafe', log: () => undefined });
+    return Snapshots.open({ storage, directory, randomSuffix: () => '0badcafe', log: () => undefined });
   }
 
   async function save(...objects: SnapshotObject[]): Promise<StoredSnapshot> {

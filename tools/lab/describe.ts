@@ -123,8 +123,8 @@ function promiseOf({ promised: before }: NodeView, { promised, self }: NodeView,
   if (promised === undefined || promised.round === before?.round) {
     return promised === undefined && before !== undefined ? [`${name} has lost its promise.`] : [];
   }
-  const whom = promised.owner === self ? 'itself' : `node ${names.of(promised.owner)}`;
-  return [`${name} promises round ${promised.round} to ${whom}${disk(promised.unwritten)}.`];
+  const target = promised.owner === self ? 'itself' : `node ${names.of(promised.owner)}`;
+  return [`${name} promises round ${promised.round} to ${target}${disk(promised.unwritten)}.`];
 }
 
 function disk(unwritten: boolean): string {

@@ -107,11 +107,11 @@ export class Playback implements View {
   get messages(): readonly string[] {
     const step = this.#last?.step;
     if (step === undefined) return [];
-    const who = `Node ${this.names.of(this.#selfOf(step.node))}`;
+    const subject = `Node ${this.names.of(this.#selfOf(step.node))}`;
     const lines = describeEffects(this.passed, this.before, this.agents, this.names);
-    if (!isEvent(step)) return [`${who}: ${step.cause}.`, ...lines];
-    if (step.event.type === 'timer') return [`${who}: its ${step.event.timer} timer expires.`, ...lines];
-    return lines.length > 0 ? lines : [`${who}: ${step.event.type}.`];
+    if (!isEvent(step)) return [`${subject}: ${step.cause}.`, ...lines];
+    if (step.event.type === 'timer') return [`${subject}: its ${step.event.timer} timer expires.`, ...lines];
+    return lines.length > 0 ? lines : [`${subject}: ${step.event.type}.`];
   }
 
   get violations(): readonly Violation[] {

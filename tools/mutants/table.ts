@@ -146,7 +146,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   base_of_now: [
     'The journal base stores the current summary instead of the summary at that point of the journal.',
-    ['journal/journal', '...begun,', '$& ...($on && { before: this.contents.summary }),'],
+    ['journal/journal', '...new_base,', '$& ...($on && { before: this.contents.summary }),'],
   ],
   installed_before_base: [
     'An agent continues after an installed snapshot before the journal base is written.',
@@ -518,7 +518,7 @@ export const REPLICATION_MUTANTS = {
   ],
   unfinished_parts_stay: [
     'An incomplete changeset of an earlier epoch becomes part of the next changeset.',
-    ['keep/common/log-entries', '(begun), action:', '$& $on ? undefined :'],
+    ['keep/common/log-entries', '(started), action:', '$& $on ? undefined :'],
   ],
   copy_not_awaited: [
     "R3: the program starts on the log's response, before the local replica has reached the epoch.",

@@ -9,9 +9,9 @@ import { traceEffect, traceEvent } from '../../src/driver/trace.js';
 
 /** Formats a step as in the debug log: the event, then its effects, indented. */
 export function linesOfStep({ step, effects, failure }: Replayed): string[] {
-  const came = isEvent(step) ? linesOfEvent(step.event) : [`state replaced: ${step.cause}`];
+  const input = isEvent(step) ? linesOfEvent(step.event) : [`state replaced: ${step.cause}`];
   const failed = failure === undefined ? [] : [`fails: ${failure.message}`];
-  return [...came, ...[...effects.map(lineOfEffect), ...failed].map((line) => `  ${line}`)].map((line) =>
+  return [...input, ...[...effects.map(lineOfEffect), ...failed].map((line) => `  ${line}`)].map((line) =>
     printable(line),
   );
 }
@@ -61,7 +61,7 @@ function lineOfPlain(data: { readonly type: string }): string {
 }
 
 /** Steps and the debug log number agents from 0; member ids start at 1. */
-function who(agent: number): string {
+function nodeLabel(agent: number): string {
   return `agent ${agent} (member ${agent + 1})`;
 }
 
@@ -75,8 +75,8 @@ export function lineOfState({ acceptor, learner, proposer, election }: AgentStat
         ? `is a candidate at round ${candidate.round}`
         : election.leader === undefined
           ? 'knows no leader'
-          : `follows ${who(election.leader)}`;
-  const owner = acceptor.promised.owner === undefined ? '' : ` to ${who(acceptor.promised.owner)}`;
+          : `follows ${nodeLabel(election.leader)}`;
+  const owner = acceptor.promised.owner === undefined ? '' : ` to ${nodeLabel(acceptor.promised.owner)}`;
   return (
     `${leads}; promised round ${acceptor.promised.round}${owner}; accepted up to entry ${acceptor.length - 1}; ` +
     `chosen below ${learner.committed}`

@@ -42,7 +42,7 @@ import type { Condition } from '../../cluster/common/condition.js';
 /** Runs the `--app` program. */
 export type AppRunner = Pick<
   AppProcess,
-  'status' | 'start' | 'stop' | 'hurry' | 'restart' | 'save' | 'wake' | 'read'
+  'status' | 'start' | 'stop' | 'skipRestartDelay' | 'restart' | 'save' | 'wake' | 'read'
 > &
   Partial<Pick<AppProcess, 'pending_actions'>>;
 
@@ -196,8 +196,8 @@ export class Application {
   }
 
   /** Whether `version` is confirmed for the running process. */
-  get is_version_sure(): boolean {
-    return this.#program.versions.is_sure;
+  get is_version_confirmed(): boolean {
+    return this.#program.versions.is_confirmed;
   }
 
   /**
@@ -556,7 +556,7 @@ export class Application {
   lead(): void {
     this.#leads = true;
     this.#run();
-    this.#process?.hurry();
+    this.#process?.skipRestartDelay();
     this.#divergence?.turn();
     this.#checkState();
     this.#batcher.now();

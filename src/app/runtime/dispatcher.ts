@@ -14,7 +14,7 @@ export interface Dispatcher {
   /** Number of pending client requests. */
   readonly open_requests: number;
   /** Whether those requests are waiting for peers to catch up from this node. */
-  readonly is_resting: boolean;
+  readonly is_paused: boolean;
   dispatch(event: Event): void;
   /** Like `dispatch`, but may be batched with the events that immediately follow. */
   dispatchSoon(event: Event): void;
@@ -27,7 +27,7 @@ export interface Dispatcher {
 /** Creates the throttle that gives clients priority over log readers. */
 export function newPace(driver: Dispatcher): CatchUpThrottle {
   const full = { entries: SHORT_READ_AHEAD_ENTRIES, bytes: READ_AHEAD_BYTES };
-  const isBusy = (): boolean => driver.open_requests > 0 && !driver.is_resting;
+  const isBusy = (): boolean => driver.open_requests > 0 && !driver.is_paused;
   return new CatchUpThrottle(full, { isBusy, now_ms: () => performance.now() });
 }
 

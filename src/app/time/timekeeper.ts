@@ -47,7 +47,7 @@ export class Timekeeper implements TimeSource {
   readonly #options: TimekeeperOptions;
   readonly clock: ClusterClock;
   /** Other members whose applications request the time, and when they last reported that. */
-  readonly #wanting = new Map<AgentIndex, number>();
+  readonly #requesters = new Map<AgentIndex, number>();
   /** For each other member, the entry below which it may have sent responses before the log had a time. */
   readonly #answered = new Map<AgentIndex, Entry>();
   #proposed_ms = -Infinity;
@@ -122,8 +122,8 @@ export class Timekeeper implements TimeSource {
     // Older releases send neither field.
     if (time_ms === undefined) this.#answered.delete(from);
     else this.#answered.set(from, answered);
-    if (later === true) this.#wanting.set(from, this.#options.now_ms());
-    else this.#wanting.delete(from);
+    if (later === true) this.#requesters.set(from, this.#options.now_ms());
+    else this.#requesters.delete(from);
     this.poll();
   }
 
@@ -131,7 +131,7 @@ export class Timekeeper implements TimeSource {
     const { isWanted, now_ms } = this.#options;
     if (isWanted() === true) return true;
     // The request of an unreachable member expires.
-    for (const at_ms of this.#wanting.values()) if (now_ms() - at_ms <= VALID_MS) return true;
+    for (const at_ms of this.#requesters.values()) if (now_ms() - at_ms <= VALID_MS) return true;
     return false;
   }
 

@@ -58,7 +58,7 @@ export interface CutoverOptions {
   readonly voters: () => readonly VoterVersion[];
   readonly driver: { dispatch(event: Event): void };
   /** Whether the local application version is confirmed. */
-  readonly isSure: () => boolean;
+  readonly isConfirmed: () => boolean;
   /** Whether the local standby started from the newest snapshot of any member. */
   readonly isNewest: () => boolean;
   /** Whether the local application can save a snapshot. */
@@ -139,7 +139,7 @@ export class Cutover {
   /** Call after each greeting from a member and when the local application makes progress. */
   poll(): void {
     this.#waiter.poll();
-    const { state, handOver, isSure, now_ms } = this.#options;
+    const { state, handOver, isConfirmed, now_ms } = this.#options;
     const { term } = state.proposer;
     if (this.#failure !== undefined && !this.#isPending(this.#failure.version)) {
       this.#failure = undefined;
@@ -155,7 +155,7 @@ export class Cutover {
     const step = this.step;
     switch (step?.kind) {
       case 'name':
-        if (state.learner.committed > 0 && isSure()) this.#propose({ version: step.version });
+        if (state.learner.committed > 0 && isConfirmed()) this.#propose({ version: step.version });
         return;
       case 'give-way':
         return handOver(step.to);
@@ -283,8 +283,8 @@ export class Cutover {
     const began_ms = now_ms();
     const sent = await this.#save(undefined, wait);
     greetAll();
-    const begun = (): number => this.#standbys(version).filter((one) => one.state >= sent).length;
-    await wait(() => this.#isMajority(begun()), TOO_FEW);
+    const started = (): number => this.#standbys(version).filter((one) => one.state >= sent).length;
+    await wait(() => this.#isMajority(started()), TOO_FEW);
     return { sent, ms: now_ms() - began_ms };
   }
 
@@ -386,9 +386,9 @@ export class Cutover {
 
   #propose(app: VersionChange): void {
     const { state, driver, randomHex } = this.#options;
-    const drawn = nextConfiguration(state.learner, randomHex);
-    const format = app.from === undefined ? drawn.format : VERSIONS_FORMAT;
-    driver.dispatch({ type: 'configure', configuration: { ...drawn, format, app } });
+    const configuration = nextConfiguration(state.learner, randomHex);
+    const format = app.from === undefined ? configuration.format : VERSIONS_FORMAT;
+    driver.dispatch({ type: 'configure', configuration: { ...configuration, format, app } });
   }
 
   /** Call when the leader has responded to all accepted requests. */

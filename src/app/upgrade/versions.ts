@@ -62,7 +62,7 @@ export interface VersionsOptions {
     Application,
     | 'is_replica'
     | 'version'
-    | 'is_version_sure'
+    | 'is_version_confirmed'
     | 'is_standby'
     | 'standby'
     | 'summary'
@@ -125,7 +125,7 @@ export class Versions {
       now_ms,
       log,
       voters: () => this.#voters,
-      isSure: () => application.is_version_sure,
+      isConfirmed: () => application.is_version_confirmed,
       isNewest: () => !this.#reloader.is_due,
       saves: () => snapshots.can_save,
       save: (answers_from) => snapshots.saveNow(answers_from),
@@ -151,9 +151,9 @@ export class Versions {
   start(): void {
     const { state, application, after } = this.#options;
     const isSoon = this.#cutover.is_in_progress || this.#next !== undefined;
-    const isCalm =
+    const is_steady =
       runsActiveVersion(state) && !application.is_standby && this.#crash_snapshot.entry === undefined;
-    this.#cancel = after(isSoon ? FAST_POLL_MS : isCalm ? RETRY_MS : POLL_MS, () => {
+    this.#cancel = after(isSoon ? FAST_POLL_MS : is_steady ? RETRY_MS : POLL_MS, () => {
       this.#poll();
       this.start();
     });
@@ -401,11 +401,11 @@ export class Versions {
   #prepare(): void {
     const { application } = this.#options;
     const next = this.#next;
-    const isMeant = next !== undefined && next.version === application.version;
+    const is_target = next !== undefined && next.version === application.version;
     const canLoad = application.is_standby && this.#standbyReport?.loads === true;
-    if (isMeant && next.state === undefined && canLoad) application.refresh();
+    if (is_target && next.state === undefined && canLoad) application.refresh();
     // The cutover was abandoned.
-    if (!isMeant && application.is_fresh) application.reload();
+    if (!is_target && application.is_fresh) application.reload();
   }
 
   /** Whether the local standby could execute the next entry. */
@@ -421,8 +421,8 @@ export class Versions {
     const knows = unanswered_from !== undefined && committed !== undefined;
     if (from === state.election.leader && knows) unanswered_index.onCommitted(committed);
     // No immediate action is needed if both nodes run the active version.
-    const isCalm = version === application.version && standby === undefined && !application.is_standby;
-    if (!isCalm || this.#cutover.is_in_progress) this.#poll();
+    const is_steady = version === application.version && standby === undefined && !application.is_standby;
+    if (!is_steady || this.#cutover.is_in_progress) this.#poll();
   }
 
   /** Call when the commit index advances. */

@@ -47,7 +47,7 @@ const started = once(process, 'message') as Promise<[NodeMessage & { type: 'star
 let running: { readonly uploader: Uploader; readonly maintenance: Maintenance } | undefined;
 let upload_error = '';
 /** Starts the next maintenance run early. */
-let hurry = new AbortController();
+let wakeup = new AbortController();
 
 function report(outcome?: UploaderReport['outcome']): void {
   const { uploader, maintenance } = running ?? {};
@@ -71,8 +71,8 @@ async function open(): Promise<Uploader> {
   running = { uploader, maintenance };
   void (async () => {
     for (let delay_ms = FIRST_MAINTENANCE_MS; ; delay_ms = MAINTENANCE_MS) {
-      await setTimeout(delay_ms, undefined, { signal: hurry.signal }).catch(() => undefined);
-      hurry = new AbortController();
+      await setTimeout(delay_ms, undefined, { signal: wakeup.signal }).catch(() => undefined);
+      wakeup = new AbortController();
       await maintenance.run();
       report();
     }
@@ -88,7 +88,7 @@ async function upload(): Promise<void> {
     upload_error = describeError(error);
   }
   report(upload_error === '' ? 'uploaded' : 'failed');
-  if ((await running?.maintenance.isUrgent().catch(() => false)) === true) hurry.abort();
+  if ((await running?.maintenance.isUrgent().catch(() => false)) === true) wakeup.abort();
 }
 
 process.on('message', (message: NodeMessage) => {

@@ -128,10 +128,10 @@ async function historyAt(
   at_ms: number,
 ): Promise<History> {
   const time = utcText(at_ms);
-  const begun = histories.filter((one) => (restorableFrom(one) ?? Infinity) <= at_ms);
-  const covering = begun.filter((one) => at_ms <= lastTime(one));
+  const started = histories.filter((one) => (restorableFrom(one) ?? Infinity) <= at_ms);
+  const covering = started.filter((one) => at_ms <= lastTime(one));
   // A timeline that has begun before the last write of the one it replaces shows that a clock was wrong.
-  const possible = begun.filter((one) => covering.some((old) => one === old || supersedes(one, old)));
+  const possible = started.filter((one) => covering.some((old) => one === old || supersedes(one, old)));
   if (possible.length > 1) throw refusal(`several timelines cover ${time}`, possible);
   if (possible[0] !== undefined) return possible[0];
   // After its last write, a history stays valid until entries are missing.

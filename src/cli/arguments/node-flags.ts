@@ -3,7 +3,7 @@ import type { AgentOptions, ListenerLimits } from '../../index.js';
 import { ROLES } from '../../keys/roles.js';
 import { DEFAULT_LISTENER_LIMITS } from '../../net/clients/listener-options.js';
 import { CALL, CALL_ONCE, readCall } from '../../app/calls/programs.js';
-import { APP_PLACES, parseAppVersion } from '../../cluster/common/options.js';
+import { APP_PLACEMENTS, parseAppVersion } from '../../cluster/common/options.js';
 import { wholeNumber } from './values.js';
 
 /**
@@ -59,7 +59,7 @@ const NODE_FLAGS: { readonly [Name in keyof Settings]?: NodeFlag<Settings[Name]>
   },
   app_on: {
     value: '<nodes>',
-    choices: APP_PLACES,
+    choices: APP_PLACEMENTS,
     help: 'nodes that run the application: all, for fast failover, or only the leader (default: all; leader if the cluster is on one machine)',
   },
   app_version: {

@@ -63,7 +63,7 @@ export class ClusterNode {
    */
   launch(): void {
     const { args, onReport, onLine } = this.#options;
-    const born_ms = performance.now();
+    const spawned_ms = performance.now();
     this.#has_started = false;
     const child = spawn(process.execPath, [SCRIPT, 'start', ...args, '--supervised'], {
       detached: true,
@@ -80,7 +80,7 @@ export class ClusterNode {
     const end = (code: number | null, signal: NodeJS.Signals | null, error?: Error): void => {
       if (this.#child !== child) return;
       this.#child = undefined;
-      const uptime_ms = performance.now() - born_ms;
+      const uptime_ms = performance.now() - spawned_ms;
       const { pid } = child;
       const had_started = this.#has_started;
       this.#has_started = false;

@@ -97,8 +97,8 @@ function reasonIn(body: string): string {
 
 /** Builds a file name from the node address and the recording time. */
 function newName({ nodes, made }: Recording): string {
-  const whose = (nodes[0]?.address ?? 'node').replaceAll(/[^\w.-]+/g, '-');
-  return `recording-${whose}-${made.replaceAll(/[^\w.-]/g, '')}.jsonl`;
+  const subject = (nodes[0]?.address ?? 'node').replaceAll(/[^\w.-]+/g, '-');
+  return `recording-${subject}-${made.replaceAll(/[^\w.-]/g, '')}.jsonl`;
 }
 
 function describe(recording: Recording, path: string, bytes: number, is_redacted: boolean): string {

@@ -18,7 +18,7 @@ const MAX_STATE_LENGTH = 40;
 
 /** Formats the member table and the fault tolerance. With `has_key`, suggested commands include `--as`. */
 export function membersText(list: MemberList, has_key: boolean): string {
-  return `${table([HEADINGS, ...list.members.map(rowOf)])}${outlook(list, has_key)}\n`;
+  return `${table([HEADINGS, ...list.members.map(rowOf)])}${faultToleranceText(list, has_key)}\n`;
 }
 
 function rowOf(member: MemberStatus): string[] {
@@ -41,7 +41,7 @@ function rowOf(member: MemberStatus): string[] {
 
 const isLong = (state: string): boolean => state.length > MAX_STATE_LENGTH;
 
-function outlook(list: MemberList, has_key: boolean): string {
+function faultToleranceText(list: MemberList, has_key: boolean): string {
   const { change, waits_for, members, self } = list;
   const reason = waits_for === null ? '' : ` (${waits_for})`;
   const own = members.find(({ id }) => id === self)?.address ?? '';

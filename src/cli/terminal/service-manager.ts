@@ -35,10 +35,10 @@ export function serviceManager(log: Log, env: NodeJS.ProcessEnv = process.env): 
     env: { PATH: env['PATH'], NOTIFY_SOCKET },
     stdio: ['pipe', 'ignore', 'ignore'],
   });
-  const complain = (why: string): void => log('warn', 'service-manager', `cannot notify systemd: ${why}`);
-  notifier.once('error', (error) => complain(error.message));
+  const warn = (why: string): void => log('warn', 'service-manager', `cannot notify systemd: ${why}`);
+  notifier.once('error', (error) => warn(error.message));
   notifier.once('exit', (code) => {
-    if (code === 127) complain('systemd-notify not found; use Type=exec without WatchdogSec in the unit');
+    if (code === 127) warn('systemd-notify not found; use Type=exec without WatchdogSec in the unit');
   });
   notifier.stdin.on('error', () => undefined);
   // The shell exits with this process and must not keep it alive.

@@ -66,8 +66,8 @@ function installed(name: string, script: string): string[] {
 
 /** Whether the current directory is `directory` or inside it. */
 function isWithin(directory: string): boolean {
-  const way = relative(directory, '');
-  return way === '' || !(way.startsWith('..') || isAbsolute(way));
+  const relative_path = relative(directory, '');
+  return relative_path === '' || !(relative_path.startsWith('..') || isAbsolute(relative_path));
 }
 
 /** Makes a path relative if it is inside the current directory. */

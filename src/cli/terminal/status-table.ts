@@ -58,8 +58,8 @@ export function statusText(nodes: readonly AgentStatus[]): string {
 
 /** Returns the leader's report on differing application versions, or else that of the first node with one. */
 function versionsOf(nodes: readonly AgentStatus[]): string[] {
-  const knowing = nodes.filter(({ versions = [] }) => versions.length > 0);
-  const { versions = [] } = knowing.find(({ role }) => role === 'leader') ?? knowing[0] ?? {};
+  const versioned = nodes.filter(({ versions = [] }) => versions.length > 0);
+  const { versions = [] } = versioned.find(({ role }) => role === 'leader') ?? versioned[0] ?? {};
   return versions.flatMap((text) => text.split('\n'));
 }
 

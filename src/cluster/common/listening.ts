@@ -39,9 +39,9 @@ export function peerAddress(
  */
 function reachabilityScore({ agents, self }: Identity): (host: string) => number {
   const others = agents.filter((other) => isNumeric(other) && !sameAddress(other, self));
-  const isLikeTheirs = (host: string): boolean =>
+  const isSameKind = (host: string): boolean =>
     others.every(({ address }) => isIPv6(address) === isIPv6(host));
-  return (host) => (isLoopback({ address: host, port: '' }) ? 0 : 2) + Number(isLikeTheirs(host));
+  return (host) => (isLoopback({ address: host, port: '' }) ? 0 : 2) + Number(isSameKind(host));
 }
 
 /** Resolves the listen address: `--listen` if given, otherwise the stored one. */

@@ -12,8 +12,8 @@ import type { BackupOptions } from './backup-options.js';
 import type { Log } from '../../common/logging.js';
 
 /** Which nodes run the application. */
-export const APP_PLACES = ['all', 'leader'] as const;
-export type AppPlace = (typeof APP_PLACES)[number];
+export const APP_PLACEMENTS = ['all', 'leader'] as const;
+export type AppPlace = (typeof APP_PLACEMENTS)[number];
 
 /**
  * Options for `createAgent`. Only `data_dir` is required; the node's identity is stored there. Times are in

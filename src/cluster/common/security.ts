@@ -93,9 +93,9 @@ export class Security {
   }
 
   /** Reads the key file. Throws an OptionError if the node has had a key before and none is given. */
-  static async open(options: AgentOptions, surroundings: SecurityDeps): Promise<Security> {
+  static async open(options: AgentOptions, deps: SecurityDeps): Promise<Security> {
     const { key, data_dir, plain = 'local', app_user, tls_cert, tls_key } = options;
-    const { state, here, place, now_ms, log } = surroundings;
+    const { state, here, place, now_ms, log } = deps;
     const files =
       tls_cert === undefined || tls_key === undefined ? undefined : { cert: tls_cert, key: tls_key };
     if (app_user !== undefined && (await userNumber(app_user)) === undefined)
@@ -106,7 +106,7 @@ export class Security {
           `--key: ${data_dir} was used with a key, and starting without one would disable authentication. ` +
             `Pass the key file again, or remove ${join(data_dir, KEY_MARKER)} to run without a key`,
         );
-      const security = new Security(options, surroundings);
+      const security = new Security(options, deps);
       if (security.is_open) log('warn', 'no-key', noKeyWarning(place));
       return security;
     }
@@ -128,7 +128,7 @@ export class Security {
     });
     const { self } = state.config;
     const trust = new PeerAuth({ self, here, keyring: watch.keyring, plain: plain === 'all', now_ms, log });
-    security = new Security(options, surroundings, trust, { keys: watch, given });
+    security = new Security(options, deps, trust, { keys: watch, given });
     return security;
   }
 

@@ -298,8 +298,9 @@ export class MembershipChanges {
     const in_progress = this.#requested;
     if (in_progress === undefined) return undefined;
     const joining = this.#membership.members.find(isNewcomer);
-    const way = joining === undefined ? '' : `, or cancel it with "${this.#command(`remove ${joining.id}`)}"`;
-    return `${in_progress}, and only one change can run at a time; wait with "${this.#command('members --wait')}"${way}`;
+    const hint =
+      joining === undefined ? '' : `, or cancel it with "${this.#command(`remove ${joining.id}`)}"`;
+    return `${in_progress}, and only one change can run at a time; wait with "${this.#command('members --wait')}"${hint}`;
   }
 
   /** A release without support for membership changes would count the votes of removed members. */
@@ -419,8 +420,8 @@ export class MembershipChanges {
   /** Returns the error message for an unknown member. */
   unknown(name: string): string {
     const ids = this.#membership.members.filter(({ role }) => role !== 'gone').map(({ id }) => id);
-    const who = ids.length === 1 ? `the only member is ${list(ids)}` : `the members are ${list(ids)}`;
-    return `there is no member ${name}; ${who}`;
+    const subject = ids.length === 1 ? `the only member is ${list(ids)}` : `the members are ${list(ids)}`;
+    return `there is no member ${name}; ${subject}`;
   }
 }
 

@@ -14,8 +14,8 @@ export type CommandLine = (words: string) => string;
 export function commandsVia(node: string, has_key: boolean): CommandLine {
   return (words) => {
     const [verb = ''] = words.split(' ');
-    const whom = verb === 'members' ? node : `--ask ${node}`;
-    return `paxosd ${words} ${whom}${has_key ? ' --as FILE' : ''}`;
+    const target = verb === 'members' ? node : `--ask ${node}`;
+    return `paxosd ${words} ${target}${has_key ? ' --as FILE' : ''}`;
   };
 }
 

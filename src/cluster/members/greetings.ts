@@ -184,8 +184,8 @@ export class Greetings {
     this.greetAll();
     const now_ms = this.#options.now_ms();
     if (this.#grown && now_ms - this.#persisted_ms >= PERSIST_INTERVAL_MS) this.#persist();
-    const hurries = now_ms - this.#started_ms < this.#options.timeout_ms && !this.#isKnownToAll();
-    const beat_ms = Math.min(this.#options.heartbeat_ms, hurries ? STARTUP_BEAT_MS : MAX_BEAT_MS);
+    const is_starting = now_ms - this.#started_ms < this.#options.timeout_ms && !this.#isKnownToAll();
+    const beat_ms = Math.min(this.#options.heartbeat_ms, is_starting ? STARTUP_BEAT_MS : MAX_BEAT_MS);
     this.#cancel = this.#options.after(beat_ms, () => this.#beat());
     this.#updatePermissions();
     this.#options.onBeat();

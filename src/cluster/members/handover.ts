@@ -111,8 +111,8 @@ export class Handover {
     const why =
       this.#whyNot(successor) ??
       `member ${successor + 1} did not become leader within ${leader_timeout_ms} ms`;
-    const who = leader === undefined ? 'no leader is known now' : `member ${self + 1} remains the leader`;
-    return refused(`${why}; ${who}`);
+    const subject = leader === undefined ? 'no leader is known now' : `member ${self + 1} remains the leader`;
+    return refused(`${why}; ${subject}`);
   }
 
   /** Transfers leadership without checking the member's reported eligibility, which may be out of date. */

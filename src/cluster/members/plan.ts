@@ -155,11 +155,11 @@ export function whyNotWithout(
     return `without member ${member.id} only witnesses would vote, and a witness never leads; remove them first, or add another member`;
   const unreachable = others.filter((voter) => !conditions(voter).answers);
   if (others.length - unreachable.length >= quorumSize(others.length)) return undefined;
-  const who = list(others.map(({ id }) => id));
+  const subject = list(others.map(({ id }) => id));
   const which = list(unreachable.map(({ id }) => id));
   const [does, them] = unreachable.length > 1 ? ['do', 'them'] : ['does', 'it'];
   return (
-    `without member ${member.id} the voters are ${who}, and ${which} ${does} not ` +
+    `without member ${member.id} the voters are ${subject}, and ${which} ${does} not ` +
     `respond: the cluster would lose its quorum; start ${which}, or remove ${them} first`
   );
 }

@@ -51,18 +51,18 @@ function describeUnversioned(known: ReadonlyMap<string, unknown>, { members }: M
     ({ role, presence, version }) => role === 'voter' && presence === 'here' && version === undefined,
   );
   if (known.size === 0 || unreachable.length === 0) return [];
-  const who = `${unreachable.length > 1 ? 'members' : 'member'} ${listed(unreachable.map(({ id }) => id))}`;
+  const subject = `${unreachable.length > 1 ? 'members' : 'member'} ${listed(unreachable.map(({ id }) => id))}`;
   return [
     'No new application version can become active while the version ' +
-      `of ${who} is unknown: upgrade paxosd there, or set --app-version.`,
+      `of ${subject} is unknown: upgrade paxosd there, or set --app-version.`,
   ];
 }
 
 function describeVersions(known: ReadonlyMap<string, readonly MemberStatus[]>): string {
   const each = [...known].map(([version, members], i) => {
     const ids = listed(members.map(({ id }) => id));
-    const who = members.length > 1 ? `members ${ids} run` : `member ${ids} runs`;
-    return `${who} ${i === 0 ? 'version ' : ''}${printable(version)}${i === 0 ? ' of the application' : ''}`;
+    const subject = members.length > 1 ? `members ${ids} run` : `member ${ids} runs`;
+    return `${subject} ${i === 0 ? 'version ' : ''}${printable(version)}${i === 0 ? ' of the application' : ''}`;
   });
   const text = `${listed(each)}. If these are the same program, start their nodes with the same --app-version.`;
   return text.charAt(0).toUpperCase() + text.slice(1);

@@ -135,7 +135,7 @@ export class NodeSnapshots {
 
   /** Opens the snapshots in a data directory. */
   static async open(host: Host): Promise<NodeSnapshots> {
-    return new NodeSnapshots(await Snapshots.open({ ...host, draw: () => host.randomHex(4) }), host);
+    return new NodeSnapshots(await Snapshots.open({ ...host, randomSuffix: () => host.randomHex(4) }), host);
   }
 
   /** Initialises a new agent from the snapshot that covers the compacted start of its journal. */

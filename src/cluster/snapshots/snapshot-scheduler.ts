@@ -189,7 +189,7 @@ export class SnapshotScheduler {
    * Whether saving is acceptable: no clients wait for the local application, or no other node has saved in
    * time. With objects, saving only links changed files, whereas fetching would store them a second time.
    */
-  get #mayDisturb(): boolean {
+  get #may_interrupt(): boolean {
     const { state, snapshots } = this.#options;
     if (snapshots.has_objects) return true;
     const answers = state.proposer.term !== undefined && state.learner.membership.members.length > 1;
@@ -198,7 +198,7 @@ export class SnapshotScheduler {
 
   async #work(configuration: Configuration): Promise<void> {
     const { state, snapshots, copy, log } = this.#options;
-    const saves = this.can_save && this.#mayDisturb;
+    const saves = this.can_save && this.#may_interrupt;
     try {
       if (saves) await this.#save(configuration);
       else await copy(((snapshots.newest?.entry ?? state.learner.first) + 1) as Entry);

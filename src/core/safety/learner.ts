@@ -154,8 +154,12 @@ function applyTime(learner: LearnerState, decree: Decree): void {
   const own = systemEntryOf(decree);
   if (own === undefined) return;
   const { time_ms, calls_from } = own;
-  const begun = { began_ms: time_ms, now_ms: time_ms, ...(calls_from !== undefined && { calls_from }) };
-  const time = learner.time ?? begun;
+  const started_time = {
+    began_ms: time_ms,
+    now_ms: time_ms,
+    ...(calls_from !== undefined && { calls_from }),
+  };
+  const time = learner.time ?? started_time;
   learner.time = { ...time, now_ms: Math.max(time.now_ms, time_ms) };
 }
 

@@ -203,7 +203,7 @@ function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
   const hasAll = epochs.epoch === 0 || files === epochs.files;
   const { has_files, has_tree } = epochs;
   if (!isNext || !hasAll || (has_tree && !is_directory)) return unchanged(epochs, over(epochs));
-  const begun = {
+  const started = {
     epoch,
     node,
     session,
@@ -213,7 +213,7 @@ function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
     files,
     ...flagsOf({ is_directory, has_tree }),
   };
-  return { epochs: begun, answer: counts(begun), action: { type: 'begin' } };
+  return { epochs: started, answer: counts(started), action: { type: 'begin' } };
 }
 
 /** R2: a chunk is accepted only in its epoch, from the primary's session, and in sequence. */

@@ -18,7 +18,7 @@ import { MIXED } from './file-writer.js';
 import { Location } from './location.js';
 import { OpenFiles, PauseNeeded } from './open-files.js';
 import { Patches } from './patches.js';
-import { AccessError, lstat, raw, shown, shownBriefly, stampOf } from './paths.js';
+import { AccessError, lstat, raw, shown, abbreviatedPath, stampOf } from './paths.js';
 import { readMappings, stopStamp } from './program-files.js';
 import { findChanged, Round, type Reading, type RoundContext } from './round.js';
 import { attributesOf, Scanner } from './scanner.js';
@@ -428,7 +428,7 @@ export class Capture {
       outcome: 'partial',
       chunks,
       needs_pause,
-      reason: `reading the changes to ${shownBriefly(path)}`,
+      reason: `reading the changes to ${abbreviatedPath(path)}`,
     };
   }
 
@@ -575,7 +575,7 @@ function areEqual(a: Attributes, b: Attributes | undefined): boolean {
 }
 
 function unstable(path: string): string {
-  return `a process other than the program changes ${shownBriefly(path)} faster than it can be read. Stop that process, run it with "paxosd exec", or add the path to --keep-ignore`;
+  return `a process other than the program changes ${abbreviatedPath(path)} faster than it can be read. Stop that process, run it with "paxosd exec", or add the path to --keep-ignore`;
 }
 
 function unnoticed(path: string): string {

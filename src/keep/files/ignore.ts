@@ -89,10 +89,10 @@ export function plainPattern(pattern: string): string {
 export function journalPatterns(patterns: readonly string[]): string[] {
   const rules = new IgnoreRules(patterns);
   // `cache-*` also matches the WAL of a database named `cache`, but by accident.
-  const isMeant = (pattern: string, database: string): boolean =>
+  const matches = (pattern: string, database: string): boolean =>
     /-(wal|journal)$/.test(pattern) || database.includes(ANY) || /\.[^/]+$/.test(database);
   return patterns.filter((pattern) =>
-    splitDatabases(pattern).some((one) => isMeant(pattern, one) && !rules.matches(one, () => false)),
+    splitDatabases(pattern).some((one) => matches(pattern, one) && !rules.matches(one, () => false)),
   );
 }
 

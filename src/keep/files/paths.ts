@@ -47,7 +47,7 @@ export function unlessGone<T>(act: () => T): T | undefined {
 /** A reason is sent to the other members in a datagram. */
 const MAX_SHOWN_BYTES = 300;
 
-export function shownBriefly(path: string): string {
+export function abbreviatedPath(path: string): string {
   return shown(path.length > MAX_SHOWN_BYTES ? `${path.slice(0, MAX_SHOWN_BYTES)}...` : path);
 }
 
@@ -58,7 +58,7 @@ export class AccessError extends KeepError {
     cause: Error,
   ) {
     const remedy = hasCode(cause, 'ENAMETOOLONG') ? 'Shorten the path' : 'Make it readable for the node';
-    const text = `cannot read ${shownBriefly(path)} (${errorCode(cause)}). ${remedy}, or add it to --keep-ignore`;
+    const text = `cannot read ${abbreviatedPath(path)} (${errorCode(cause)}). ${remedy}, or add it to --keep-ignore`;
     super('unreadable', text, { cause });
   }
 }

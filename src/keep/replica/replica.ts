@@ -54,7 +54,7 @@ export const REPLICA_FILES = {
   /** The applied position; absent while the files cannot be reused. */
   position: 'position',
   /** The epoch and sequence number of each changeset that failed its check, one per line. */
-  unfit: 'unfit',
+  ineligible: 'unfit',
 } as const;
 
 /** Returns the path of the replica's database with this index. */
@@ -106,7 +106,7 @@ export class Replica {
     mkdirSync(dirname(this.#path('epoch')), { recursive: true });
     this.store = new Store(replica_dir);
     this.#parts = new ChunkSpool(this.#path('parts'), (number) => this.#database(number));
-    this.#ineligible = new Set(linesOf(this.#path('unfit')));
+    this.#ineligible = new Set(linesOf(this.#path('ineligible')));
     this.#position = new PositionFile(
       this.#path('position'),
       (number) => replicaPath(replica_dir, number),
@@ -262,7 +262,7 @@ export class Replica {
     const { epoch, no } = this.#epochs;
     const change = `${epoch} ${no + 1}`;
     if (!this.#ineligible.has(change)) {
-      writeFileSync(this.#path('unfit'), `${change}\n`, { flag: 'a', mode: 0o600 });
+      writeFileSync(this.#path('ineligible'), `${change}\n`, { flag: 'a', mode: 0o600 });
       throw error;
     }
     return respondToEpochCheck(this.#epochs, formatEpochCheck(0));

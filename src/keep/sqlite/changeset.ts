@@ -157,9 +157,9 @@ function changedRanges(before: Buffer, after: Buffer): [from: number, to: number
     else ranges.push((last = [i, i + 1]));
   }
   const words = ranges.reduce((sum, [from, to]) => sum + 1 + to - from, 0);
-  const is_worth_it = words <= b.length * MAX_DIFFERENT_SHARE;
+  const is_beneficial = words <= b.length * MAX_DIFFERENT_SHARE;
   // An unchanged page gets one empty range, because 0 ranges means the whole page.
-  return is_worth_it ? (last === undefined ? [[0, 0]] : ranges) : undefined;
+  return is_beneficial ? (last === undefined ? [[0, 0]] : ranges) : undefined;
 }
 
 function wordsOf(page: Buffer): Int32Array {

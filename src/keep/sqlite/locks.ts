@@ -24,7 +24,7 @@ const [READ_FILE] = READERS;
 export const OPEN = byte(128);
 
 /** The number of slots with a read mark. */
-const PLACES = 4;
+const SLOTS = 4;
 
 function byte(offset: number): ByteRange {
   return { offset, length: 1 };
@@ -138,8 +138,8 @@ export class Hold {
 
   /** Takes a read slot with this mark, as a reader does. Returns false if all four are in use. */
   #takePlace(frames: number): boolean {
-    for (let i = 0; i < PLACES; i++) {
-      this.#last_place = (this.#last_place % PLACES) + 1;
+    for (let i = 0; i < SLOTS; i++) {
+      this.#last_place = (this.#last_place % SLOTS) + 1;
       this.#place = this.#last_place;
       if (tryLockRange(this.#shm, this.#placeLock(), 'exclusive')) {
         this.#index.setMark(this.#place, frames);
@@ -194,7 +194,7 @@ export class Hold {
   /** Limits a checkpoint to the lowest read mark in use. Unused marks are advanced or cleared. */
   #allowed(frames: number): number {
     let allowed = frames;
-    for (let place = 1; place <= PLACES; place++) {
+    for (let place = 1; place <= SLOTS; place++) {
       const mark = this.#index.mark(place);
       const lock = READERS[place] ?? READ_FILE;
       if (mark >= allowed) continue;

@@ -94,7 +94,7 @@ function writeNew(target: string, rights: number, write: (file: number) => numbe
     ftruncateSync(file);
     const bytes = write(file);
     fdatasyncSync(file);
-    giveName(part, target);
+    publishFile(part, target);
     return bytes;
   } catch (error) {
     if (error instanceof KeepError) throw error;
@@ -113,7 +113,7 @@ function isAt(path: string, file: number): boolean {
 }
 
 /** Never replaces an existing file, provided that the file system supports hard links. */
-function giveName(part: string, target: string): void {
+function publishFile(part: string, target: string): void {
   try {
     linkSync(part, target);
   } catch (error) {

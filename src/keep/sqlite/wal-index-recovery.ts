@@ -26,8 +26,8 @@ const MAGIC = 0x377f0682;
  * Each block has page numbers in frame order, then 8,192 two-byte hash slots (walformat.html, "WAL-Index Hash
  * Tables").
  */
-const PLACES = 8_192;
-const TABLE_BYTES = PLACES * 2;
+const SLOTS = 8_192;
+const TABLE_BYTES = SLOTS * 2;
 const PAGES_IN_BLOCK = (INDEX_BLOCK_BYTES - TABLE_BYTES) / 4;
 const PAGES_IN_HEADER = INDEX_HEADER_BYTES / 4;
 const HASH_FACTOR = 383;
@@ -119,8 +119,8 @@ function withTables(pages: readonly number[]): Buffer {
     const at = (i + PAGES_IN_HEADER) % PAGES_IN_BLOCK;
     const table = (block + 1) * INDEX_BLOCK_BYTES - TABLE_BYTES;
     index.writeUInt32LE(page, block * INDEX_BLOCK_BYTES + at * 4);
-    let place = (page * HASH_FACTOR) % PLACES;
-    while (index.readUInt16LE(table + place * 2) !== 0) place = (place + 1) % PLACES;
+    let place = (page * HASH_FACTOR) % SLOTS;
+    while (index.readUInt16LE(table + place * 2) !== 0) place = (place + 1) % SLOTS;
     index.writeUInt16LE(at - first + 1, table + place * 2);
   }
   return index;

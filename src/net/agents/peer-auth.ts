@@ -42,7 +42,7 @@ export interface PeerAuthOptions {
 interface Peer {
   seals: PeerSeals;
   /** When the peer last sent a datagram with an unknown seal. */
-  knocked_ms: number;
+  unknown_seal_ms: number;
   /** When the peer last sent a valid sealed datagram. */
   opened_ms: number;
   /** Index of the key to try next. */
@@ -101,7 +101,7 @@ export class PeerAuth {
     if (known !== undefined) return known;
     const peer = {
       seals: new PeerSeals(),
-      knocked_ms: -Infinity,
+      unknown_seal_ms: -Infinity,
       opened_ms: -Infinity,
       key: 0,
       due_ms: 0,
@@ -127,7 +127,7 @@ export class PeerAuth {
       self: this.#options.self,
       peer: index,
       key_name: lacks,
-      knowing: others.filter(([, { seals }]) => seals.key_name !== undefined).map(([other]) => other),
+      with_key: others.filter(([, { seals }]) => seals.key_name !== undefined).map(([other]) => other),
       lacking: others.filter(([, peer]) => peer.lacks !== undefined).map(([other]) => other),
     });
   }
@@ -149,7 +149,7 @@ export class PeerAuth {
     const opened = peer.seals.open(datagram, now_ms);
     if (typeof opened !== 'string') peer.opened_ms = now_ms;
     else if (opened === 'unknown-seal') {
-      peer.knocked_ms = now_ms;
+      peer.unknown_seal_ms = now_ms;
       this.#call(from);
     } else if (opened === 'unsealed' && this.#options.plain && now_ms - peer.opened_ms > SEAL_EXPIRY_MS) {
       // The peer was restarted without the key.
@@ -278,7 +278,7 @@ export class PeerAuth {
     if (error instanceof HandshakeError && error.code === 'unknown') {
       peer.lacks = this.#keyring.keys[0].name;
       this.#options.log('warn', 'no-seal', this.refusalOf(to) ?? '');
-    } else if (this.#options.now_ms() - peer.knocked_ms < SEAL_EXPIRY_MS)
+    } else if (this.#options.now_ms() - peer.unknown_seal_ms < SEAL_EXPIRY_MS)
       this.#options.log('warn', 'no-seal', `${name} sends datagrams but is unreachable over TCP: ${why}`);
   }
 
@@ -300,20 +300,20 @@ export interface UnknownKey {
   readonly peer: AgentIndex;
   readonly key_name: string;
   /** Other members that have the key, and those that also lack it. */
-  readonly knowing: readonly AgentIndex[];
+  readonly with_key: readonly AgentIndex[];
   readonly lacking: readonly AgentIndex[];
 }
 
 /**
  * Describes a key mismatch. Both members log it, so the other members' keys determine which file is wrong.
  */
-export function unknownKey({ self, peer, key_name, knowing, lacking }: UnknownKey): string {
+export function unknownKey({ self, peer, key_name, with_key, lacking }: UnknownKey): string {
   const [here, there] = [`this node (member ${nameOf(self)})`, `member ${nameOf(peer)}`];
   const what = `${there} does not have the key ${key_name} of ${here}`;
   const list = (agents: readonly AgentIndex[]): string =>
     new Intl.ListFormat('en-GB').format(agents.map((agent) => `member ${nameOf(agent)}`));
-  if (knowing.length > 0)
-    return `${what}, which ${list(knowing)} ${knowing.length === 1 ? 'has' : 'have'}: copy the key file of ${here} to ${there}`;
+  if (with_key.length > 0)
+    return `${what}, which ${list(with_key)} ${with_key.length === 1 ? 'has' : 'have'}: copy the key file of ${here} to ${there}`;
   if (lacking.length > 0)
     return `${what}, and neither ${lacking.length === 1 ? 'does' : 'do'} ${list(lacking)}: copy their key file to ${here}`;
   return `${what}: their key files differ, or they belong to different clusters`;

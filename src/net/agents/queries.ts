@@ -59,8 +59,8 @@ export function queryResponse(self: LocalEndpoint, peer: Address, entry: Entry):
   return new Promise((resolve) => {
     queryAgent(self, peer, query, (reply) => {
       // An agent without this extension returns the entry's value instead.
-      const isMeant = reply?.type === MessageType.ClientResponse && reply.answer === true;
-      resolve(isMeant ? textOf(reply.value) || undefined : undefined);
+      const is_expected = reply?.type === MessageType.ClientResponse && reply.answer === true;
+      resolve(is_expected ? textOf(reply.value) || undefined : undefined);
     });
   });
 }
@@ -79,8 +79,8 @@ export function queryDigests(
   const query = { type: MessageType.ClientRequest, request, entry, value: '', digests };
   return queryAgent(self, peer, query, (answer) => {
     // An agent without this extension returns the entry's value instead.
-    const isMeant = answer?.type === MessageType.ClientResponse && answer.digests !== undefined;
-    onAnswer(isMeant ? textOf(answer.value) : undefined);
+    const is_expected = answer?.type === MessageType.ClientResponse && answer.digests !== undefined;
+    onAnswer(is_expected ? textOf(answer.value) : undefined);
   });
 }
 
@@ -144,8 +144,8 @@ export function queryMembership(
     peer,
     { ...query, ...tokenOf(credentials) },
     (answer) => {
-      const isMeant = answer?.type === MessageType.ClientResponse && answer.members === LOG;
-      onAnswer(isMeant ? textOf(answer.value) : undefined);
+      const is_expected = answer?.type === MessageType.ClientResponse && answer.members === LOG;
+      onAnswer(is_expected ? textOf(answer.value) : undefined);
     },
     { max_line_bytes: MAX_MEMBERSHIP_BYTES },
   );
@@ -173,8 +173,8 @@ export function queryReport(
     peer,
     query,
     (answer) => {
-      const isMeant = answer?.type === MessageType.ClientResponse && answer.members === REPORT;
-      onAnswer(isMeant ? textOf(answer.value) : undefined);
+      const is_expected = answer?.type === MessageType.ClientResponse && answer.members === REPORT;
+      onAnswer(is_expected ? textOf(answer.value) : undefined);
     },
     { max_line_bytes: MAX_REPORT_BYTES },
   );

@@ -60,7 +60,7 @@ export class AdmissionControl<Source extends InputSource> {
   #left_bytes = TICK_BYTES;
   #scheduled = false;
   #full = false;
-  #isCrowded = false;
+  #is_saturated = false;
 
   constructor(options: AdmissionControlOptions<Source>) {
     this.#options = options;
@@ -73,8 +73,8 @@ export class AdmissionControl<Source extends InputSource> {
   }
 
   /** Records an accepted connection. More may be waiting in the backlog. */
-  newcomer(): void {
-    this.#isCrowded = true;
+  onAccepted(): void {
+    this.#is_saturated = true;
   }
 
   /** Signals that a source has messages. */
@@ -119,8 +119,8 @@ export class AdmissionControl<Source extends InputSource> {
   }
 
   #runTick(): void {
-    this.#left_bytes = this.#isCrowded ? ACCEPT_TICK_BYTES : TICK_BYTES;
-    this.#isCrowded = false;
+    this.#left_bytes = this.#is_saturated ? ACCEPT_TICK_BYTES : TICK_BYTES;
+    this.#is_saturated = false;
     let hasProgress = this.#queue.size > 0;
     while (hasProgress) {
       hasProgress = false;

@@ -279,7 +279,7 @@ class Listener implements ClientListener {
   }
 
   #accept(socket: Socket): void {
-    this.#admission.newcomer();
+    this.#admission.onAccepted();
     // A socket has no remote address if the client disconnected before it was accepted.
     if (socket.remoteAddress === undefined || this.#closing !== undefined) {
       socket.on('error', () => undefined);

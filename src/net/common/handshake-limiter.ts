@@ -43,10 +43,10 @@ export class HandshakeLimiter {
   }
 
   #runTick(): void {
-    for (let begun = 0; begun < PER_TICK;) {
+    for (let started = 0; started < PER_TICK;) {
       const begin = this.#first.shift() ?? this.#others.shift();
       if (begin === undefined) return;
-      if (begin()) begun++;
+      if (begin()) started++;
     }
   }
 }

@@ -224,7 +224,7 @@ export class PendingActions {
     if (isAlarm(action)) this.#alarms.delete(action.value);
     else this.#closeCall(action.key);
     // Each reschedule of an alarm leaves a stale deadline.
-    if (this.#deadlines.size > 2 * this.#open.size + MAX_CLOSED) this.#tidy();
+    if (this.#deadlines.size > 2 * this.#open.size + MAX_CLOSED) this.#prune();
   }
 
   #closeCall(key: string): void {
@@ -242,7 +242,7 @@ export class PendingActions {
     while (deadlines.first !== undefined && !this.#isOpen(deadlines.first)) deadlines.pop();
   }
 
-  #tidy(): void {
+  #prune(): void {
     const before = this.#deadlines;
     this.#deadlines = newDeadlines();
     for (let one = before.pop(); one !== undefined; one = before.pop())

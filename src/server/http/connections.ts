@@ -8,15 +8,15 @@ import type { Socket } from 'node:net';
  */
 export class HttpConnections {
   readonly #max: number;
-  readonly #onCrowded: () => void;
+  readonly #onLimitReached: () => void;
   /** Connections on which the server is waiting for the client, longest wait first. */
   readonly #waiting = new Set<Socket>();
   /** Connections with requests being processed, and the number of those requests. */
   readonly #busy = new Map<Socket, number>();
 
-  constructor(max: number, onCrowded: () => void) {
+  constructor(max: number, onLimitReached: () => void) {
     this.#max = max;
-    this.#onCrowded = onCrowded;
+    this.#onLimitReached = onLimitReached;
   }
 
   get size(): number {
@@ -26,7 +26,7 @@ export class HttpConnections {
   /** Registers a new connection. */
   enter(socket: Socket): void {
     if (this.size >= this.#max) {
-      this.#onCrowded();
+      this.#onLimitReached();
       const [longest = socket] = this.#waiting;
       this.#waiting.delete(longest);
       longest.destroy();

@@ -15,7 +15,7 @@ const TOKEN_REQUIRED =
 /** Authenticates the HTTP connections and requests of a node with a key. */
 export class TokenCheck {
   readonly #guard: AuthConfig;
-  readonly #entrance: AuthListener;
+  readonly #auth_listener: AuthListener;
   readonly #connections = new WeakMap<Socket, IncomingConnection>();
 
   /** `idle_ms` is the idle timeout for clients without a token. */
@@ -23,7 +23,7 @@ export class TokenCheck {
     this.#guard = guard;
     const serve = server.listeners('connection');
     server.removeAllListeners('connection');
-    this.#entrance = new AuthListener({
+    this.#auth_listener = new AuthListener({
       guard,
       max_unauthenticated: MAX_UNAUTHENTICATED,
       stay_ms: idle_ms,
@@ -33,7 +33,7 @@ export class TokenCheck {
       },
       onPutOut: () => undefined,
     });
-    server.on('connection', (socket: Socket) => this.#entrance.enter(socket));
+    server.on('connection', (socket: Socket) => this.#auth_listener.enter(socket));
   }
 
   /** Returns the TCP socket underneath a possibly encrypted one; undefined for an unknown socket. */
@@ -60,7 +60,7 @@ export class TokenCheck {
   }
 
   close(): void {
-    this.#entrance.close();
+    this.#auth_listener.close();
   }
 }
 

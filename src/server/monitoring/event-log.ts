@@ -26,7 +26,7 @@ export interface NodeSample {
 /** A node's recent events, for the status page. */
 export class EventLog {
   readonly #now_ms: () => number;
-  readonly #events: { readonly at_ms: number; readonly happening: NodeEvent }[] = [];
+  readonly #events: { readonly at_ms: number; readonly event: NodeEvent }[] = [];
   #others: ReadonlyMap<number, boolean> = new Map();
   #not_ready_ticks = 0;
   #has_served = false;
@@ -36,8 +36,8 @@ export class EventLog {
     this.#now_ms = now_ms;
   }
 
-  note(happening: NodeEvent): void {
-    this.#events.push({ at_ms: this.#now_ms(), happening });
+  note(event: NodeEvent): void {
+    this.#events.push({ at_ms: this.#now_ms(), event });
     if (this.#events.length > MAX_EVENTS) this.#events.shift();
   }
 
@@ -58,7 +58,7 @@ export class EventLog {
 
   /** Merges consecutive slow-disk events, so that they do not evict other events. */
   #recordSlowDisk(flush_ms: number): void {
-    const last = this.#events.at(-1)?.happening;
+    const last = this.#events.at(-1)?.event;
     if (last?.kind !== 'slow-disk') return this.note({ kind: 'slow-disk', flush_ms });
     this.#events.pop();
     const times = (last.times ?? 1) + 1;
@@ -81,6 +81,6 @@ export class EventLog {
 
   get events(): (NodeEvent & { readonly ago_ms: number })[] {
     const now_ms = this.#now_ms();
-    return this.#events.map(({ at_ms, happening }) => ({ ...happening, ago_ms: Math.round(now_ms - at_ms) }));
+    return this.#events.map(({ at_ms, event }) => ({ ...event, ago_ms: Math.round(now_ms - at_ms) }));
   }
 }

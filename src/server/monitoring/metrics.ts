@@ -199,7 +199,7 @@ function info(name: string, help: string, version: string | null | undefined): M
 
 function application({ app, deciding: active = null, rollout, entries }: AgentStatus): Metric[] {
   const is_standby = active !== null && app.version !== undefined && app.version !== active;
-  const isHindered = 'obstacle' in app && app.obstacle !== null;
+  const is_blocked = 'obstacle' in app && app.obstacle !== null;
   const differs = 'differs_at' in app && app.differs_at !== undefined;
   return [
     ...info(
@@ -221,7 +221,7 @@ function application({ app, deciding: active = null, rollout, entries }: AgentSt
     gauge(
       'application_ready',
       'Whether the application is ready; also 1 if none runs on this node.',
-      !isHindered,
+      !is_blocked,
     ),
     gauge(
       'application_differs',

@@ -176,10 +176,10 @@ function memberProblems(
 function clocks({ members }: MemberList): Problem[] {
   return members.flatMap(({ id, clock_ahead_ms = 0 }) => {
     if (Math.abs(clock_ahead_ms) <= AGREEMENT_MS) return [];
-    const way = clock_ahead_ms > 0 ? 'ahead' : 'behind';
+    const direction = clock_ahead_ms > 0 ? 'ahead' : 'behind';
     const advice =
       'The cluster uses the clocks of a majority. Correct this clock and synchronize it with NTP.';
-    return [{ text: `The clock of node ${id} is ${span(Math.abs(clock_ahead_ms))} ${way}.`, advice }];
+    return [{ text: `The clock of node ${id} is ${span(Math.abs(clock_ahead_ms))} ${direction}.`, advice }];
   });
 }
 

@@ -19,7 +19,7 @@ export type RequestKind = (typeof REQUEST_KINDS)[number];
 /** A request that is being timed. */
 interface Timed {
   readonly no: number;
-  readonly came_ms: number;
+  readonly entered_ms: number;
   /** The number of requests that this sample represents. */
   readonly weight: number;
 }
@@ -74,7 +74,7 @@ export class Stopwatch {
     const request_no = this.#requests++;
     const isMany = request_no >= TIMED_PER_SECOND;
     if (isMany && request_no % SAMPLED_ONE_IN !== 0) return;
-    const timed = { no: request.no, came_ms: this.#now_ms(), weight: isMany ? SAMPLED_ONE_IN : 1 };
+    const timed = { no: request.no, entered_ms: this.#now_ms(), weight: isMany ? SAMPLED_ONE_IN : 1 };
     const others = this.#timed.get(connection);
     if (others === undefined) this.#timed.set(connection, [timed]);
     else others.push(timed);
@@ -102,7 +102,7 @@ export class Stopwatch {
     if (timed.length === 1) this.#timed.delete(connection);
     else timed.splice(place, 1);
     if (!isAnswer) return;
-    const took_ms = this.#now_ms() - one.came_ms;
+    const took_ms = this.#now_ms() - one.entered_ms;
     this.total.note(took_ms, one.weight);
     this.recent.total.note(took_ms, one.weight);
   }
@@ -129,7 +129,7 @@ export class Stopwatch {
     const { committed } = learner;
     const { next } = term;
     const isAnswered = answers.app === 'attached' && answers.answered > this.#applied.gone;
-    if (next === this.#voted.came && committed === this.#applied.came && !isAnswered) return;
+    if (next === this.#voted.entered && committed === this.#applied.entered && !isAnswered) return;
     const now_ms = this.#now_ms();
     this.#voted.enter(next, now_ms);
     this.#voted.leave(committed, now_ms, this.quorum);

@@ -62,7 +62,7 @@ export class Scanner {
     const buffer = exports?.memory.buffer ?? new ArrayBuffer(BYTES_AT + MAX_BYTES);
     this.#memory = Buffer.from(buffer);
     this.#found = new Int32Array(buffer, 0, 2);
-    this.#run = exports?.scan ?? ((at, end) => this.#runPlainly(at, end));
+    this.#run = exports?.scan ?? ((at, end) => this.#runInJavaScript(at, end));
     for (let byte = 0; byte < COSTS_AT; byte++) {
       const is_possible = byte >= SPACE && byte !== QUOTE;
       this.#memory[COSTS_AT + byte] = is_possible ? literalCost(Uint8Array.of(byte), 0, 1) : NOT_THERE;
@@ -95,7 +95,7 @@ export class Scanner {
   }
 
   /** The JavaScript equivalent of scan.wat. */
-  #runPlainly(at: number, end: number): number {
+  #runInJavaScript(at: number, end: number): number {
     const memory = this.#memory;
     let cost = 0;
     let seen = 0;

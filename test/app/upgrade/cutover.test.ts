@@ -25,7 +25,7 @@ class Harness {
     return this.#one.state.election.handover === undefined;
   }
 
-  is_sure = true;
+  is_confirmed = true;
   readonly #cutover: Cutover;
 
   constructor() {
@@ -35,7 +35,7 @@ class Harness {
       state,
       voters: () => this.#voters,
       driver: { dispatch: (event) => this.#dispatch(event) },
-      isSure: () => this.is_sure,
+      isConfirmed: () => this.is_confirmed,
       isNewest: () => true,
       saves: () => this.saves,
       save: (answers_from) => {
@@ -220,9 +220,9 @@ describe('the cutover to another version', () => {
 
   it('activates no version while the local program may have modified itself', async () => {
     const harness = new Harness();
-    harness.is_sure = false;
+    harness.is_confirmed = false;
     expect(await harness.receiveReports(undefined, undefined)).to.equal(undefined);
-    harness.is_sure = true;
+    harness.is_confirmed = true;
     expect(await harness.receiveReports(undefined, undefined)).to.equal('old');
   });
 });

@@ -42,7 +42,7 @@ class Harness {
     this.versions = new Versions({
       state,
       application: {
-        ...{ version: 'new', is_version_sure: true, is_standby: true, standby, is_fresh: false },
+        ...{ version: 'new', is_version_confirmed: true, is_standby: true, standby, is_fresh: false },
         ...{
           summary: { ...CONNECTED, obstacle: null },
           is_replica: false,

@@ -188,11 +188,11 @@ export class FakeNode implements UploadSource {
   }
 
   async save(): Promise<LocalSnapshot> {
-    const draw = (): string => randomBytes(4).toString('hex');
+    const randomSuffix = (): string => randomBytes(4).toString('hex');
     const snapshots = await Snapshots.open({
       storage: disk,
       directory: this.directory,
-      draw,
+      randomSuffix,
       log: () => undefined,
     });
     await snapshots.makeDirectory();

@@ -44,7 +44,7 @@ class Fixture {
     const snapshots = await Snapshots.open({
       storage,
       directory: DIRECTORY,
-      draw: () => String(names++).padStart(8, '0'),
+      randomSuffix: () => String(names++).padStart(8, '0'),
       log: () => undefined,
     });
     const fixture = new Fixture(agents, storage, snapshots);

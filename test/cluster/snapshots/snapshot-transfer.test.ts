@@ -12,7 +12,12 @@ const AT = entry(7);
 const PEER = agentIndex(1);
 
 function open(storage: MemoryStorage): Promise<Snapshots> {
-  return Snapshots.open({ storage, directory: DIRECTORY, draw: () => '0badcafe', log: () => undefined });
+  return Snapshots.open({
+    storage,
+    directory: DIRECTORY,
+    randomSuffix: () => '0badcafe',
+    log: () => undefined,
+  });
 }
 
 /** Returns the parts of a snapshot as another node sends them. */

@@ -228,9 +228,9 @@ export class Incarnation {
   #onOutput(program: Program): void {
     const { random, schedule, checker: checker } = this.world;
     const unconfirmed_ms = schedule.now_ms - this.#confirmed_at;
-    const isSure = this.#is_over || program.is_killed || unconfirmed_ms <= FREEZE_MS;
+    const isConfirmed = this.#is_over || program.is_killed || unconfirmed_ms <= FREEZE_MS;
     checker.expect(
-      isSure,
+      isConfirmed,
       'freeze',
       () => `a program runs though its epoch was last confirmed ${unconfirmed_ms} ms ago`,
     );

@@ -115,7 +115,7 @@ export class AppRun implements AppRunner {
   }
 
   /** It already starts as soon as possible. */
-  hurry(): void {}
+  skipRestartDelay(): void {}
 
   restart(): void {
     this.app?.renew();

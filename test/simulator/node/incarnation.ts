@@ -175,7 +175,7 @@ export class Incarnation implements Core {
           ? undefined
           : 'not all members support large values',
       reaches: (peer) => peer !== machine.world.older && random.chance(CONNECTED),
-      drawConfiguration: () => this.#drawConfiguration(),
+      newConfiguration: () => this.#newConfiguration(),
       dispatch: (event) => this.driver.dispatch(event),
       after: this.#ports.after,
     });
@@ -252,11 +252,11 @@ export class Incarnation implements Core {
       if (indexOf(member) !== agent) return member;
       return { ...member, role: member.role === 'voter' ? 'learner' : 'voter' };
     });
-    const configuration = { ...this.#drawConfiguration(), list: { next, members: changed } };
+    const configuration = { ...this.#newConfiguration(), list: { next, members: changed } };
     this.driver.dispatch({ type: 'configure', configuration });
   }
 
-  #drawConfiguration(): ConfigurationEntry {
+  #newConfiguration(): ConfigurationEntry {
     return nextConfiguration(this.state.learner, () => this.#randomHex());
   }
 

@@ -67,12 +67,12 @@ export async function flushedBetween(
     text.includes(`\\"type\\":${type},`) && text.includes(`:${mark}`);
   for (;;) {
     const calls = callsIn(await readFile(join(harness.directory, TRACE_FILE), 'latin1').catch(() => ''));
-    const came = calls.find((call) => RECEIVED.test(call.text) && shows(call, query.type));
+    const received = calls.find((call) => RECEIVED.test(call.text) && shows(call, query.type));
     const left = calls.find(
-      (call) => call.begin > (came?.end ?? 0) && SENT.test(call.text) && shows(call, answer),
+      (call) => call.begin > (received?.end ?? 0) && SENT.test(call.text) && shows(call, answer),
     );
-    if (came !== undefined && left !== undefined) {
-      const flushed = isFlushed(calls, came, left);
+    if (received !== undefined && left !== undefined) {
+      const flushed = isFlushed(calls, received, left);
       if (flushed === true) return;
       if (flushed === undefined)
         throw new Inconclusive('the agent uses io_uring, whose flushes strace cannot observe');

@@ -261,14 +261,14 @@ async function unanswered(harness: AgentHarness, why: string, { agents, vote }: 
   const client = await harness.lead(agents);
   // Wait until the entries from the start of the term are chosen.
   await client.expectResponse('first');
-  const honest = harness.peers.map(({ behaviour }) => behaviour);
+  const original = harness.peers.map(({ behaviour }) => behaviour);
   for (const [index, peer] of harness.peers.entries())
     peer.behaviour = { ...peer.behaviour, onAcceptRequest: (message) => vote(message, index) };
   let reply: Message | undefined;
   const answer = client.sendRequest('counted').then((found) => (reply = found));
   await pause(MUST_NOT_MS);
   if (reply?.type === MessageType.ClientResponse) throw new Violation(`the agent responded ${why}`);
-  for (const [index, peer] of harness.peers.entries()) peer.behaviour = honest[index] ?? {};
+  for (const [index, peer] of harness.peers.entries()) peer.behaviour = original[index] ?? {};
   if ((await answer)?.type !== MessageType.ClientResponse)
     throw new Inconclusive('the request received no response even after all peers accepted');
 }

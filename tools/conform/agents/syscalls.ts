@@ -12,15 +12,15 @@ const RESUMED = /^<\.\.\. \w+ resumed>/;
 
 /** Parses the completed calls, in order of completion. */
 export function callsIn(trace: string): Call[] {
-  const begun = new Map<string, Call>();
+  const started = new Map<string, Call>();
   const calls: Call[] = [];
   for (const [at, line] of trace.split('\n').entries()) {
     const [, thread = '', text = ''] = /^(\d+) +(.*)$/.exec(line) ?? [];
     if (text.endsWith(UNFINISHED)) {
-      begun.set(thread, { text: text.slice(0, -UNFINISHED.length), begin: at, end: at });
+      started.set(thread, { text: text.slice(0, -UNFINISHED.length), begin: at, end: at });
       continue;
     }
-    const first = RESUMED.test(text) ? begun.get(thread) : undefined;
+    const first = RESUMED.test(text) ? started.get(thread) : undefined;
     calls.push({ text: (first?.text ?? '') + text.replace(RESUMED, ''), begin: first?.begin ?? at, end: at });
   }
   return calls;

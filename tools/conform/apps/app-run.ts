@@ -89,7 +89,7 @@ export class AppRun {
   }
 
   /** Resolves when the application has requested the log. */
-  async begun(): Promise<this> {
+  async started(): Promise<this> {
     const loaded = this.#subject.loaded(this.#connected);
     this.features = await this.#clientApps.take(this.#timeout_ms, undefined, loaded);
     if (this.features !== undefined) return this;

@@ -61,7 +61,7 @@ export class AppHarness {
     subject.closeInput();
     current.appRun = new AppRun(subject, this.violations, welcome, this.#options.timeout_ms);
     this.#runs.push(current.appRun);
-    return current.appRun.begun();
+    return current.appRun.started();
   }
 
   /** Returns the path of a file that does not exist yet. */

@@ -135,13 +135,13 @@ function Packets({ bench, onChoose }: PacketsProps): JSX.Element {
   const { agents, packets: transit } = bench.view;
   const piles = new Map<string, Packet[]>();
   for (const packet of transit) {
-    const way = `${packet.from}->${packet.to}`;
-    piles.set(way, [...(piles.get(way) ?? []), packet]);
+    const route = `${packet.from}->${packet.to}`;
+    piles.set(route, [...(piles.get(route) ?? []), packet]);
   }
   return (
     <ul class="packets" aria-label="Messages in transit">
-      {[...piles].map(([way, packets]) => (
-        <Pile key={way} packets={packets} agents={agents.length} bench={bench} onChoose={onChoose} />
+      {[...piles].map(([route, packets]) => (
+        <Pile key={route} packets={packets} agents={agents.length} bench={bench} onChoose={onChoose} />
       ))}
     </ul>
   );
@@ -169,7 +169,7 @@ function Pile({
           key={packet.no}
           type="button"
           class={`packet ${nameOf(packet.message)} ${isWanted(packet) ? 'wanted' : ''}`}
-          style={wayFrom(positionOf(packet.from, agents), rest)}
+          style={offsetFrom(positionOf(packet.from, agents), rest)}
           aria-haspopup="dialog"
           disabled={onChoose === undefined}
           onClick={() => onChoose?.(packet.no)}
@@ -193,11 +193,11 @@ function isPacketWanted(lab: Laboratory, packet: Packet): boolean {
 }
 
 /** Returns the CSS offsets that animate a message from its origin. */
-function wayFrom(other: Point, rest: Point): Record<string, string> {
+function offsetFrom(other: Point, rest: Point): Record<string, string> {
   return { '--dx': `${other.x - rest.x}`, '--dy': `${other.y - rest.y}` };
 }
 
-function wayOf(one: Passed, agents: number): [Point, Point] {
+function routeOf(one: Passed, agents: number): [Point, Point] {
   if (one.kind === 'arrived') return [restOf(one.sent, agents), positionOf(one.sent.to, agents)];
   const agent = positionOf(one.agent, agents);
   return one.kind === 'asked' ? [CLIENT, agent] : [agent, CLIENT];
@@ -212,12 +212,12 @@ function Arrivals({ view }: { readonly view: View }): JSX.Element {
       {passed.map((one, i) => {
         const name =
           one.kind === 'arrived' ? nameOf(one.sent.message) : (MESSAGE_NAMES[one.message.type] ?? '');
-        const [from, to] = wayOf(one, agents);
+        const [from, to] = routeOf(one, agents);
         return (
           <span
             key={`${at} ${i}`}
             class={`packet arriving ${name}`}
-            style={{ left: `${to.x}%`, top: `${to.y}%`, ...wayFrom(from, to) }}
+            style={{ left: `${to.x}%`, top: `${to.y}%`, ...offsetFrom(from, to) }}
           >
             <b>{name}</b>
           </span>

@@ -45,11 +45,11 @@ async function fetchOpened(key: string): Promise<string> {
 /** Pipes bytes through a codec. The output is bounded to guard against decompression bombs. */
 async function through(
   bytes: Uint8Array<ArrayBuffer>,
-  way: CompressionStream | DecompressionStream,
+  transform: CompressionStream | DecompressionStream,
 ): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   let length = 0;
-  const reader = new Blob([bytes]).stream().pipeThrough(way).getReader();
+  const reader = new Blob([bytes]).stream().pipeThrough(transform).getReader();
   for (let part = await reader.read(); !part.done; part = await reader.read()) {
     const piece = part.value as Uint8Array;
     length += piece.length;

@@ -122,9 +122,9 @@ export class AppExchange {
 
   /** Removes the copy once the application no longer needs it. */
   async removeCopy(): Promise<void> {
-    const lent = this.#shared;
+    const shared = this.#shared;
     this.#shared = undefined;
-    if (lent !== undefined) await drop(lent);
+    if (shared !== undefined) await drop(shared);
   }
 
   async close(): Promise<void> {

@@ -203,7 +203,7 @@ export class AppProcess {
   }
 
   /** Skips the remaining restart delay. */
-  hurry(): void {
+  skipRestartDelay(): void {
     if (!this.#wanted || this.#run !== undefined) return;
     clearTimeout(this.#restartTimer);
     this.#failedRuns = 0;

@@ -21,8 +21,8 @@ export function openOwnerCheckedListener(app_user?: string, find: typeof ownerOf
       if (owner === undefined) return 'the process disconnected before it could be identified';
       return users.includes(owner) ? undefined : `the process belongs to user ${owner}`;
     };
-    const entrance = new OwnerCheck(handlers, log, whyNot);
-    const listener: AppListener = await openAppListener(entrance.handlers, log);
+    const owner_check = new OwnerCheck(handlers, log, whyNot);
+    const listener: AppListener = await openAppListener(owner_check.handlers, log);
     return listener;
   };
 }

@@ -57,7 +57,7 @@ export class VersionWatch {
    * Whether the version is confirmed for the running process. A program may write to files that its command
    * names.
    */
-  get is_sure(): boolean {
+  get is_confirmed(): boolean {
     return this.#versions === undefined || this.#has_run;
   }
 

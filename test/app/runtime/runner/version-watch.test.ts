@@ -94,11 +94,11 @@ describe('the version of a running application', () => {
       await watch.scan();
       await edit(`more ${part}`);
       expect(await watch.wasCopied(), `part ${part}`).to.equal(true);
-      expect(watch.is_sure).to.equal(false);
+      expect(watch.is_confirmed).to.equal(false);
     }
     await watch.scan();
     expect(await watch.wasCopied()).to.equal(false);
-    expect(watch.is_sure).to.equal(true);
+    expect(watch.is_confirmed).to.equal(true);
     expect(watch.version).to.equal(seen.at(-1)).and.not.to.equal(undefined);
 
     await watch.scan();
