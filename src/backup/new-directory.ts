@@ -60,8 +60,8 @@ export class NewDirectory {
     // An existing directory may be a mount point, which cannot be replaced and whose parent may not be
     // writable, so stage inside it.
     const name = `${basename(path)}.part`;
-    const isThere = await requireEmptyTarget(path);
-    const part = join(isThere ? path : dirname(path), name);
+    const is_there = await requireEmptyTarget(path);
+    const part = join(is_there ? path : dirname(path), name);
     await requireEmpty(part, 'It belongs to an earlier or running attempt. Remove it if none is running.');
     await initialise(part, options);
     const identity = await readIdentity(part);

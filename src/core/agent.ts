@@ -247,10 +247,10 @@ function dispatch(agent: AgentState, out: Outbox, from: AgentIndex, message: Pee
 }
 
 function receivePrepare(agent: AgentState, out: Outbox, from: AgentIndex, m: Prepare): void {
-  const isNew = compareToPromise(agent.acceptor.promised, m.round, from) === 'above';
+  const is_new = compareToPromise(agent.acceptor.promised, m.round, from) === 'above';
   // Catch up before promising. If every agent had promised in a membership that only a dead leader knew, no
   // agent could be elected in that membership or in an earlier one.
-  if (isNew && hasNewerGeneration(agent, m)) {
+  if (is_new && hasNewerGeneration(agent, m)) {
     catchup.onNewerMembership(agent, out, from);
     return out.ignore(
       'unread-members',
@@ -258,18 +258,18 @@ function receivePrepare(agent: AgentState, out: Outbox, from: AgentIndex, m: Pre
       { from },
     );
   }
-  if (isNew && isLeftBehind(agent, from, m.entry)) {
+  if (is_new && isLeftBehind(agent, from, m.entry)) {
     const text =
       'ignoring a Prepare from a member whose older release cannot receive the entries that it is missing; upgrade or replace it';
     return out.note('info', 'left-behind', text, { from, entry: m.entry });
   }
-  if (isNew && election.hasLiveLeader(agent, from)) return sendNack(agent, out, from, m);
+  if (is_new && election.hasLiveLeader(agent, from)) return sendNack(agent, out, from, m);
   const { candidate } = agent.proposer;
-  if (isNew && candidate !== undefined && outranks(candidate.round, m.round)) {
+  if (is_new && candidate !== undefined && outranks(candidate.round, m.round)) {
     return out.ignore('outranked-prepare', 'ignoring a Prepare below the round of this candidate', { from });
   }
   if (onPrepare(agent, out, from, m) !== undefined) return sendNack(agent, out, from, m);
-  if (isNew) election.onPromiseGiven(agent, out, from, m.round);
+  if (is_new) election.onPromiseGiven(agent, out, from, m.round);
 }
 
 function receivePromise(agent: AgentState, out: Outbox, from: AgentIndex, m: Promise): void {
@@ -301,8 +301,8 @@ function roundsMayCollide(
 function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack): void {
   const { candidate, term } = agent.proposer;
   if (hasNewerGeneration(agent, m)) catchup.onNewerMembership(agent, out, from);
-  const isOutstanding = m.round === candidate?.round || m.round === term?.round;
-  if (!isOutstanding || !isPlausible(m.promised, agent.acceptor.promised)) {
+  const is_outstanding = m.round === candidate?.round || m.round === term?.round;
+  if (!is_outstanding || !isPlausible(m.promised, agent.acceptor.promised)) {
     return out.ignore('stale-nack', 'ignoring a Nack for a round that is no longer active', {
       from,
       round: m.round,

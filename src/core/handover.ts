@@ -25,9 +25,9 @@ import { outranks } from './types/round.js';
 export function begin(agent: AgentState, out: Outbox, successor?: AgentIndex): void {
   const { config, proposer, election, learner } = agent;
   if (isHandingOver(agent) && (election.handover?.to !== undefined || successor === undefined)) return;
-  const isOther =
+  const is_other =
     successor === undefined || (successor !== config.self && learner.membership.voters.includes(successor));
-  if (proposer.term === undefined || !isOther) {
+  if (proposer.term === undefined || !is_other) {
     return out.push({ type: 'handed-over', leader: knownLeader(agent) });
   }
   election.handover = { to: successor, round: proposer.term.round, finished: false };

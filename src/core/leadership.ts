@@ -54,8 +54,8 @@ export function startElection(agent: AgentState, out: Outbox): void {
  * "Tiebreaker"). Does nothing unless that is safe now.
  */
 export function campaignAlone(agent: AgentState, out: Outbox, generation: number): void {
-  const isCurrent = generation === agent.learner.membership.generation;
-  if (!isCurrent || whyNoClaim(agent) !== undefined || election.isUsingClaim(agent)) return;
+  const is_current = generation === agent.learner.membership.generation;
+  if (!is_current || whyNoClaim(agent) !== undefined || election.isUsingClaim(agent)) return;
   if (agent.not_ready?.blocks_election === true || agent.catchup.installs) return;
   if (election.isHandingOver(agent)) stepDown(agent, out, 'its successor has failed');
   if (agent.proposer.candidate !== undefined) dropCampaign(agent, out);
@@ -143,15 +143,15 @@ export function stepDown(agent: AgentState, out: Outbox, reason: string): void {
   const { candidate } = agent.proposer;
   const round = election.ownRound(agent);
   if (round === undefined) return;
-  const isHandingOver = election.isHandingOver(agent);
+  const is_handing_over = election.isHandingOver(agent);
   agent.election.renews = undefined;
   proposer.endTerm(agent);
   if (candidate !== undefined) dropCampaign(agent, out);
   for (const timer of ['heartbeat', 'accept', 'progress'] as const) out.clearTimer(timer);
-  const why = isHandingOver ? `leadership transfer: ${reason}` : reason;
+  const why = is_handing_over ? `leadership transfer: ${reason}` : reason;
   out.push({ type: 'step-down', round, reason: why });
   out.push({ type: 'follow', leader: undefined });
-  if (isHandingOver) keepUnproposed(agent, out);
+  if (is_handing_over) keepUnproposed(agent, out);
   dropWaiters(agent, out);
   dropRequests(agent, out);
   reads.dropReads(agent, out);
@@ -164,8 +164,8 @@ export function sendHeartbeat(agent: AgentState, out: Outbox): void {
   const { handover } = agent.election;
   const { generation } = state.term.electorate;
   const called = election.isHandingOver(agent) && handover?.finished === true ? handover.to : undefined;
-  const isCalling = called !== undefined;
-  const successor = isCalling ? { successor: called + 1 } : undefined;
+  const is_calling = called !== undefined;
+  const successor = is_calling ? { successor: called + 1 } : undefined;
   out.broadcast(members.map(indexOf), {
     ...heartbeatOf(nameOf(config.agents, config.self), state.term.round, learner.committed),
     ...successor,
@@ -174,7 +174,7 @@ export function sendHeartbeat(agent: AgentState, out: Outbox): void {
   // Clients wait during a transfer, so a lost Heartbeat is repeated sooner.
   out.setTimer(
     'heartbeat',
-    isCalling ? Math.min(config.heartbeat_ms, config.retransmit_ms) : config.heartbeat_ms,
+    is_calling ? Math.min(config.heartbeat_ms, config.retransmit_ms) : config.heartbeat_ms,
   );
 }
 
@@ -194,8 +194,8 @@ export function onProgressTimer(agent: AgentState, out: Outbox): void {
   const { term } = agent.proposer;
   if (term === undefined) return;
   const lacks = agent.learner.committed < term.gap;
-  const hasWork = lacks || term.in_flight.size > 0 || !proposer.isSettled(term);
-  const stalled = election.hasStalled(agent, hasWork);
+  const has_work = lacks || term.in_flight.size > 0 || !proposer.isSettled(term);
+  const stalled = election.hasStalled(agent, has_work);
   if (stalled === undefined) return out.setTimer('progress', agent.config.leader_timeout_ms);
   const onlyLacks = lacks && stalled === 'no-progress' && term.in_flight.size === 0;
   stepDown(

@@ -51,13 +51,13 @@ export class LargeValueTransport {
     const { state, whyNotAll, newConfiguration, dispatch, after } = this.#options;
     // A later term requests the transport again.
     if (state.proposer.term === undefined) return;
-    const isAgreed = state.learner.configuration !== undefined;
-    const refusal = isAgreed ? undefined : whyNotAll(FORMAT);
+    const is_agreed = state.learner.configuration !== undefined;
+    const refusal = is_agreed ? undefined : whyNotAll(FORMAT);
     const reached = this.#reached();
-    if (refusal !== undefined || (isAgreed && reached))
+    if (refusal !== undefined || (is_agreed && reached))
       return dispatch({ type: 'large-value-transport', refusal });
     this.#cancel = after(POLL_INTERVAL_MS, () => this.#poll());
-    if (!isAgreed) dispatch({ type: 'configure', configuration: newConfiguration() });
+    if (!is_agreed) dispatch({ type: 'configure', configuration: newConfiguration() });
   }
 
   /**

@@ -147,13 +147,13 @@ export class Watches {
     if (message.read !== true || request.noset || request.id !== NO_CLIENT) return false;
     const earlier = this.#connections.get(port.id)?.get(request.no);
     if (earlier !== undefined) this.#remove(earlier);
-    const canAnswer = servesReads(state);
+    const can_answer = servesReads(state);
     // The core redirects the client to the leader.
-    if (!canAnswer && state.proposer.term === undefined) return false;
+    if (!can_answer && state.proposer.term === undefined) return false;
     const value = textOf(message.value);
     const watcher = { port, request, value, least: undefined, last_digest: undefined, is_full: false };
     const limit = this.#reachedLimit(watcher);
-    if (!canAnswer) this.#end(watcher, ...noApplicationError(state.clients.answers.app === 'expected'));
+    if (!can_answer) this.#end(watcher, ...noApplicationError(state.clients.answers.app === 'expected'));
     else if (limit === undefined) {
       if (!this.has(port.id)) this.#notifyMembers(port);
       this.#add(watcher, entry);
@@ -199,9 +199,9 @@ export class Watches {
    * Marks a connection as half-closed. Returns whether it has watches, which are then served until they end.
    */
   ended(id: ConnectionId): boolean {
-    const isServed = this.has(id);
-    if (isServed) this.#ended.add(id);
-    return isServed;
+    const is_served = this.has(id);
+    if (is_served) this.#ended.add(id);
+    return is_served;
   }
 
   /**
@@ -212,10 +212,10 @@ export class Watches {
     if (this.#size === 0) return;
     const { state, after } = this.#options;
     const leader = knownLeader(state);
-    const canAnswer = servesReads(state);
-    if (!canAnswer) this.#poller.restart();
-    if (!canAnswer && leader !== undefined && leader !== state.config.self) return this.#redirectAll(leader);
-    if (canAnswer && leader !== undefined && state.not_ready === undefined) {
+    const can_answer = servesReads(state);
+    if (!can_answer) this.#poller.restart();
+    if (!can_answer && leader !== undefined && leader !== state.config.self) return this.#redirectAll(leader);
+    if (can_answer && leader !== undefined && state.not_ready === undefined) {
       this.#cancelTimeout?.();
       this.#cancelTimeout = undefined;
     } else this.#cancelTimeout ??= after(WATCH_UNAVAILABLE_TIMEOUT_MS, () => this.#expire());
@@ -442,8 +442,8 @@ function describeForeignEntry(seen: Entry, known: Entry): string {
 }
 
 /** The error for a watch on a leader that has no application to serve reads. */
-function noApplicationError(isComing: boolean): [ErrorCode, string] {
-  return isComing
+function noApplicationError(is_coming: boolean): [ErrorCode, string] {
+  return is_coming
     ? ['app-left', 'the application on this node is starting; retry']
     : ['not-connected', 'cannot watch: no application on this node serves reads'];
 }

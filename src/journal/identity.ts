@@ -146,12 +146,12 @@ export async function initialise(directory: string, options: InitialiseOptions):
   const later = joined && { joined, format: RAISED_VERSION, ...copy };
   const elsewhere = listen && !sameAddress(listen, self) && { listen };
   // Earlier releases support only IPv4 addresses, and would listen on the node's own address.
-  const isPlain = !elsewhere && [self, ...agents].every(isDotted);
+  const is_plain = !elsewhere && [self, ...agents].every(isDotted);
   const identity = {
     self,
     agents,
     journal,
-    ...(!isPlain && { format: RAISED_VERSION }),
+    ...(!is_plain && { format: RAISED_VERSION }),
     ...elsewhere,
     ...later,
     ...(cluster !== undefined && { cluster, format: RAISED_VERSION }),

@@ -30,25 +30,25 @@ export class RecordWriter {
     const { value } = record.decree;
     if (typeof value === 'string' || value.frame === undefined || value.entry !== record.entry)
       return undefined;
-    const isVote = record.verdict === 'accepted';
-    if (isVote && value.round !== record.round) return undefined;
+    const is_vote = record.verdict === 'accepted';
+    if (is_vote && value.round !== record.round) return undefined;
     if (
       !this.#isFrom(
         value.frame,
-        isVote ? MessageType.AcceptRequest : MessageType.LogResponse,
+        is_vote ? MessageType.AcceptRequest : MessageType.LogResponse,
         senderOf(record),
       )
     )
       return undefined;
-    return new EncodedCopy(isVote ? ACCEPTED_BYTES : LEARNT_BYTES, value);
+    return new EncodedCopy(is_vote ? ACCEPTED_BYTES : LEARNT_BYTES, value);
   }
 
   #isFrom(frame: MessageOrigin, type: MessageType, sender: AgentIndex): boolean {
     if (frame.type !== type || frame.from === undefined) return false;
     if (this.#copied?.frame === frame && this.#copied.sender === sender) return true;
-    const isSame = sameAddress(frame.from, nameOf(this.members.agents, sender));
-    if (isSame) this.#copied = { frame, sender };
-    return isSame;
+    const is_same = sameAddress(frame.from, nameOf(this.members.agents, sender));
+    if (is_same) this.#copied = { frame, sender };
+    return is_same;
   }
 
   #writerFor(record: WithDecree): MessageWriter {

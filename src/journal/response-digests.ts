@@ -33,10 +33,10 @@ export class ResponseDigests {
   /** Opened when there is something to write. */
   #file: StorageFile | undefined;
   #opening: Promise<StorageFile> | undefined;
-  #isThere = false;
+  #is_there = false;
   #end = 0;
   #writing: Promise<void> | undefined;
-  #isFailing = false;
+  #is_failing = false;
   /** Called when there is something to write. */
   onChange = (): void => undefined;
 
@@ -52,7 +52,7 @@ export class ResponseDigests {
     try {
       const file = await storage.open(answersPath(directory), 'read');
       await record.#read(file).finally(() => file.close());
-      record.#isThere = true;
+      record.#is_there = true;
     } catch (error) {
       if (!hasCode(error, 'ENOENT')) record.#report(error);
     }
@@ -130,7 +130,7 @@ export class ResponseDigests {
   write(): Promise<void> {
     this.#writing ??= this.#write()
       .then(
-        () => (this.#isFailing = false),
+        () => (this.#is_failing = false),
         (error: unknown) => this.#report(error),
       )
       .then(() => (this.#writing = undefined));
@@ -158,12 +158,12 @@ export class ResponseDigests {
 
   async #open(): Promise<StorageFile> {
     if (this.#file !== undefined) return this.#file;
-    const mode = this.#isThere ? 'write' : 'create';
+    const mode = this.#is_there ? 'write' : 'create';
     this.#opening ??= this.storage
       .open(answersPath(this.directory), mode)
       .finally(() => (this.#opening = undefined));
     this.#file = await this.#opening;
-    this.#isThere = true;
+    this.#is_there = true;
     return this.#file;
   }
 
@@ -197,8 +197,8 @@ export class ResponseDigests {
 
   #report(error: unknown): void {
     const text = `cannot access the response digest file; continuing without it: ${describeError(error)}`;
-    if (!this.#isFailing) this.log('warn', 'answer-record', text);
-    this.#isFailing = true;
+    if (!this.#is_failing) this.log('warn', 'answer-record', text);
+    this.#is_failing = true;
   }
 }
 

@@ -247,11 +247,11 @@ export class ProgramManager {
     this.#proxy.beginClosing();
     const { node, session, epochs } = this.#state;
     const target = this.#candidates?.eligible(epochs).find((one) => one.node !== node);
-    if (this.#hasMajority) {
+    if (this.#has_majority) {
       this.#is_handed_over = target !== undefined;
       await this.#proxy.drain(() => this.#moveTo(target ?? { node, session }));
     }
-    await this.#proxy.finish(() => this.#hasCandidate);
+    await this.#proxy.finish(() => this.#has_candidate);
     for (const timer of [this.#interval, ...this.#timers.values()]) clearTimeout(timer);
     this.#poller.stop();
     this.#watcher?.close();
@@ -266,15 +266,15 @@ export class ProgramManager {
     this.#client?.close();
   }
 
-  get #hasMajority(): boolean {
+  get #has_majority(): boolean {
     return this.#candidates?.hasMajority === true;
   }
 
   /** Whether another node runs the program or could start it. */
-  get #hasCandidate(): boolean {
+  get #has_candidate(): boolean {
     const { node, epochs } = this.#state;
     const others = [this.#peers?.primary, ...(this.#candidates?.eligible(epochs) ?? [])];
-    return this.#hasMajority && others.some((one) => one !== undefined && one.node !== node);
+    return this.#has_majority && others.some((one) => one !== undefined && one.node !== node);
   }
 
   /** Resolves when this node's epoch has ended, or after a timeout. A migration may promote this node again. */
@@ -284,7 +284,7 @@ export class ProgramManager {
     const hasLeft = (): boolean =>
       primary === undefined ||
       this.#state.primary !== primary ||
-      (this.#state.program === 'none' && !this.#hasMajority);
+      (this.#state.program === 'none' && !this.#has_majority);
     this.#dispatch({ type: 'move', to });
     while (!hasLeft() && performance.now() < until_ms) await pause(WAIT_MS);
   }
@@ -484,7 +484,7 @@ export class ProgramManager {
     await this.#program.start(lock, onEnded, {
       unlock: () => this.#data.files.unlock(lock),
       beginCommand: () => epoch.beginCommand(),
-      beforeProgram: (isAborted) => epoch.beforeProgram(isAborted),
+      beforeProgram: (is_aborted) => epoch.beforeProgram(is_aborted),
     });
   }
 

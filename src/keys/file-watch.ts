@@ -26,10 +26,10 @@ export function everyTenSeconds(poll: () => void): () => void {
 export function watchFiles({ text, read, take, onRefused, every }: FileWatchOptions): () => void {
   let current = text;
   let refused = '';
-  let isPolling = false;
+  let is_polling = false;
   const poll = async (): Promise<void> => {
-    if (isPolling) return;
-    isPolling = true;
+    if (is_polling) return;
+    is_polling = true;
     try {
       const found = await read();
       if (found !== current) take(found);
@@ -40,7 +40,7 @@ export function watchFiles({ text, read, take, onRefused, every }: FileWatchOpti
       if (reason.message !== refused) onRefused(reason);
       refused = reason.message;
     } finally {
-      isPolling = false;
+      is_polling = false;
     }
   };
   return every(() => void poll());

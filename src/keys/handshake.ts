@@ -168,14 +168,14 @@ function authenticated(
   socket: TLSSocket,
   call: Call,
   key: ClusterKey,
-  isInitiator: boolean,
+  is_initiator: boolean,
 ): AuthenticatedAgent {
   const material = socket.exportKeyingMaterial(
     SEAL_MATERIAL_BYTES,
     'EXPORTER-paxosd-datagrams',
     Buffer.alloc(0),
   );
-  return { call, seal: new Seal(material, isInitiator, key.name), socket };
+  return { call, seal: new Seal(material, is_initiator, key.name), socket };
 }
 
 /** The TLS alert that a receiver sends for an unknown key or identity. */

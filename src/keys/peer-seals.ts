@@ -51,7 +51,7 @@ export class PeerSeals {
   /**
    * Decrypts a datagram, or returns the reason to drop it. `isFromPeerAddress` refers to its source address.
    */
-  open(datagram: Buffer, now_ms: number, isFromPeerAddress = true): Buffer | SealRefusal {
+  open(datagram: Buffer, now_ms: number, is_from_peer_address = true): Buffer | SealRefusal {
     const name = sealNameOf(datagram);
     if (name === undefined) return 'unsealed';
     const used = this.#seals.find(({ seal }) => seal.name === name);
@@ -59,7 +59,7 @@ export class PeerSeals {
     const text = used.seal.open(datagram);
     if (typeof text === 'string') return text;
     used.used_ms = now_ms;
-    used.isFromPeerAddress ||= isFromPeerAddress;
+    used.isFromPeerAddress ||= is_from_peer_address;
     return text;
   }
 

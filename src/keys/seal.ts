@@ -61,15 +61,15 @@ export class Seal {
   #next_in: { readonly counter: number; readonly decipher: DecipherGCM } | undefined;
   #is_preparing = false;
 
-  /** `isInitiator`: this side opened the connection of the handshake. Zeroes `material`. */
-  constructor(material: Buffer, isInitiator: boolean, key_name: string) {
+  /** `is_initiator`: this side opened the connection of the handshake. Zeroes `material`. */
+  constructor(material: Buffer, is_initiator: boolean, key_name: string) {
     const [first, second] = [NAME_BYTES, NAME_BYTES + KEY_BYTES].map((at) =>
       createSecretKey(material.subarray(at, at + KEY_BYTES)),
     ) as [KeyObject, KeyObject];
     this.name = material.readUIntBE(0, NAME_BYTES);
     this.key_name = key_name;
-    this.isShared = !isInitiator;
-    [this.#out, this.#in] = isInitiator ? [first, second] : [second, first];
+    this.isShared = !is_initiator;
+    [this.#out, this.#in] = is_initiator ? [first, second] : [second, first];
     material.fill(0);
   }
 

@@ -58,8 +58,8 @@ export async function checkCommand(options: CommandOptions): Promise<CheckedComm
   const sign = shellSign(command);
   if (sign !== undefined) {
     // A shell would not find a bundled program by its name.
-    const isOurs = typeof found !== 'string' && found.length > 1;
-    const line = isOurs ? command.replace(program, () => joinWords(found)) : command;
+    const is_ours = typeof found !== 'string' && found.length > 1;
+    const line = is_ours ? command.replace(program, () => joinWords(found)) : command;
     const text = `the command is not run by a shell, so ${printable(sign)} has no effect; use:`;
     return refusal(`${text} ${typed}${printable(withShell(line.trim()), Infinity)}`);
   }

@@ -71,8 +71,8 @@ export async function dependencyDigest({
 }
 
 function withParents(directory: string, cwd: string): string[] {
-  const isBelow = directory !== cwd && !relative(cwd, directory).startsWith('..');
-  return isBelow ? [directory, ...withParents(dirname(directory), cwd)] : [directory];
+  const is_below = directory !== cwd && !relative(cwd, directory).startsWith('..');
+  return is_below ? [directory, ...withParents(dirname(directory), cwd)] : [directory];
 }
 
 /** Lists the packages of a virtual environment; none if `directory` is something else. */

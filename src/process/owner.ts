@@ -35,9 +35,9 @@ export function ownerIn(tables: string, theirs: number, ours: number): number | 
   const ends = [theirs, ours].map((port) => port.toString(16).toUpperCase().padStart(4, '0'));
   for (const line of tables.split('\n')) {
     const [, local = '', remote = '', , , , , user = '', , inode = '0'] = line.trim().split(/\s+/);
-    const isIt = [local, remote].every((end, i) => LOOPBACKS.some((host) => end === `${host}:${ends[i]}`));
+    const is_it = [local, remote].every((end, i) => LOOPBACKS.some((host) => end === `${host}:${ends[i]}`));
     // A closed socket is listed with uid 0 and no inode.
-    if (isIt && inode !== '0') return Number(user);
+    if (is_it && inode !== '0') return Number(user);
   }
   return undefined;
 }

@@ -114,8 +114,10 @@ export async function filesOfArgument(path: string, cwd: string): Promise<Argume
 
 async function directoryAt(path: string, cwd: string): Promise<ArgumentFiles | undefined> {
   // An application may write arbitrary files into its working directory.
-  const isAround = !relative(path, cwd).startsWith('..');
-  const files = await filesIn(path, (name) => (isAround ? isProgram(name, ENDINGS) : !NO_PROGRAM.test(name)));
+  const is_around = !relative(path, cwd).startsWith('..');
+  const files = await filesIn(path, (name) =>
+    is_around ? isProgram(name, ENDINGS) : !NO_PROGRAM.test(name),
+  );
   if (files === undefined) return { path, word: '', files: [], is_program: false, is_truncated: true };
   // A directory without programs contains the application's data.
   if (!files.some(({ name }) => isProgram(name, ENDINGS))) return undefined;

@@ -74,12 +74,12 @@ class Packer {
   }
 
   #object(data: object): PackedObject {
-    const isReport = 'round' in data && 'request' in data;
+    const is_report = 'round' in data && 'request' in data;
     const packed = Object.entries(data).map(([name, held]: [string, unknown]): [string, Packed] => {
-      const isLogged = isReport && name === 'value' && typeof held === 'string';
+      const is_logged = is_report && name === 'value' && typeof held === 'string';
       return [
         storedField(name),
-        isLogged ? this.#valueOf(data.request as Request, held) : this.pack(held, name),
+        is_logged ? this.#valueOf(data.request as Request, held) : this.pack(held, name),
       ];
     });
     return Object.fromEntries(packed);
@@ -112,9 +112,9 @@ class Packer {
       const held: unknown = Reflect.get(message, name);
       if (held === undefined || SECRETS.has(name)) continue;
       // A client request with a number and no id looks like a configuration entry but is not one.
-      const isLogged = message.type === MessageType.AcceptRequest || message.type === MessageType.Accepted;
+      const is_logged = message.type === MessageType.AcceptRequest || message.type === MessageType.Accepted;
       if (name !== 'value') packed[name] = this.pack(held, name);
-      else if (isLogged) packed[name] = this.#valueOf(message.request, message.value);
+      else if (is_logged) packed[name] = this.#valueOf(message.request, message.value);
       else packed[name] = this.redact(textOf(held as Value));
     }
     return { ...packed, ...lateIn(message) };
@@ -129,9 +129,9 @@ class Packer {
     if (data instanceof EntrySet) return { $bits: [...data] };
     if (data instanceof ResponseCache) return { $answers: this.#responses(data) };
     // The iterables of a snapshot, which are read once: sessions, or responses with their entries.
-    const isAnswers = name === 'answers';
+    const is_answers = name === 'answers';
     return Array.from(data, (one) =>
-      isAnswers ? (one as unknown[]).map((part) => this.pack(part, 'value')) : this.pack(one, ''),
+      is_answers ? (one as unknown[]).map((part) => this.pack(part, 'value')) : this.pack(one, ''),
     );
   }
 

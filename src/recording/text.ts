@@ -160,8 +160,8 @@ export function readRecording(text: string): Recording {
       continue;
     }
     const own: Part[] = [];
-    const isNew = address !== undefined && node === nodes.length;
-    if (isNew) nodes.push({ address, begin: stateIn(line, no, own) });
+    const is_new = address !== undefined && node === nodes.length;
+    if (is_new) nodes.push({ address, begin: stateIn(line, no, own) });
     else steps.push(stepIn(line, no, nodes.length, own));
     if (line.state !== undefined) parts[node] = own;
   }

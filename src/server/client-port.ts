@@ -233,8 +233,8 @@ export class ClientWriter extends MessageWriter {
 
   #writeShared(message: ClientResponse): Encoded {
     const { message: last, encoded } = this.#shared ?? {};
-    const isSame = last?.entry === message.entry && last.request.no === message.request.no;
-    if (encoded !== undefined && isSame && last.members === message.members && last.value === message.value)
+    const is_same = last?.entry === message.entry && last.request.no === message.request.no;
+    if (encoded !== undefined && is_same && last.members === message.members && last.value === message.value)
       return encoded;
     const bytes = joined([super.write(message)]);
     const writeTo = (target: Buffer, at: number): number => at + bytes.copy(target, at);

@@ -641,10 +641,10 @@ export class Node implements StatusSource {
     const { state, log } = this.#recovered;
     const address = leader === undefined ? undefined : addressAt(state.learner.membership, leader);
     const name = address && formatAddress(address);
-    const isSelf = leader === state.config.self;
+    const is_self = leader === state.config.self;
     this.#monitor.follow(leader);
     this.replication.onLeader();
-    if (!isSelf)
+    if (!is_self)
       log('info', 'follow', name === undefined ? 'no leader is known' : `following leader ${name}`);
     this.#callbacks.onLeader(name);
   }

@@ -336,10 +336,11 @@ export class Snapshots {
     let found: IncomingSnapshot | undefined;
     for (const name of this.#left.splice(0).reverse()) {
       const incoming = new IncomingSnapshot(storage, directory, name);
-      const isSought = found === undefined && incoming.entry > after;
-      const isFound = isSought && (await incoming.find().catch((error: unknown) => this.#leave(name, error)));
-      if (isFound === true) found = incoming;
-      else if (isFound === false) await this.#remove(name);
+      const is_sought = found === undefined && incoming.entry > after;
+      const is_found =
+        is_sought && (await incoming.find().catch((error: unknown) => this.#leave(name, error)));
+      if (is_found === true) found = incoming;
+      else if (is_found === false) await this.#remove(name);
     }
     if (found !== undefined) this.#incoming.add(found.name);
     return found;

@@ -34,9 +34,9 @@ export function findingText(finding: Finding): string {
   return `${line}\n${below.map((text) => `        ${text}\n`).join('')}`;
 }
 
-/** Whether no `must` check failed or, with `isStrict`, no check failed at all. */
-export function hasPassed(findings: readonly Finding[], isStrict: boolean): boolean {
-  return !findings.some(({ outcome, level }) => outcome === 'broken' && (isStrict || level === 'must'));
+/** Whether no `must` check failed or, with `is_strict`, no check failed at all. */
+export function hasPassed(findings: readonly Finding[], is_strict: boolean): boolean {
+  return !findings.some(({ outcome, level }) => outcome === 'broken' && (is_strict || level === 'must'));
 }
 
 /** Formats the number of checks per status as one line. */

@@ -137,10 +137,10 @@ function cellsOf(before: NodeView, now: NodeView, name: string): string[] {
     const old = before.cells.find(({ entry }) => entry === cell.entry);
     const what =
       cell.kind === 'value' ? `“${cell.text}”` : cell.kind === 'no-op' ? 'a no-op' : 'a membership change';
-    const isNew = cell.kind !== 'hole' && (old?.text !== cell.text || old.round !== cell.round);
-    if (isNew && !cell.known)
+    const is_new = cell.kind !== 'hole' && (old?.text !== cell.text || old.round !== cell.round);
+    if (is_new && !cell.known)
       lines.push(`${name} accepts ${what} at entry ${cell.entry}${disk(cell.unwritten)}.`);
-    else if (!isNew && old?.unwritten === true && !cell.unwritten)
+    else if (!is_new && old?.unwritten === true && !cell.unwritten)
       lines.push(`${name} has written ${what} at entry ${cell.entry} to disk.`);
     if (cell.known && old?.known !== true)
       lines.push(`${name} learns that ${what} is chosen at entry ${cell.entry}.`);

@@ -102,10 +102,10 @@ function streamOf({ nodes, network }: Scenario, { self, up, paused, state }: Cor
   const { source } = state.catchup;
   if (!up || paused || source === undefined) return undefined;
   const peer = nodes[source];
-  const isCut = [`${source}->${self}`, `${self}->${source}`, String(source), String(self)].some((link) =>
+  const is_cut = [`${source}->${self}`, `${self}->${source}`, String(source), String(self)].some((link) =>
     network.cuts.has(link),
   );
-  if (peer?.up !== true || isCut) return `stream ${self} ends`;
+  if (peer?.up !== true || is_cut) return `stream ${self} ends`;
   return !peer.paused && peer.state.learner.committed > state.learner.committed
     ? `stream ${self}`
     : undefined;

@@ -172,15 +172,15 @@ export class Laboratory implements View {
    */
   do(command: string): void {
     const { ahead } = this;
-    const isNext = ahead !== undefined && this.#meaning(ahead.command) === this.#meaning(command);
+    const is_next = ahead !== undefined && this.#meaning(ahead.command) === this.#meaning(command);
     // The reader may choose the value of a client request.
-    const isOwn = command.startsWith('client');
-    const next_step: Step = isNext ? ahead : { command, prose: '', yours: false };
-    const step = isOwn ? { ...next_step, command } : next_step;
+    const is_own = command.startsWith('client');
+    const next_step: Step = is_next ? ahead : { command, prose: '', yours: false };
+    const step = is_own ? { ...next_step, command } : next_step;
     this.#run(step);
     const at = this.#at - 1;
     const { steps, end } = this.#script;
-    if (isNext) {
+    if (is_next) {
       this.#script = { steps: steps.with(at, step), end };
       return;
     }
@@ -259,7 +259,7 @@ export class Laboratory implements View {
   /** `is_seen` is false for intermediate steps, whose previous state need not be captured. */
   #run(step: Step, is_seen = true): void {
     const due = this.#events.next(this.#scenario);
-    const isDue =
+    const is_due =
       due !== undefined &&
       (due.command === step.command || this.#meaning(due.command) === this.#meaning(step.command));
     this.#before = { agents: is_seen ? this.agents : [], broken: this.#scenario.broken.length };
@@ -271,7 +271,7 @@ export class Laboratory implements View {
       if (!(error instanceof UnsafeError || error instanceof InvariantError)) throw this.#undo(step, error);
       shown = [`BROKEN: ${error.message}`];
     }
-    this.#events.follow(this.#scenario, isDue ? due : undefined);
+    this.#events.follow(this.#scenario, is_due ? due : undefined);
     this.#shown.push(shown);
     this.#at++;
   }

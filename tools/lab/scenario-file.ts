@@ -19,7 +19,7 @@ const YOURS = 'Your turn: ';
 export function parseScenarioFile(text: string): ScenarioFile {
   const steps: Step[] = [];
   let paragraphs: string[] = [];
-  let isOpen = false;
+  let is_open = false;
   for (const line of text.split(/\r?\n/)) {
     if (line.startsWith('  ')) continue;
     const prose = line.replace(/^#+ ?/, '').trim();
@@ -28,10 +28,10 @@ export function parseScenarioFile(text: string): ScenarioFile {
       steps.push({ command: line.slice(2).trim(), prose: paragraphs.join('\n'), yours });
       paragraphs = [];
     } else if (prose !== '') {
-      const before = isOpen ? paragraphs.pop() : undefined;
+      const before = is_open ? paragraphs.pop() : undefined;
       paragraphs.push(before === undefined ? prose : `${before} ${prose}`);
     }
-    isOpen = prose !== '' && !line.startsWith('> ');
+    is_open = prose !== '' && !line.startsWith('> ');
   }
   return { steps, end: paragraphs.join('\n') };
 }

@@ -209,7 +209,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   notice_of_any_round: [
     'A commit notification applies to acceptances of any round.',
-    ['core/safety/learner', '!isCovered', '$& && !$on'],
+    ['core/safety/learner', '!is_covered', '$& && !$on'],
   ],
   accept_over_chosen: [
     'A value is accepted for an entry that has a different chosen value.',
@@ -313,7 +313,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   two_changes_in_reign: [
     'A leader logs a second change of voters without being re-elected after the first.',
-    ['core/safety/proposer', '|| isOutdated', '$& && !$on'],
+    ['core/safety/proposer', '|| is_outdated', '$& && !$on'],
   ],
   new_voters_in_old_reign: [
     'The votes of a term are counted among the new voters as soon as a change is applied.',
@@ -368,8 +368,8 @@ export const PROTOCOL_MUTANTS = {
     'A standby version saves its state.',
     [
       'app/runtime/application',
-      'return isReady && saves',
-      'if ($on) return isReady && saves && this.answers.difference === undefined; $&',
+      'return is_ready && saves',
+      'if ($on) return is_ready && saves && this.answers.difference === undefined; $&',
     ],
   ],
   unknown_is_alike: [
@@ -407,7 +407,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   rings_early: [
     'An alarm entry takes effect regardless of the time.',
-    ['net/log/pending-actions', 'isDue =', '$& $on ||'],
+    ['net/log/pending-actions', 'is_due =', '$& $on ||'],
   ],
   due_before_answers: [
     'An alarm is delivered before the application has responded to all earlier entries.',
@@ -419,11 +419,11 @@ export const PROTOCOL_MUTANTS = {
   ],
   silent_entries_unanswered: [
     'Responses that no client waits for are not requested again, although they scheduled actions.',
-    ['net/log/app-stream', 'mayBeSilent =', '$& $on ||'],
+    ['net/log/app-stream', 'may_be_silent =', '$& $on ||'],
   ],
   claims_unarmed: [
     'A voter uses a claim before it has applied the arming entry.',
-    ['core/safety/claim', '|| wasSole', '$& || $on'],
+    ['core/safety/claim', '|| was_sole', '$& || $on'],
   ],
   armed_survives_change: [
     'The tiebreaker stays armed after a change of voters.',
@@ -432,7 +432,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   armed_by_old_leader: [
     'A leader elected by earlier voters arms the tiebreaker.',
-    ['core/safety/proposer', '|| isOutdated', "$& && !($on && 'tiebreaker' in configuration)"],
+    ['core/safety/proposer', '|| is_outdated', "$& && !($on && 'tiebreaker' in configuration)"],
     ['cluster/tiebreaker/tiebreaker', 'electorate.generation !== generation', '$& && !$on'],
   ],
   sole_voter_must_be_armed: [
@@ -472,7 +472,7 @@ export const PROTOCOL_MUTANTS = {
   ],
   claim_outlives_generation: [
     'A claim is used in a later generation.',
-    ['core/leadership', 'isCurrent =', '$& $on ||'],
+    ['core/leadership', 'is_current =', '$& $on ||'],
   ],
   claim_ignores_pending_change: [
     'A claim is used although a change of voters is accepted and not applied.',
@@ -524,7 +524,7 @@ export const REPLICATION_MUTANTS = {
     "R3: the program starts on the log's response, before the local replica has reached the epoch.",
     [
       'keep/primary/state-machine',
-      'if (primary === undefined) return; const isLater',
+      'if (primary === undefined) return; const is_later',
       `if ($on && call?.request_id === request_id && answer?.type === 'accepted')
           onEpoch(state, out, { ...state.epochs, ...call }); $&`,
     ],
@@ -588,8 +588,8 @@ export const REPLICATION_MUTANTS = {
   ],
   end_ignored: [
     'R6: output is still released after the log has reported the end of the epoch.',
-    ['keep/primary/state-machine', 'if (isLater', '$& && !$on'],
-    ['keep/primary/state-machine', 'if (isOver', '$& && !$on'],
+    ['keep/primary/state-machine', 'if (is_later', '$& && !$on'],
+    ['keep/primary/state-machine', 'if (is_over', '$& && !$on'],
   ],
   earlier_program_stays: [
     'R7: a new run starts before the previous one has exited.',

@@ -60,12 +60,12 @@ async function replay(recording: Recording, flags: ReplayFlags): Promise<Exit> {
   let last: Replayed | undefined;
   for (let taken = run.next(); taken !== undefined; taken = run.next()) {
     const { index, step, difference } = taken;
-    const isShown = isWanted?.(taken) === true;
-    if (isShown || difference !== undefined) {
+    const is_shown = isWanted?.(taken) === true;
+    if (is_shown || difference !== undefined) {
       print([headOfStep(index, step, began_ms, names), ...linesOfStep(taken), ''].join('\n'));
       await printed();
     }
-    if (isShown && flags.step !== undefined) {
+    if (is_shown && flags.step !== undefined) {
       const state = run.states[step.node];
       if (isEvent(step)) print(`${JSON.stringify(pack(step.event), undefined, 2)}\n`);
       if (state !== undefined) print(`After this step, the node ${lineOfState(state)}\n`);
@@ -91,8 +91,8 @@ function chooser({ step, from, to, grep }: ReplayFlags): ((taken: Replayed) => b
   if ([step, from, to, grep].every((flag) => flag === undefined)) return undefined;
   const first = step ?? from ?? 0;
   const last = step ?? to ?? Infinity;
-  const isEntry = grep !== undefined && /^[0-9]+$/.test(grep);
-  const word = isEntry ? `entry=${grep}` : grep;
+  const is_entry = grep !== undefined && /^[0-9]+$/.test(grep);
+  const word = is_entry ? `entry=${grep}` : grep;
   return (taken) => {
     if (taken.index < first || taken.index > last) return false;
     return word === undefined || linesOfStep(taken).some((line) => line.split(/[\s"]+/).includes(word));

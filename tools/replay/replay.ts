@@ -79,8 +79,8 @@ function compare(
   is_reworded: boolean,
 ): Difference | undefined {
   const ignoresText = failed === WITHHELD || (is_reworded && failed !== undefined);
-  const isSame = ignoresText ? fails !== undefined : failed === fails?.message;
-  if (!isSame) return { place: 0, recorded: recorded[0], replayed: replayed[0] };
+  const is_same = ignoresText ? fails !== undefined : failed === fails?.message;
+  if (!is_same) return { place: 0, recorded: recorded[0], replayed: replayed[0] };
   for (let place = 0; place < Math.max(recorded.length, replayed.length); place++) {
     const effect = replayed[place];
     if (effect === undefined || !matches(effect, recorded[place], is_reworded))

@@ -54,8 +54,8 @@ function collect(trace: (log: Log) => void): string[] {
 /** Fallback for events and effects that the debug log omits. */
 function lineOfPlain(data: { readonly type: string }): string {
   const figures = Object.entries(data).flatMap(([name, held]: [string, unknown]) => {
-    const isPlain = typeof held === 'string' || typeof held === 'number' || typeof held === 'boolean';
-    return isPlain && name !== 'type' ? [`${name}=${held}`] : [];
+    const is_plain = typeof held === 'string' || typeof held === 'number' || typeof held === 'boolean';
+    return is_plain && name !== 'type' ? [`${name}=${held}`] : [];
   });
   return [data.type, ...figures].join(' ');
 }

@@ -98,10 +98,10 @@ export class CallQueue {
 
   /** Marks the call that `next_ms` refers to as running and returns it. */
   take(now_ms: number): Attempt | undefined {
-    const isRetry = this.#retry_ms < dueOf(this.#first_attempts);
-    const attempt = (isRetry ? this.#retries : this.#first_attempts).pop();
+    const is_retry = this.#retry_ms < dueOf(this.#first_attempts);
+    const attempt = (is_retry ? this.#retries : this.#first_attempts).pop();
     if (attempt === undefined) return undefined;
-    if (isRetry && this.#probe_ms !== undefined) this.#probe_ms = now_ms + PROBE_INTERVAL_MS;
+    if (is_retry && this.#probe_ms !== undefined) this.#probe_ms = now_ms + PROBE_INTERVAL_MS;
     attempt.state = 'busy';
     this.#busy.add(attempt);
     return attempt;

@@ -34,8 +34,8 @@ const NOT_NOW = 75;
  */
 export function outcomeOfCode(code: number | undefined): CallEnd['outcome'] {
   if (code === 0) return 'done';
-  const isRefusal = code !== undefined && code >= FIRST_REFUSAL && code <= LAST_REFUSAL && code !== NOT_NOW;
-  return isRefusal ? 'refused' : 'again';
+  const is_refusal = code !== undefined && code >= FIRST_REFUSAL && code <= LAST_REFUSAL && code !== NOT_NOW;
+  return is_refusal ? 'refused' : 'again';
 }
 
 /**
@@ -48,12 +48,12 @@ export class CallRun {
   #answer_bytes = 0;
   #child: SupervisedProcess | undefined;
   #timer: NodeJS.Timeout | undefined;
-  #isLate = false;
-  #hasEnded = false;
+  #is_late = false;
+  #has_ended = false;
   #gone: { readonly reason: string; readonly code: number | undefined } | undefined;
   /** Number of output streams that are still open. */
   #open = 2;
-  #isOver = false;
+  #is_over = false;
 
   constructor(options: CallRunOptions) {
     this.#options = options;
@@ -62,7 +62,7 @@ export class CallRun {
 
   /** Cancels the attempt. `onOver` is still called. */
   end(): void {
-    this.#hasEnded = true;
+    this.#has_ended = true;
     this.#child?.terminate(this.#options.grace_ms ?? STOP_GRACE_MS);
   }
 
@@ -78,7 +78,7 @@ export class CallRun {
       return;
     }
     const pipes = await AppPipes.open(log, { input, take: (stream, name) => this.#take(stream, name) });
-    if (this.#hasEnded) {
+    if (this.#has_ended) {
       pipes.drop();
       this.#fail('was cancelled before it started');
       return;
@@ -95,7 +95,7 @@ export class CallRun {
       this.#onGone(reason, code);
     });
     this.#timer = setTimeout(() => {
-      this.#isLate = true;
+      this.#is_late = true;
       this.#child?.terminate(this.#options.grace_ms ?? STOP_GRACE_MS);
     }, timeout_ms);
   }
@@ -129,15 +129,15 @@ export class CallRun {
 
   /** An attempt is finished when the process has exited and both streams are closed. */
   #finishIfDone(): void {
-    if (this.#gone === undefined || this.#open > 0 || this.#isOver) return;
-    this.#isOver = true;
+    if (this.#gone === undefined || this.#open > 0 || this.#is_over) return;
+    this.#is_over = true;
     const { timeout_ms = CALL_TIMEOUT_MS, onOver } = this.#options;
     const { reason, code } = this.#gone;
     onOver({
-      outcome: this.#isLate ? 'again' : outcomeOfCode(code),
+      outcome: this.#is_late ? 'again' : outcomeOfCode(code),
       answer: this.#text(),
       has_started: this.#child?.has_started === true,
-      reason: this.#isLate ? `timed out after ${timeout_ms / 1000} s` : reason,
+      reason: this.#is_late ? `timed out after ${timeout_ms / 1000} s` : reason,
     });
   }
 

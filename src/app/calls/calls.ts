@@ -136,16 +136,16 @@ export class Calls {
    */
   drain(onDrained: () => void): () => void {
     const { after, log } = this.#options;
-    let isWaiting = true;
+    let is_waiting = true;
     const finish = (): void => {
       cancel();
-      if (!isWaiting) return;
-      isWaiting = false;
+      if (!is_waiting) return;
+      is_waiting = false;
       onDrained();
     };
     const cancel = after(DRAIN_TIMEOUT_MS, finish);
     this.#drains.add(finish);
-    if (!this.#isDrained) {
+    if (!this.#is_drained) {
       const text = `waiting up to ${DRAIN_TIMEOUT_MS / 1000} s for running calls before a planned change of leader`;
       log('info', 'call-drain', text, { calls: this.#busy.size });
     } else finish();
@@ -156,12 +156,12 @@ export class Calls {
   }
 
   /** Without a usable application no outcome can be confirmed, and waiting would only delay the next leader. */
-  get #isDrained(): boolean {
+  get #is_drained(): boolean {
     return this.#busy.size === 0 || this.#options.open() === undefined;
   }
 
   #notifyDrained(): void {
-    if (this.#drains.size > 0 && this.#isDrained) for (const finish of [...this.#drains]) finish();
+    if (this.#drains.size > 0 && this.#is_drained) for (const finish of [...this.#drains]) finish();
   }
 
   /** Number of call names being tracked. */
@@ -344,11 +344,11 @@ export class Calls {
       this.#log(level, `call-${outcome}`, `${queue.name}: ${outcome}: ${reason}`, { call: call.key, tries });
     }
     const proposed = { of: call.key, outcome, ...(answer !== '' && { answer }) };
-    const isShort = fitsDatagram(
+    const is_short = fitsDatagram(
       decreeOfSystemEntry({ ...proposed, time_ms: Number.MAX_SAFE_INTEGER }).value,
     );
-    if (!isShort) this.#warnResponseDropped(queue.name);
-    this.#propose(attempt, isShort ? proposed : { of: call.key, outcome });
+    if (!is_short) this.#warnResponseDropped(queue.name);
+    this.#propose(attempt, is_short ? proposed : { of: call.key, outcome });
   }
 
   #warnResponseDropped(name: string): void {

@@ -136,9 +136,9 @@ function answerTo(posting: Posting, signal: AbortSignal): Promise<IncomingMessag
     },
   };
   return new Promise((resolve, reject) => {
-    const isSecure = url.protocol === 'https:';
-    (isSecure ? requestHttps : requestHttp)(url, options, resolve)
-      .on('socket', (socket) => socket.once(isSecure ? 'secureConnect' : 'connect', () => onConnected?.()))
+    const is_secure = url.protocol === 'https:';
+    (is_secure ? requestHttps : requestHttp)(url, options, resolve)
+      .on('socket', (socket) => socket.once(is_secure ? 'secureConnect' : 'connect', () => onConnected?.()))
       .on('error', reject)
       .end(value);
   });

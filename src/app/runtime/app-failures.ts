@@ -17,9 +17,9 @@ export class AppFailures {
   isReason({ kind, entry }: AppProblem, leads: boolean, is_everywhere: boolean): boolean {
     if (kind !== 'exited' && kind !== 'hanging') return false;
     const at = entry ?? 'start';
-    const mayRecover = !is_everywhere && kind === 'exited' && at !== this.#ended_at;
+    const may_recover = !is_everywhere && kind === 'exited' && at !== this.#ended_at;
     if (kind === 'exited') this.#ended_at = at;
-    if (mayRecover || !leads || at === this.#failed_at) return false;
+    if (may_recover || !leads || at === this.#failed_at) return false;
     this.#failed_at = at;
     return true;
   }

@@ -119,12 +119,12 @@ export class AppRole {
   poll(): boolean {
     this.#applySkips();
     const current = this.#options.active_version();
-    const isNamed = current !== this.#active_version;
-    if (!isNamed && this.is_active === this.#decided) return false;
+    const is_named = current !== this.#active_version;
+    if (!is_named && this.is_active === this.#decided) return false;
     this.#active_version = current;
     this.#decided = this.is_active;
     this.#options.standby.forget();
-    if (isNamed && current?.void_from !== undefined) this.#options.forget(current.void_from);
+    if (is_named && current?.void_from !== undefined) this.#options.forget(current.void_from);
     if (this.#run !== undefined) this.#change(this.#run);
     return true;
   }

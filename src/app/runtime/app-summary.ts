@@ -205,8 +205,8 @@ export function failureOf(local: Pick<LocalApp, 'summary' | 'is_replica'>): stri
   if (!('saves' in app) || app.obstacle === null) return undefined;
   const { state, last_end, hanging_entry, replay_to } = app;
   if (state === 'failing' || hanging_entry !== null) return app.obstacle;
-  const isDown = state === 'starting' || app.busy === 'loading' || replay_to !== undefined;
-  return state === 'restarting' || (isDown && app.has_failed === true)
+  const is_down = state === 'starting' || app.busy === 'loading' || replay_to !== undefined;
+  return state === 'restarting' || (is_down && app.has_failed === true)
     ? `${subjectOf(local)} ${last_end}`
     : undefined;
 }

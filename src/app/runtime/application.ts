@@ -114,7 +114,7 @@ export class Application {
   /** Whether its next run must load a snapshot even if it has a state of its own. */
   #is_damaged = false;
   #leads = false;
-  #isHeld = false;
+  #is_held = false;
   #wants_time: boolean | undefined;
   #time: TimeSource | undefined;
   #logged: LoggedAppState = { active_version: undefined, skips: [] };
@@ -170,10 +170,10 @@ export class Application {
 
   get #versionName(): string | undefined {
     const { version, dependencies } = this.#program.versions;
-    const isUnchanged = dependencies?.digest === this.#options.note?.dependencies;
+    const is_unchanged = dependencies?.digest === this.#options.note?.dependencies;
     return versionName({
       version,
-      alias: isUnchanged ? dependencies?.version_without : undefined,
+      alias: is_unchanged ? dependencies?.version_without : undefined,
       active: this.#logged.active_version?.version,
       diverged_from: this.#diverged_from,
     });
@@ -294,7 +294,7 @@ export class Application {
       source: {
         ...source,
         committed: () => {
-          if (this.#isWithheld) return this.#first;
+          if (this.#is_withheld) return this.#first;
           // Followers expose entries in batches. Otherwise every response would fetch the few newly chosen
           // entries.
           const end = this.#leads ? source.committed() : this.#batcher.end;
@@ -428,10 +428,10 @@ export class Application {
 
   /** The entry that repeatedly crashes the active version, if that version can save its state. */
   get unsaved_crash(): Entry | undefined {
-    const canSave = this.features.lacks_save !== true && this.answers.difference === undefined;
-    const isActive = this.#role?.is_active === true && !this.is_replica;
+    const can_save = this.features.lacks_save !== true && this.answers.difference === undefined;
+    const is_active = this.#role?.is_active === true && !this.is_replica;
     const { state, failing_entry } = this.#process?.status ?? {};
-    return canSave && isActive && state !== 'stopped' ? failing_entry : undefined;
+    return can_save && is_active && state !== 'stopped' ? failing_entry : undefined;
   }
 
   /** Restarts the application and withholds the entries from `limit` on. Undefined releases them. */
@@ -461,7 +461,7 @@ export class Application {
    * Whether to withhold entries from a standby that has its own state and cannot load a snapshot, because
    * that state could not be repaired.
    */
-  get #isWithheld(): boolean {
+  get #is_withheld(): boolean {
     return this.is_standby && this.#first > 0 && this.#process?.status.saves === false;
   }
 
@@ -537,17 +537,17 @@ export class Application {
    * compared.
    */
   #run(): void {
-    const isWanted = this.is_everywhere || this.#leads || this.#role?.is_active === false;
-    if (isWanted && !this.#isHeld) this.#process?.start();
+    const is_wanted = this.is_everywhere || this.#leads || this.#role?.is_active === false;
+    if (is_wanted && !this.#is_held) this.#process?.start();
     else void this.#process?.stop();
   }
 
   /** Stops the application until the returned function is called. */
   hold(): () => void {
-    this.#isHeld = true;
+    this.#is_held = true;
     this.#run();
     return () => {
-      this.#isHeld = false;
+      this.#is_held = false;
       this.#run();
     };
   }
@@ -604,9 +604,9 @@ export class Application {
   get can_save(): boolean {
     const { state, saves = false, busy, next } = this.#process?.status ?? {};
     const lacks = (this.#source?.committed() ?? 0) - (next ?? 0);
-    const isReady = state === 'connected' && busy === undefined && lacks < MAX_LACKING_ENTRIES;
+    const is_ready = state === 'connected' && busy === undefined && lacks < MAX_LACKING_ENTRIES;
     // An incorrect state must not reach other nodes.
-    return isReady && saves && !this.is_standby && this.answers.difference === undefined;
+    return is_ready && saves && !this.is_standby && this.answers.difference === undefined;
   }
 
   /**

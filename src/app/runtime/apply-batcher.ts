@@ -39,17 +39,17 @@ export class ApplyBatcher {
    * them.
    */
   soon(): void {
-    if (this.#isWanted) this.now();
+    if (this.#is_wanted) this.now();
     else this.#cancel ??= this.after(FOLLOWER_BATCH_MS, () => this.now());
   }
 
   /** Registers a read that needs the entries below `index`. */
   want(index: Entry): void {
     this.#wanted = entryOf(Math.max(this.#wanted, index));
-    if (this.#isWanted) this.now();
+    if (this.#is_wanted) this.now();
   }
 
-  get #isWanted(): boolean {
+  get #is_wanted(): boolean {
     return this.#end < this.#wanted && this.#wanted <= this.committed();
   }
 

@@ -167,8 +167,8 @@ export class AlarmScheduler {
     this.#gathered_ms = now_ms();
     if (this.#proposed.size > REFILL_THRESHOLD) this.#removeDelivered(pending_actions, Infinity);
     const [oldest] = this.#proposed.values();
-    const mayBeLost = oldest !== undefined && now_ms() - oldest.proposed_ms >= RETRY_MS;
-    if (this.#proposed.size > REFILL_THRESHOLD && !mayBeLost) return GATHER_MS;
+    const may_be_lost = oldest !== undefined && now_ms() - oldest.proposed_ms >= RETRY_MS;
+    if (this.#proposed.size > REFILL_THRESHOLD && !may_be_lost) return GATHER_MS;
     const events: Event[] = [];
     const { due, next_ms = Infinity } = pending_actions.due(time_ms(), MAX_PROPOSED);
     for (const action of due) {

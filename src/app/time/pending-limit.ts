@@ -24,10 +24,10 @@ export function asNewWrite(
   const own = { ...request, id: request.id === NO_CLIENT ? (known?.session ?? NO_CLIENT) : request.id };
   // The core rejects a request without a session.
   if (own.id === NO_CLIENT) return undefined;
-  const isRetry =
+  const is_retry =
     lookUpRequest(state.learner.sessions, own.id, own.no).kind !== 'new' ||
     proposed.get(own.id)?.has(own.no) === true ||
     queue.some(({ decree }) => sameRequest(decree, own)) ||
     known?.waiting.some(({ message }) => message.request.no === own.no) === true;
-  return isRetry ? undefined : own;
+  return is_retry ? undefined : own;
 }

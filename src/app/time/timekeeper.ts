@@ -127,7 +127,7 @@ export class Timekeeper implements TimeSource {
     this.poll();
   }
 
-  get #isWanted(): boolean {
+  get #is_wanted(): boolean {
     const { isWanted, now_ms } = this.#options;
     if (isWanted() === true) return true;
     // The request of an unreachable member expires.
@@ -140,7 +140,7 @@ export class Timekeeper implements TimeSource {
     if (this.logged === undefined) return undefined;
     // After a restart, requests may arrive before the application connects. With a stale time, the alarms
     // that they schedule would be due immediately.
-    if (this.#options.isWanted() !== undefined && !this.#isWanted) return undefined;
+    if (this.#options.isWanted() !== undefined && !this.#is_wanted) return undefined;
     if (message.type !== MessageType.ClientRequest || message.request.noset) return undefined;
     // If the application does not support reads, they go through the log and need a time too.
     if (message.read === true && servesReads(this.#options.state)) return undefined;
@@ -158,7 +158,7 @@ export class Timekeeper implements TimeSource {
   /** Call periodically. The leader starts logging the time once all members support it. */
   poll(): void {
     if (this.#owes && this.clock.is_set) this.#catchUp();
-    if (this.logged !== undefined || !this.#isWanted) return;
+    if (this.logged !== undefined || !this.#is_wanted) return;
     const { state, whyNotAll, dispatch } = this.#options;
     const why = whyNotAll(VERSIONS_FORMAT);
     this.#warn(why);

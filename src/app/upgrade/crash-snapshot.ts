@@ -31,8 +31,10 @@ export class CrashSnapshot {
     const { active_version, skips } = state.learner;
     const entry = application.unsaved_crash;
     if (entry === undefined || entry === this.#attempted || active_version === undefined) return undefined;
-    const isUsable = mayBegin(active_version, entry) && respectsSkips(skips, entry);
-    return isUsable && entry > snapshots.newest && !isMarkedSkipped(state.learner, entry) ? entry : undefined;
+    const is_usable = mayBegin(active_version, entry) && respectsSkips(skips, entry);
+    return is_usable && entry > snapshots.newest && !isMarkedSkipped(state.learner, entry)
+      ? entry
+      : undefined;
   }
 
   poll(): void {

@@ -132,8 +132,8 @@ export class Cutover {
    */
   committed(): void {
     const { learner, proposer } = this.#options.state;
-    const isEarly = learner.active_version === undefined && learner.committed <= EARLY_ENTRIES;
-    if (isEarly && proposer.term !== undefined && !this.is_in_progress) this.poll();
+    const is_early = learner.active_version === undefined && learner.committed <= EARLY_ENTRIES;
+    if (is_early && proposer.term !== undefined && !this.is_in_progress) this.poll();
   }
 
   /** Call after each greeting from a member and when the local application makes progress. */
@@ -180,14 +180,14 @@ export class Cutover {
    */
   #mayBegin(version: string): boolean {
     const { state, saves } = this.#options;
-    if (!runsActiveVersion(state)) return this.#isReady;
+    if (!runsActiveVersion(state)) return this.#is_ready;
     const isMatching = ({ state: from, is_alike, is_fresh }: StandbyReport): boolean =>
       from === 0 && is_alike && !is_fresh;
     return saves() || this.#isMajority(this.#standbys(version).filter(isMatching).length);
   }
 
   /** Whether the local standby could execute the next request. */
-  get #isReady(): boolean {
+  get #is_ready(): boolean {
     const { state, isNewest } = this.#options;
     const { standby } = this.#own ?? {};
     if (standby === undefined || !isNewest()) return false;
@@ -293,12 +293,12 @@ export class Cutover {
     const saving = this.#options.save(answers_from).catch((error: unknown) => {
       throw new Error(`the active version cannot save a snapshot: ${describeError(error)}`);
     });
-    let isSaved = false;
+    let is_saved = false;
     const saved = saving.then(() => {
-      isSaved = true;
+      is_saved = true;
       this.#waiter.poll();
     });
-    await Promise.race([saved, wait(() => isSaved, 'the snapshot was not saved in time')]);
+    await Promise.race([saved, wait(() => is_saved, 'the snapshot was not saved in time')]);
     return saving;
   }
 

@@ -66,12 +66,12 @@ export interface RolloutState extends Rollout {
 export function rolloutState(inputs: RolloutInputs): RolloutState {
   const { voters, leader, active_version } = inputs;
   // A leader of an early release reports no version, and responds regardless of the active one.
-  const hasActive = voters.some(({ index, is_here, is_ineligible, version }) =>
+  const has_active = voters.some(({ index, is_here, is_ineligible, version }) =>
     index === leader
       ? (version ?? active_version) === active_version
       : is_here && !is_ineligible && version === active_version,
   );
-  if (!hasActive) return startupState(inputs) ?? withoutActiveVersion(inputs);
+  if (!has_active) return startupState(inputs) ?? withoutActiveVersion(inputs);
   const veto = whyVetoed(inputs);
   if (veto !== undefined) return { ...blocked(veto), is_veto: true };
   return startupState(inputs) ?? besideActiveVersion(inputs);
@@ -171,9 +171,9 @@ function withoutActiveVersion(inputs: RolloutInputs): RolloutState {
             `(as a last resort: paxosd rewrite ${entry})`,
           suggestion: undefined,
         };
-  const isCertain =
+  const is_certain =
     differs && voters.every((one) => one.is_here && (one.version !== undefined || one.is_witness === true));
-  const rollout = isCertain ? blocked(text) : blockedUnlessReported(inputs, text);
+  const rollout = is_certain ? blocked(text) : blockedUnlessReported(inputs, text);
   return { ...rollout, ...(rollout.state === 'blocked' && suggestion && { suggestion }) };
 }
 

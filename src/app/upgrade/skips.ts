@@ -39,7 +39,7 @@ export interface SkipsOptions {
  */
 export class Skips {
   readonly #options: SkipsOptions;
-  #isBusy = false;
+  #is_busy = false;
 
   constructor(options: SkipsOptions) {
     this.#options = options;
@@ -54,7 +54,7 @@ export class Skips {
     if (isMarkedSkipped(state.learner, entry)) return { entry };
     const refusal = this.#whyNot(entry);
     if (refusal !== undefined) return refusal;
-    this.#isBusy = true;
+    this.#is_busy = true;
     // Stop the application. Otherwise it could get past the entry now and a client would receive the
     // response.
     const release = application.hold();
@@ -62,7 +62,7 @@ export class Skips {
       return (await this.#whyExecuted(entry)) ?? (await this.#log(entry));
     } finally {
       release();
-      this.#isBusy = false;
+      this.#is_busy = false;
     }
   }
 
@@ -70,7 +70,7 @@ export class Skips {
     const { state, application, peers, sent_responses } = this.#options;
     const { summary } = application;
     const failing = 'failing_entry' in summary ? summary.failing_entry : null;
-    if (this.#isBusy) return 'another entry is being skipped; try again';
+    if (this.#is_busy) return 'another entry is being skipped; try again';
     if (failing === null)
       return (
         "an entry can be skipped only after the leader's application has crashed " +
@@ -90,10 +90,10 @@ export class Skips {
     const found = others.map(async (member) => {
       const index = indexOf(member);
       const { is_present, saved = 0 } = peers.peerState(index);
-      const isPast = saved > entry || (is_present ? await hasProcessed(index, entry) : undefined);
-      if (isPast === undefined)
+      const is_past = saved > entry || (is_present ? await hasProcessed(index, entry) : undefined);
+      if (is_past === undefined)
         return `member ${member.id} may have executed entry ${entry}: start it, or remove it`;
-      return isPast
+      return is_past
         ? `the application on member ${member.id} has already processed entry ${entry}; ` +
             "fix the other members' program, or start them with the one that it runs"
         : undefined;

@@ -57,14 +57,14 @@ export class UnansweredIndex {
     if (!this.#leads) return this.#from;
     // A node that does not know its own index adopts the leader's commit index, which must therefore cover
     // the responses of all earlier leaders.
-    return this.#hasReadAll ? this.#ofLeader : undefined;
+    return this.#has_read_all ? this.#ofLeader : undefined;
   }
 
   get #leads(): boolean {
     return ownRound(this.state) !== undefined;
   }
 
-  get #hasReadAll(): boolean {
+  get #has_read_all(): boolean {
     return this.state.learner.committed >= this.#term_from;
   }
 
@@ -101,7 +101,7 @@ export class UnansweredIndex {
   }
 
   follow(): void {
-    this.#from = this.#from === undefined && !this.#hasReadAll ? undefined : this.#ofLeader;
+    this.#from = this.#from === undefined && !this.#has_read_all ? undefined : this.#ofLeader;
   }
 
   /**

@@ -77,8 +77,8 @@ export function nextVersionStep(
   const runners = voters.filter(({ is_witness }) => is_witness !== true);
   const here = runners.filter(({ is_here }) => is_here);
   if (active_version === undefined) {
-    const isCommon = own !== undefined && runners.every((voter) => voter.is_here && voter.version === own);
-    return isCommon ? { kind: 'name', version: own } : { kind: 'wait' };
+    const is_common = own !== undefined && runners.every((voter) => voter.is_here && voter.version === own);
+    return is_common ? { kind: 'name', version: own } : { kind: 'wait' };
   }
   const { version } = active_version;
   const isMajority = (

@@ -150,10 +150,10 @@ export class Versions {
 
   start(): void {
     const { state, application, after } = this.#options;
-    const isSoon = this.#cutover.is_in_progress || this.#next !== undefined;
+    const is_soon = this.#cutover.is_in_progress || this.#next !== undefined;
     const is_steady =
       runsActiveVersion(state) && !application.is_standby && this.#crash_snapshot.entry === undefined;
-    this.#cancel = after(isSoon ? FAST_POLL_MS : is_steady ? RETRY_MS : POLL_MS, () => {
+    this.#cancel = after(is_soon ? FAST_POLL_MS : is_steady ? RETRY_MS : POLL_MS, () => {
       this.#poll();
       this.start();
     });
@@ -173,9 +173,9 @@ export class Versions {
     await this.#waiter.waitFor(() => this.#crash_snapshot.entry === undefined, SHUTDOWN_STEP_MS);
     if (!snapshots.can_save) return;
     // Other nodes may be stopping at the same time. Saving a small snapshot is faster than finding out.
-    const isSmall = snapshots.state_bytes <= SMALL_STATE_BYTES;
-    if (!isSmall) await this.#wait(SHUTDOWN_PEERS_MS);
-    if (!isSmall && !this.#isNeeded) return;
+    const is_small = snapshots.state_bytes <= SMALL_STATE_BYTES;
+    if (!is_small) await this.#wait(SHUTDOWN_PEERS_MS);
+    if (!is_small && !this.#is_needed) return;
     for (let saves = 0; saves < MAX_LAST_SAVES; saves++) {
       // Drain first: a response sent after the snapshot would have to be reproduced by the new version.
       await this.#cutover.rest(SHUTDOWN_PEERS_MS);
@@ -195,7 +195,7 @@ export class Versions {
   }
 
   /** Whether the remaining voters lack a quorum or none of them runs the active version. */
-  get #isNeeded(): boolean {
+  get #is_needed(): boolean {
     const { state, peers } = this.#options;
     const { active_version, membership } = state.learner;
     const { voters } = membership;
@@ -203,8 +203,8 @@ export class Versions {
       const { is_present, ineligible } = peers.peerState(voter);
       return voter !== state.config.self && is_present && ineligible?.code !== 'stopping';
     });
-    const isLast = !staying.some((voter) => isActiveVersion(active_version, peers.peerState(voter).version));
-    return voters.includes(state.config.self) && (isLast || staying.length < quorumSize(voters.length));
+    const is_last = !staying.some((voter) => isActiveVersion(active_version, peers.peerState(voter).version));
+    return voters.includes(state.config.self) && (is_last || staying.length < quorumSize(voters.length));
   }
 
   /** Resolves after `ms`, or earlier when `done` resolves. */
@@ -224,18 +224,18 @@ export class Versions {
     const { run, unverified = Infinity } = standby;
     if (run === undefined) return undefined;
     // While clients are served, the digests of the latest responses are always in transit.
-    const isOverdue = unverified < replay_to || !standby.is_matching || !this.#isServed;
+    const is_overdue = unverified < replay_to || !standby.is_matching || !this.#is_served;
     const loads = 'saves' in summary && summary.saves;
     return {
       state: run.state,
       loads,
       differs_at: run.first?.entry,
-      unverified: isOverdue ? standby.unverified : undefined,
+      unverified: is_overdue ? standby.unverified : undefined,
     };
   }
 
   /** Whether the leader runs the active version. */
-  get #isServed(): boolean {
+  get #is_served(): boolean {
     const { learner, proposer } = this.#options.state;
     return proposer.term === undefined && isActiveVersion(learner.active_version, this.#leader?.version);
   }
@@ -269,13 +269,13 @@ export class Versions {
     const { version, summary, standby, is_fresh } = application;
     if (active_version === undefined || version === undefined || runsActiveVersion(state)) return undefined;
     const leads = state.proposer.term !== undefined;
-    const isCurrent = leads ? knowsVersion(state) : !isBehind(state);
+    const is_current = leads ? knowsVersion(state) : !isBehind(state);
     const startup = 'obstacle' in summary ? summary.obstacle : 'no application is connected';
     return rolloutState({
       version,
       active_version: active_version.version,
       is_replaced: application.replaced_version === version,
-      leader: isCurrent ? knownLeader(state) : undefined,
+      leader: is_current ? knownLeader(state) : undefined,
       voters: this.#voters,
       run: this.#run,
       failure: failureOf(application),
@@ -290,9 +290,9 @@ export class Versions {
   /** Why this node is not ready because of its application version, if that is the case. */
   get condition(): Condition | undefined {
     const { rollout } = this;
-    const isReady = rollout?.state === 'able' && this.#options.state.proposer.term === undefined;
+    const is_ready = rollout?.state === 'able' && this.#options.state.proposer.term === undefined;
     if (rollout === undefined) return this.#missing_snapshot;
-    if (isReady) return undefined;
+    if (is_ready) return undefined;
     const { suggestion } = rollout;
     const describe = (reason: string): string => this.#describe({ ...rollout, reason });
     return {
@@ -335,10 +335,10 @@ export class Versions {
     const fingerprint = runsActiveVersion(state) ? '' : this.#fingerprint;
     if (fingerprint !== this.#progress.fingerprint) this.#progress = { fingerprint, since_ms: now_ms() };
     const { rollout } = this;
-    const isOutage = rollout?.state === 'blocked' && state.proposer.term !== undefined;
+    const is_outage = rollout?.state === 'blocked' && state.proposer.term !== undefined;
     const missing = state.proposer.term === undefined ? undefined : this.#missing_snapshot;
     const key =
-      rollout?.state === 'blocked' ? `${isOutage} ${rollout.reason}` : (rollout?.state ?? missing?.text);
+      rollout?.state === 'blocked' ? `${is_outage} ${rollout.reason}` : (rollout?.state ?? missing?.text);
     if (key === this.#logged) return;
     this.#logged = key;
     peers.greetAll();
@@ -346,7 +346,7 @@ export class Versions {
       log('warn', 'obstacle', `cannot serve requests: ${missing.text}`);
     if (rollout === undefined) return;
     const text = this.#describe(rollout);
-    if (isOutage) log('warn', 'obstacle', `cannot serve requests: ${text}`);
+    if (is_outage) log('warn', 'obstacle', `cannot serve requests: ${text}`);
     else if (rollout.state === 'blocked') log('warn', 'rollout', text, { state: rollout.state });
     else log('info', 'rollout', text, { state: rollout.state });
   }
@@ -363,10 +363,10 @@ export class Versions {
       application.standby.compare(this.#unansweredFrom);
       void this.#explain();
     }
-    const isReady = application.is_standby && this.#isReady;
+    const is_ready = application.is_standby && this.#is_ready;
     // The leader may be waiting for this report.
-    if (isReady && !this.#was_ready) peers.greetAll();
-    this.#was_ready = isReady;
+    if (is_ready && !this.#was_ready) peers.greetAll();
+    this.#was_ready = is_ready;
     this.#cutover.poll();
     this.#prepare();
     this.#reloader.poll();
@@ -402,14 +402,14 @@ export class Versions {
     const { application } = this.#options;
     const next = this.#next;
     const is_target = next !== undefined && next.version === application.version;
-    const canLoad = application.is_standby && this.#standbyReport?.loads === true;
-    if (is_target && next.state === undefined && canLoad) application.refresh();
+    const can_load = application.is_standby && this.#standbyReport?.loads === true;
+    if (is_target && next.state === undefined && can_load) application.refresh();
     // The cutover was abandoned.
     if (!is_target && application.is_fresh) application.reload();
   }
 
   /** Whether the local standby could execute the next entry. */
-  get #isReady(): boolean {
+  get #is_ready(): boolean {
     const standby = this.#standbyReport;
     return standby !== undefined && standby.agreed >= this.#options.state.learner.committed;
   }

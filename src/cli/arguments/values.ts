@@ -40,9 +40,9 @@ export function targetsOf(flag: string): (text: string, earlier?: readonly Addre
 /** Returns a parser for a member id or address. A number too large for an id is a port on 127.0.0.1. */
 export function memberOf(what: string): (text: string) => number | Address {
   return (text) => {
-    const isNumber = /^[0-9]+$/.test(text);
-    if (isNumber && Number(text) <= MAX_AGENTS) return Number(text);
-    if (isNumber || text.includes(':')) return parseAddress(isNumber ? `127.0.0.1:${text}` : text, what);
+    const is_number = /^[0-9]+$/.test(text);
+    if (is_number && Number(text) <= MAX_AGENTS) return Number(text);
+    if (is_number || text.includes(':')) return parseAddress(is_number ? `127.0.0.1:${text}` : text, what);
     throw new OptionError(`${what}: "${text}" is not a member id or HOST:PORT; "paxosd members" lists both`);
   };
 }

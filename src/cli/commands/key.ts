@@ -135,8 +135,8 @@ function describe(file: string, { keys, revoked }: Keyring): string {
 
 function futureDate(text: string): number {
   const day_ms = /^\d{4}-\d\d-\d\d$/.test(text) ? Date.parse(text) : Number.NaN;
-  const isDay = !Number.isNaN(day_ms) && new Date(day_ms).toISOString().startsWith(text);
-  if (isDay && day_ms > Date.now()) return day_ms / 1000;
+  const is_day = !Number.isNaN(day_ms) && new Date(day_ms).toISOString().startsWith(text);
+  if (is_day && day_ms > Date.now()) return day_ms / 1000;
   throw new InvalidArgumentError('Expected a future date, such as 2030-12-31.');
 }
 

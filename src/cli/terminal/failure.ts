@@ -45,6 +45,6 @@ export function describeFailure(
 export function exitCodeOf(error: unknown): Exit {
   if (!(error instanceof Error)) return Exit.Failed;
   if (USAGE_ERRORS.has(error.name)) return Exit.Usage;
-  const isPermanent = error.name === 'RemovedError' || ('code' in error && error.code === 'unsupported');
-  return isPermanent ? Exit.Refused : Exit.Failed;
+  const is_permanent = error.name === 'RemovedError' || ('code' in error && error.code === 'unsupported');
+  return is_permanent ? Exit.Refused : Exit.Failed;
 }

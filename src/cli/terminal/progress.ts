@@ -120,9 +120,9 @@ export function linesIn(log: Log): Display {
       });
     },
     end: ({ task, elapsed_ms }) => {
-      const isKnown = next_ms > LOGGED_AFTER_MS;
+      const is_known = next_ms > LOGGED_AFTER_MS;
       next_ms = LOGGED_AFTER_MS;
-      if (isKnown)
+      if (is_known)
         log('info', task.code ?? 'progress', `${task.what}: finished after ${durationText(elapsed_ms)}`);
     },
   };

@@ -36,10 +36,10 @@ export function suggestConfig(path: string): void {
 export function asTyped(text: string, as: string | undefined, env = process.env): string {
   const config = config_path === undefined ? '' : ` --config ${quote(config_path)}`;
   const known = as === undefined ? config : ` --as ${quote(as)}`;
-  const isKnown = known !== '' || (env[CLIENT_VARIABLE] ?? '') !== '';
+  const is_known = known !== '' || (env[CLIENT_VARIABLE] ?? '') !== '';
   return text.replaceAll(/"paxosd ([^"]*)"/g, (_, words: string) => {
     // The program's supervisor does not know whether the cluster has a key.
-    const typed = isKnown ? words.replace(/ --as FILE$|(?<=^move-program \S+)$/, known) : words;
+    const typed = is_known ? words.replace(/ --as FILE$|(?<=^move-program \S+)$/, known) : words;
     return `"${commandLine(ownCommand())} ${typed}"`;
   });
 }
@@ -58,9 +58,9 @@ function installed(name: string, script: string): string[] {
   if (isOnPath(name, script)) return [name];
   const project = /^(.*)\/node_modules\/\.bin\/[^/]+$/.exec(resolve(script))?.[1];
   // In a checkout, npx runs the local package through a link in its cache.
-  const isOwn =
+  const is_own =
     project !== undefined && basename(dirname(project)) === '_npx' && isWithin(packageDirectory());
-  if (isOwn || (project !== undefined && isWithin(project))) return ['npx', name];
+  if (is_own || (project !== undefined && isWithin(project))) return ['npx', name];
   return [nearby(script)];
 }
 

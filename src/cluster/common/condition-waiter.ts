@@ -2,7 +2,7 @@ import type { After } from '../../driver/ports.js';
 
 interface Wait {
   readonly isOver: () => boolean;
-  readonly end: (isOver: boolean) => void;
+  readonly end: (is_over: boolean) => void;
 }
 
 /** Waits for conditions. Code that changes the underlying state must call `poll`. */

@@ -23,8 +23,8 @@ export function levelFrom(env: Readonly<Record<string, string | undefined>>): Lo
 }
 
 /** Creates a non-blocking logger on standard error: human-readable on a terminal, JSON lines otherwise. */
-export function createLogger(level: LogLevelName, isTerminal = isatty(2)): Logger {
-  const asShown = isTerminal ? prettifier() : (line: string) => line;
+export function createLogger(level: LogLevelName, is_terminal = isatty(2)): Logger {
+  const asShown = is_terminal ? prettifier() : (line: string) => line;
   standardError.describeGap = (lines, reason) => asShown(gapLine(lines, reason));
   return pino({ level, base: null }, { write: (line: string) => standardError.write(asShown(line)) });
 }

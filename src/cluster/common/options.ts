@@ -188,8 +188,8 @@ export interface Times {
  * on one machine would share a working directory and could overwrite each other's files.
  */
 export function appPlaceOf(self: Address, agents: readonly Address[]): AppPlace {
-  const isShared = agents.some((other) => other.address === self.address && other.port !== self.port);
-  return isShared || isLoopback(self) ? 'leader' : 'all';
+  const is_shared = agents.some((other) => other.address === self.address && other.port !== self.port);
+  return is_shared || isLoopback(self) ? 'leader' : 'all';
 }
 
 /**
@@ -241,8 +241,8 @@ export function acceptsMemberChange(
   options: Pick<AgentOptions, 'allow_remote_members'>,
 ): boolean {
   if (from.role !== undefined) return from.role === 'operate';
-  const isMember = members.includes(readAddress(from.remote)?.address ?? '');
-  return from.is_local || options.allow_remote_members === true || isMember;
+  const is_member = members.includes(readAddress(from.remote)?.address ?? '');
+  return from.is_local || options.allow_remote_members === true || is_member;
 }
 
 /** Limited because the version is included in every greeting. */

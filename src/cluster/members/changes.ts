@@ -90,7 +90,7 @@ export class MembershipChanges {
    * Whether this node can propose a change: it leads the current set of voters, has committed the inherited
    * entries, and no other change or leadership transfer is in progress. Otherwise the core drops the proposal.
    */
-  get #mayLog(): boolean {
+  get #may_log(): boolean {
     const { state } = this.#options;
     const { term } = state.proposer;
     if (term === undefined || isHandingOver(state)) return false;
@@ -198,7 +198,7 @@ export class MembershipChanges {
     // A leader that has been removed must transfer leadership.
     if (state.proposer.term !== undefined && !this.#membership.voters.includes(state.config.self))
       return void handOver();
-    if (!this.#mayLog) return;
+    if (!this.#may_log) return;
     const step = this.#step();
     if (step?.kind === 'hand-over') return void handOver();
     if (step?.kind !== 'log') return;
@@ -233,7 +233,7 @@ export class MembershipChanges {
   async #commit({ no }: Membership, members: MemberList): Promise<ChangeResult | undefined> {
     const { state } = this.#options;
     const isElsewhere = (): boolean => (knownLeader(state) ?? state.config.self) !== state.config.self;
-    const ready = await this.#waitFor(() => this.#mayLog || this.#membership.no > no || isElsewhere());
+    const ready = await this.#waitFor(() => this.#may_log || this.#membership.no > no || isElsewhere());
     if (isElsewhere()) return { ok: false, is_elsewhere: true };
     if (ready && this.#membership.no === no) this.#log(members);
     if (!(await this.#waitFor(() => this.#membership.no > no))) {
@@ -249,8 +249,8 @@ export class MembershipChanges {
     const before = this.#membership;
     const { next, members } = before;
     const known = members.find((member) => isAt(member, address) && member.id !== instead?.id);
-    const isSame = known?.role === role && (instead === undefined || instead.leaving === known.id);
-    if (known !== undefined && isSame && known.journal === '') return { ok: true, member: known.id };
+    const is_same = known?.role === role && (instead === undefined || instead.leaving === known.id);
+    if (known !== undefined && is_same && known.journal === '') return { ok: true, member: known.id };
     if (known?.role === 'learner' && role === 'joining' && instead === undefined) return this.#promote(known);
     const refusal = this.#whyNotAdd(address, role, known, instead);
     if (refusal !== undefined) return { ok: false, text: refusal };
@@ -309,10 +309,10 @@ export class MembershipChanges {
     const index = but && indexOf(but);
     // Once the log has a configuration entry, all members have confirmed support, so unreachable ones are
     // exempt. A reachable member is checked again because it may have been downgraded.
-    const isAgreed = state.learner.configuration !== undefined;
+    const is_agreed = state.learner.configuration !== undefined;
     return peers.whyNotAll(
       FORMAT,
-      (peer) => peer === index || (isAgreed && !peers.peerState(peer).is_present),
+      (peer) => peer === index || (is_agreed && !peers.peerState(peer).is_present),
     );
   }
 
@@ -333,8 +333,8 @@ export class MembershipChanges {
     const failure = await this.#commit(before, { next, members: without(members, member) });
     if (failure !== undefined) return failure;
     this.poll();
-    const isGone = await this.#waitFor(() => this.#isDoneWithout(id));
-    if (isGone) return { ok: true, member: id };
+    const is_gone = await this.#waitFor(() => this.#isDoneWithout(id));
+    if (is_gone) return { ok: true, member: id };
     return {
       ok: false,
       text: `member ${id} is leaving but is still needed; wait with "${this.#command('members --wait')}"`,
@@ -343,8 +343,8 @@ export class MembershipChanges {
 
   #isDoneWithout(id: number): boolean {
     const { term } = this.#options.state.proposer;
-    const isVoter = votersOf(this.#membership).some((voter) => voter.id === id);
-    return !isVoter && (term === undefined || term.electorate.generation === this.#membership.generation);
+    const is_voter = votersOf(this.#membership).some((voter) => voter.id === id);
+    return !is_voter && (term === undefined || term.electorate.generation === this.#membership.generation);
   }
 
   #whyNotRemove(member: Member): string | undefined {

@@ -49,16 +49,16 @@ export class ForeignNodes {
     const { members: ours, own, now_ms, log } = this.#options;
     // A node with the same list is a current or former member of this cluster.
     if (members === ours) return;
-    const isApart = areSeparateClusters(members, ours);
-    if (!isApart && !namesIn(members).includes(own())) return;
+    const is_apart = areSeparateClusters(members, ours);
+    if (!is_apart && !namesIn(members).includes(own())) return;
     const name = formatAddress(from);
     if (!this.#seen.has(name)) {
       if (this.#seen.size >= MAX_FOREIGN_NODES) return;
-      const which = isApart
+      const which = is_apart
         ? describeOtherCluster(members, ours)
         : `another cluster: ${differences(members, ours, name)}`;
       const text = `${name} treats this node as a member of ${which}`;
-      log(isApart ? 'warn' : 'error', isApart ? 'other-cluster' : 'other-list', text);
+      log(is_apart ? 'warn' : 'error', is_apart ? 'other-cluster' : 'other-list', text);
     }
     this.#seen.set(name, { members, at_ms: now_ms() });
   }

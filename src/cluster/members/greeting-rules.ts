@@ -61,10 +61,10 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
     );
   const note = here.notes.get(from);
   // A member that has never voted may start over with an empty journal.
-  const isFresh = member?.role === 'joining' && voted === '' && member.demoted_ms === undefined;
-  if (note !== undefined && !isFresh && !isSameJournal(note.journal, greeting.journal))
+  const is_fresh = member?.role === 'joining' && voted === '' && member.demoted_ms === undefined;
+  if (note !== undefined && !is_fresh && !isSameJournal(note.journal, greeting.journal))
     return `${peer} has a different journal than before: its disk was replaced, and its votes are lost. ${ADVICE}`;
-  if (note !== undefined && !isFresh && note.life !== greeting.life && greeting.began < note.reached)
+  if (note !== undefined && !is_fresh && note.life !== greeting.life && greeting.began < note.reached)
     return (
       `${peer} has a shorter journal than before (${greeting.began} batches instead ` +
       `of ${note.reached}): its disk was rolled back or truncated. ${ADVICE}`

@@ -209,17 +209,17 @@ export class Greetings {
   #updatePermissions(): void {
     const { now_ms, timeout_ms, began, cluster } = this.#options;
     this.#rejection = this.#conflict() ?? this.#foreign.whyExcluded(this.#agreeingCount);
-    const isOver = now_ms() - this.#started_ms >= timeout_ms;
+    const is_over = now_ms() - this.#started_ms >= timeout_ms;
     // A node with an empty journal may be a voter whose disk was replaced, so all peers must check it first.
-    const isKnown = began > 0 || this.#isKnownToAll();
+    const is_known = began > 0 || this.#isKnownToAll();
     for (const peer of this.#peers) {
       const { refusal, unverified, knows_us, incarnation } = peer;
       // All members of a rebuilt cluster send greetings. A peer that has sent none may belong to the old
       // cluster, which has the same IDs and addresses.
       const is_verified = cluster === undefined || incarnation !== '';
-      const isWanted = this.#rejection === undefined && refusal === undefined && is_verified;
-      peer.may_accept = isWanted && unverified === undefined;
-      peer.may_address = isWanted && (isOver || (isKnown && knows_us));
+      const is_wanted = this.#rejection === undefined && refusal === undefined && is_verified;
+      peer.may_accept = is_wanted && unverified === undefined;
+      peer.may_address = is_wanted && (is_over || (is_known && knows_us));
     }
   }
 
@@ -353,12 +353,12 @@ export class Greetings {
     if (peer === undefined) return;
     peer.count = greeting.count;
     peer.greeted_ms = this.#options.now_ms();
-    const isKnown = greeting.life === peer.incarnation;
-    if (isKnown || this.#isProven(peer, greeting)) this.#accept(peer, greeting);
+    const is_known = greeting.life === peer.incarnation;
+    if (is_known || this.#isProven(peer, greeting)) this.#accept(peer, greeting);
     this.#updatePermissions();
     // Reply immediately to a new incarnation, which needs this node's greeting to verify it and to be
     // verified.
-    if (!isKnown && !this.#stopped && peer.answers.take()) this.#greet(peer);
+    if (!is_known && !this.#stopped && peer.answers.take()) this.#greet(peer);
   }
 
   #accept(peer: Peer, greeting: Greeting): void {
@@ -397,11 +397,11 @@ export class Greetings {
     this.#grown ||= new_journals.length > 0;
     const noted = this.#notes.get(peer.index);
     if (reached > (noted?.reached ?? -1) || incarnation !== noted?.life) {
-      const isSame = noted !== undefined && journal.startsWith(noted.journal);
+      const is_same = noted !== undefined && journal.startsWith(noted.journal);
       this.#notes.set(peer.index, {
         journal,
         life: incarnation,
-        reached: isSame ? Math.max(reached, noted.reached) : reached,
+        reached: is_same ? Math.max(reached, noted.reached) : reached,
       });
       this.#grown = true;
     }

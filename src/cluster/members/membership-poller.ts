@@ -104,8 +104,8 @@ export function parseMembershipUpdate(text: string, list: string): MembershipUpd
     const { member, agents, cluster, membership, committed } = input ?? {};
     const read = readMembership(membership);
     const addresses = Array.isArray(agents) ? agents.flatMap((one) => readAddress(one) ?? []) : [];
-    const isOurs = listOf({ agents: addresses, cluster: cluster as string | undefined }) === list;
-    if (!isOurs || read === undefined || !isCount(member) || !isCount(committed)) return undefined;
+    const is_ours = listOf({ agents: addresses, cluster: cluster as string | undefined }) === list;
+    if (!is_ours || read === undefined || !isCount(member) || !isCount(committed)) return undefined;
     return { from: indexOf({ id: member }), membership: read, committed: toEntry(committed) };
   } catch {
     return undefined;

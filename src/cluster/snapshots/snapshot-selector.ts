@@ -21,17 +21,17 @@ export class SnapshotSelector {
 
   /**
    * `isRight` filters the snapshots by entry. The result includes the state's size in `bytes` and the cached
-   * responses in `answers`, for clients that retry. Without `mayFallBack`, load failures do not lead to an
+   * responses in `answers`, for clients that retry. Without `may_fall_back`, load failures do not lead to an
    * older snapshot: a standby version must prove that it can load the newest one.
    */
   async choose(
     isRight: (entry: Entry) => boolean = () => true,
-    mayFallBack = true,
+    may_fall_back = true,
   ): Promise<(LoadFile & Pick<Loadable, 'answers'> & { readonly bytes: number }) | undefined> {
     await this.repair?.beforeLoad();
     const stored = await this.snapshots.newestLoadable(
       ({ app_file, entry }) =>
-        isRight(entry) && (!mayFallBack || (this.#failures.get(app_file) ?? 0) < MAX_FAILURES),
+        isRight(entry) && (!may_fall_back || (this.#failures.get(app_file) ?? 0) < MAX_FAILURES),
     );
     // If all have failed, retry them all, because the program may have been replaced.
     if (stored === undefined) this.#failures.clear();

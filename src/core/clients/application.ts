@@ -133,8 +133,8 @@ function detachApplication(agent: AgentState, out: Outbox): void {
 function onSkips(agent: AgentState, out: Outbox, before: readonly Skip[]): void {
   const { answers } = agent.clients;
   for (const { entry } of agent.learner.skips.slice(before.length)) {
-    const isPast = answers.app === 'attached' && hasExecuted(agent, entry);
+    const is_past = answers.app === 'attached' && hasExecuted(agent, entry);
     onSkipped(agent, out, entry);
-    if (isPast) detachApplication(agent, out);
+    if (is_past) detachApplication(agent, out);
   }
 }

@@ -107,8 +107,8 @@ function handle(
 ): void {
   const { term } = agent.proposer;
   if (message.type === MessageType.ClientConnectRequest) {
-    const mustWait = term === undefined ? lacksLeader(agent) : hasExhaustedIds(term);
-    if (mustWait || lacksNumbers(agent, message)) wait(agent, out, connection, message);
+    const must_wait = term === undefined ? lacksLeader(agent) : hasExhaustedIds(term);
+    if (must_wait || lacksNumbers(agent, message)) wait(agent, out, connection, message);
     else if (term !== undefined) connect(agent, out, term, connection, message);
     else redirect(agent, out, connection);
     return;
@@ -217,8 +217,8 @@ function whyNotResumed(
 ): [ErrorCode, string] | undefined {
   const issuer = roundOfClientId(id);
   const k = id % CLIENT_IDS_PER_ROUND;
-  const isOurs = k > unusedIds(agent.config.cluster) && k <= term.issued;
-  if (k === 0 || outranks(issuer, term.round) || (issuer === term.round && !isOurs)) {
+  const is_ours = k > unusedIds(agent.config.cluster) && k <= term.issued;
+  if (k === 0 || outranks(issuer, term.round) || (issuer === term.round && !is_ours)) {
     return ['no-such-session', `no leader has issued the id ${id}; connect without an id to get one`];
   }
   if (isForgotten(agent.learner.sessions, id)) {
@@ -258,11 +258,11 @@ function onRequest(
   if (connection.outstanding > MAX_REQUESTS_PER_CLIENT)
     return refuseTooManyRequests(agent, out, connection, own);
   const decree = decreeOf(own, message.value);
-  const isRead = message.read === true && servesReads(agent);
-  if (!isRead && handleDuplicate(agent, out, connection, decree)) return;
+  const is_read = message.read === true && servesReads(agent);
+  if (!is_read && handleDuplicate(agent, out, connection, decree)) return;
   const refusal = whyTooLarge(agent, message, decree);
   if (refusal !== undefined) return fail(agent, out, connection.name, own, 'value-too-large', refusal);
-  if (isRead) admitRead(agent, out, connection, own, decree.value);
+  if (is_read) admitRead(agent, out, connection, own, decree.value);
   else enqueue(agent, out, term, { connection: connection.name, decree, ticks: 0 });
 }
 
@@ -289,8 +289,8 @@ function refuseTooManyRequests(
   connection: Connection,
   request: Request,
 ): void {
-  const isQueued = agent.clients.queue.some(({ decree }) => sameRequest(decree, request));
-  const code = isQueued || mayHaveHappened(agent, request) ? 'timeout' : 'too-many-requests';
+  const is_queued = agent.clients.queue.some(({ decree }) => sameRequest(decree, request));
+  const code = is_queued || mayHaveHappened(agent, request) ? 'timeout' : 'too-many-requests';
   const text = `${MAX_REQUESTS_PER_CLIENT} requests are already pending on this connection; read their responses, then retry`;
   fail(agent, out, connection.name, request, code, text);
 }

@@ -131,8 +131,8 @@ export function advanceReads(agent: ReadContext, out: Outbox): void {
   cancelReadIndexRequest(agent);
   while (reads.check === undefined || isConfirmed(agent, term, reads.check)) {
     if (reads.check !== undefined) completeCheck(agent, out, reads.check);
-    const isReady = reads.waiting.length > 0 && reads.submitted.size < MAX_PENDING_READS_AT_CHECK;
-    if ((!isReady && reads.follower_requests.size === 0) || isHandingOver(agent)) return;
+    const is_ready = reads.waiting.length > 0 && reads.submitted.size < MAX_PENDING_READS_AT_CHECK;
+    if ((!is_ready && reads.follower_requests.size === 0) || isHandingOver(agent)) return;
     startCheck(agent, out, term);
   }
 }

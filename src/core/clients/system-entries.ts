@@ -41,13 +41,13 @@ export function drainSystemEntries(agent: AgentState, out: Outbox): void {
   const { system_entries } = agent.clients;
   const { term } = agent.proposer;
   if (system_entries.length === 0 || term === undefined || !isSettled(term) || isHandingOver(agent)) return;
-  const isHeld = isProposingPaused(agent);
+  const is_held = isProposingPaused(agent);
   while (hasCapacity(term)) {
     const [decree] = system_entries;
     // The first time entry is proposed even while paused, since it needs no response. A version that is about
     // to become active may wait for that entry and receives no part of the log until then.
-    const isFirst = agent.learner.time === undefined;
-    if (decree === undefined || (isHeld && !(isFirst && isTime(decree)))) return;
+    const is_first = agent.learner.time === undefined;
+    if (decree === undefined || (is_held && !(is_first && isTime(decree)))) return;
     system_entries.shift();
     proposeNew(agent, out, term, decree);
   }

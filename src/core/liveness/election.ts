@@ -120,12 +120,12 @@ export function onPromiseGiven(agent: ElectionContext, out: Outbox, to: AgentInd
   const { election, config } = agent;
   if (election.promised === round) return;
   election.promised = round;
-  const wasKnown = election.confirmed;
+  const was_known = election.confirmed;
   election.leader = to;
   election.confirmed = false;
   out.clearTimer('election');
   out.setTimer('leader', config.leader_timeout_ms);
-  if (wasKnown) out.push({ type: 'follow', leader: undefined });
+  if (was_known) out.push({ type: 'follow', leader: undefined });
 }
 
 /** Forgets the leader and schedules an election after a random delay. */
@@ -136,11 +136,11 @@ export function onLeaderTimeout(agent: ElectionContext, out: Outbox): void {
 
 export function forgetLeader(agent: ElectionContext, out: Outbox): void {
   const { election } = agent;
-  const wasKnown = election.confirmed;
+  const was_known = election.confirmed;
   election.leader = undefined;
   election.confirmed = false;
   out.clearTimer('leader');
-  if (wasKnown) out.push({ type: 'follow', leader: undefined });
+  if (was_known) out.push({ type: 'follow', leader: undefined });
 }
 
 /** An application that lags by fewer entries than this counts as ready. */
@@ -212,14 +212,14 @@ export function onElected(agent: ElectionContext, out: Outbox): void {
  * Whether the leader has made no progress for too long although work is outstanding, or its disk has stopped
  * completing writes.
  */
-export function hasStalled(agent: AgentState, hasWork: boolean): 'no-progress' | 'silent-disk' | undefined {
+export function hasStalled(agent: AgentState, has_work: boolean): 'no-progress' | 'silent-disk' | undefined {
   const { election, proposer, journal } = agent;
   const gained = proposer.term?.gained ?? 0;
   const diskWaits = journal.appended > journal.durable && journal.durable === election.durable;
-  const isStalled = hasWork && gained === election.gained;
+  const is_stalled = has_work && gained === election.gained;
   election.gained = gained;
   election.durable = journal.durable;
-  election.idle_ticks = diskWaits || isStalled ? election.idle_ticks + 1 : 0;
+  election.idle_ticks = diskWaits || is_stalled ? election.idle_ticks + 1 : 0;
   const carriesLarge = !diskWaits && (proposer.term?.large_length ?? 0) > 0;
   if (election.idle_ticks <= (carriesLarge ? MAX_STALLED_TICKS_LARGE : MAX_STALLED_TICKS)) return undefined;
   return diskWaits ? 'silent-disk' : 'no-progress';

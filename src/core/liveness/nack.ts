@@ -21,15 +21,15 @@ export function sendNack(
   const leader = liveLeader(agent);
   const name = leader === undefined ? undefined : nameOf(agent.config.agents, leader);
   const { generation } = agent.learner.membership;
-  const isBeat = refused.type === MessageType.Heartbeat;
-  const entry = isBeat ? entryOf(0) : refused.entry;
+  const is_beat = refused.type === MessageType.Heartbeat;
+  const entry = is_beat ? entryOf(0) : refused.entry;
   out.persistCommitted();
   out.send(to, {
     type: MessageType.Nack,
-    request: isBeat ? NO_REQUEST : refused.request,
+    request: is_beat ? NO_REQUEST : refused.request,
     entry,
     round: refused.round,
-    roundvalue: isBeat ? acceptedNowhere() : acceptedRoundValue(agent, entry),
+    roundvalue: is_beat ? acceptedNowhere() : acceptedRoundValue(agent, entry),
     // 0 carries no information. An agent that has promised nothing yet sends it.
     promised: higher(agent.acceptor.promised.round, round(0)),
     leaderaddress: name?.address ?? '',

@@ -215,8 +215,8 @@ export function onAcceptRequest(
  * large values would not fit in memory, so those are accepted one at a time, at the commit index.
  */
 function isDeferrable({ learner }: AcceptorContext, entry: Entry, decree: Decree): boolean {
-  const isFar = entry >= learner.committed + ACCEPT_WINDOW_ENTRIES;
-  return isFar || (entry > learner.committed && !fitsDatagram(decree.value));
+  const is_far = entry >= learner.committed + ACCEPT_WINDOW_ENTRIES;
+  return is_far || (entry > learner.committed && !fitsDatagram(decree.value));
 }
 
 function isChosen(agent: AcceptorContext, entry: Entry, decree: Decree): boolean {

@@ -30,8 +30,8 @@ export function whyNoClaim(agent: ClaimContext): ClaimRefusal | undefined {
  */
 export function isEligible({ tiebreaker }: Membership, voter: AgentIndex): boolean {
   if (tiebreaker === undefined) return false;
-  const wasSole = tiebreaker.sole === voter + 1;
-  return tiebreaker.armed === true || wasSole;
+  const was_sole = tiebreaker.sole === voter + 1;
+  return tiebreaker.armed === true || was_sole;
 }
 
 /**

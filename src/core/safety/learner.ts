@@ -90,10 +90,10 @@ export function onCommitNotification(agent: Learning, out: Outbox, notification:
   const { learner } = agent;
   const before = learner.commit_notification;
   if (before !== undefined && outranks(before.round, notification.round)) return;
-  const isSameLeader = before?.round === notification.round && before.from === notification.from;
-  if (isSameLeader && notification.committed <= before.committed) return;
+  const is_same_leader = before?.round === notification.round && before.from === notification.from;
+  if (is_same_leader && notification.committed <= before.committed) return;
   learner.commit_notification = notification;
-  markAccepted(agent, isSameLeader ? before.committed : learner.committed);
+  markAccepted(agent, is_same_leader ? before.committed : learner.committed);
 }
 
 /** Applies the commit notification to the accepted entries from `first` up to its index. */
@@ -119,8 +119,8 @@ export function markIfNotified(agent: Learning, entry: Entry): void {
   if (notification === undefined || entry >= notification.committed || entry < learner.retained) return;
   const acceptance = acceptor.accepted.get(entry);
   if (acceptance === undefined) return;
-  const isCovered = acceptance.round === notification.round && acceptance.owner === notification.from;
-  if (!isCovered) return;
+  const is_covered = acceptance.round === notification.round && acceptance.owner === notification.from;
+  if (!is_covered) return;
   learnChosen(learner, entry, acceptance.decree);
 }
 

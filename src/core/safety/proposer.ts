@@ -150,12 +150,12 @@ export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex,
   const accepted_here = outranks(m.roundvalue.round, NO_ROUND);
   const reported = candidate.reports.get(from) ?? newReport(candidate.first);
   candidate.reports.set(from, reported);
-  const isNew = !reported.values.has(m.entry);
+  const is_new = !reported.values.has(m.entry);
   reported.values.set(m.entry, m.roundvalue);
   const length = Math.max(m.length, accepted_here ? m.entry + 1 : 0);
   reported.length = Math.max(reported.length, length);
   if (m.committed > reported.committed) reported.committed = m.committed;
-  if (isNew && m.entry !== reported.requested) reported.extra_cost += promiseCost(m.roundvalue.value);
+  if (is_new && m.entry !== reported.requested) reported.extra_cost += promiseCost(m.roundvalue.value);
 
   recountComplete(candidate);
   // One Prepare yields at most MAX_PROMISE_BYTES, so request the rest of a long tail immediately.
@@ -165,9 +165,9 @@ export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex,
   ) {
     sendPrepare(out, from, candidate);
   }
-  candidate.progress ||= isNew;
+  candidate.progress ||= is_new;
   promiseLast(agent, out, candidate);
-  return isNew;
+  return is_new;
 }
 
 /** A report becomes complete when its last entry arrives, or when C rises above its holes. */
@@ -311,8 +311,8 @@ export function configure(agent: ProposerContext, out: Outbox, configuration: Co
   const { term } = agent.proposer;
   const { membership, committed } = agent.learner;
   if (term === undefined || term.configures >= configuration.no) return;
-  const isOutdated = term.electorate.generation !== membership.generation;
-  if (configuration.no !== membership.no + 1 || isOutdated) return;
+  const is_outdated = term.electorate.generation !== membership.generation;
+  if (configuration.no !== membership.no + 1 || is_outdated) return;
   // The inherited entries may include a configuration entry, so they must be committed first.
   if (committed < term.gap + term.inherited.length || !hasCapacity(term)) return;
   const { list } = configuration;
@@ -386,8 +386,8 @@ const MOST_PER_CHARACTER = 6;
 
 /** Whether a vote is for this proposal. A vote may omit a long value, which its round identifies. */
 function isNamed({ decree }: InflightProposal, { request, value }: Accepted): boolean {
-  const isLeftOut = value === '' && decree.value.length > MAX_VOTED_LENGTH / MOST_PER_CHARACTER;
-  return isLeftOut ? sameRequest(decree, request) : sameDecree(decree, decreeOf(request, value));
+  const is_left_out = value === '' && decree.value.length > MAX_VOTED_LENGTH / MOST_PER_CHARACTER;
+  return is_left_out ? sameRequest(decree, request) : sameDecree(decree, decreeOf(request, value));
 }
 
 function countVote(

@@ -86,8 +86,8 @@ export function checkState(agent: AgentState): void {
     );
   }
   if (term !== undefined) {
-    const isLast = candidate === undefined ? term.round === proposer.used : term.round < candidate.round;
-    assertInvariant(isLast, 'a leader leads in the last round that it used, except during a renewal');
+    const is_last = candidate === undefined ? term.round === proposer.used : term.round < candidate.round;
+    assertInvariant(is_last, 'a leader leads in the last round that it used, except during a renewal');
     assertInvariant(
       acceptor.promised.round === term.round && acceptor.promised.owner === config.self,
       'a leader leads only while its own acceptor is promised to it',

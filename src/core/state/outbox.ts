@@ -105,8 +105,8 @@ export class Outbox {
    */
   private accepted(to: AgentIndex, requested: AcceptRequest, preceding = 0): Accepted {
     const { request, entry, round, value } = requested;
-    const isLeftOut = !fitsDatagram(value) || (value.length > MAX_VOTED_LENGTH && this.#leavesOut(to));
-    const voted = isLeftOut ? '' : value;
+    const is_left_out = !fitsDatagram(value) || (value.length > MAX_VOTED_LENGTH && this.#leavesOut(to));
+    const voted = is_left_out ? '' : value;
     return { type: MessageType.Accepted, request: requestOf(request), entry, round, value: voted, preceding };
   }
 

@@ -156,8 +156,8 @@ export function parseChunk(text: string): Chunk | undefined {
   const content = rest.slice(0, -PART_END.length);
   const which = file === undefined ? {} : { file: Number(file) };
   const part = { epoch: Number(epoch), no: Number(no), is_last: word === 'pages', content, ...which };
-  const isExact = Number.isSafeInteger(part.epoch) && Number.isSafeInteger(part.no);
-  return isExact && !NO_CONTENT.test(content) ? part : undefined;
+  const is_exact = Number.isSafeInteger(part.epoch) && Number.isSafeInteger(part.no);
+  return is_exact && !NO_CONTENT.test(content) ? part : undefined;
 }
 
 /** Returns undefined if `text` is not a response to a replication entry. */
@@ -197,12 +197,12 @@ export function respondToEpochCheck(epochs: Epochs, value: string): string {
 function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
   const { epoch, node, session, is_directory } = promotion;
   const files = is_directory ? epochs.files : (promotion.files ?? 1);
-  const isMine = epoch === epochs.epoch && node === epochs.node && session === epochs.session;
-  if (isMine) return unchanged(epochs, counts(epochs));
-  const isNext = epoch === epochs.epoch + 1;
-  const hasAll = epochs.epoch === 0 || files === epochs.files;
+  const is_mine = epoch === epochs.epoch && node === epochs.node && session === epochs.session;
+  if (is_mine) return unchanged(epochs, counts(epochs));
+  const is_next = epoch === epochs.epoch + 1;
+  const has_all = epochs.epoch === 0 || files === epochs.files;
   const { has_files, has_tree } = epochs;
-  if (!isNext || !hasAll || (has_tree && !is_directory)) return unchanged(epochs, over(epochs));
+  if (!is_next || !has_all || (has_tree && !is_directory)) return unchanged(epochs, over(epochs));
   const started = {
     epoch,
     node,

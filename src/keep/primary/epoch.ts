@@ -151,8 +151,8 @@ export class PrimaryEpoch {
   beginCommand(): CommandEnd {
     this.capture.beginCommand();
     this.#options.strays.commandStarted();
-    return async (isAborted) => {
-      await this.capture.endCommand(isAborted);
+    return async (is_aborted) => {
+      await this.capture.endCommand(is_aborted);
       this.#options.strays.commandExited();
     };
   }

@@ -311,8 +311,8 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
 function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): void {
   const { primary, node, session } = state;
   if (primary !== undefined && epochs.epoch > primary.epoch) endEpoch(state, out);
-  const isMine = epochs.node === node && epochs.session === session;
-  if (!isMine || epochs.epoch <= state.last_primary_epoch) return;
+  const is_mine = epochs.node === node && epochs.session === session;
+  if (!is_mine || epochs.epoch <= state.last_primary_epoch) return;
   state.last_primary_epoch = epochs.epoch;
   state.primary = {
     epoch: epochs.epoch,
@@ -355,8 +355,9 @@ function watchPrimary(state: ProgramState, out: ProgramEffect[]): void {
 function isPrimaryMissing(state: ProgramState): boolean {
   const { leads, eligible, epochs } = state;
   const holds = ({ node, session }: Member): boolean => node === epochs.node && session === epochs.session;
-  const hasGivenUp = holds(state) && state.primary === undefined && state.last_primary_epoch === epochs.epoch;
-  return hasGivenUp || (leads && eligible.length > 0 && !eligible.some(holds));
+  const has_given_up =
+    holds(state) && state.primary === undefined && state.last_primary_epoch === epochs.epoch;
+  return has_given_up || (leads && eligible.length > 0 && !eligible.some(holds));
 }
 
 function promoteBest(state: ProgramState, out: ProgramEffect[]): void {
@@ -415,8 +416,8 @@ function onFound(state: ProgramState, out: ProgramEffect[], found: Polled): void
   const round = primary?.round;
   if (primary === undefined || round?.request_id !== found.request_id) return;
   onPolled(state, out, primary, found);
-  const isEmpty = round.is_last && primary.round === undefined && !isStaging(found);
-  if (!isEmpty || primary.target === undefined || state.call !== undefined) return;
+  const is_empty = round.is_last && primary.round === undefined && !isStaging(found);
+  if (!is_empty || primary.target === undefined || state.call !== undefined) return;
   if (primary.target.node === state.node && !primary.target.is_directory) endEpoch(state, out);
   else call(state, out, primary.target);
 }
@@ -477,11 +478,11 @@ function onResponse(
   const answer = parseResponse(text);
   if (call?.request_id === request_id) state.call = undefined;
   if (primary === undefined) return;
-  const isLater = answer?.type === 'superseded' && answer.epoch > primary.epoch;
-  if (isLater) return endEpoch(state, out);
+  const is_later = answer?.type === 'superseded' && answer.epoch > primary.epoch;
+  if (is_later) return endEpoch(state, out);
   if (!isAwaited(primary, request_id)) return;
-  const isOver = answer?.type !== 'accepted' || answer.epoch !== primary.epoch;
-  if (isOver) return endEpoch(state, out);
+  const is_over = answer?.type !== 'accepted' || answer.epoch !== primary.epoch;
+  if (is_over) return endEpoch(state, out);
   onAccepted(state, out, primary, is_latest);
 }
 
@@ -637,8 +638,8 @@ function onPolled(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
     round.parts = parts;
     return sendPart(state, out, primary, round);
   }
-  const isConfirmed = ++primary.polls < POLLS_PER_EPOCH_CHECK && primary.stage !== 'confirming';
-  if (!is_waiting && (isConfirmed || (round.is_last && !isStaging(polled)))) return endRound(out, primary);
+  const is_confirmed = ++primary.polls < POLLS_PER_EPOCH_CHECK && primary.stage !== 'confirming';
+  if (!is_waiting && (is_confirmed || (round.is_last && !isStaging(polled)))) return endRound(out, primary);
   round.type = 'check-epoch';
   const early_check = has_later_bytes ? undefined : round.early_check;
   if (early_check === 'confirmed') return onAcknowledged(state, out, primary, false);

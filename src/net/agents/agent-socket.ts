@@ -394,8 +394,8 @@ class UdpAgentSocket implements AgentSocket {
       const now_ms = this.#now_ms();
       peer.touched = true;
       peer.coalesces = peer.evidence.understood(now_ms);
-      const hasStream = !peer.isLocal && peer.largeSender.isOpen(now_ms);
-      const bytes = hasStream ? WIDE_BYTES : peer.size.bytes(message, now_ms);
+      const has_stream = !peer.isLocal && peer.largeSender.isOpen(now_ms);
+      const bytes = has_stream ? WIDE_BYTES : peer.size.bytes(message, now_ms);
       peer.tries_large = bytes > FRAME_BYTES;
       peer.packer.resize(bytes);
     }
@@ -434,8 +434,8 @@ class UdpAgentSocket implements AgentSocket {
   #transmitPacked(peer: Peer, datagram: Buffer, packed: number): void {
     const now_ms = this.#now_ms();
     if (packed > 1) peer.evidence.shown(now_ms);
-    const isDatagram = this.#carry(peer, datagram, peer.urgent, false);
-    peer.size.sent(isDatagram ? datagram.length : 0, now_ms);
+    const is_datagram = this.#carry(peer, datagram, peer.urgent, false);
+    peer.size.sent(is_datagram ? datagram.length : 0, now_ms);
     peer.urgent = false;
   }
 
@@ -443,11 +443,11 @@ class UdpAgentSocket implements AgentSocket {
    * Sends a group of messages. A group larger than a frame uses TCP if a connection is open, unless the peer
    * is local and large datagrams work (spec.md, "Large messages"). Returns whether UDP was used.
    */
-  #carry(peer: Peer, bytes: Buffer, urgent: boolean, isAgain: boolean): boolean {
+  #carry(peer: Peer, bytes: Buffer, urgent: boolean, is_again: boolean): boolean {
     if (bytes.length > FRAME_BYTES && !(peer.isLocal && peer.tries_large)) {
       const now_ms = this.#now_ms();
       if (peer.largeSender.isOpen(now_ms)) {
-        if (!peer.largeSender.send(bytes, isAgain, now_ms)) this.#queueFull(peer);
+        if (!peer.largeSender.send(bytes, is_again, now_ms)) this.#queueFull(peer);
         return false;
       }
       this.#offerTicket(peer, now_ms);

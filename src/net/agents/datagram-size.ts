@@ -129,8 +129,8 @@ export class DatagramSize {
 
   /** Returns the size limit for a datagram that starts with this message. */
   bytes({ type }: PeerMessage, now_ms: number): number {
-    const isAnswer = type === MessageType.Accepted || type === MessageType.Promise;
-    return SIZES[isAnswer ? this.#recentlyReceivedLevel(now_ms) : this.#tryNext(now_ms)] ?? FRAME_BYTES;
+    const is_answer = type === MessageType.Accepted || type === MessageType.Promise;
+    return SIZES[is_answer ? this.#recentlyReceivedLevel(now_ms) : this.#tryNext(now_ms)] ?? FRAME_BYTES;
   }
 
   #tryNext(now_ms: number): number {

@@ -99,8 +99,8 @@ export class LargeValueSender {
   /** Whether a connection is usable. Closes one whose data is no longer acknowledged. */
   isOpen(now_ms: number): boolean {
     if (this.#end === undefined) return false;
-    const isStuck = this.#unproven_ms !== undefined && now_ms - this.#unproven_ms >= PROOF_TIMEOUT_MS;
-    if (this.#end.open && !isStuck) return true;
+    const is_stuck = this.#unproven_ms !== undefined && now_ms - this.#unproven_ms >= PROOF_TIMEOUT_MS;
+    if (this.#end.open && !is_stuck) return true;
     this.close();
     return false;
   }
@@ -113,8 +113,8 @@ export class LargeValueSender {
   /** Whether `sendLarge` has written this message and it is probably still in flight. */
   isInFlight(message: PeerMessage, now_ms: number): boolean {
     const written_ms = this.#known.get(nameOf(message));
-    const isQuiet = this.#unproven_ms === undefined && now_ms - this.#active_ms >= QUIET_MS;
-    return written_ms !== undefined && !isQuiet && now_ms - written_ms < REPEAT_MS;
+    const is_quiet = this.#unproven_ms === undefined && now_ms - this.#active_ms >= QUIET_MS;
+    return written_ms !== undefined && !is_quiet && now_ms - written_ms < REPEAT_MS;
   }
 
   /** Writes a message that exceeds a datagram. Returns false if the output buffer is full. */
@@ -132,12 +132,12 @@ export class LargeValueSender {
    * Writes a datagram's content, except for a retransmission under backlog. Returns false if the output
    * buffer is full.
    */
-  send(datagram: Buffer, isRetransmission: boolean, now_ms: number): boolean {
+  send(datagram: Buffer, is_retransmission: boolean, now_ms: number): boolean {
     const end = this.#end;
     const bytes = datagram.length + 1;
     if (end === undefined) return false;
     const in_flight_bytes = Math.max(end.buffered_bytes, this.#unproven_bytes);
-    if (isRetransmission && in_flight_bytes >= MAX_IN_FLIGHT_BYTES) return true;
+    if (is_retransmission && in_flight_bytes >= MAX_IN_FLIGHT_BYTES) return true;
     if (end.buffered_bytes + bytes > MAX_WAITING_BYTES || bytes > end.capacity_bytes) return false;
     this.#unproven_ms ??= now_ms;
     this.#unproven_bytes += bytes;

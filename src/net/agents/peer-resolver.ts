@@ -63,8 +63,8 @@ export class PeerResolver {
     for (const { index, address } of routes) {
       if (isNumeric(address)) continue;
       const known = before.get(index);
-      const isSame = known !== undefined && sameAddress(known.address, address);
-      this.#named.set(index, isSame ? known : newlyNamed(address));
+      const is_same = known !== undefined && sameAddress(known.address, address);
+      this.#named.set(index, is_same ? known : newlyNamed(address));
     }
     this.seek([...this.#named.keys()].filter((index) => this.#named.get(index)?.at === undefined));
   }

@@ -34,9 +34,9 @@ export class UnknownSenders {
   /** Returns whether the sender belongs to this cluster, in which case no warning is needed. */
   take(bytes: Buffer, source: Address): boolean {
     const from = formatAddress(source);
-    const isOurs = this.#introduced(bytes, source);
-    if (isOurs === false) this.#ours.delete(from);
-    if (isOurs === true && this.#ours.size < MAX_FORMER) this.#ours.add(from);
+    const is_ours = this.#introduced(bytes, source);
+    if (is_ours === false) this.#ours.delete(from);
+    if (is_ours === true && this.#ours.size < MAX_FORMER) this.#ours.add(from);
     return this.#ours.has(from);
   }
 
@@ -47,8 +47,8 @@ export class UnknownSenders {
     if (!decoded.ok || decoded.message.type !== MessageType.Empty) return undefined;
     const { greeting } = decoded.message;
     const { from: name } = decoded;
-    const isItsOwn = name !== undefined && (sameAddress(name, source) || isNameOfId(name));
-    if (greeting === undefined || !isItsOwn) return undefined;
+    const is_its_own = name !== undefined && (sameAddress(name, source) || isNameOfId(name));
+    if (greeting === undefined || !is_its_own) return undefined;
     return this.#onGreeting({ name, address: source }, greeting);
   }
 }

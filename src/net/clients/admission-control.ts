@@ -79,13 +79,13 @@ export class AdmissionControl<Source extends InputSource> {
 
   /** Signals that a source has messages. */
   offer(source: Source): void {
-    const isFirst = !this.#scheduled;
+    const is_first = !this.#scheduled;
     this.#scheduleTick();
     if (this.#queue.has(source)) return;
     // Later input of this tick is handled as one batch at its end, which is cheaper than a core step for
     // each.
-    const mustWait = !(isFirst && this.#queue.size === 0) && !this.#options.isExempt(source);
-    if (mustWait) this.#queue.add(source);
+    const must_wait = !(is_first && this.#queue.size === 0) && !this.#options.isExempt(source);
+    if (must_wait) this.#queue.add(source);
     else
       this.#batch(() => {
         if (!this.#serve(source, Infinity)) this.#queue.add(source);
@@ -121,17 +121,17 @@ export class AdmissionControl<Source extends InputSource> {
   #runTick(): void {
     this.#left_bytes = this.#is_saturated ? ACCEPT_TICK_BYTES : TICK_BYTES;
     this.#is_saturated = false;
-    let hasProgress = this.#queue.size > 0;
-    while (hasProgress) {
-      hasProgress = false;
+    let has_progress = this.#queue.size > 0;
+    while (has_progress) {
+      has_progress = false;
       for (const source of [...this.#queue]) {
         const before = source.waiting;
-        const isDone = this.#serve(source, SHARE_TEXTS);
-        if (source.waiting === before && !isDone) continue; // it keeps its place
-        hasProgress = true;
-        if (this.#queue.delete(source) && !isDone) this.#queue.add(source);
+        const is_done = this.#serve(source, SHARE_TEXTS);
+        if (source.waiting === before && !is_done) continue; // it keeps its place
+        has_progress = true;
+        if (this.#queue.delete(source) && !is_done) this.#queue.add(source);
       }
-      hasProgress &&= this.#queue.size > 0;
+      has_progress &&= this.#queue.size > 0;
     }
     if (this.#queue.size > 0 && !this.#isFull()) this.#scheduleTick();
   }

@@ -21,7 +21,7 @@ export interface ConnectionAcceptor {
   /**
    * Assigns a slot to an authenticated client. On false, none was free and the client has received an error.
    */
-  readonly claimSlot: (connection: ClientConnection, isPeer: boolean) => boolean;
+  readonly claimSlot: (connection: ClientConnection, is_peer: boolean) => boolean;
   /** Whether a peer runs on this host. */
   readonly isPeerHost: (host: string) => boolean;
   readonly onRefused: (code: ClientRefusal) => void;
@@ -115,7 +115,7 @@ export class Authentication {
 
   #onConnection({ socket, is_plain, know }: IncomingConnection): void {
     const { guard, connect, claimSlot, isPeerHost } = this.#options;
-    const isFar = is_plain && !isLocal(socket);
+    const is_far = is_plain && !isLocal(socket);
     const host = plainHost(socket.remoteAddress ?? '');
     const may_be_peer = is_plain && guard.plain === 'all' && isPeerHost(host);
     const access = new Access(guard, { is_plain, may_be_peer });
@@ -129,7 +129,7 @@ export class Authentication {
       },
     });
     this.#unauthenticated.add(connection);
-    if (!isFar || guard.plain === 'all') return;
+    if (!is_far || guard.plain === 'all') return;
     connection.refuse('not-allowed', OVER_TLS);
     connection.close();
   }

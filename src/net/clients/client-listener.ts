@@ -167,7 +167,7 @@ class Listener implements ClientListener {
       max_unauthenticated,
       log: this.#log,
       connect: (socket, known) => this.#connect(socket, () => undefined, known),
-      claimSlot: (connection, isPeer) => this.#assignAuthenticatedSlot(connection, isPeer),
+      claimSlot: (connection, is_peer) => this.#assignAuthenticatedSlot(connection, is_peer),
       isPeerHost: (host) => this.#reserved.addresses.has(host),
       onRefused: (code) => this.#options.onRefused(code),
       authenticated: () => this.#slots.keys(),
@@ -175,8 +175,8 @@ class Listener implements ClientListener {
   }
 
   /** Assigns a slot after authentication. Agents use ordinary slots only when the reserved ones are taken. */
-  #assignAuthenticatedSlot(connection: ClientConnection, isPeer: boolean): boolean {
-    if (isPeer && this.#taken.reserved < this.#reserved.slots) this.#assignSlot(connection, 'reserved');
+  #assignAuthenticatedSlot(connection: ClientConnection, is_peer: boolean): boolean {
+    if (is_peer && this.#taken.reserved < this.#reserved.slots) this.#assignSlot(connection, 'reserved');
     else if (this.#ordinaryLeft() > 0) this.#assignSlot(connection, 'ordinary');
     else {
       this.#refuse(connection);
@@ -350,9 +350,9 @@ class Listener implements ClientListener {
     }, HELLO_TIMEOUT_MS);
     const admit = (message: Message | undefined): boolean => {
       clearTimeout(timer);
-      const wantsLog = message?.type === MessageType.ClientApp && message.request.noset;
+      const wants_log = message?.type === MessageType.ClientApp && message.request.noset;
       const showsTicket = message?.type === MessageType.Empty && message.ticket !== undefined;
-      if (!(wantsLog || showsTicket) || this.#taken.reserved >= this.#reserved.slots) {
+      if (!(wants_log || showsTicket) || this.#taken.reserved >= this.#reserved.slots) {
         this.#endProbation(connection);
         return false;
       }

@@ -34,17 +34,17 @@ export class PreAuthShare {
 
   /** Charges a complete message. Returns false if the allowance was already exhausted. */
   chargeMessage(length: number): boolean {
-    const isEnough = this.#received_bytes > OWN_BYTES;
+    const is_enough = this.#received_bytes > OWN_BYTES;
     this.#received_bytes += length + TEXT_BYTES;
-    return !isEnough;
+    return !is_enough;
   }
 
   /** Records the size of an incomplete message. Returns false if the shared budget is exhausted. */
   chargePartial(bytes: number): boolean {
     const taken_bytes = bytes > OWN_BYTES ? bytes : 0;
-    const isThere = this.#budget.take(taken_bytes - this.#taken_bytes);
-    if (isThere) this.#taken_bytes = taken_bytes;
-    return isThere;
+    const is_there = this.#budget.take(taken_bytes - this.#taken_bytes);
+    if (is_there) this.#taken_bytes = taken_bytes;
+    return is_there;
   }
 
   /** Releases the share after authentication or disconnect. */

@@ -126,18 +126,18 @@ export class AuthListener {
   /** `below` is the underlying TCP socket. */
   #incoming(socket: Socket, below: Socket): IncomingConnection {
     const host = hostOf(below);
-    let isKnown = false;
+    let is_known = false;
     return {
       socket,
       is_plain: socket === below,
       below,
       know: () => {
-        isKnown = true;
+        is_known = true;
         this.#unauthenticated.know(below);
         this.#handshakes.trust(host);
       },
       stay: () => {
-        if (!isKnown) this.#unauthenticated.setTimeout(below, this.#options.stay_ms ?? TOKEN_MS);
+        if (!is_known) this.#unauthenticated.setTimeout(below, this.#options.stay_ms ?? TOKEN_MS);
       },
     };
   }

@@ -17,11 +17,11 @@ export function onFirstByte(socket: Socket, onDetected: (caller: Caller) => void
     const chunk = socket.read() as Buffer | null;
     // A port probe closed the connection without sending anything.
     if (chunk === null && socket.readableEnded) return void socket.destroy();
-    const isAgent = chunk?.[0] === SEALED;
+    const is_agent = chunk?.[0] === SEALED;
     // Unshift in one piece, because the error for a foreign protocol depends on the following bytes.
-    const left = isAgent ? chunk.subarray(1) : chunk;
+    const left = is_agent ? chunk.subarray(1) : chunk;
     if (left !== null && left.length > 0) socket.unshift(left);
-    if (isAgent) onDetected('agent');
+    if (is_agent) onDetected('agent');
     else onDetected(chunk?.[0] === TLS_HANDSHAKE ? 'tls' : 'plain');
   });
 }

@@ -174,17 +174,17 @@ export class LogReaders {
       return this.#sendSnapshot(connection, message);
     const { source } = this.#options;
     const first = message.entry;
-    const isReader = message.request.noset || connection.may_be_app === false;
-    const isFree = this.#app === undefined && this.#choosing === undefined;
-    const mayAnswer = !isReader && isFree && this.#options.mayRegister();
-    const until = mayAnswer ? this.#options.until?.() : undefined;
+    const is_reader = message.request.noset || connection.may_be_app === false;
+    const is_free = this.#app === undefined && this.#choosing === undefined;
+    const may_answer = !is_reader && is_free && this.#options.mayRegister();
+    const until = may_answer ? this.#options.until?.() : undefined;
     if (until !== undefined) return void this.#openAfter(until, connection, message);
     const lacksState = first === 0 || first < source.first() || this.#options.mustLoad?.(first) === true;
-    if (mayAnswer && message.later === true && first > 0) return this.#refuseState(connection, message);
-    const needsState = mayAnswer && message.saves === true && lacksState;
-    if (needsState && this.#options.state !== undefined)
+    if (may_answer && message.later === true && first > 0) return this.#refuseState(connection, message);
+    const needs_state = may_answer && message.saves === true && lacksState;
+    if (needs_state && this.#options.state !== undefined)
       void this.#choose(connection, message, this.#options.state);
-    else this.#begin(connection, message, mayAnswer);
+    else this.#begin(connection, message, may_answer);
   }
 
   async #openAfter(until: Promise<void>, connection: ReaderConnection, message: ClientApp): Promise<void> {
@@ -215,15 +215,15 @@ export class LogReaders {
     }
   }
 
-  #begin(connection: ReaderConnection, message: ClientApp, mayAnswer: boolean, state?: LoadFile): void {
+  #begin(connection: ReaderConnection, message: ClientApp, may_answer: boolean, state?: LoadFile): void {
     const { source } = this.#options;
     const first = message.entry;
     if (first < source.first() && state === undefined) {
-      if (mayAnswer) this.#reportStateless(first);
+      if (may_answer) this.#reportStateless(first);
       this.#openCompacted(connection, message);
     } else if (message.request.noset) {
       this.#add(connection, this.#stream(connection, first, { kind: 'raw' }));
-    } else if (!mayAnswer) {
+    } else if (!may_answer) {
       this.#add(connection, this.#stream(connection, first, { kind: 'reader' }));
     } else {
       this.#register(connection, message, state);
@@ -276,8 +276,8 @@ export class LogReaders {
       this.#options.source.openSnapshot?.(wanted, message.entry, objects) ?? Promise.resolve(undefined);
     opening.then(
       (snapshot) => {
-        const isWanted = connection.writable && !this.#readers.has(connection.id);
-        if (snapshot !== undefined && isWanted) return send(snapshot);
+        const is_wanted = connection.writable && !this.#readers.has(connection.id);
+        if (snapshot !== undefined && is_wanted) return send(snapshot);
         void snapshot?.close();
         this.#refuse(connection, message);
       },

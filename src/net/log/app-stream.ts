@@ -156,8 +156,8 @@ export class AppStream {
   /** Whether the window is full. Suspects are sent one at a time, so that a crash identifies its cause. */
   get full(): boolean {
     const { first, end } = this.#suspects ?? { first: 0, end: 0 };
-    const isSuspect = this.#next >= first && this.#next < end;
-    return this.#awaited.length >= (isSuspect ? 1 : this.#window);
+    const is_suspect = this.#next >= first && this.#next < end;
+    return this.#awaited.length >= (is_suspect ? 1 : this.#window);
   }
 
   /** Whether the application needs the time and none has been logged yet. */
@@ -211,8 +211,8 @@ export class AppStream {
       this.#remember(entry, 'gap');
       return undefined;
     }
-    const mayBeSilent = this.#time === undefined;
-    const noset = mayBeSilent && !this.#source.isRemembered(entry, decree);
+    const may_be_silent = this.#time === undefined;
+    const noset = may_be_silent && !this.#source.isRemembered(entry, decree);
     const request: Request = { id: decree.id, no: decree.no, noset };
     if (noset) this.#remember(entry, 'silent');
     else this.#awaited.push({ entry, request });
@@ -239,8 +239,8 @@ export class AppStream {
    */
   check(response: AppResponse): AnswerVerdict {
     const { entry } = response;
-    const isFirst = this.#awaited[0]?.entry === entry;
-    const index = isFirst ? 0 : this.#awaited.findIndex((one) => one.entry === entry);
+    const is_first = this.#awaited[0]?.entry === entry;
+    const index = is_first ? 0 : this.#awaited.findIndex((one) => one.entry === entry);
     const awaited = this.#awaited[index];
     if (awaited === undefined) return this.#checkUnawaited(entry);
     if (!isSameRequest(awaited.request, response.request)) {
@@ -251,7 +251,7 @@ export class AppStream {
           `and answered with id ${response.request.id}, no ${response.request.no}`,
       };
     }
-    if (isFirst) {
+    if (is_first) {
       this.#awaited.shift();
       this.#remember(entry, 'answered');
       return this.#time ? this.#recordActions(response) : { verdict: 'answered' };

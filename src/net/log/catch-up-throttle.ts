@@ -61,9 +61,9 @@ export class CatchUpThrottle {
     this.#due_ms = Math.max(this.#due_ms, now_ms - MAX_CREDIT_MS) + share * BATCH_MS;
     this.#worth_ms += share * BATCH_MS;
     this.#left -= read.entries;
-    const isNear = lacking < this.#full.entries;
-    if (isNear || this.#left <= 0) this.#startRange(isNear ? 0 : lacking, now_ms);
-    if (isNear || !this.#suffices) this.#due_ms = now_ms;
+    const is_near = lacking < this.#full.entries;
+    if (is_near || this.#left <= 0) this.#startRange(is_near ? 0 : lacking, now_ms);
+    if (is_near || !this.#suffices) this.#due_ms = now_ms;
     const owed_ms = this.#due_ms - now_ms;
     if (owed_ms < LEAST_PAUSE_MS) return 0;
     if (this.#options.isBusy()) return owed_ms;

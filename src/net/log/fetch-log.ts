@@ -131,11 +131,11 @@ class Fetch implements LogFetch {
     this.#lines = new RawReader(templateOf(MessageType.LogResponse, options.name ?? options.peer));
     this.#input = new MessageReader({ max_line_bytes: MAX_MESSAGE_BYTES });
     const { peer, self = WILDCARD, credentials } = options;
-    const isSecure = self.prove !== undefined || credentials !== undefined;
-    const reading = isSecure ? {} : { onread: this.#onRead() };
+    const is_secure = self.prove !== undefined || credentials !== undefined;
+    const reading = is_secure ? {} : { onread: this.#onRead() };
     this.#socket = credentials === undefined ? connectTo(self, peer, reading) : dial(peer, credentials);
     // TLS delivers data in its own buffers.
-    if (isSecure) this.#socket.on('data', (chunk: Buffer) => this.#receiveChunk(chunk));
+    if (is_secure) this.#socket.on('data', (chunk: Buffer) => this.#receiveChunk(chunk));
     this.#listen(self);
     this.#wait(options.connect_timeout_ms ?? CONNECT_TIMEOUT_MS, 'no connection');
   }

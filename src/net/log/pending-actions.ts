@@ -161,13 +161,13 @@ export class PendingActions {
       this.#begin(action, begins);
       return undefined;
     }
-    const isDue = deadlineOf(action) <= time_ms;
+    const is_due = deadlineOf(action) <= time_ms;
     if (isAlarm(action)) {
-      if (outcome !== undefined || !isDue) return undefined;
+      if (outcome !== undefined || !is_due) return undefined;
       this.#close(of);
       return { value: action.value };
     }
-    if (outcome === undefined && !isDue) return undefined;
+    if (outcome === undefined && !is_due) return undefined;
     this.#close(of);
     return {
       value: action.value,

@@ -183,10 +183,10 @@ export class RegisteredApp {
     const text = this.files.answered(message);
     if (text === undefined) return true;
     // An application cannot continue after a failed load.
-    const isLost = this.files.busy === 'loading';
-    const cause = isLost ? { cause: `cannot load its state: ${textOf(message.value)}` } : {};
+    const is_lost = this.files.busy === 'loading';
+    const cause = is_lost ? { cause: `cannot load its state: ${textOf(message.value)}` } : {};
     this.#options.callbacks.onProblem({ kind: 'state-file', text, ...cause });
-    return !isLost;
+    return !is_lost;
   }
 
   #answerEntry(message: AppResponse): void {

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 
 /** Shows a shell command, with a copy button if the clipboard is available. */
 export function Command({ text }: { text: string }): JSX.Element {
-  const [isCopied, setCopied] = useState(false);
+  const [is_copied, setCopied] = useState(false);
   const copy = (): void => {
     void navigator.clipboard.writeText(text).then(() => setCopied(true));
   };
@@ -13,7 +13,7 @@ export function Command({ text }: { text: string }): JSX.Element {
       {/* The clipboard API requires HTTPS or localhost. */}
       {window.isSecureContext && (
         <button type="button" onClick={copy} aria-label={`Copy: ${text}`}>
-          {isCopied ? 'copied' : 'copy'}
+          {is_copied ? 'copied' : 'copy'}
         </button>
       )}
     </div>

@@ -26,9 +26,9 @@ function useCluster(): {
     });
   }, []);
   useEffect(() => {
-    const isRefused = answer?.ok === false && answer.wants_token;
+    const is_refused = answer?.ok === false && answer.wants_token;
     if (answer === undefined) refresh();
-    if (isRefused) return undefined;
+    if (is_refused) return undefined;
     const poll = (): void => {
       if (!document.hidden) refresh();
     };

@@ -55,12 +55,12 @@ function scaleFor(lines: readonly Line[], scale: PlotProps['scale']): Scale {
 }
 
 /** Builds an SVG path with gaps for missing samples. */
-function pathOf(values: Figures, yOf: Scale['yOf'], isFilled: boolean): string {
+function pathOf(values: Figures, yOf: Scale['yOf'], is_filled: boolean): string {
   const xOf = (place: number): string => ((WIDTH * (place + 0.5)) / values.length).toFixed(1);
   let path = '';
   let start: number | undefined;
   const close = (end: number): void => {
-    if (start !== undefined && isFilled) path += `V${HEIGHT}H${xOf(start)}Z`;
+    if (start !== undefined && is_filled) path += `V${HEIGHT}H${xOf(start)}Z`;
     else if (start === end) path += 'h0.1';
     start = undefined;
   };

@@ -52,15 +52,15 @@ export class HttpConnections {
       this.#busy.set(socket, (this.#busy.get(socket) ?? 0) + 1);
     };
     const answered = (): void => {
-      const wasServed = state === 'served';
+      const was_served = state === 'served';
       state = 'answered';
       const others = (this.#busy.get(socket) ?? 0) - 1;
-      if (wasServed && others > 0) this.#busy.set(socket, others);
-      else if (wasServed && this.#busy.delete(socket)) this.#waiting.add(socket);
+      if (was_served && others > 0) this.#busy.set(socket, others);
+      else if (was_served && this.#busy.delete(socket)) this.#waiting.add(socket);
     };
     const { headers } = request;
-    const hasBody = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined;
-    if (!hasBody) begin();
+    const has_body = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined;
+    if (!has_body) begin();
     else {
       request.once('end', begin);
       // Activity moves the connection to the back of the eviction order.

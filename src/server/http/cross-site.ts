@@ -9,8 +9,8 @@ import { isIP } from 'node:net';
 export function whyNotFromPage(headers: IncomingHttpHeaders): string | undefined {
   const { origin, host = '' } = headers;
   const site = headers['sec-fetch-site'];
-  const isOther = site !== undefined && site !== 'same-origin' && site !== 'none';
-  if (!isOther && (origin === undefined || hostOf(origin) === host.toLowerCase())) return undefined;
+  const is_other = site !== undefined && site !== 'same-origin' && site !== 'none';
+  if (!is_other && (origin === undefined || hostOf(origin) === host.toLowerCase())) return undefined;
   return (
     `cross-site request${origin === undefined ? '' : ` (${origin})`} ` +
     'rejected; send the request from your server instead of the browser'
@@ -24,8 +24,8 @@ export function whyNotFromPage(headers: IncomingHttpHeaders): string | undefined
  */
 export function whyNotUnderName(host: string | undefined, known: readonly string[]): string | undefined {
   const name = nameIn(host);
-  const isLocal = !name.includes('.') || name.endsWith('.localhost');
-  if (name !== '' && (isLocal || isIP(name) !== 0 || known.some((one) => one.toLowerCase() === name)))
+  const is_local = !name.includes('.') || name.endsWith('.localhost');
+  if (name !== '' && (is_local || isIP(name) !== 0 || known.some((one) => one.toLowerCase() === name)))
     return undefined;
   return (
     `unknown host name "${name}"; use the node's IP address or, if ` +

@@ -191,9 +191,9 @@ async function close(server: Server, closeConnections: () => void): Promise<void
     const late = setTimeout(within_ms, false, { signal: timer.signal }).catch(() => false);
     return Promise.race([closed, late]).finally(() => timer.abort());
   };
-  const isQuiet = await isClosed(CLOSE_GRACE_MS);
+  const is_quiet = await isClosed(CLOSE_GRACE_MS);
   closeConnections();
-  if (isQuiet || (await isClosed(FINAL_RESPONSE_MS))) return;
+  if (is_quiet || (await isClosed(FINAL_RESPONSE_MS))) return;
   server.closeAllConnections();
   await closed;
 }

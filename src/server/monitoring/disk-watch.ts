@@ -58,11 +58,11 @@ export class DiskWatch {
     this.#quiet_ms -= this.#poll_ms;
     if (this.#flushing) this.#polls++;
     const flush_ms = Math.round(this.#polls * this.#poll_ms);
-    const isSlow = this.#flushing && this.#polls >= SLOW_POLLS;
-    if (isSlow) this.#slowest_ms = Math.max(this.#slowest_ms, flush_ms);
+    const is_slow = this.#flushing && this.#polls >= SLOW_POLLS;
+    if (is_slow) this.#slowest_ms = Math.max(this.#slowest_ms, flush_ms);
     if (this.#slowest_ms === 0 || this.#quiet_ms > 0) return;
     // Wait for the slow flush to complete, so that its full duration is reported.
-    if (isSlow && flush_ms < STUCK_MS) return;
+    if (is_slow && flush_ms < STUCK_MS) return;
     this.#report(this.#slowest_ms);
     this.#slowest_ms = 0;
     this.#quiet_ms = QUIET_MS;

@@ -14,9 +14,9 @@ export function formatEvents(reports: Iterable<Pick<SelfReport, 'member' | 'even
   const merged: EventView[] = [];
   let slow: Slow[] = [];
   for (const { member, event, ago_ms } of all) {
-    const isSlow = event.kind === 'slow-disk';
-    slow = isSlow ? [...slow, { member, event }] : [];
-    const text = isSlow ? formatSlowDisks(slow) : formatEvent(member, event);
+    const is_slow = event.kind === 'slow-disk';
+    slow = is_slow ? [...slow, { member, event }] : [];
+    const text = is_slow ? formatSlowDisks(slow) : formatEvent(member, event);
     // Consecutive slow-disk events form one line with the time of the newest.
     const last = merged.at(-1);
     if (slow.length > 1 && last !== undefined) merged[merged.length - 1] = { ...last, text };

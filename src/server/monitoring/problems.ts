@@ -155,9 +155,9 @@ function memberProblems(
   // A problem of the leader affects all nodes and is reported only once.
   const { leader } = findings.list;
   const is_reportable = leader === null || (behind ?? 0) >= CAUGHT_UP_ENTRIES;
-  const isLeaders = id !== leader && findings.reports.get(leader ?? 0)?.ready === false;
-  const isProgram = reason_code === 'program-stopped' || reason_code === 'program-failed';
-  if (reason !== null && differs_at === null && !is_reportable && !isLeaders && !isProgram) {
+  const is_leaders = id !== leader && findings.reports.get(leader ?? 0)?.ready === false;
+  const is_program = reason_code === 'program-stopped' || reason_code === 'program-failed';
+  if (reason !== null && differs_at === null && !is_reportable && !is_leaders && !is_program) {
     const advice =
       id === leader
         ? 'Requests are waiting. If this persists, check its log.'

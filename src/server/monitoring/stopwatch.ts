@@ -72,9 +72,9 @@ export class Stopwatch {
     }
     this.requests[message.read === true ? 'read' : 'write']++;
     const request_no = this.#requests++;
-    const isMany = request_no >= TIMED_PER_SECOND;
-    if (isMany && request_no % SAMPLED_ONE_IN !== 0) return;
-    const timed = { no: request.no, entered_ms: this.#now_ms(), weight: isMany ? SAMPLED_ONE_IN : 1 };
+    const is_many = request_no >= TIMED_PER_SECOND;
+    if (is_many && request_no % SAMPLED_ONE_IN !== 0) return;
+    const timed = { no: request.no, entered_ms: this.#now_ms(), weight: is_many ? SAMPLED_ONE_IN : 1 };
     const others = this.#timed.get(connection);
     if (others === undefined) this.#timed.set(connection, [timed]);
     else others.push(timed);
@@ -82,8 +82,8 @@ export class Stopwatch {
 
   /** Call for each reply to a client. */
   replied(connection: ConnectionId, message: ClientReply): void {
-    const isAnswer = message.type === MessageType.ClientResponse;
-    if (isAnswer) this.answers++;
+    const is_answer = message.type === MessageType.ClientResponse;
+    if (is_answer) this.answers++;
     else if (message.type === MessageType.Error) this.errors.count(message.error.split(':', 1)[0] ?? '');
     else {
       // A redirected client continues at another node.
@@ -92,16 +92,16 @@ export class Stopwatch {
     }
     const timed = this.#timed.get(connection);
     if (timed !== undefined && !message.request.noset)
-      this.#end(connection, timed, message.request.no, isAnswer);
+      this.#end(connection, timed, message.request.no, is_answer);
   }
 
-  #end(connection: ConnectionId, timed: Timed[], answered: number, isAnswer: boolean): void {
+  #end(connection: ConnectionId, timed: Timed[], answered: number, is_answer: boolean): void {
     const place = timed.findIndex(({ no }) => no === answered);
     const one = timed[place];
     if (one === undefined) return;
     if (timed.length === 1) this.#timed.delete(connection);
     else timed.splice(place, 1);
-    if (!isAnswer) return;
+    if (!is_answer) return;
     const took_ms = this.#now_ms() - one.entered_ms;
     this.total.note(took_ms, one.weight);
     this.recent.total.note(took_ms, one.weight);
@@ -128,14 +128,14 @@ export class Stopwatch {
     }
     const { committed } = learner;
     const { next } = term;
-    const isAnswered = answers.app === 'attached' && answers.answered > this.#applied.gone;
-    if (next === this.#voted.entered && committed === this.#applied.entered && !isAnswered) return;
+    const is_answered = answers.app === 'attached' && answers.answered > this.#applied.gone;
+    if (next === this.#voted.entered && committed === this.#applied.entered && !is_answered) return;
     const now_ms = this.#now_ms();
     this.#voted.enter(next, now_ms);
     this.#voted.leave(committed, now_ms, this.quorum);
     this.#applied.enter(committed, now_ms);
     if (answers.app === 'none') this.#applied.restart(committed);
-    else if (isAnswered) this.#applied.leave(answers.answered, now_ms, this.application);
+    else if (is_answered) this.#applied.leave(answers.answered, now_ms, this.application);
   }
 
   /** Call before a batch is written, and `durable` after it is flushed. */

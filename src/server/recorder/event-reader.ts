@@ -136,14 +136,14 @@ export class EventReader {
 
   #request(): ClientRequest {
     const request = this.#requestOf();
-    const isRead = this.#byte() === 1;
+    const is_read = this.#byte() === 1;
     const value = this.#value() ?? '';
     return {
       type: MessageType.ClientRequest,
       request,
       entry: entry(0),
       value,
-      ...(isRead && { read: true }),
+      ...(is_read && { read: true }),
     };
   }
 

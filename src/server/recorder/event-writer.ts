@@ -184,8 +184,8 @@ export class EventWriter {
     const { connection, message, fresh } = event;
     if (message.type !== MessageType.ClientRequest || fresh !== undefined) return this.#json(event);
     const { request, entry, value, read, age_ms, members, digests } = message;
-    const isUsual = !request.noset && entry === 0 && age_ms === undefined;
-    if (!isUsual || members !== undefined || digests !== undefined) return this.#json(event);
+    const is_usual = !request.noset && entry === 0 && age_ms === undefined;
+    if (!is_usual || members !== undefined || digests !== undefined) return this.#json(event);
     this.#byte(RecordKind.Request);
     this.number(connection);
     this.number(request.id);
@@ -241,8 +241,8 @@ function rawIn(event: Event): RawValue | undefined {
 
 function valueIn(event: Event): Value | undefined {
   if (event.type === 'app-response') return event.value;
-  const isMessage = event.type === 'message' || (event.type === 'client' && event.fresh === undefined);
-  return isMessage && 'value' in event.message ? event.message.value : undefined;
+  const is_message = event.type === 'message' || (event.type === 'client' && event.fresh === undefined);
+  return is_message && 'value' in event.message ? event.message.value : undefined;
 }
 
 function kindOf({ type }: Event): number {

@@ -70,7 +70,7 @@ export class Recorder {
   /** Why the current step is not recorded. A new part must start after it. */
   #gap: string | undefined = 'the node started';
   /** Whether the current step is omitted without a copy of the state before it. */
-  #isSkipped = false;
+  #is_skipped = false;
   #at_ms = 0;
   #failed: Failed | undefined;
   /** Number of active readers. Buffers are not reused while there are any. */
@@ -97,7 +97,7 @@ export class Recorder {
     try {
       effects = stepOf(this.state, event);
     } catch (error) {
-      if (!this.#isSkipped) this.#failed = { event, at_ms: this.#at_ms, message: (error as Error).message };
+      if (!this.#is_skipped) this.#failed = { event, at_ms: this.#at_ms, message: (error as Error).message };
       throw error;
     }
     if (this.#gap === undefined) this.#after(effects);
@@ -106,15 +106,15 @@ export class Recorder {
 
   #before(event: Event): void {
     this.#at_ms = this.now_ms();
-    this.#isSkipped = this.#gap !== undefined && !this.#rotate();
-    if (this.#isSkipped) return;
+    this.#is_skipped = this.#gap !== undefined && !this.#rotate();
+    if (this.#is_skipped) return;
     if (event.type === 'installed' || event.type === 'recalled') {
       this.#gap = 'the node loaded a snapshot';
       return;
     }
     if (this.#record(event)) return;
-    this.#isSkipped = !this.#rotate();
-    if (this.#isSkipped) this.#gap = 'events arrived faster than they could be recorded';
+    this.#is_skipped = !this.#rotate();
+    if (this.#is_skipped) this.#gap = 'events arrived faster than they could be recorded';
     else if (!this.#record(event)) this.#gap = `an event was too large to record: ${event.type}`;
   }
 
@@ -192,8 +192,8 @@ export class Recorder {
     const cost_ms = COPY_MS + SESSION_COPY_MS * this.state.learner.sessions.sessions.size;
     if (last !== undefined && this.#at_ms - last.began_ms < cost_ms / COPY_SHARE) return false;
     const oldest = this.#parts.length < PARTS ? undefined : this.#parts.shift();
-    const isFree = oldest !== undefined && this.#readers === 0;
-    const bytes = isFree ? oldest.bytes : Buffer.allocUnsafeSlow(this.#part_bytes);
+    const is_free = oldest !== undefined && this.#readers === 0;
+    const bytes = is_free ? oldest.bytes : Buffer.allocUnsafeSlow(this.#part_bytes);
     const gap = this.#gap;
     this.#gap = undefined;
     this.#writer.turnTo(bytes);

@@ -87,13 +87,13 @@ export class Cursor {
     if (bytes[this.at] !== QUOTE) return false;
     const { length } = bytes;
     const long = Math.min(length, first + LONG_BYTES);
-    let isAscii = true;
+    let is_ascii = true;
     let i = first;
     this.cost = undefined;
     for (; i < long; i++) {
       const kind = KINDS[bytes[i] ?? 0];
       if (kind === PLAIN) continue;
-      if (kind === PART) isAscii = false;
+      if (kind === PART) is_ascii = false;
       else if (kind !== ESCAPE || i + 1 === length) break;
       else if (ESCAPED[bytes[++i] ?? 0] !== 1) return false;
     }
@@ -101,10 +101,10 @@ export class Cursor {
       const rest = scan(bytes, i, length);
       if (!isShort(rest.end - first)) this.cost = literalCost(bytes, first, i) + rest.cost;
       i = rest.end;
-      isAscii &&= rest.is_ascii;
+      is_ascii &&= rest.is_ascii;
     }
     if (bytes[i] !== QUOTE || i === first) return false;
-    if (!isAscii && !isUtf8(bytes.subarray(first, i))) return false;
+    if (!is_ascii && !isUtf8(bytes.subarray(first, i))) return false;
     this.at = i + 1;
     return true;
   }

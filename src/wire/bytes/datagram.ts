@@ -28,8 +28,8 @@ export function splitDatagram(bytes: Uint8Array): Split {
   for (let start = 0; start < text.length;) {
     const newline = text.indexOf('\n', start);
     const end = newline < 0 ? text.length : newline;
-    const isBlank = text.charCodeAt(start) !== OPENING_BRACE && text.slice(start, end).trim() === '';
-    if (!isBlank) bounds.push(start, end);
+    const is_blank = text.charCodeAt(start) !== OPENING_BRACE && text.slice(start, end).trim() === '';
+    if (!is_blank) bounds.push(start, end);
     start = end + 1;
   }
   return bounds.length === 0 ? { ok: false, reason: 'empty' } : { ok: true, text, bounds };
@@ -60,9 +60,9 @@ export class DatagramJoiner {
 
   /** The caller must not modify `pieces` or the result afterwards. */
   join(pieces: readonly Encoded[]): Buffer {
-    const isSame =
+    const is_same =
       pieces.length === this.#pieces.length && pieces.every((piece, i) => piece === this.#pieces[i]);
-    if (!isSame) {
+    if (!is_same) {
       this.#datagram = joined(pieces);
       this.#pieces = pieces;
     }

@@ -76,8 +76,8 @@ export class RawReader<Type extends RawType = RawType> {
     const value_end = cursor.at;
     const last = template.last === undefined ? 0 : cursor.field(bytes, template.last);
     if (last < 0) return undefined;
-    const isRead = !cursor.consume(bytes, template.end);
-    if (isRead && !(template.end_of_read && cursor.consume(bytes, template.end_of_read))) return undefined;
+    const is_read = !cursor.consume(bytes, template.end);
+    if (is_read && !(template.end_of_read && cursor.consume(bytes, template.end_of_read))) return undefined;
     if (template.type === MessageType.Accepted && last > at) return undefined;
     if (end !== undefined && cursor.at !== end) return undefined;
     const request = { id: clientId(id), no: requestNumber(no), noset: false };
@@ -89,7 +89,7 @@ export class RawReader<Type extends RawType = RawType> {
       roundOf(r),
       value,
       last,
-      isRead,
+      is_read,
     ) as RawMessage<Type>;
   }
 
@@ -143,7 +143,7 @@ function messageOf(
   round: Round,
   value: RawValue,
   last: number,
-  isRead: boolean,
+  is_read: boolean,
 ): RawMessage {
   switch (type) {
     case MessageType.AcceptRequest:
@@ -151,7 +151,7 @@ function messageOf(
     case MessageType.Accepted:
       return { type, request, entry, round, value, preceding: last };
     default:
-      return isRead ? { type, request, entry, value, read: true } : { type, request, entry, value };
+      return is_read ? { type, request, entry, value, read: true } : { type, request, entry, value };
   }
 }
 

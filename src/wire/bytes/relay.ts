@@ -113,8 +113,8 @@ export class RelayedLines {
   #reserve(bytes: number): void {
     if (this.#length + bytes <= this.#lines.length) return;
     const needed = this.#length + bytes;
-    const isFirst = this.#length === 0;
-    const larger = Buffer.allocUnsafe(isFirst ? Math.max(this.#expected_bytes, needed) : 2 * needed);
+    const is_first = this.#length === 0;
+    const larger = Buffer.allocUnsafe(is_first ? Math.max(this.#expected_bytes, needed) : 2 * needed);
     this.#lines.copy(larger, 0, 0, this.#length);
     this.#lines = larger;
   }

@@ -88,8 +88,8 @@ export class Scanner {
       result.cost += this.#found[0] ?? 0;
       if (this.#found[1] !== 0) result.is_ascii = false;
       // The chunk ended on a backslash whose letter is in the next chunk.
-      const isCut = gone === most - 1 && gone > 0 && bytes[result.end] === BACKSLASH;
-      if (gone < most && !isCut) break;
+      const is_cut = gone === most - 1 && gone > 0 && bytes[result.end] === BACKSLASH;
+      if (gone < most && !is_cut) break;
     }
     return result;
   }
@@ -102,13 +102,13 @@ export class Scanner {
     let i = at;
     while (i < end) {
       const byte = memory[i] ?? 0;
-      const isEscape = byte === BACKSLASH;
-      if (isEscape && i + 1 === end) break;
-      const one = isEscape ? memory[ESCAPES_AT + (memory[i + 1] ?? 0)] : memory[COSTS_AT + byte];
-      if (one === undefined || one === (isEscape ? 0 : NOT_THERE)) break;
+      const is_escape = byte === BACKSLASH;
+      if (is_escape && i + 1 === end) break;
+      const one = is_escape ? memory[ESCAPES_AT + (memory[i + 1] ?? 0)] : memory[COSTS_AT + byte];
+      if (one === undefined || one === (is_escape ? 0 : NOT_THERE)) break;
       cost += one;
       seen |= byte;
-      i += isEscape ? 2 : 1;
+      i += is_escape ? 2 : 1;
     }
     this.#found[0] = cost;
     this.#found[1] = seen >> 7;

@@ -30,8 +30,8 @@ const WRITERS: readonly Writer[] = MESSAGE_NAMES.map((type) => {
 
 /** Returns the expression that encodes these fields of an object named `m`. */
 function pieces(fields: Fields): string {
-  const isInside = fields.request?.kind === 'request' && fields.request.value;
-  const written = Object.entries(fields).filter(([name]) => name !== 'value' || !isInside);
+  const is_inside = fields.request?.kind === 'request' && fields.request.value;
+  const written = Object.entries(fields).filter(([name]) => name !== 'value' || !is_inside);
   return ["''", ...written.map(([name, field]) => piece(name, field))].join(' + ');
 }
 

@@ -71,8 +71,8 @@ function readerOf(type: MessageType, name: string, field: Field, i: number): str
   if (name === 'entry') raw = '(wire.entry ?? inside?.entry)';
   else if (name === 'value' && type === MessageType.ClientRequest) raw = '(inside?.value || wire.value)';
   const plain: Partial<Record<Field['kind'], string>> = { number: '(raw ?? 0) + 0', flag: 'raw ?? false' };
-  const isText = !['request', 'object', 'list'].includes(field.kind);
-  const read = plain[field.kind] ?? (isText ? "raw ?? ''" : `held(fields[${i}], raw)`);
+  const is_text = !['request', 'object', 'list'].includes(field.kind);
+  const read = plain[field.kind] ?? (is_text ? "raw ?? ''" : `held(fields[${i}], raw)`);
   // An optional field with its zero value is treated as absent.
   const there = field.kind === 'list' ? 'raw?.length' : 'raw';
   return `raw = ${raw}; ${'optional' in field ? `if (${there}) ` : ''}m.${name} = ${read};`;

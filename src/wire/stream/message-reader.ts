@@ -70,8 +70,8 @@ export class MessageReader {
     if (this.#foreign || (this.#opening !== undefined && !this.#opens(this.#opening, chunk))) return;
     for (let start = 0; start < chunk.length;) {
       const newline = chunk.indexOf(NEWLINE, start);
-      const isLine = newline >= 0 && this.isBetween && newline - start <= this.#max_line_bytes;
-      const usual = isLine ? this.#usual.read(chunk, start, newline) : undefined;
+      const is_line = newline >= 0 && this.isBetween && newline - start <= this.#max_line_bytes;
+      const usual = is_line ? this.#usual.read(chunk, start, newline) : undefined;
       const end = newline < 0 ? chunk.length : newline + 1;
       if (usual !== undefined) this.#waiting.push(usual);
       else this.#putTexts(this.#scanner.scan(chunk.subarray(start, end)));

@@ -142,8 +142,8 @@ const ACCEPTANCES: readonly AgentCheck[] = [
       await follow(harness, leader, middle);
       await acceptedBy(harness, leader, entry, middle, FIRST);
       leader.send(acceptRequest(entry, middle, SECOND));
-      const isWrong = of(MessageType.Accepted, ({ value }) => value === SECOND.value);
-      await never(leader, 'the agent accepted both decrees', isWrong);
+      const is_wrong = of(MessageType.Accepted, ({ value }) => value === SECOND.value);
+      await never(leader, 'the agent accepted both decrees', is_wrong);
     }),
   },
   {
@@ -320,14 +320,14 @@ const CRASHES: readonly AgentCheck[] = [
       const back = of(MessageType.Promise, ({ round }) => round === highest);
       const end_ms = performance.now() + harness.timeout_ms;
       // Alternate between the two Prepares until one gets a reply, because the restart may take a while.
-      for (let isBack = false; !isBack;) {
+      for (let is_back = false; !is_back;) {
         const found = await rival.sendRequest(prepare(middle, entry), MUST_NOT_MS, wrong);
         if (found !== undefined)
           throw new Violation(
             `the agent promised round ${high} before the crash and round ${found.round} after it`,
           );
-        isBack = (await peer.sendRequest(prepare(highest, entry), MUST_NOT_MS, back)) !== undefined;
-        if (!isBack && performance.now() > end_ms)
+        is_back = (await peer.sendRequest(prepare(highest, entry), MUST_NOT_MS, back)) !== undefined;
+        if (!is_back && performance.now() > end_ms)
           throw new Violation(
             `the agent replied to no Prepare within ${harness.timeout_ms} ms after a crash`,
           );

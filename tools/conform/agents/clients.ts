@@ -68,9 +68,9 @@ export class Client {
   async expectResponse(value: string, no?: number): Promise<ClientResponse> {
     const reply = await this.sendRequest(value, no);
     if (reply?.type === MessageType.ClientResponse) return reply;
-    const isError = reply?.type === MessageType.Error;
+    const is_error = reply?.type === MessageType.Error;
     const found =
-      reply === undefined ? 'nothing' : isError ? `the Error "${reply.error}"` : nameOf(reply.type);
+      reply === undefined ? 'nothing' : is_error ? `the Error "${reply.error}"` : nameOf(reply.type);
     throw new Violation(`a ClientRequest with the value ${JSON.stringify(value)} received ${found}`);
   }
 }

@@ -245,9 +245,9 @@ export class AgentHarness {
     throw new Violation(why, 'Start of a term');
   }
 
-  async close(isDirty: boolean): Promise<void> {
+  async close(is_dirty: boolean): Promise<void> {
     for (const { channel } of this.#connections.splice(0)) channel.drop();
-    if (isDirty || this.keep === undefined) return this.end();
+    if (is_dirty || this.keep === undefined) return this.end();
     for (const peer of this.peers) {
       peer.stepDown();
       peer.inbox.clear();

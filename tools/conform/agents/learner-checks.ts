@@ -39,8 +39,8 @@ export const LEARNER_CHECKS: readonly AgentCheck[] = [
       await acceptedBy(harness, one, entry, middle, CHOSEN);
       if ((await query(harness, entry)) === CHOSEN.value)
         throw new Violation('the agent returned the value to a query');
-      const isIt = of(MessageType.LogResponse, ({ value }) => value === CHOSEN.value);
-      if ((await app.receive(isIt, MUST_NOT_MS)) !== undefined)
+      const is_it = of(MessageType.LogResponse, ({ value }) => value === CHOSEN.value);
+      if ((await app.receive(is_it, MUST_NOT_MS)) !== undefined)
         throw new Violation('the agent sent the value to an application');
     }),
   },

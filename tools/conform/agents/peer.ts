@@ -43,7 +43,7 @@ export class Peer {
   readonly #violations: ViolationMonitor;
   #listener: Listener | undefined;
   #heartbeat_timer: NodeJS.Timeout | undefined;
-  #isClosed = false;
+  #is_closed = false;
   readonly inbox = new Inbox<Received>();
   behaviour: Behaviour = {};
 
@@ -102,12 +102,12 @@ export class Peer {
   #receive(text: string, from: number): void {
     const message = read(text);
     const { fromaddress, fromport } = JSON.parse(text) as Record<string, unknown>;
-    const isNamed = fromaddress === LOOPBACK && fromport === String(this.#agent_port);
+    const is_named = fromaddress === LOOPBACK && fromport === String(this.#agent_port);
     // Neither the port nor the name matches: a stray datagram meant for a previous user of this port.
-    if (!isNamed && from !== this.#agent_port) return;
+    if (!is_named && from !== this.#agent_port) return;
     // Empty messages would flood the transcript.
     if (message.type !== MessageType.Empty) this.#transcript.record('agent', this.name, text);
-    if (!isNamed)
+    if (!is_named)
       throw new Violation(
         `the agent sent a message with the sender ${String(fromaddress)}:${String(fromport)}; expected ${LOOPBACK}:${this.#agent_port}`,
         'Messages',
@@ -134,7 +134,7 @@ export class Peer {
 
   /** Sends raw bytes as one datagram. */
   write(bytes: Buffer): void {
-    if (!this.#isClosed) this.#socket.send(bytes, this.#agent_port, LOOPBACK);
+    if (!this.#is_closed) this.#socket.send(bytes, this.#agent_port, LOOPBACK);
   }
 
   /** Returns the first message that `fits`; undefined on timeout. */
@@ -183,7 +183,7 @@ export class Peer {
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
+    this.#is_closed = true;
     this.stepDown();
     await this.#listener?.stop();
     await new Promise((resolve) => this.#socket.close(() => resolve(undefined)));

@@ -52,7 +52,7 @@ export function isFlushed(calls: readonly Call[], after: Call, before: Call): bo
     return FLUSH.test(text) && !text.includes('MS_ASYNC');
   };
   if (between.some(isOne)) return true;
-  const isHidden =
+  const is_hidden =
     between.some(({ text }) => RING_SUBMIT.test(text)) || calls.some(({ text }) => RING_SQPOLL.test(text));
-  return isHidden ? undefined : false;
+  return is_hidden ? undefined : false;
 }

@@ -141,8 +141,8 @@ export class AppRun {
       throw broken(
         `the application responded to entry ${entry} before entry ${earlier.entry}; responses must be in log order`,
       );
-    const isOther = request.id !== due.id || request.no !== due.no;
-    if (isOther && (request.id !== 0 || request.no !== 0 || kind === 'read'))
+    const is_other = request.id !== due.id || request.no !== due.no;
+    if (is_other && (request.id !== 0 || request.no !== 0 || kind === 'read'))
       throw broken(
         `the response to entry ${entry} has id ${request.id} and number ${request.no}; the LogResponse had ${due.id} and ${due.no}`,
       );

@@ -80,6 +80,6 @@ export class AppHarness {
 /** Appends the two address arguments as a node does, unless the command has placeholders for them. */
 function commandFor(command: readonly string[], port: string): string[] {
   const filled = fill(command, { addr: LOOPBACK, port });
-  const hasPlaceholders = filled.some((word, i) => word !== command[i]);
-  return hasPlaceholders ? filled : [...filled, `-paxos_addr=${LOOPBACK}`, `-paxos_port=${port}`];
+  const has_placeholders = filled.some((word, i) => word !== command[i]);
+  return has_placeholders ? filled : [...filled, `-paxos_addr=${LOOPBACK}`, `-paxos_port=${port}`];
 }

@@ -309,12 +309,12 @@ function afterError(code: 'overloaded' | 'timeout' | 'answer-forgotten'): Client
     rule: `A request that fails with the Error ${code} ${rules[code]}.`,
     needs: 'hello',
     run: async (harness) => {
-      const isLasting = code === 'answer-forgotten';
+      const is_lasting = code === 'answer-forgotten';
       harness.nodes.outcomeOf = ({ n }) =>
-        n === 0 || isLasting ? { is_executed: happened, then: code } : ANSWERED;
+        n === 0 || is_lasting ? { is_executed: happened, then: code } : ANSWERED;
       const result = await harness.sendRequest('doubtful');
       if (result.answer !== undefined) {
-        if (isLasting)
+        if (is_lasting)
           throw new Violation(
             `the client returned the response ${JSON.stringify(result.answer)} although there is none`,
           );
@@ -322,7 +322,7 @@ function afterError(code: 'overloaded' | 'timeout' | 'answer-forgotten'): Client
       }
       if (happened && result.certainty === 'definite')
         throw new Violation('the client reported a definite failure although the request was executed');
-      if (isLasting && result.certainty === 'unknown')
+      if (is_lasting && result.certainty === 'unknown')
         throw new Violation(
           'the client reported an unknown outcome although the error means that the request was executed',
         );

@@ -18,12 +18,12 @@ export function endAll(): void {
   for (const subject of running) subject.kill();
 }
 
-let isWatched = false;
+let is_watched = false;
 
 /** Registers `endAll` as an exit handler, once. */
 function watchExit(): void {
-  if (!isWatched) process.on('exit', endAll);
-  isWatched = true;
+  if (!is_watched) process.on('exit', endAll);
+  is_watched = true;
 }
 
 /** Values for the placeholders of a command, or for its environment variables. */

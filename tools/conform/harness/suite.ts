@@ -7,7 +7,7 @@ export interface Harness {
   readonly violations: ViolationMonitor;
   readonly transcript: Transcript;
   /** Stops all processes, or keeps them for another check if this one left them in a clean state. */
-  close(isDirty: boolean): Promise<void>;
+  close(is_dirty: boolean): Promise<void>;
 }
 
 /** The checks for one kind of program. */

@@ -154,8 +154,8 @@ async function addressOf(
     const key = new URLSearchParams(before).get('open');
     return key === null ? page : `${page}#open=${key}&at=${at}`;
   }
-  const isLesson = lesson !== undefined && !lab.hasBranched;
-  return `${page}#${await writeLink(isLesson ? { lesson: lesson.id, at } : { text: lab.text, at })}`;
+  const is_lesson = lesson !== undefined && !lab.hasBranched;
+  return `${page}#${await writeLink(is_lesson ? { lesson: lesson.id, at } : { text: lab.text, at })}`;
 }
 
 /** Opens the target in the page URL and keeps the URL current, so that a reload restores the state. */
@@ -163,10 +163,10 @@ function useAddress(
   open: (place: LinkTarget) => void,
   showError: (text: string) => void,
   { view, lab, lesson }: Opened,
-  isPlaying: boolean,
+  is_playing: boolean,
 ): void {
   const written = useRef('');
-  const [isReady, setReady] = useState(false);
+  const [is_ready, setReady] = useState(false);
   useEffect(() => {
     const read = (): void => {
       if (location.href === written.current) return;
@@ -185,34 +185,34 @@ function useAddress(
   }, [open, showError]);
   const { at } = view;
   useEffect(() => {
-    if (!isReady || isPlaying) return;
+    if (!is_ready || is_playing) return;
     void addressOf(lab, lesson, view).then((address) => {
       if (view.at !== at) return;
       written.current = address;
       history.replaceState(null, '', address);
     });
-  }, [isReady, isPlaying, view, lab, lesson, at]);
+  }, [is_ready, is_playing, view, lab, lesson, at]);
 }
 
 /** Plays until the reader must act, a violation occurs, or the cluster becomes idle. */
 function usePlaying(
-  isPlaying: boolean,
+  is_playing: boolean,
   pace: Pace,
   { view, lab, lesson }: Opened,
   forward: () => void,
   play: (on: boolean) => void,
 ): void {
   useEffect(() => {
-    if (!isPlaying) return;
+    if (!is_playing) return;
     // If the cluster is already idle, keep playing to show its heartbeats.
-    const wasQuiet = lab?.isQuiet === true;
-    const wasOver = lab?.isOver === true;
+    const was_quiet = lab?.isQuiet === true;
+    const was_over = lab?.isOver === true;
     const timer = setInterval(() => {
-      const isEnd = lesson !== undefined && lab?.isOver === true && !wasOver;
-      const isDone = isEnd || lab?.ahead?.yours === true || (lab?.isQuiet === true && !wasQuiet);
-      if (!isDone) forward();
-      if (isDone || view.violations.length > 0) play(false);
+      const is_end = lesson !== undefined && lab?.isOver === true && !was_over;
+      const is_done = is_end || lab?.ahead?.yours === true || (lab?.isQuiet === true && !was_quiet);
+      if (!is_done) forward();
+      if (is_done || view.violations.length > 0) play(false);
     }, PACES[pace]);
     return () => clearInterval(timer);
-  }, [isPlaying, pace, view, lab, lesson, forward, play]);
+  }, [is_playing, pace, view, lab, lesson, forward, play]);
 }

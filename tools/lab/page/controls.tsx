@@ -7,7 +7,7 @@ const MAX_AT_ONCE = 1_000;
 /** Step, play and seek controls. */
 export function Controls({ bench }: { readonly bench: Bench }): JSX.Element {
   const { lab, view, isPlaying } = bench;
-  const isYours = lab?.ahead?.yours === true;
+  const is_yours = lab?.ahead?.yours === true;
   const steps = view.length;
   const goTo = ({ currentTarget }: { readonly currentTarget: HTMLInputElement }): void =>
     bench.goTo(Number(currentTarget.value));
@@ -24,8 +24,8 @@ export function Controls({ bench }: { readonly bench: Bench }): JSX.Element {
       </button>
       <button
         type="button"
-        class={isYours || isPlaying ? '' : 'main'}
-        disabled={isYours}
+        class={is_yours || isPlaying ? '' : 'main'}
+        disabled={is_yours}
         aria-keyshortcuts="ArrowRight"
         onClick={() => bench.forward()}
       >
@@ -33,7 +33,7 @@ export function Controls({ bench }: { readonly bench: Bench }): JSX.Element {
       </button>
       <button
         type="button"
-        disabled={isYours}
+        disabled={is_yours}
         aria-pressed={isPlaying}
         onClick={() => bench.play(!isPlaying)}
       >

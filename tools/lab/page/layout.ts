@@ -13,10 +13,10 @@ export const CLIENT: Point = { x: 13, y: 12 };
 export function positionOf(agent: number, agents: number): Point {
   if (agents === 1) return { x: 50, y: 50 };
   const angle = (2 * Math.PI * agent) / agents - Math.PI / 2;
-  const isTriangle = agents === 3;
+  const is_triangle = agents === 3;
   return {
-    x: 50 + 36 * Math.cos(angle) * (isTriangle ? 1.03 : 1),
-    y: (isTriangle ? 56 : 51) + 37 * Math.sin(angle) * (isTriangle ? 1.05 : 1),
+    x: 50 + 36 * Math.cos(angle) * (is_triangle ? 1.03 : 1),
+    y: (is_triangle ? 56 : 51) + 37 * Math.sin(angle) * (is_triangle ? 1.05 : 1),
   };
 }
 
@@ -34,13 +34,13 @@ export interface Rest extends Point {
 /** Returns the position of a link's messages, which is nearer to the sender. */
 export function restOf({ from, to }: Pick<Sent, 'from' | 'to'>, agents: number): Rest {
   const [a, b] = [positionOf(from, agents), positionOf(to, agents)];
-  const isFlat = Math.abs(a.y - b.y) < MAX_RISE;
+  const is_flat = Math.abs(a.y - b.y) < MAX_RISE;
   // Stagger a broadcast, whose messages to adjacent nodes would otherwise overlap.
   const shift = agents > 3 && to % 2 === 1 ? 0.15 : 0;
-  const part = isFlat ? 0.5 : REST + shift;
+  const part = is_flat ? 0.5 : REST + shift;
   return {
     x: a.x + part * (b.x - a.x),
     y: a.y + part * (b.y - a.y),
-    side: isFlat ? (a.x < b.x ? 'above' : 'below') : 'on',
+    side: is_flat ? (a.x < b.x ? 'above' : 'below') : 'on',
   };
 }

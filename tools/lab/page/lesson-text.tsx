@@ -5,8 +5,8 @@ import type { Workbench } from './bench.js';
 export function LessonText({ bench }: { readonly bench: Workbench }): JSX.Element {
   const { lab, lesson, nextLesson } = bench;
   const { steps } = lab.script;
-  const isFirst = !steps.slice(1, lab.at).some(({ prose }) => prose !== '');
-  const opening = isFirst && lab.prose !== steps[0]?.prose ? (steps[0]?.prose ?? '') : '';
+  const is_first = !steps.slice(1, lab.at).some(({ prose }) => prose !== '');
+  const opening = is_first && lab.prose !== steps[0]?.prose ? (steps[0]?.prose ?? '') : '';
   const paragraphs = `${opening}\n${lab.prose}`.split('\n').filter((text) => text !== '');
   return (
     <section class="lesson-text" aria-label="Description" aria-live="polite">
@@ -46,11 +46,11 @@ const YOURS = 'Your turn: ';
 
 function Paragraph({ text, bench }: { readonly text: string; readonly bench: Workbench }): JSX.Element {
   if (!text.startsWith(YOURS)) return <p>{typeset(text)}</p>;
-  const isOpen = bench.lab.ahead?.yours === true;
+  const is_open = bench.lab.ahead?.yours === true;
   return (
-    <p class={`yours ${isOpen ? 'open' : 'done'}`}>
+    <p class={`yours ${is_open ? 'open' : 'done'}`}>
       <b>Your turn:</b> {typeset(text.slice(YOURS.length))}{' '}
-      {isOpen && (
+      {is_open && (
         <button type="button" class="show" onClick={() => bench.forward()}>
           Show me
         </button>

@@ -97,9 +97,9 @@ function useArrows(bench: Bench): void {
   useEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
       const { target, key } = event;
-      const isBusy =
+      const is_busy =
         target instanceof Element && target.closest('input, select, textarea, dialog, [role=dialog]');
-      if (isBusy !== null && isBusy !== false) return;
+      if (is_busy !== null && is_busy !== false) return;
       if (event.altKey || event.ctrlKey || event.metaKey || event.shiftKey) return;
       if (key === 'ArrowLeft' && bench.view.at > 1) bench.back();
       else if (key === 'ArrowRight' && bench.lab?.ahead?.yours !== true) bench.forward();

@@ -32,11 +32,11 @@ export function Menu({ spot, title, onClose, children }: MenuProps): JSX.Element
     };
     // Runs once: each selection mounts a new menu.
   }, []);
-  const isLow = spot.y > 50;
+  const is_low = spot.y > 50;
   return (
     <div
       ref={box}
-      class={`menu ${isLow ? 'up' : 'down'} ${spot.x > 60 ? 'left' : spot.x < 40 ? 'right' : ''}`}
+      class={`menu ${is_low ? 'up' : 'down'} ${spot.x > 60 ? 'left' : spot.x < 40 ? 'right' : ''}`}
       style={{ left: `${spot.x}%`, top: `${spot.y}%` }}
       role="dialog"
       aria-label={title}

@@ -25,12 +25,12 @@ export function NodeCard({ agent, bench, spot, onChoose }: NodeProps): JSX.Eleme
   const { names } = bench.view;
   const name = names.of(self);
   const broken = bench.view.violations.some((verdict) => verdict.agent === self);
-  const isWanted = ['crash', 'restart', 'pause', 'resume', 'disk', 'durable', 'timer', 'cut'].some(
+  const is_wanted = ['crash', 'restart', 'pause', 'resume', 'disk', 'durable', 'timer', 'cut'].some(
     (verb) => bench.lab?.ahead?.yours === true && bench.lab.ahead.command.startsWith(`${verb} ${self}`),
   );
   return (
     <article
-      class={`node ${part.kind} ${broken ? 'broken' : ''} ${isWanted ? 'wanted' : ''}`}
+      class={`node ${part.kind} ${broken ? 'broken' : ''} ${is_wanted ? 'wanted' : ''}`}
       style={{ left: `${spot.x}%`, top: `${spot.y}%` }}
       aria-label={`Node ${name}`}
     >
@@ -48,10 +48,10 @@ function Held({ agent, bench }: Pick<NodeProps, 'agent' | 'bench'>): JSX.Element
   const { names } = bench.view;
   const before = bench.view.before[self];
   const shown = lastOf(cells, bench.label);
-  const isNewPromise = promised !== undefined && promised.round !== before?.promised?.round;
+  const is_new_promise = promised !== undefined && promised.round !== before?.promised?.round;
   return (
     <>
-      <p class={`promise ${isNewPromise ? 'new' : ''} ${promised?.unwritten === true ? 'unwritten' : ''}`}>
+      <p class={`promise ${is_new_promise ? 'new' : ''} ${promised?.unwritten === true ? 'unwritten' : ''}`}>
         {promised === undefined ? 'no promise yet' : `promised round ${promised.round}`}
         {promised !== undefined && <span class="whom"> to node {names.of(promised.owner)}</span>}
       </p>
@@ -111,11 +111,11 @@ export function CellBox({
   readonly label: Label;
   readonly before: Cell | undefined;
 }): JSX.Element {
-  const isNew = JSON.stringify(cell) !== JSON.stringify(before);
+  const is_new = JSON.stringify(cell) !== JSON.stringify(before);
   const state = cell.known ? 'known chosen' : cell.kind === 'hole' ? 'hole' : 'accepted';
   return (
     <li
-      class={`cell ${cell.kind} ${cell.known ? 'known' : ''} ${cell.unwritten ? 'unwritten' : ''} ${isNew ? 'new' : ''} ${cell.kind === 'value' ? `hue-${hueOf(cell.text)}` : ''}`}
+      class={`cell ${cell.kind} ${cell.known ? 'known' : ''} ${cell.unwritten ? 'unwritten' : ''} ${is_new ? 'new' : ''} ${cell.kind === 'value' ? `hue-${hueOf(cell.text)}` : ''}`}
       title={titleOf(cell)}
     >
       <span class="hidden">entry {cell.entry}: </span>

@@ -108,14 +108,14 @@ export class Comparison {
   #wait(pause_ms: number): void {
     if (this.#stopped) return;
     this.#timer = setTimeout(() => {
-      void this.poll().then((isMore) => {
-        const isWaitedFor = this.#suspect !== undefined || (isMore && !this.is_over);
+      void this.poll().then((is_more) => {
+        const is_waited_for = this.#suspect !== undefined || (is_more && !this.is_over);
         const { committed } = this.#options.state.learner;
-        const isBusy =
+        const is_busy =
           this.is_over &&
           (this.#options.is_replica === true || committed - this.#paused_at > MANY_PER_MS * pause_ms);
         this.#paused_at = committed;
-        this.#wait(isWaitedFor ? SEARCH_PAUSE_MS : isBusy ? BUSY_PAUSE_MS : PAUSE_MS);
+        this.#wait(is_waited_for ? SEARCH_PAUSE_MS : is_busy ? BUSY_PAUSE_MS : PAUSE_MS);
       });
     }, pause_ms);
     this.#timer.unref();
@@ -156,9 +156,9 @@ export class Comparison {
       const difference = differenceAt(entry, cache.get(entry) ?? '', cache.actionsDigestOf(entry));
       this.#differ(difference, first === this.#agreed);
     }
-    const isMore = length > 0 && this.#next < answers.answered;
-    if (has_started && !isMore && this.#suspect === undefined) this.#compared_run = run;
-    return isMore;
+    const is_more = length > 0 && this.#next < answers.answered;
+    if (has_started && !is_more && this.#suspect === undefined) this.#compared_run = run;
+    return is_more;
   }
 
   /** Records the leader's digests for a later run while no active application is connected. */
@@ -201,8 +201,8 @@ export class Comparison {
     const [theirs = 0] = await this.#query(leader, entry, 1);
     const is_matching = theirs === digest;
     const state = newestState();
-    const isPast = state > Math.max(entry, this.#tried_state);
-    if (check.difference?.entry !== entry || !(is_matching || isPast)) return false;
+    const is_past = state > Math.max(entry, this.#tried_state);
+    if (check.difference?.entry !== entry || !(is_matching || is_past)) return false;
     if (is_matching) record.cut(entry);
     else this.#tried_state = state;
     check.clear();
@@ -234,9 +234,9 @@ export class Comparison {
     if (this.#suspect !== undefined && end > this.#suspect.entry) this.#report(this.#suspect);
   }
 
-  /** `isFirst`: no earlier entries were skipped. */
-  #differ(difference: Difference, isFirst: boolean): void {
-    if (isFirst) return this.#report(difference);
+  /** `is_first`: no earlier entries were skipped. */
+  #differ(difference: Difference, is_first: boolean): void {
+    if (is_first) return this.#report(difference);
     this.#suspect = difference;
     this.#agreed = entryOf(Math.max(this.#agreed, this.#options.state.clients.answers.cache.from));
     this.#next = this.#agreed;

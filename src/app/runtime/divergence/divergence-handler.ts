@@ -31,7 +31,7 @@ export class DivergenceHandler {
   /** The entry from which it started. */
   #state: Entry | undefined;
   /** Whether the core currently regards the application as usable. */
-  #isOffered = true;
+  #is_offered = true;
 
   constructor(options: DivergenceHandlerOptions) {
     this.#options = options;
@@ -57,7 +57,7 @@ export class DivergenceHandler {
   detached(): void {
     this.#reads = undefined;
     // The core assumes that the next run is usable.
-    this.#isOffered = true;
+    this.#is_offered = true;
   }
 
   /**
@@ -65,10 +65,10 @@ export class DivergenceHandler {
    * nondeterministic.
    */
   turn(): void {
-    if (this.#reads !== undefined && this.#isTrusted !== this.#isOffered) this.#offer(this.#options.done());
+    if (this.#reads !== undefined && this.#is_trusted !== this.#is_offered) this.#offer(this.#options.done());
   }
 
-  get #isTrusted(): boolean {
+  get #is_trusted(): boolean {
     const { check, leads } = this.#options;
     return check.mayAnswer && (check.difference === undefined || leads());
   }
@@ -76,14 +76,14 @@ export class DivergenceHandler {
   #offer(first: Entry | undefined): void {
     if (first === undefined) return;
     const { driver, version } = this.#options;
-    const isTrusted = this.#isTrusted;
-    const reads = this.#reads === true && isTrusted;
+    const is_trusted = this.#is_trusted;
+    const reads = this.#reads === true && is_trusted;
     const state = this.#state ?? first;
-    const suspended = this.#reads === true && !isTrusted && { reads_suspended: true };
+    const suspended = this.#reads === true && !is_trusted && { reads_suspended: true };
     driver.dispatch({ type: 'app-attached', first, reads, ...suspended, version: version(), state });
     // Reporting it as busy makes other nodes preferable as leader.
-    if (isTrusted !== this.#isOffered) driver.dispatch({ type: 'app-busy', busy: !isTrusted });
-    this.#isOffered = isTrusted;
+    if (is_trusted !== this.#is_offered) driver.dispatch({ type: 'app-busy', busy: !is_trusted });
+    this.#is_offered = is_trusted;
   }
 
   /**
@@ -93,7 +93,7 @@ export class DivergenceHandler {
     const { check } = this.#options;
     this.#conclude(check.verify(entry, answer, actions_digest));
     // This run has matched at the entry where the previous one diverged.
-    if (!this.#isOffered && check.difference === undefined) this.turn();
+    if (!this.#is_offered && check.difference === undefined) this.turn();
     return check.mayAnswer;
   }
 

@@ -46,7 +46,7 @@ export class ResponseCheck {
   #verdict: Verdict | undefined;
   #suspicions = 0;
   /** Whether this run has diverged. Its later responses depend on the incorrect one. */
-  #isSuppressed = false;
+  #is_suppressed = false;
 
   constructor(private readonly sent_responses: SentResponses) {}
 
@@ -61,14 +61,14 @@ export class ResponseCheck {
 
   /** Whether the responses of this run may be forwarded. */
   get mayAnswer(): boolean {
-    return !this.#isSuppressed;
+    return !this.#is_suppressed;
   }
 
   /** Call when a new run starts at entry `first`. */
   begin(first: Entry): void {
     // The run starts from a snapshot taken after the divergence.
     if (this.#difference !== undefined && this.#difference.entry < first) this.clear();
-    this.#isSuppressed = this.#verdict === 'changed';
+    this.#is_suppressed = this.#verdict === 'changed';
   }
 
   /**
@@ -76,7 +76,7 @@ export class ResponseCheck {
    * is a new one.
    */
   verify(entry: Entry, answer: Value | undefined, actions_digest = 0): Verdict | undefined {
-    if (entry >= this.sent_responses.end || this.#isSuppressed || this.#verdict === 'unsteady')
+    if (entry >= this.sent_responses.end || this.#is_suppressed || this.#verdict === 'unsteady')
       return undefined;
     const sent_digest = this.sent_responses.get(entry);
     const digest = sent_digest === 0 || answer === undefined ? 0 : digestOf(answer, actions_digest);
@@ -90,7 +90,7 @@ export class ResponseCheck {
   /** Records a divergent response. Returns the verdict if there is a new one. */
   differ(difference: Difference): Verdict | undefined {
     const before = this.#difference;
-    if (this.#verdict === 'unsteady' || this.#isSuppressed) return undefined;
+    if (this.#verdict === 'unsteady' || this.#is_suppressed) return undefined;
     this.#difference = difference;
     if (before?.entry === difference.entry && before.digest === difference.digest) this.#verdict = 'changed';
     else if (before !== undefined || this.#suspicions === MAX_SUSPICIONS) this.#verdict = 'unsteady';
@@ -98,7 +98,7 @@ export class ResponseCheck {
       this.#suspicions++;
       this.#verdict = 'suspected';
     }
-    this.#isSuppressed = this.#verdict !== 'unsteady';
+    this.#is_suppressed = this.#verdict !== 'unsteady';
     return this.#verdict;
   }
 

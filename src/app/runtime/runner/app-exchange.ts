@@ -44,9 +44,9 @@ export class AppExchange {
     const own = resolve(this.directory, 'exchange');
     // A killed process may have left it behind.
     await rm(own, { recursive: true, force: true });
-    const isOpen = await mayEnter(await realpath(this.directory), this.user);
-    const directory = isOpen ? own : await mkdtemp(resolve(tmpdir(), 'paxosd-'));
-    if (isOpen) await mkdir(directory);
+    const is_open = await mayEnter(await realpath(this.directory), this.user);
+    const directory = is_open ? own : await mkdtemp(resolve(tmpdir(), 'paxosd-'));
+    if (is_open) await mkdir(directory);
     await chmod(directory, 0o711);
     this.#directory = directory;
   }
@@ -85,14 +85,14 @@ export class AppExchange {
 
   async #take(offered: string, file: string): Promise<void> {
     const { uid } = await stat(offered);
-    const isOwn = uid === process.getuid?.();
-    const isMoved =
-      isOwn &&
+    const is_own = uid === process.getuid?.();
+    const is_moved =
+      is_own &&
       (await rename(offered, file).then(
         () => true,
         () => false,
       ));
-    if (!isMoved) await copyFile(offered, file);
+    if (!is_moved) await copyFile(offered, file);
     await chmod(file, FILE_MODE);
   }
 

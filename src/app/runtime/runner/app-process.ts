@@ -253,8 +253,8 @@ export class AppProcess {
 
   /** The entry that crashes the application, until the application gets past it or the entry is skipped. */
   get #failing_entry(): Entry | undefined {
-    const isPast = this.#crashEntry !== undefined && (this.#run?.app?.done ?? 0) > this.#crashEntry;
-    return this.#crashes >= CRASH_LOOP_THRESHOLD && !isPast ? this.#crashEntry : undefined;
+    const is_past = this.#crashEntry !== undefined && (this.#run?.app?.done ?? 0) > this.#crashEntry;
+    return this.#crashes >= CRASH_LOOP_THRESHOLD && !is_past ? this.#crashEntry : undefined;
   }
 
   #state(): AppState {

@@ -295,10 +295,10 @@ export class AppRun {
         }
       },
       onEnded: (connection) => {
-        const isApp = this.#readers.app?.id === connection.id;
+        const is_app = this.#readers.app?.id === connection.id;
         this.#readers.ended(connection.id);
         callbacks.onClientEnded(connection);
-        if (isApp) connection.close();
+        if (is_app) connection.close();
       },
       onClosed: (connection) => {
         this.#readers.closed(connection.id);

@@ -179,9 +179,9 @@ export class AppVersions {
       const { dev, ino, size, mtimeNs, ctimeNs } = stats;
       const stamp = [dev, ino, size, mtimeNs, ctimeNs].join(' ');
       const before = this.#known.get(path);
-      const isSettled = Date.now() - Number(stats.ctimeMs) > SETTLED_MS;
+      const is_settled = Date.now() - Number(stats.ctimeMs) > SETTLED_MS;
       const digest = before?.stamp === stamp ? before.digest : await digestOf(path, Number(size));
-      if (isSettled) known.set(path, { stamp, digest });
+      if (is_settled) known.set(path, { stamp, digest });
       sum.update(JSON.stringify([name, digest]));
     }
     this.#known = known;
@@ -204,9 +204,9 @@ function tooMuch({ path }: ArgumentFiles): string {
 function wordsOf(command: string): string[] {
   const words = splitWords(command);
   return words.flatMap((word, i) => {
-    const isLine =
+    const is_line =
       /^-[a-z]*c$/.test(words[i - 1] ?? '') && words.slice(0, i).some((one) => SHELL.test(basename(one)));
-    return isLine ? wordsOfLine(word) : [word];
+    return is_line ? wordsOfLine(word) : [word];
   });
 }
 

@@ -81,10 +81,10 @@ export class VersionWatch {
     });
     this.#scanning = scanning;
     let timer: NodeJS.Timeout | undefined;
-    const isLate = new Promise((resolve) => {
+    const is_late = new Promise((resolve) => {
       timer = setTimeout(resolve, this.#options.wait_ms ?? SCAN_WAIT_MS);
     });
-    await Promise.race([this.#scanning, isLate]);
+    await Promise.race([this.#scanning, is_late]);
     clearTimeout(timer);
   }
 

@@ -120,8 +120,8 @@ export class RequestHandler implements RequestRoutes {
     try {
       const key = action.is_keyed && readKey(request.headers['idempotency-key']);
       if (key === 'none') return write(NO_KEY, as_text);
-      const isWatch = request.method === 'GET' && wantsEvents(request.headers.accept);
-      const since = isWatch ? lastEntry(request.headers['last-event-id']) : undefined;
+      const is_watch = request.method === 'GET' && wantsEvents(request.headers.accept);
+      const since = is_watch ? lastEntry(request.headers['last-event-id']) : undefined;
       const openStream = (): string | undefined => this.#options.streams.add(gone);
       const context = { forwarder, body, key, name, right, signal: gone.signal, openStream, since };
       return write(await action.act(context), as_text);
