@@ -131,6 +131,19 @@ describe('recordings', () => {
     expect(replayAll({ ...recording, steps }).differences).to.have.length(1);
   });
 
+  it('replays a recording of release 0.4.0, and writes its fields under the same names', () => {
+    const text = readFileSync(urlOf('test/recording/release-0.4.0.recording'), 'utf8');
+    const recording = readRecording(text);
+    expect(replayAll(recording).differences).to.deep.equal([]);
+    expect(recording.nodes.map(({ begin }) => begin().proposer.term?.in_flight.size)).to.include(1);
+
+    const written = writeRecording(recording);
+    const eventsIn = (lines: string): string[] => lines.match(/"event":.*/g) ?? [];
+    const fieldsIn = (lines: string): string[] => [...new Set(lines.match(/"\w+":/g))];
+    expect(eventsIn(written)).to.deep.equal(eventsIn(text));
+    expect(fieldsIn(written)).to.include.members(fieldsIn(text)).and.not.include('"term":');
+  });
+
   it('reports the line number and cause for an invalid recording', async () => {
     const { text } = await record(generatePlan(5, LONGEST_MS));
     const lines = text.split('\n');
