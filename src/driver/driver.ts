@@ -62,7 +62,7 @@ export interface DriverCallbacks {
   onRead(index: Entry, reads: readonly AppRead[]): void;
   /** A bug or a disk failure occurred. Nothing may be sent any more. */
   onFatal(error: Error): void;
-  /** The leader needs the large-value transport. The node dispatches `way` with the result. */
+  /** The leader needs the large-value transport. The node dispatches `large-value-transport` with the result. */
   onOpenTransport(): void;
   /** A peer's snapshot has replaced the start of the log. */
   onInstalled(snapshot: Snapshot): void;
@@ -118,7 +118,7 @@ export class Driver {
   readonly #connections = new Map<ConnectionId, ClientPort>();
   readonly #events: Event[] = [];
   #running = false;
-  /** Whether a batch is open (`together`), which defers the follow-up work. */
+  /** Whether a batch is open (`batch`), which defers the follow-up work. */
   #in_batch = false;
   /** Events of the open batch that are not handled yet. */
   #several: Event[] = [];

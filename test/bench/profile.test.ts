@@ -19,16 +19,16 @@ const PROFILE = {
 };
 
 describe('profileSection', () => {
-  let folder: string;
+  let directory: string;
 
   before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-profile-'));
-    await writeFile(join(folder, 'node.cpuprofile'), JSON.stringify(PROFILE));
+    directory = await mkdtemp(join(tmpdir(), 'paxosd-profile-'));
+    await writeFile(join(directory, 'node.cpuprofile'), JSON.stringify(PROFILE));
   });
-  after(() => rm(folder, { recursive: true }));
+  after(() => rm(directory, { recursive: true }));
 
   it('attributes the busy time of a process to its functions', async () => {
-    const { tables } = await profileSection(folder);
+    const { tables } = await profileSection(directory);
     expect(tables[0]?.headings[0]).to.equal('node.cpuprofile: 5 ms busy');
     expect(tables[0]?.rows).to.deep.equal([
       ['work', '60.0 %', '3'],
@@ -37,12 +37,12 @@ describe('profileSection', () => {
   });
 
   it('omits samples from before the load', async () => {
-    const { tables } = await profileSection(folder, 12.5);
+    const { tables } = await profileSection(directory, 12.5);
     expect(tables[0]?.rows).to.deep.equal([['work', '100.0 %', '3']]);
   });
 
   it('lists a process that was idle during the load', async () => {
-    const { tables } = await profileSection(folder, 99);
+    const { tables } = await profileSection(directory, 99);
     expect(tables[0]?.rows).to.deep.equal([]);
   });
 });

@@ -82,14 +82,14 @@ const MAY_IMPORT_TYPES: Readonly<Record<string, readonly string[]>> = {
 /** Imports from a later subdirectory of the same module. */
 function innerViolations(file: string, imports: readonly Import[]): string[] {
   return Object.entries(SUBDIRECTORIES).flatMap(([module, inner]) => {
-    const placeOf = (path: string): number => {
+    const positionOf = (path: string): number => {
       const [first = '', ...rest] = path.slice(module.length + 1).split('/');
       return rest.length === 0 ? inner.length : inner.indexOf(first);
     };
     if (!file.startsWith(`${module}/`)) return [];
-    if (placeOf(file) < 0) return [`${file} is in no known module`];
+    if (positionOf(file) < 0) return [`${file} is in no known module`];
     return imports
-      .filter(({ target }) => target.startsWith(`${module}/`) && placeOf(target) > placeOf(file))
+      .filter(({ target }) => target.startsWith(`${module}/`) && positionOf(target) > positionOf(file))
       .map(({ target }) => `${file} imports ${target}`);
   });
 }

@@ -5,13 +5,13 @@ import { makeKeyFile } from '../../src/keys/key-file.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { PROJECT } from '../support/process.js';
 
-const AS_NOBODY = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'];
+const AS_OTHER_USER = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'];
 const APP = `${PROJECT}dist/test/support/deposits-app.js`;
 
 describe('integration: an application that runs as another user', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
-  const [command = '', ...words] = AS_NOBODY;
+  const [command = '', ...words] = AS_OTHER_USER;
   const isPossible =
     process.getuid?.() === 0 && spawnSync(command, [...words, 'test', '-r', APP]).status === 0;
 
@@ -24,7 +24,7 @@ describe('integration: an application that runs as another user', function () {
       await makeKeyFile(key);
       const start = async (): Promise<void> => {
         const umask = process.umask(0o077);
-        const app = `${AS_NOBODY.join(' ')} '${process.execPath}' '${APP}' 9999 saves`;
+        const app = `${AS_OTHER_USER.join(' ')} '${process.execPath}' '${APP}' 9999 saves`;
         const open = ['--key', key, '--plain', 'all', '--anonymous', 'operate'];
         const saving = ['--snapshot-log-bytes', '1024', '--app-user', 'nobody', '--app', app];
         await node!.start(...open, ...saving).finally(() => process.umask(umask));

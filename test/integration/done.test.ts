@@ -13,29 +13,29 @@ describe('integration: Done', function () {
   describe('in a shared cluster', () => {
     const shared = useSharedCluster(() => ({ nodes: 3, app: TEST_APP }));
     /** Executes a value, and returns its position among all executed values. */
-    const placeOf = async (value: string): Promise<number> =>
+    const entryOfValue = async (value: string): Promise<number> =>
       Number((await shared().client().request(value)).value.replace(`:${value}`, ''));
 
     it('Visher: Done stops a follower cleanly without affecting the cluster, and is not replayed at its restart', async () => {
       const all = shared();
       const { leader, follower } = await all.roles();
-      const before = await placeOf('before');
+      const before = await entryOfValue('before');
       (await all.connect(follower)).send(DONE);
       expect(await follower.process.ended).to.eql({ code: 0, signal: null });
       expect(follower.process.log('done')).to.have.length(1);
-      expect(await placeOf('without it')).to.equal(before + 1);
+      expect(await entryOfValue('without it')).to.equal(before + 1);
       expect((await all.leader()).name).to.equal(leader.name);
 
       await follower.start();
       await all.settled(all.nodes, 2);
       expect(follower.process.log('done')).to.eql([]);
-      expect(await placeOf('with it again')).to.equal(before + 2);
+      expect(await entryOfValue('with it again')).to.equal(before + 2);
     });
 
     it('Visher: Done stops the leader and its application, and another node takes over', async () => {
       const all = shared();
       const leader = await all.leader();
-      const before = await placeOf('before');
+      const before = await entryOfValue('before');
       const { app } = await leader.until('an application', (status) => status.app.state === 'connected');
       const pid = 'pid' in app ? app.pid : undefined;
       expect(pid !== undefined && isAlive(pid)).to.equal(true);
@@ -43,7 +43,7 @@ describe('integration: Done', function () {
       (await all.connect(leader)).send(DONE);
       expect(await leader.process.ended).to.eql({ code: 0, signal: null });
       await gone(pid!);
-      expect(await placeOf('after')).to.equal(before + 1);
+      expect(await entryOfValue('after')).to.equal(before + 1);
       expect((await all.leader()).name).to.not.equal(leader.name);
       await leader.start();
     });

@@ -91,8 +91,8 @@ export class Operator {
     const { checker, counters, schedule, trace, plan } = this.world;
     const { version } = checker.model.responses;
     const leader = nodes.find(({ incarnation }) => incarnation?.state.proposer.term !== undefined);
-    const obstacle = leader?.incarnation?.versioned?.versions.condition?.text;
-    if (lacking_ms < TIMEOUT_MS || leader === undefined || obstacle === undefined) return;
+    const reason = leader?.incarnation?.versioned?.versions.condition?.text;
+    if (lacking_ms < TIMEOUT_MS || leader === undefined || reason === undefined) return;
     const { voters } = leader.incarnation?.state.learner.membership ?? {};
     const here = nodes.filter(
       ({ incarnation, self }) => incarnation !== undefined && voters?.includes(self) === true,
@@ -108,13 +108,13 @@ export class Operator {
       JSON.stringify(plan.versions?.rules[each]),
     );
     mustHold(
-      own !== active || !obstacle.includes('diverges at entry'),
+      own !== active || !reason.includes('diverges at entry'),
       'liveness',
-      () => `node ${leader.index} reports a false divergence: ${obstacle}`,
+      () => `node ${leader.index} reports a false divergence: ${reason}`,
     );
-    trace.note('operator', leader.index, obstacle);
+    trace.note('operator', leader.index, reason);
     this.acted_ms = schedule.now_ms;
-    const [, wrong] = /paxosd rewrite (\d+)\)?$/.exec(obstacle) ?? [];
+    const [, wrong] = /paxosd rewrite (\d+)\)?$/.exec(reason) ?? [];
     // In half of the cases the old version is no longer available.
     if (wrong !== undefined && Number(wrong) % 2 === 0) {
       counters.add('operator voided responses');

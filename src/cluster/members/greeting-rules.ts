@@ -18,7 +18,7 @@ export interface GreetingContext extends Origin {
   /** Looks up a member in the logged membership. */
   readonly memberOf: (agent: AgentIndex) => Member | undefined;
   /**
-   * The ID of this node's journal. `life` identifies this incarnation, and `began` is the journal's batch
+   * The ID of this node's journal. `incarnation` identifies this incarnation, and `began` is the journal's batch
    * count at its start.
    */
   readonly journal: string;

@@ -33,7 +33,7 @@ export interface WalOverlay {
   readonly page_size: number;
   /** The number of pages in the database. */
   readonly size: number;
-  readonly frameOf: (page: number) => number | undefined;
+  readonly latestFrame: (page: number) => number | undefined;
 }
 
 /** Yields the database in blocks, as a full checkpoint would leave the main file. The buffer is reused. */
@@ -67,12 +67,17 @@ async function* blocksOf(path: string, overlay: WalOverlay | undefined): AsyncGe
 function overlayOf(committed: CommittedFrames | undefined): WalOverlay | undefined {
   if (committed === undefined) return undefined;
   const latest = new Map(committed.pages.map((page, i) => [page, i + 1]));
-  return { page_size: committed.page_size, size: committed.size, frameOf: (page) => latest.get(page) };
+  return { page_size: committed.page_size, size: committed.size, latestFrame: (page) => latest.get(page) };
 }
 
-function applyOverlay({ page_size, frameOf }: WalOverlay, wal: number, block: Buffer, offset: number): void {
+function applyOverlay(
+  { page_size, latestFrame }: WalOverlay,
+  wal: number,
+  block: Buffer,
+  offset: number,
+): void {
   for (let at = 0; at < block.length; at += page_size) {
-    const frame = frameOf((offset + at) / page_size + 1);
+    const frame = latestFrame((offset + at) / page_size + 1);
     if (frame !== undefined)
       readSync(wal, block, at, page_size, frameOffset(frame, page_size) + FRAME_HEADER_BYTES);
   }

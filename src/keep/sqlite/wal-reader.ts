@@ -233,11 +233,11 @@ export class WalReader {
   /** The confirmed state as readers see it. They take checkpointed pages from the main file. */
   get #overlay(): WalOverlay {
     const [frames, { salts, copied }, page_size] = [this.#frames, this.#files.index, this.#pageSize];
-    const frameOf = (page: number): number | undefined => {
+    const latestFrame = (page: number): number | undefined => {
       const frame = salts === frames.salts ? (frames.latestOf(page, frames.count) ?? 0) : 0;
       return frame > copied ? frame : undefined;
     };
-    return { page_size, size: (this.#length ?? 0) / page_size, frameOf };
+    return { page_size, size: (this.#length ?? 0) / page_size, latestFrame };
   }
 
   /** Whether a commit through the wal-index has ended the search for hidden commits. */

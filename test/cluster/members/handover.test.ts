@@ -9,7 +9,7 @@ describe('a leader whose application cannot respond', () => {
   function successorsAfter(
     ms: number,
     own_problem: string | undefined,
-    unfit: readonly (string | undefined)[],
+    ineligible: readonly (string | undefined)[],
   ): number[] {
     const successors: number[] = [];
     let now_ms = 0;
@@ -19,7 +19,7 @@ describe('a leader whose application cannot respond', () => {
       peers: {
         peerState: (peer) => ({
           ...{ refusal: undefined, is_present: true, idle_ms: peer, behind: 0, release: '0.3.0' },
-          ineligible: readCondition(unfit[peer - 1] ?? '', undefined),
+          ineligible: readCondition(ineligible[peer - 1] ?? '', undefined),
           version: undefined,
         }),
         greetAll: () => undefined,

@@ -36,10 +36,10 @@ describe('keep, directory: patterns that match SQLite journals', () => {
 
   it('cause one warning, unless the databases are ignored too or the match is accidental', () => {
     expect(journalPatterns(['*.db', '*.db-*', 'cache-*', 'log/**'])).to.deep.equal([]);
-    const { path, replica_dir: folder } = newPair().primary;
+    const { path, replica_dir: directory } = newPair().primary;
     const logged: string[] = [];
     const log = (_level: string, code: string): unknown => logged.push(code);
-    const options = { path, folder, databases: [], patterns: ['*.sqlite3-*'], log };
+    const options = { path, directory, databases: [], patterns: ['*.sqlite3-*'], log };
     const node = new KeptDirectory(options as unknown as KeptDirectoryOptions);
     expect([node.check(), node.check(), logged]).to.deep.equal([undefined, undefined, ['keep-ignore']]);
   });

@@ -72,18 +72,18 @@ function programView(log: string): unknown[] {
 /** A running test program. */
 class Peer {
   port = 0;
-  #folder = '';
+  #directory = '';
   #processes: Program[] = [];
 
   async start({ install, name }: PeerProgram): Promise<void> {
-    const folder = (this.#folder = await mkdtemp(join(tmpdir(), 'paxosd-peer-')));
-    await writeFile(join(folder, 'small'), 'small body');
-    await writeFile(join(folder, 'large'), Buffer.alloc(8 << 20, '0123456789'));
+    const directory = (this.#directory = await mkdtemp(join(tmpdir(), 'paxosd-peer-')));
+    await writeFile(join(directory, 'small'), 'small body');
+    await writeFile(join(directory, 'large'), Buffer.alloc(8 << 20, '0123456789'));
     const [port = 0, inner = 0] = await freePorts(2);
-    const commands = await install(folder, port, inner);
+    const commands = await install(directory, port, inner);
     this.port = port;
     this.#processes = commands.map(
-      (command) => new Program(name, command, { cwd: folder, env: { HOME: folder } }),
+      (command) => new Program(name, command, { cwd: directory, env: { HOME: directory } }),
     );
     for (const one of [port, inner].slice(0, commands.length))
       await eventually(`${name} to listen`, async () => (await isListening(local(one))) || undefined, {
@@ -93,27 +93,27 @@ class Peer {
 
   async stop(): Promise<void> {
     await Promise.all(this.#processes.map((one) => one.end('SIGTERM')));
-    await rm(this.#folder, { recursive: true, force: true });
+    await rm(this.#directory, { recursive: true, force: true });
   }
 
   /** Runs a client, and returns the views of both sides. */
   async observe(run: () => Promise<string>): Promise<{ client: string; program: unknown[] }> {
-    const log = join(this.#folder, 'requests.jsonl');
-    await rm(join(this.#folder, 'released'), { force: true });
+    const log = join(this.#directory, 'requests.jsonl');
+    await rm(join(this.#directory, 'released'), { force: true });
     await writeFile(log, '');
     return { client: clientView(await run()), program: programView(await readFile(log, 'utf8')) };
   }
 
   /** A stream continues only after the client has received its beginning, so buffering fails the test. */
   release(): Promise<void> {
-    return writeFile(join(this.#folder, 'released'), '');
+    return writeFile(join(this.#directory, 'released'), '');
   }
 
   async curl(port: number, words: readonly string[]): Promise<string> {
     const urls = words.map((word) => (word.startsWith('/') ? `http://127.0.0.1:${port}${word}` : word));
-    const env = { HOME: this.#folder, no_proxy: '*' };
+    const env = { HOME: this.#directory, no_proxy: '*' };
     const command = ['curl', '--disable', '--silent', '--include', '--no-buffer', '--globoff', ...urls];
-    const curl = new Program('curl', command, { cwd: this.#folder, env });
+    const curl = new Program('curl', command, { cwd: this.#directory, env });
     try {
       if (words.includes('/stream')) {
         await curl.until('the first event', () => curl.stdout.includes('first') || undefined);

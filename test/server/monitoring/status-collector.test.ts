@@ -306,12 +306,16 @@ describe('monitoring: StatusCollector', () => {
   });
 
   it('reports nodes of another cluster, and adds --as to commands if the cluster has a key', async () => {
-    const neighbours = ['10.0.0.9:7001', '10.0.0.8:7001'].map((address) => ({
+    const foreign_nodes = ['10.0.0.9:7001', '10.0.0.8:7001'].map((address) => ({
       address,
       belongs_to: 'another cluster',
     }));
     const [change, waits_for] = ['member 4 is joining', 'it copies the log'];
-    const { troubles } = await collectorWith({}, { neighbours, change, waits_for }, true).collect();
+    const { troubles } = await collectorWith(
+      {},
+      { neighbours: foreign_nodes, change, waits_for },
+      true,
+    ).collect();
     expect(troubles[0]?.text).to.equal(
       '10.0.0.8:7001 and 10.0.0.9:7001 treat node 1 as a member of another cluster.',
     );

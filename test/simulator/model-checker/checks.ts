@@ -40,16 +40,16 @@ export class Checks {
   ) {}
 
   check(cores: ArrayLike<number>, sets: ArrayLike<number>): Verdict {
-    let facts = 0;
+    let observations = 0;
     let claims = 0;
     for (let i = 0; i < this.bounds.agents; i++) {
-      facts = this.#combine(facts, this.sets.facts(sets[i] as number));
+      observations = this.#combine(observations, this.sets.observations(sets[i] as number));
       claims = this.#combine(claims, this.cores.claims(cores[i] as number));
     }
-    const known = this.#known.get(facts, claims);
+    const known = this.#known.get(observations, claims);
     if (known >= 0) return this.#verdicts[known] as Verdict;
     const verdict = this.#check(cores, sets);
-    this.#known.set(facts, claims, this.#verdicts.length);
+    this.#known.set(observations, claims, this.#verdicts.length);
     this.#verdicts.push(verdict);
     return verdict;
   }
@@ -70,7 +70,7 @@ export class Checks {
     const terms: Term[] = [];
     const { agents, voters: first } = this.bounds;
     for (let i = 0; i < agents; i++) {
-      for (const id of this.sets.members(this.sets.facts(sets[i] as number))) {
+      for (const id of this.sets.members(this.sets.observations(sets[i] as number))) {
         const item = this.items.get(id);
         if (item.kind === 'proposal') proposals.push(item);
         if (item.kind === 'notice') notices.push(item);

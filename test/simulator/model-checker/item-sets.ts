@@ -32,7 +32,7 @@ export class ItemSets {
   readonly #unprobed = new Map<number, number>();
   /** The subset addressed to agent `to`, at index set × agents + to; −1 until computed. */
   #addressed: Int32Array;
-  #facts: Int32Array;
+  #observations: Int32Array;
   #known: Int32Array;
   /** Bit `to` is set if the set contains replies to that agent; −1 until computed. */
   #replies: Int32Array;
@@ -42,7 +42,7 @@ export class ItemSets {
     private readonly agents: number,
   ) {
     this.#addressed = new Int32Array(1024 * agents).fill(-1);
-    this.#facts = new Int32Array(1024).fill(-1);
+    this.#observations = new Int32Array(1024).fill(-1);
     this.#known = new Int32Array(1024).fill(-1);
     this.#replies = new Int32Array(1024).fill(-1);
   }
@@ -63,7 +63,7 @@ export class ItemSets {
     const id = this.#members.length;
     this.#members.push(members);
     this.#ids.set(key, id);
-    if (id >= this.#facts.length) this.#grow();
+    if (id >= this.#observations.length) this.#grow();
     return id;
   }
 
@@ -74,7 +74,7 @@ export class ItemSets {
       return larger;
     };
     this.#addressed = twice(this.#addressed);
-    this.#facts = twice(this.#facts);
+    this.#observations = twice(this.#observations);
     this.#known = twice(this.#known);
     this.#replies = twice(this.#replies);
   }
@@ -103,11 +103,11 @@ export class ItemSets {
   }
 
   /** The items that only the checks read. */
-  facts(set: number): number {
-    const known = this.#facts[set] as number;
+  observations(set: number): number {
+    const known = this.#observations[set] as number;
     if (known >= 0) return known;
     const result = this.#select(set, (id) => !isAddressed(this.table.get(id)));
-    this.#facts[set] = result;
+    this.#observations[set] = result;
     return result;
   }
 

@@ -300,9 +300,10 @@ export class ModelChecker {
     const leaders = this.#leaders();
     if (leaders > 1) this.sometimes.two_leaders++;
     if (this.bounds.snapshots) this.#countCuts(this.#at_core[j] as number, core);
-    const newFacts = this.sets.facts(set) !== this.sets.facts(this.#at_set[j] as number);
+    const has_new_observations =
+      this.sets.observations(set) !== this.sets.observations(this.#at_set[j] as number);
     const before = this.cores.claims(this.#at_core[j] as number);
-    if (!newFacts && this.cores.claims(core) === before) return true;
+    if (!has_new_observations && this.cores.claims(core) === before) return true;
     const verdict = this.#checks.check(this.#to_core, this.#to_set);
     this.#countVerdict(verdict);
     if (verdict.broken !== undefined) this.#breakAt(j, core, action, verdict.broken);
@@ -311,10 +312,10 @@ export class ModelChecker {
 
   /** Reuses the unchanged parts of the predecessor without looking them up again. */
   #make(j: number, core: number, set: number, restarts: number): void {
-    const [to_core, to_set, word, facts] = [this.#to_core, this.#to_set, this.#word, this.cores];
+    const [to_core, to_set, word, observations] = [this.#to_core, this.#to_set, this.#word, this.cores];
     const prunes = this.reduction === 'full';
-    const outstanding = facts.outstanding(core);
-    const isOver = prunes && outstanding !== facts.outstanding(this.#at_core[j] as number);
+    const outstanding = observations.outstanding(core);
+    const isOver = prunes && outstanding !== observations.outstanding(this.#at_core[j] as number);
     let kept = set;
     for (let i = 0; i < this.#n; i++) {
       if (i === j) continue;
@@ -324,9 +325,9 @@ export class ModelChecker {
       to_core[i] = other;
       to_set[i] = left;
       word[i] = left === before ? (this.#at_node[i] as number) : this.#node(other, left);
-      if (prunes) kept = this.sets.prune(kept, agentIndex(i), facts.outstanding(other));
+      if (prunes) kept = this.sets.prune(kept, agentIndex(i), observations.outstanding(other));
     }
-    if (prunes && this.bounds.reads && !facts.probes(core)) kept = this.sets.withoutProbes(kept);
+    if (prunes && this.bounds.reads && !observations.probes(core)) kept = this.sets.withoutProbes(kept);
     to_core[j] = core;
     to_set[j] = kept;
     word[j] = this.#node(core, kept);

@@ -15,7 +15,7 @@ export interface DurableSnapshot {
 }
 
 /** How much unflushed data survives a power failure. */
-type Remains = 'nothing' | 'all' | 'beginning' | 'some sectors';
+type SurvivingData = 'nothing' | 'all' | 'beginning' | 'some sectors';
 
 /**
  * A node's disk, which outlives its processes. It tracks the durability of file contents and of names. The
@@ -100,11 +100,11 @@ export class Disk {
     if (!power) return;
     if (this.random.chance(0.5)) this.#names = new Map(this.#durable_names);
     else this.#durable_names = new Map(this.#names);
-    const remains = this.random.pick<Remains>(['nothing', 'all', 'beginning', 'some sectors']);
+    const remains = this.random.pick<SurvivingData>(['nothing', 'all', 'beginning', 'some sectors']);
     for (const file of files) file.losePower(this.#tear(file, remains));
   }
 
-  #tear(file: DiskFile, remains: Remains): (sector: number) => number {
+  #tear(file: DiskFile, remains: SurvivingData): (sector: number) => number {
     switch (remains) {
       case 'nothing':
         return () => 0;

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { MessageType, type Message } from '../../../src/core/types/message.js';
 import { ViolationMonitor } from '../harness/violation-monitor.js';
-import { makeDirectory, removeDirectory } from '../harness/folder.js';
+import { makeDirectory, removeDirectory } from '../harness/directory.js';
 import { pause } from '../harness/inbox.js';
 import { freePorts } from '../harness/ports.js';
 import { LOOPBACK } from '../harness/server.js';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { ViolationMonitor } from '../harness/violation-monitor.js';
-import { makeDirectory, removeDirectory } from '../harness/folder.js';
+import { makeDirectory, removeDirectory } from '../harness/directory.js';
 import { Listener, LOOPBACK } from '../harness/server.js';
 import { fill, Subject } from '../harness/subject.js';
 import { TestConnection } from '../harness/test-connection.js';

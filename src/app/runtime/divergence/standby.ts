@@ -62,7 +62,7 @@ export class Standby {
   #crash: Entry | undefined;
   #confirmed_crash: Entry | undefined;
 
-  /** `told` supplies the digests of the responses that clients received. */
+  /** `sent_responses` supplies the digests of the responses that clients received. */
   constructor(private readonly sent_responses: Pick<SentResponses, 'get'>) {}
 
   /** Call when a standby connects with the state at entry `state`. `reads`: it supports reads. */

@@ -17,7 +17,7 @@ import { AppExchange } from '../../../../src/app/runtime/runner/app-exchange.js'
 import { isOnPath } from '../../../support/process.js';
 
 /** Runs a shell command as an unprivileged user with the strictest umask. */
-function asNobody(line: string, file: string): string {
+function asOtherUser(line: string, file: string): string {
   const words = [
     '--reuid=65534',
     '--regid=65534',
@@ -62,11 +62,11 @@ describe('state files of an application that runs as another user', () => {
       });
       writeFileSync(state!, 'saved');
       const copy = await states.choose();
-      expect(asNobody('cat "$1"', copy!.file)).to.equal('saved');
+      expect(asOtherUser('cat "$1"', copy!.file)).to.equal('saved');
       states.failed(copy!);
       expect(failed).to.deep.equal([state]);
 
-      const save = (line: string) => (file: string) => Promise.resolve(void asNobody(line, file));
+      const save = (line: string) => (file: string) => Promise.resolve(void asOtherUser(line, file));
       await exchange!.receive(state!, save('printf written >"$1"'));
       await exchange!.receive(other!, save('printf moved >"$1.new" && mv "$1.new" "$1"'));
       expect([state, other].map((file) => readFileSync(file!, 'utf8'))).to.deep.equal(['written', 'moved']);

@@ -52,11 +52,11 @@ describe('the owner of a loopback connection', () => {
 
 describe('an application that runs as another user', () => {
   const isRoot = process.getuid?.() === 0;
-  const NOBODY = 65_534;
+  const OTHER_UID = 65_534;
   const CLIENT = `require('node:net').connect(PORT, '127.0.0.1').on('error', () => 0).end('{"type":${MessageType.ClientApp}}\\n')`;
 
   for (const [app_user, expected] of [
-    [String(NOBODY), ['message', 'ended']],
+    [String(OTHER_UID), ['message', 'ended']],
     [undefined, []],
   ] as const) {
     const title = app_user === undefined ? 'is rejected without --app-user' : 'is accepted with --app-user';
@@ -78,8 +78,8 @@ describe('an application that runs as another user', () => {
       const code = CLIENT.replace('PORT', listener.address.port);
       // The process keeps its socket open until the listener closes it, so that its owner can be found.
       const other = spawn(process.execPath, ['-e', code], {
-        uid: NOBODY,
-        gid: NOBODY,
+        uid: OTHER_UID,
+        gid: OTHER_UID,
         cwd: '/',
         stdio: 'ignore',
       });

@@ -21,14 +21,14 @@ export interface PeerProgram {
   readonly name: 'Go' | 'Gunicorn' | 'uWSGI' | 'Node.js' | 'nginx';
   /** The executable that must be on PATH. */
   readonly needs: string;
-  /** Prepares `folder`, and returns the commands to run there. The first listens on `port`, a second on `inner`. */
-  readonly install: (folder: string, port: number, inner: number) => Promise<string[][]>;
+  /** Prepares `directory`, and returns the commands to run there. The first listens on `port`, a second on `inner`. */
+  readonly install: (directory: string, port: number, inner: number) => Promise<string[][]>;
 }
 
 /** nginx serves `/file` and `/early` itself, and passes the other routes to the program for Node.js. */
-function nginxConfiguration(folder: string, port: number, inner: number): string {
+function nginxConfiguration(directory: string, port: number, inner: number): string {
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
-    (name) => `${name}_temp_path ${folder};`,
+    (name) => `${name}_temp_path ${directory};`,
   );
   return `daemon off; master_process off; pid nginx.pid; events {}
 http {
@@ -38,7 +38,7 @@ http {
   server {
     listen 127.0.0.1:${port};
     client_max_body_size 0;
-    location = /file { root ${folder}; gzip on; gzip_types *; }
+    location = /file { root ${directory}; gzip on; gzip_types *; }
     location = /early { client_max_body_size 1; }
     location / {
       proxy_pass http://127.0.0.1:${inner};
@@ -55,19 +55,19 @@ export const PROGRAMS: readonly PeerProgram[] = [
   {
     name: 'Go',
     needs: 'go',
-    async install(folder, port) {
+    async install(directory, port) {
       const env = { GOTOOLCHAIN: 'local', GOPROXY: 'off', CGO_ENABLED: '0' };
       const build = ['go', 'build', '-o', 'server', `${SOURCES}/server.go`];
-      const { code, stderr } = await runToEnd(build, { cwd: folder, env, timeout_ms: 300_000 });
+      const { code, stderr } = await runToEnd(build, { cwd: directory, env, timeout_ms: 300_000 });
       if (code !== 0) throw new Error(`cannot build server.go: ${stderr}`);
-      return [[join(folder, 'server'), `${port}`]];
+      return [[join(directory, 'server'), `${port}`]];
     },
   },
   {
     name: 'Gunicorn',
     needs: 'gunicorn',
-    async install(folder, port) {
-      await copyFile(`${SOURCES}/wsgi.py`, join(folder, 'wsgi.py'));
+    async install(directory, port) {
+      await copyFile(`${SOURCES}/wsgi.py`, join(directory, 'wsgi.py'));
       return [
         ['gunicorn', '--bind', `127.0.0.1:${port}`, '--threads', '16', '--graceful-timeout', '0', 'wsgi'],
       ];
@@ -76,8 +76,8 @@ export const PROGRAMS: readonly PeerProgram[] = [
   {
     name: 'uWSGI',
     needs: 'uwsgi_python3',
-    async install(folder, port) {
-      await copyFile(`${SOURCES}/wsgi.py`, join(folder, 'wsgi.py'));
+    async install(directory, port) {
+      await copyFile(`${SOURCES}/wsgi.py`, join(directory, 'wsgi.py'));
       const flags = ['--threads', '16', '--buffer-size', '32768', '--socket-timeout', '120', '--die-on-term'];
       return [['uwsgi_python3', '--http-socket', `127.0.0.1:${port}`, '--wsgi-file', 'wsgi.py', ...flags]];
     },
@@ -90,11 +90,11 @@ export const PROGRAMS: readonly PeerProgram[] = [
   {
     name: 'nginx',
     needs: 'nginx',
-    async install(folder, port, inner) {
-      await writeFile(join(folder, 'nginx.conf'), nginxConfiguration(folder, port, inner));
-      await writeFile(join(folder, 'file'), '0123456789'.repeat(100_000));
+    async install(directory, port, inner) {
+      await writeFile(join(directory, 'nginx.conf'), nginxConfiguration(directory, port, inner));
+      await writeFile(join(directory, 'file'), '0123456789'.repeat(100_000));
       return [
-        ['nginx', '-p', folder, '-c', 'nginx.conf', '-e', 'stderr'],
+        ['nginx', '-p', directory, '-c', 'nginx.conf', '-e', 'stderr'],
         [process.execPath, NODE_SERVER, `${inner}`],
       ];
     },
