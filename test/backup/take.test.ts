@@ -38,12 +38,12 @@ async function snapshotIn(directory: string): Promise<LogResponse[]> {
   const opened = (await snapshots.open('any', AT))!;
   const parts: LogResponse[] = [];
   for (const file of ['node', 'app'] as const) {
-    for (let offset = 0, isOver = false; !isOver;) {
+    for (let offset = 0, is_over = false; !is_over;) {
       const bytes = await opened.read(file, offset);
       const part = { snapshot: opened.name, file, offset, value: bytes.toString('base64') };
       parts.push({ type: MessageType.LogResponse, request: NO_REQUEST, entry: AT, ...part });
       offset += bytes.length;
-      isOver = bytes.length === 0;
+      is_over = bytes.length === 0;
     }
   }
   await opened.close();

@@ -12,10 +12,10 @@ function withBindMount(own: string, path: string, command: readonly string[]): [
 /** Wraps a language so that its programs see the file `own` at `path`. Requires root on Linux. */
 export function languageWithBindMount(own: string, path: string, language: Language): Language {
   const [command, ...args] = withBindMount(own, path, ['true']);
-  const isPossible = spawnSync(command, args).status === 0;
+  const is_possible = spawnSync(command, args).status === 0;
   return {
     ...language,
-    missing: language.missing ?? (isPossible ? undefined : 'mount namespaces are unavailable'),
+    missing: language.missing ?? (is_possible ? undefined : 'mount namespaces are unavailable'),
     command: (program) => withBindMount(own, path, language.command(program)),
   };
 }

@@ -160,11 +160,11 @@ describe('clients of a cluster with a key', () => {
           const any = company.write('any', `${token}name localhost\n`);
           // Simulates a CA installed in the system bundle, which these runtimes do not read by default.
           const installed = languageWithBindMount(company.path('ca'), BUNDLE, language);
-          const canInstall = installed.missing === undefined && [TYPESCRIPT, JAVA].includes(language);
+          const can_install = installed.missing === undefined && [TYPESCRIPT, JAVA].includes(language);
           for (const [file, env, own] of [
             [named, {}, language],
             [any, trusted, language],
-            ...(canInstall ? [[any, {}, installed] as const] : []),
+            ...(can_install ? [[any, {}, installed] as const] : []),
           ] as const) {
             const program = new RunningProgram(
               own,

@@ -43,7 +43,7 @@ export class FakeConnection {
   readonly #socket: Socket;
   /** Whether the first message, and no other, must carry a token. */
   readonly #requiresToken: boolean;
-  #isAuthenticated = false;
+  #is_authenticated = false;
   /** The type of the message that carried the token. */
   first: unknown;
   /** The token that the client sent. */
@@ -74,7 +74,7 @@ export class FakeConnection {
   }
 
   #take(line: string): void {
-    if (this.#requiresToken && !this.#isAuthenticated) return this.#authenticate(line);
+    if (this.#requiresToken && !this.#is_authenticated) return this.#authenticate(line);
     if (line !== LIVENESS_PROBE) return this.#lines.put(line);
     this.#probes.put(true);
     if (this.isResponsive) this.send(PROBE_RESPONSE);
@@ -86,7 +86,7 @@ export class FakeConnection {
    */
   #authenticate(line: string): void {
     const { token, ...message } = JSON.parse(line) as Record<string, unknown>;
-    this.#isAuthenticated = true;
+    this.#is_authenticated = true;
     this.first = message['type'];
     this.token = typeof token === 'string' ? token : undefined;
     if (message['type'] === 13) this.#take('{"type":11}');

@@ -38,8 +38,8 @@ const text = fc.oneof(
 const escaped = fc.tuple(word, fc.array(fc.boolean(), { minLength: 1 })).map(([text, choices]) => {
   const units = [...Array(text.length).keys()].map((i) => {
     const unit = text.charCodeAt(i);
-    const mustEscape = unit < 0x20 || unit === 0x22 || unit === 0x5c;
-    return mustEscape || choices[i % choices.length] ? `\\u${unit.toString(16).padStart(4, '0')}` : text[i];
+    const must_escape = unit < 0x20 || unit === 0x22 || unit === 0x5c;
+    return must_escape || choices[i % choices.length] ? `\\u${unit.toString(16).padStart(4, '0')}` : text[i];
   });
   return `"${units.join('')}"`;
 });

@@ -33,9 +33,9 @@ for (const { build, block, checks } of [
     for (const args of checks) {
       const title = `passes ${build.tool} ${args[0]}`;
       // rustfmt and clippy are optional components of a Rust toolchain.
-      const isOptional = args[0] === 'fmt' || args[0] === 'clippy';
-      const isMissing = isOptional && spawnSync(build.tool, [args[0], '--version']).status !== 0;
-      (isMissing ? it.skip : it)(isMissing ? `${title} (it is missing)` : title, function () {
+      const is_optional = args[0] === 'fmt' || args[0] === 'clippy';
+      const is_missing = is_optional && spawnSync(build.tool, [args[0], '--version']).status !== 0;
+      (is_missing ? it.skip : it)(is_missing ? `${title} (it is missing)` : title, function () {
         this.timeout(BUILD_TIMEOUT_MS);
         runTool(build, args);
       });

@@ -147,13 +147,13 @@ export function buildExample(config: Build, source: string, into: string): strin
 }
 
 function compiled(config: Build): Language {
-  const isAvailable = spawnSync(config.tool, [config === GO ? 'version' : '--version']).status === 0;
+  const is_available = spawnSync(config.tool, [config === GO ? 'version' : '--version']).status === 0;
   let directory: string | undefined;
   const prepare = (): string => (directory ??= build(config));
   return {
     name: config.name,
     command: (program) => [`${prepare()}/${program}`],
-    missing: isAvailable ? undefined : `${config.tool} is missing`,
+    missing: is_available ? undefined : `${config.tool} is missing`,
     prepare,
   };
 }

@@ -47,9 +47,9 @@ describe('a client with unresponsive nodes', () => {
         return driver.result(name);
       }
 
-      async function acceptAt(node: FakeNode | undefined, isResponsive = true): Promise<FakeConnection> {
+      async function acceptAt(node: FakeNode | undefined, is_responsive = true): Promise<FakeConnection> {
         const connection = await node!.accept();
-        connection.isResponsive = isResponsive;
+        connection.isResponsive = is_responsive;
         return connection;
       }
 

@@ -63,9 +63,9 @@ function receive({ type, request = {}, value = '', leaderaddress = '', leaderpor
   if (type === 10) return onClientConn(request);
   if (type === 8 || (type === 16 && isMutant('error-is-answer'))) return onResponse(request.no, value);
   if (type === 9 && !isMutant('ignores-redirect')) {
-    const isEnough = ++redirects > MAX_REDIRECTS && !isMutant('follows-for-ever');
-    if (isEnough) redirects = 0;
-    const address = isEnough ? nextServer() : `${leaderaddress}:${leaderport}`;
+    const is_enough = ++redirects > MAX_REDIRECTS && !isMutant('follows-for-ever');
+    if (is_enough) redirects = 0;
+    const address = is_enough ? nextServer() : `${leaderaddress}:${leaderport}`;
     setTimeout(() => connectTo(address), PAUSE_MS);
   }
   // A failed request is not retried.
@@ -79,9 +79,9 @@ function connectTo(address: string): void {
   socket.on('data', messageReader(receive));
   socket.on('error', () => undefined);
   socket.on('close', () => setTimeout(() => connectTo(nextServer()), PAUSE_MS));
-  const isLost = isMutant('asks-anew');
+  const is_lost = isMutant('asks-anew');
   if (!isMutant('no-hello'))
-    send({ type: 11, ...(session !== 0 && !isLost && { request: { id: session } }) });
+    send({ type: 11, ...(session !== 0 && !is_lost && { request: { id: session } }) });
 }
 
 connectTo(servers[0] ?? '');

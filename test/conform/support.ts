@@ -66,8 +66,8 @@ export async function expectDetected<Of extends Harness, One extends Check<Of>>(
       const [index, [mutant, check, , part]] = next;
       const [finding] = await run(suiteOf(mutant), { only: [check], jobs: 1 });
       const { outcome, why = '', ...named } = finding!;
-      const isCaught = outcome === 'broken' && why.includes(part);
-      found[index] = [mutant, check, named.clause, isCaught ? part : `${outcome}: ${why}`];
+      const is_caught = outcome === 'broken' && why.includes(part);
+      found[index] = [mutant, check, named.clause, is_caught ? part : `${outcome}: ${why}`];
     }
   };
   await Promise.all(Array.from({ length: JOBS }, work));

@@ -46,8 +46,8 @@ function fillings(line: string): string[] {
   return SAMPLES.flatMap((sample) => fillings(line.replace(/\$\{[^}]*\}/, sample)));
 }
 
-async function faults(lines: readonly string[], isComplete: boolean): Promise<string[]> {
-  const found = await Promise.all([...new Set(lines)].map((line) => usageErrorOf(line, isComplete)));
+async function faults(lines: readonly string[], is_complete: boolean): Promise<string[]> {
+  const found = await Promise.all([...new Set(lines)].map((line) => usageErrorOf(line, is_complete)));
   return found.filter((fault) => fault !== undefined);
 }
 

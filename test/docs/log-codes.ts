@@ -47,8 +47,8 @@ function logCallsOf({ callee, arguments: [first, second, third] }: CallExpressio
       .map((code) => [code, method]);
   }
   if (third === undefined) return [];
-  const isVariable = first?.type === 'Identifier' && first.name === 'level';
-  const levels = isVariable ? ['varies'] : valuesOf(first).filter((level) => LEVELS.includes(level));
+  const is_variable = first?.type === 'Identifier' && first.name === 'level';
+  const levels = is_variable ? ['varies'] : valuesOf(first).filter((level) => LEVELS.includes(level));
   return valuesOf(second).flatMap((code) => levels.map((level): LogCall => [code, level]));
 }
 
@@ -64,9 +64,9 @@ function literalsOfType(programs: readonly Program[], name: string): string[] {
   for (const program of programs) {
     const statement = program.body.find((each) => {
       const declared = each.type === 'ExportNamedDeclaration' ? each.declaration : each;
-      const isType =
+      const is_type =
         declared?.type === 'TSTypeAliasDeclaration' || declared?.type === 'TSInterfaceDeclaration';
-      return isType && declared.id.name === name;
+      return is_type && declared.id.name === name;
     });
     if (statement === undefined) continue;
     new Visitor({

@@ -56,11 +56,11 @@ function metricTable(feature?: Feature): string {
 }
 
 function page(codes: ReadonlyMap<string, readonly string[]>): string {
-  const codeTable = (isDebug: boolean): string =>
+  const codeTable = (is_debug: boolean): string =>
     table(
       ['Code', 'Level', 'Description'],
       [...codes]
-        .filter(([, levels]) => (levels.join() === 'debug') === isDebug)
+        .filter(([, levels]) => (levels.join() === 'debug') === is_debug)
         .map(([code, levels]) => [`\`${code}\``, levels.join(', '), DESCRIPTIONS[code] ?? '']),
     );
   return `# Metrics and log codes

@@ -81,9 +81,9 @@ describe('the tutorials', function () {
   }
 
   for (const { name, tool, env = {}, npm } of some(1, PAGES)) {
-    const isAvailable = isOnPath(tool);
-    (isAvailable ? it : it.skip)(
-      `docs/tutorials/${name}.md, with npm ${npm}${isAvailable ? '' : ` (${tool} is missing)`}`,
+    const is_available = isOnPath(tool);
+    (is_available ? it : it.skip)(
+      `docs/tutorials/${name}.md, with npm ${npm}${is_available ? '' : ` (${tool} is missing)`}`,
       async () => {
         // Reuse the Rust build output of other tests.
         const target = env['CARGO_TARGET_DIR'];

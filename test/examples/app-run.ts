@@ -36,7 +36,7 @@ export class AppRun {
   readonly first: number;
   /** The next entry to deliver. A test may change it. */
   next: number;
-  readonly #hasClock: boolean;
+  readonly #has_clock: boolean;
   #now_ms = Date.UTC(2027, 0, 1);
   #open: PendingAction[] = [];
 
@@ -49,7 +49,7 @@ export class AppRun {
     this.#connection = connection;
     this.first = entry;
     this.next = Math.max(1, entry);
-    this.#hasClock = later;
+    this.#has_clock = later;
   }
 
   /** Starts the application with an `--app` command line. Paths are relative to the project directory. */
@@ -74,7 +74,7 @@ export class AppRun {
   }
 
   async #exchange(message: object): Promise<string> {
-    this.#connection.send({ type: 12, ...message, ...(this.#hasClock && { time_ms: this.#now_ms }) });
+    this.#connection.send({ type: 12, ...message, ...(this.#has_clock && { time_ms: this.#now_ms }) });
     try {
       const {
         value = '',

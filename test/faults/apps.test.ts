@@ -53,8 +53,8 @@ function working(all: Cluster, seen: ReadonlySet<number> = new Set()): Promise<W
     const status = await leader.status();
     last = [status?.role, status?.app];
     const pid = status?.app.state === 'connected' && 'pid' in status.app ? status.app.pid : undefined;
-    const isNew = pid !== undefined && !seen.has(pid);
-    return isNew && status?.role === 'leader' ? { leader, pid } : undefined;
+    const is_new = pid !== undefined && !seen.has(pid);
+    return is_new && status?.role === 'leader' ? { leader, pid } : undefined;
   };
   return eventually('a leader with an application', poll, { timeout_ms: 60_000, seen: () => last });
 }

@@ -71,9 +71,9 @@ class Pool {
   }
 
   pick(random: SeededRandom): Buffer {
-    const isAccepted =
+    const is_accepted =
       this.#rejected.length === 0 || (this.#accepted.length > 0 && random.chance(ACCEPTED_SHARE));
-    return random.pick(isAccepted ? this.#accepted : this.#rejected);
+    return random.pick(is_accepted ? this.#accepted : this.#rejected);
   }
 
   /** Adds an input to the pool if its outcome is new. */

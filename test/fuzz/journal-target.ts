@@ -117,10 +117,11 @@ function snapshot(storage: MemoryStorage): string {
 
 /** Checks that the error names the file, and the offset if a segment is corrupt. */
 function checkRefusal({ code, file, offset, message }: JournalError): Outcome {
-  const isNamed = file !== undefined && message.includes(file);
+  const is_named = file !== undefined && message.includes(file);
   const namesOffset = code !== 'corrupt' || offset === undefined || message.includes(`offset ${offset}`);
-  const hasOffset = code !== 'corrupt' || offset !== undefined || !/\.log$/.test(file ?? '');
-  if (!isNamed || !namesOffset || !hasOffset) throw new Finding('an error lacks the file or offset', message);
+  const has_offset = code !== 'corrupt' || offset !== undefined || !/\.log$/.test(file ?? '');
+  if (!is_named || !namesOffset || !has_offset)
+    throw new Finding('an error lacks the file or offset', message);
   return {
     codes: [`refused: ${code}`],
     signature: message.replace(/[0-9a-f]+/g, '#').slice(0, 160),
@@ -144,16 +145,16 @@ async function run(bytes: Buffer): Promise<Outcome> {
     if (snapshot(storage) !== before) throw new Finding('a rejected journal was modified', once.message);
     return checkRefusal(once);
   }
-  const isForged = edits.some(({ op }) => op === 'forge');
-  if (!isForged && !startsWith(records, once)) {
+  const is_forged = edits.some(({ op }) => op === 'forge');
+  if (!is_forged && !startsWith(records, once)) {
     throw new Finding('the recovered records differ from the written ones', JSON.stringify(once));
   }
   const after = snapshot(storage);
   const twice = await open(storage);
   if (twice instanceof JournalError) throw new Finding('the second recovery fails', twice.message);
-  const isSame = JSON.stringify(once) === JSON.stringify(twice) && snapshot(storage) === after;
-  if (!isSame) throw new Finding('recovery is not idempotent', JSON.stringify({ once, twice }));
-  const kept = isForged ? 'forged' : once.length === records.length ? 'complete' : 'cut';
+  const is_same = JSON.stringify(once) === JSON.stringify(twice) && snapshot(storage) === after;
+  if (!is_same) throw new Finding('recovery is not idempotent', JSON.stringify({ once, twice }));
+  const kept = is_forged ? 'forged' : once.length === records.length ? 'complete' : 'cut';
   return { codes: [`booted: ${kept}`], signature: `booted ${base} ${kept} ${once.length}`, isAccepted: true };
 }
 

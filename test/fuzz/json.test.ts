@@ -91,10 +91,10 @@ describe('fuzz: RFC 8259 conformance (rows 70, 71 and 72)', () => {
     for (const one of cases) {
       const bytes = within('{"type":11,"unknown":', one, '}');
       // A raw newline is white space in JSON, but it ends a message.
-      const isAccepted = one.verdict !== 'n' && depth(one) < MAX_NESTING && !one.bytes.includes(0x0a);
+      const is_accepted = one.verdict !== 'n' && depth(one) < MAX_NESTING && !one.bytes.includes(0x0a);
       // Over TCP a message can end at its closing brace, before the invalid part.
-      expect(asDatagram(bytes), one.name).to.match(isAccepted ? /^taken$/ : /^malformed$/);
-      expect(asStream(bytes), one.name).to.match(isAccepted ? /^taken$/ : /(^|,)malformed(,|$)/);
+      expect(asDatagram(bytes), one.name).to.match(is_accepted ? /^taken$/ : /^malformed$/);
+      expect(asStream(bytes), one.name).to.match(is_accepted ? /^taken$/ : /(^|,)malformed(,|$)/);
     }
   });
 
@@ -116,8 +116,8 @@ describe('fuzz: RFC 8259 conformance (rows 70, 71 and 72)', () => {
     for (const one of cases) {
       const value = parsed(one);
       const decoded = decodeMessage(within('{"type":7,"request":{"no":', one, '}}').toString('utf8'));
-      const isAccepted = typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
-      expect(decoded.ok, one.name).to.equal(isAccepted);
+      const is_accepted = typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
+      expect(decoded.ok, one.name).to.equal(is_accepted);
       if (decoded.ok) expect(decoded.message).to.have.nested.property('request.no', Number(value) + 0);
     }
   });
@@ -125,11 +125,11 @@ describe('fuzz: RFC 8259 conformance (rows 70, 71 and 72)', () => {
   it('accepts a text as a message only if it is an object within the nesting limit', () => {
     for (const one of cases) {
       const value = parsed(one);
-      const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
-      const isAccepted = isObject && depth(one) <= MAX_NESTING;
+      const is_object = typeof value === 'object' && value !== null && !Array.isArray(value);
+      const is_accepted = is_object && depth(one) <= MAX_NESTING;
       const decoded = decodeMessage(one.bytes.toString('utf8'));
       if (splitDatagram(one.bytes).ok || one.verdict !== 'n')
-        expect(decoded.ok, one.name).to.equal(isAccepted);
+        expect(decoded.ok, one.name).to.equal(is_accepted);
       asStream(one.bytes);
     }
   });

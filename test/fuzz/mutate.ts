@@ -88,11 +88,11 @@ function blowUp(bytes: Buffer, _other: Buffer, random: SeededRandom): Buffer {
 /** Replaces a number or a string with another token. */
 function replaceToken(bytes: Buffer, _other: Buffer, random: SeededRandom): Buffer {
   const text = bytes.toString('latin1');
-  const isNumber = random.chance(0.6);
-  const found = [...text.matchAll(isNumber ? /-?\d+/g : /"[^"]*"/g)];
+  const is_number = random.chance(0.6);
+  const found = [...text.matchAll(is_number ? /-?\d+/g : /"[^"]*"/g)];
   if (found.length === 0) return bytes;
   const { 0: token, index } = random.pick(found);
-  const put = isNumber ? Buffer.from(random.pick(NUMBERS)) : random.pick(BYTE_TOKENS);
+  const put = is_number ? Buffer.from(random.pick(NUMBERS)) : random.pick(BYTE_TOKENS);
   return splice(bytes, index, token.length, put);
 }
 

@@ -96,14 +96,14 @@ export function checkText(text: string): Outcome {
   const decoded = decodeMessage(text);
   const bytes = Buffer.from(text);
   const late = new InputReader().read(bytes, 0, bytes.length);
-  const isSame = late === undefined || (decoded.ok && textOf(late) === textOf(decoded.message));
-  must(isSame, 'the fast path disagrees with the codec', () => textOf([text, decoded, late]));
+  const is_same = late === undefined || (decoded.ok && textOf(late) === textOf(decoded.message));
+  must(is_same, 'the fast path disagrees with the codec', () => textOf([text, decoded, late]));
   if (!decoded.ok) return checkRefusal(decoded);
   const parsed = parse(text);
   must(parsed !== undefined, 'invalid JSON is accepted', () => textOf(text));
   const { value } = parsed;
-  const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
-  must(isObject, 'a non-object is accepted', () => textOf(text));
+  const is_object = typeof value === 'object' && value !== null && !Array.isArray(value);
+  must(is_object, 'a non-object is accepted', () => textOf(text));
   must(depthOf(value) <= MAX_NESTING, 'excessive nesting is accepted', () => textOf(text));
   const { message, from } = decoded;
   for (const [name, is] of Object.entries(message as unknown as Fields)) {
@@ -124,8 +124,8 @@ export function checkText(text: string): Outcome {
 }
 
 function checkRefusal({ code, text }: Extract<Decoded, { ok: false }>): Outcome {
-  const isPlain = PRINTABLE.test(text) && text.length <= MAX_REFUSAL_LENGTH;
-  must(isPlain, 'an error text is unprintable or too long', () => textOf(text));
+  const is_plain = PRINTABLE.test(text) && text.length <= MAX_REFUSAL_LENGTH;
+  must(is_plain, 'an error text is unprintable or too long', () => textOf(text));
   return {
     codes: [code],
     signature: `${code} ${text.replace(/"(?:[^"\\]|\\.)*"|-?\d+/g, '#').slice(0, 80)}`,

@@ -12,10 +12,10 @@ describe('integration: an application that runs as another user', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
   const [command = '', ...words] = AS_OTHER_USER;
-  const isPossible =
+  const is_possible =
     process.getuid?.() === 0 && spawnSync(command, [...words, 'test', '-r', APP]).status === 0;
 
-  (isPossible ? it : it.skip)(
+  (is_possible ? it : it.skip)(
     'saves and loads snapshots without access to the files of the node (as root)',
     async () => {
       const all = await cluster({ nodes: 1, starting: [] });

@@ -153,17 +153,17 @@ describe(`integration: every language${note}`, function () {
     const execute = async (request: KvRequest): Promise<string> =>
       (await client.request(encodeKvRequest(request))).value;
     const put = (value: string): Promise<string> => execute({ op: 'put', key: 'latest', value });
-    const is_active = ({ name }: Language): Promise<unknown> =>
+    const isActive = ({ name }: Language): Promise<unknown> =>
       Promise.all(all.nodes.map((node) => node.until(name, ({ deciding: active }) => active === name)));
     await put(first!.name);
-    await is_active(first!);
+    await isActive(first!);
     for (const [i, language] of others.entries()) {
       const { leader, followers } = await all.roles();
       for (const node of [...followers, leader]) {
         await node.process.end('SIGTERM');
         await node.start(...versionOf(language));
       }
-      await is_active(language);
+      await isActive(language);
       const latest = await execute({ op: 'get', key: 'latest' });
       expect(latest, `the initial state of ${language.name}`).to.equal(
         `{"ok":true,"value":"${here[i]!.name}"}`,

@@ -15,8 +15,8 @@ function readiness(node: TestNode, reason: RegExp | undefined): Promise<unknown>
   const poll = async (): Promise<true | undefined> => {
     const { status, body } = await node.get('/readyz');
     last = { status, body };
-    const isMeant = reason === undefined ? status === 200 : reason.test(String(body['reason']));
-    return isMeant && status === (reason === undefined ? 200 : 503) ? true : undefined;
+    const is_meant = reason === undefined ? status === 200 : reason.test(String(body['reason']));
+    return is_meant && status === (reason === undefined ? 200 : 503) ? true : undefined;
   };
   return eventually(`${node.name} to be ${reason?.source ?? 'ready'}`, poll, { seen: () => last });
 }

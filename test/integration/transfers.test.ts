@@ -101,13 +101,13 @@ describe('integration: snapshot transfers to a lagging node', function () {
       const resumed = await away.process.logged('snapshot-resumed');
       expect(resumed['bytes']).to.be.within(received, STATE_BYTES);
       // Every commit now needs the receiver's vote.
-      let isOver = false;
-      const load = logUntil(all, () => isOver);
+      let is_over = false;
+      const load = logUntil(all, () => is_over);
       await untilReceived(away, Number(resumed['bytes']) + MIB);
       await other.start();
       expect(countOf(away, 'snapshot-received')).to.equal(0);
       await leader.kill();
-      isOver = true;
+      is_over = true;
       await load;
       await away.process.logged('snapshot-received');
       expect(countOf(away, 'snapshot-coming'), 'restarted transfers').to.equal(0);

@@ -50,7 +50,7 @@ const RECORD: fc.Arbitrary<JournalRecord> = fc
     VALUES,
     fc.integer({ min: 1, max: 9 }),
   )
-  .map(([n, isAccepted, value, at]) => (isAccepted ? accepted(n, value, at) : learnt(n, value)));
+  .map(([n, is_accepted, value, at]) => (is_accepted ? accepted(n, value, at) : learnt(n, value)));
 
 describe('entry index', () => {
   it('finds the latest record of each entry, for any write order', async () => {

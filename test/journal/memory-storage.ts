@@ -190,11 +190,11 @@ export class MemoryStorage implements Storage {
   }
 
   private file(path: string, inode: Inode): StorageFile {
-    let isClosed = false;
+    let is_closed = false;
     this.open_files.push(path);
     /** After a close, the descriptor may belong to another file. */
     const requireOpen = (): void => {
-      if (isClosed) throw systemError('EBADF', path);
+      if (is_closed) throw systemError('EBADF', path);
     };
     const flush = async (operation: 'datasync' | 'sync'): Promise<void> => {
       await this.flush(operation, path, inode);
@@ -220,8 +220,8 @@ export class MemoryStorage implements Storage {
       datasync: () => flush('datasync'),
       sync: () => flush('sync'),
       close: () => {
-        if (isClosed) return Promise.reject(systemError('EBADF', path));
-        isClosed = true;
+        if (is_closed) return Promise.reject(systemError('EBADF', path));
+        is_closed = true;
         this.open_files.splice(this.open_files.indexOf(path), 1);
         return Promise.resolve();
       },

@@ -90,12 +90,12 @@ export async function runChain(
       epoch.kill(Math.floor(draw() * WRITERS));
       chain.kills++;
     }
-    const isGraceful = isDone() || draw() < 0.5;
-    await epoch.end(isGraceful);
+    const is_graceful = isDone() || draw() < 0.5;
+    await epoch.end(is_graceful);
     chain.epochs++;
     chain.changes += replicated.changes;
     chain.bytes += replicated.bytes;
-    if (isGraceful) {
+    if (is_graceful) {
       await replicated.expectEqual(program);
       chain.equal++;
     } else replicated.close();

@@ -22,8 +22,8 @@ class Log {
     this.most = Math.max(this.most, ++this.waiting);
     // Most values arrive in the order in which they were sent.
     if (this.random.next() < 0.1) for (let i = 0; i < 3; i++) await turn();
-    const isLost = this.random.next() < 0.05;
-    const { epochs, answer, action } = isLost
+    const is_lost = this.random.next() < 0.05;
+    const { epochs, answer, action } = is_lost
       ? { epochs: this.#epochs, answer: undefined, action: undefined }
       : applyEntry(this.#epochs, text, SESSION);
     this.#epochs = epochs;

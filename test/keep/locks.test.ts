@@ -20,12 +20,12 @@ describe('keep, the locks on a replicated database', () => {
     // The checkpoint has started once other writers are locked out.
     await eventually('a checkpoint', async () => {
       const no_wait = { name: 'hasty', timeout_s: 0 };
-      const isLocked = await program.run(path, 'begin immediate', no_wait).then(
+      const is_locked = await program.run(path, 'begin immediate', no_wait).then(
         () => false,
         () => true,
       );
-      if (!isLocked) await program.run(path, 'rollback', no_wait);
-      return isLocked || undefined;
+      if (!is_locked) await program.run(path, 'rollback', no_wait);
+      return is_locked || undefined;
     });
     await program.close(path, 'hasty');
     const step = (read: number, is_logged: boolean): boolean => {

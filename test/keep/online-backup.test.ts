@@ -43,10 +43,10 @@ describe('keep, an online backup of a database', () => {
     const rows = 'with recursive k(i) as (select 1 union all select i + 1 from k where i < 500)';
     await program.run(path, `${rows} insert into t select i, 0, randomblob(1000) from k`);
     const writer = sqlite.another();
-    let isOver = false;
+    let is_over = false;
     let written = 0;
     const write = async (): Promise<void> => {
-      for (; !isOver; written++) await writer.run(path, 'update t set n = n + 1');
+      for (; !is_over; written++) await writer.run(path, 'update t set n = n + 1');
     };
     const copy = async (): Promise<void> => {
       for (let i = 0; i < 5; i++) {
@@ -60,7 +60,7 @@ describe('keep, an online backup of a database', () => {
         expect(await program.run(target, 'pragma integrity_check')).to.deep.equal([['ok']]);
         await program.close(target);
       }
-      isOver = true;
+      is_over = true;
     };
     await Promise.all([write(), copy()]);
     await writer.close(path);

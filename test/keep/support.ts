@@ -92,8 +92,8 @@ export class SqlProgram {
   }
 
   async kill(): Promise<void> {
-    const isOver = this.#child.exitCode !== null || this.#child.signalCode !== null;
-    const over = isOver ? undefined : new Promise((resolve) => this.#child.once('close', resolve));
+    const is_over = this.#child.exitCode !== null || this.#child.signalCode !== null;
+    const over = is_over ? undefined : new Promise((resolve) => this.#child.once('close', resolve));
     this.#child.kill('SIGKILL');
     await over;
   }

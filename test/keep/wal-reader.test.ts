@@ -179,16 +179,16 @@ describe('keep, the WAL reader', () => {
     const replicated = await ReplicatedDatabase.initial(path);
     replicated.ship();
     const writer = sqlite.another();
-    let isOver = false;
+    let is_over = false;
     const write = async (): Promise<void> => {
-      while (!isOver) await writer.run(path, 'insert into t (v) values (randomblob(100))');
+      while (!is_over) await writer.run(path, 'insert into t (v) values (randomblob(100))');
     };
     const checkpoint = async (): Promise<void> => {
       for (const mode of ['full', 'restart', 'truncate', 'full', 'restart', 'truncate']) {
         const [row = []] = await sqlite.program.run(path, `pragma wal_checkpoint(${mode})`);
         expect(row[0], `${mode} was busy`).to.equal(0);
       }
-      isOver = true;
+      is_over = true;
     };
     await replicated.shipWhile(Promise.all([write(), checkpoint()]));
     await writer.close(path);

@@ -65,7 +65,7 @@ describe('keys, certificates', () => {
   it("lets a client verify a node with only its credentials file, and reject another cluster's node", async () => {
     const ring = newKeyring(2);
     const ca = credentialsFile(ring, { name: 'billing', role: 'read', ends_s: 0 });
-    for (const [signer, isRight] of [
+    for (const [signer, is_right] of [
       [ring.keys[0], true],
       [ring.keys[1]!, true],
       [newKey(), false],
@@ -79,7 +79,7 @@ describe('keys, certificates', () => {
         () => true,
         () => false,
       );
-      expect(trusts).to.equal(isRight);
+      expect(trusts).to.equal(is_right);
       client.destroy();
     }
   });

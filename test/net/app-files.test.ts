@@ -21,7 +21,7 @@ const outcome = (promise: Promise<unknown>): Promise<string> =>
 describe('net, saving and loading application state (spec.md, "Snapshots")', () => {
   it('requests a save exactly when the stream reaches the entry', async () => {
     const busy: boolean[] = [];
-    const files = new AppFiles((isBusy) => busy.push(isBusy));
+    const files = new AppFiles((is_busy) => busy.push(is_busy));
     const saved = outcome(files.save(entry(7), '/s'));
     expect(files.due(entry(6))).to.equal(undefined);
     expect(files.busy).to.equal(undefined);

@@ -163,11 +163,11 @@ describe('log readers on a port (spec.md, "Applications")', () => {
 
   it("holds the application's registration until its version is known, and streams to other readers meanwhile", async () => {
     let resolveVersion: (() => void) | undefined;
-    let isKnown = false;
+    let is_known = false;
     const known = new Promise<void>((resolve) => (resolveVersion = resolve)).then(
-      () => void (isKnown = true),
+      () => void (is_known = true),
     );
-    const { readers, events } = fixture({ until: () => (isKnown ? undefined : known) });
+    const { readers, events } = fixture({ until: () => (is_known ? undefined : known) });
     const [gone, app, reader] = [1, 2, 3].map((n) => new Connection(n));
     readers.handle(gone!, clientApp());
     readers.closed(gone!.id);

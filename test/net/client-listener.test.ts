@@ -214,7 +214,7 @@ describe('net: TCP for clients', () => {
     it('measures buffered output in bytes, not characters', async () => {
       const max_buffered_bytes = 100_000;
       const { connect, messages, refused } = await open({ limits: { max_buffered_bytes } });
-      for (const [value, isCut] of [
+      for (const [value, is_cut] of [
         ['x'.repeat(60_000), false],
         ['漢'.repeat(60_000), true],
       ] as const) {
@@ -224,7 +224,7 @@ describe('net: TCP for clients', () => {
         connection.send(response(1, value));
         expect(connection.open).to.equal(true);
         connection.flush();
-        expect(connection.open).to.equal(!isCut);
+        expect(connection.open).to.equal(!is_cut);
       }
       expect(await refused.next()).to.equal('slow-reader');
     });

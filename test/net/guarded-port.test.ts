@@ -243,9 +243,9 @@ describe('a port with a cluster key', () => {
 
   it('serves a client during a flood of unauthenticated connections', async () => {
     const { listener, guard } = await open({}, { limits: { max_connections: 200 } });
-    let isOver = false;
+    let is_over = false;
     const flood = async (): Promise<void> => {
-      while (!isOver) {
+      while (!is_over) {
         const socket = await call.tcp(listener.address);
         socket.write(Buffer.from([0x16, 3, 1]));
       }
@@ -254,7 +254,7 @@ describe('a port with a cluster key', () => {
     await Promise.all(Array.from({ length: 500 }, () => call.tcp(listener.address)));
     const client = await call.tls(listener.address, guard);
     const response = await client.request({ ...QUERY, token: tokenFor(guard, 'read') });
-    isOver = true;
+    is_over = true;
     await Promise.all(floods);
     expect(response).to.include({ value: 'received' });
     expect(listener.connection_counts?.unauthenticated).to.be.within(1, 200);
@@ -319,9 +319,9 @@ describe('a port with a cluster key', () => {
   });
 
   for (const [tool, words] of Object.entries(TOOLS)) {
-    const isThere = isOnPath(words[0] ?? '');
-    it(`serves ${tool} using only the credentials file${isThere ? '' : ' (left out)'}`, async function () {
-      if (!isThere) return this.skip();
+    const is_there = isOnPath(words[0] ?? '');
+    it(`serves ${tool} using only the credentials file${is_there ? '' : ' (left out)'}`, async function () {
+      if (!is_there) return this.skip();
       const { listener, guard } = await open({ time_ms: Date.now() });
       const directory = await mkdtemp(join(tmpdir(), 'paxosd-port-'));
       try {

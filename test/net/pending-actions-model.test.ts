@@ -92,11 +92,11 @@ function appendRequest(state: ModelState, { later = [], call = [] }: RequestedAc
 
 function appendSystemEntry(state: ModelState, system: SystemEntry): ModelState {
   const time_ms = Math.max(state.time_ms, system.time_ms);
-  const isCall = state.seen.find(({ key }) => key === system.of)?.description.startsWith('c') === true;
+  const is_call = state.seen.find(({ key }) => key === system.of)?.description.startsWith('c') === true;
   const counts = ({ key, at_ms, is_over }: ModelAction): boolean =>
-    key === system.of && !is_over && (system.outcome === undefined ? at_ms <= time_ms : isCall);
+    key === system.of && !is_over && (system.outcome === undefined ? at_ms <= time_ms : is_call);
   const found = state.seen.find(counts);
-  const text = found && `${found.description}${isCall ? (system.outcome ?? 'unknown') : ''}`;
+  const text = found && `${found.description}${is_call ? (system.outcome ?? 'unknown') : ''}`;
   const seen = state.seen.map((one) => (one === found ? { ...one, is_over: true } : one));
   return { log: [...state.log, { system }], time_ms, seen, delivered: [...state.delivered, text] };
 }

@@ -73,13 +73,13 @@ export const everyTypeByEveryRole: PortGuard = async (open, call) => {
   for (const transport of ['plain', 'tls'] as const) {
     for (const role of [undefined, ...ALL]) {
       const caller = await call[transport](listener.address, guard);
-      const request = async (message: object, isAccepted: boolean): Promise<void> => {
+      const request = async (message: object, is_accepted: boolean): Promise<void> => {
         received.length = 0;
         // An unauthenticated connection is closed after a few errors, so each message gets a new one.
         const one = role === undefined ? await call[transport](listener.address, guard) : caller;
         const label = `${transport}, ${role}: ${JSON.stringify(message)}`;
-        expect(await responsesTo(one, message), label).to.eql([isAccepted ? 'received' : 'not-allowed']);
-        expect(received, label).to.eql(isAccepted ? [(message as Typed).type] : []);
+        expect(await responsesTo(one, message), label).to.eql([is_accepted ? 'received' : 'not-allowed']);
+        expect(received, label).to.eql(is_accepted ? [(message as Typed).type] : []);
       };
       if (role !== undefined) {
         const shown = await responsesTo(caller, { ...QUERY, token: tokenFor(guard, role) });

@@ -31,14 +31,14 @@ describe('net: datagram send queue', () => {
 
   let socket: MockSocket;
   let queue: SendQueue;
-  let isOpen: boolean;
+  let is_open: boolean;
   let [first, second]: Lane[] = [];
 
   beforeEach(() => {
     socket = new MockSocket();
     queue = new SendQueue({ socket, onError: (_lane, error) => expect.fail(error.message) });
-    isOpen = true;
-    first = new Lane({ address: '10.0.0.1', port: '1' }, () => isOpen);
+    is_open = true;
+    first = new Lane({ address: '10.0.0.1', port: '1' }, () => is_open);
     second = new Lane({ address: '10.0.0.2', port: '2' }, () => true);
     queue.add(first);
     queue.add(second);
@@ -80,7 +80,7 @@ describe('net: datagram send queue', () => {
     send(second, 'fills');
     for (let i = 0; i < 5; i++) send(first, `old ${i}`);
     send(first, 'urgent', true);
-    isOpen = false;
+    is_open = false;
     socket.open(100);
     expect(socket.sent).to.eql(['2 fills', '1 urgent']);
   });

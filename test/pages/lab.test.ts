@@ -129,11 +129,11 @@ describePages(browserTitle('pages: laboratory'), function () {
       for (let step = 0; step < max_steps; step++) {
         const slider = document.querySelector('.controls [type=range]');
         if (slider?.value === slider?.max) return { turns, verdicts, is_over: true };
-        const isUserTurn = document.querySelector('.yours.open') !== null;
-        if (isUserTurn) turns++;
+        const is_user_turn = document.querySelector('.yours.open') !== null;
+        if (is_user_turn) turns++;
         const marked =
           '.client.wanted [type=submit], .node.wanted > button, .packet.wanted, .network .wanted';
-        document.querySelector(isUserTurn ? marked : '.controls .main')?.click();
+        document.querySelector(is_user_turn ? marked : '.controls .main')?.click();
         await new Promise((resolve) => setTimeout(resolve));
         document.querySelector('.menu .wanted')?.click();
         await new Promise((resolve) => setTimeout(resolve));

@@ -46,9 +46,9 @@ async function live(browser: Browser): Promise<void> {
   try {
     const { leader, follower } = await cluster.roles();
     const clients = Array.from({ length: 4 }, () => cluster.client());
-    let isOver = false;
+    let is_over = false;
     const loads = clients.map(async (client, i) => {
-      for (let n = 0; !isOver; n++) {
+      for (let n = 0; !is_over; n++) {
         await client.request(`{"op":"put","key":"${i}","value":"${n}"}`);
         await pause(BETWEEN_REQUESTS_MS * (1 + Math.random()));
       }
@@ -58,7 +58,7 @@ async function live(browser: Browser): Promise<void> {
     await leader.kill();
     await pause(AFTER_MS);
     await save('live', pages);
-    isOver = true;
+    is_over = true;
     await Promise.all(loads);
   } finally {
     await cluster.release();

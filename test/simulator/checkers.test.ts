@@ -178,11 +178,12 @@ describe("the simulator's checkers", () => {
     });
 
     it('rejects a version change that alters a delivered response, unless the log voids it', () => {
-      for (const isRead of [false, true]) {
+      for (const is_read of [false, true]) {
         const delivered = (): LogModel => {
           const model = newModel();
           model.fold(decree(1));
-          if (isRead) model.responses.recordRead(`${model.responseTo(0)?.replace(/:[^:]*$/, '') ?? ''}?what`);
+          if (is_read)
+            model.responses.recordRead(`${model.responseTo(0)?.replace(/:[^:]*$/, '') ?? ''}?what`);
           else model.responses.recordResponse(0, model.responseTo(0) ?? '');
           return model;
         };

@@ -43,8 +43,8 @@ export function generatePlan(seed: number, longest_ms = LONGEST_MS, fixed_nodes?
   const has_app = random.chance(0.5);
   // Long enough to fill the session table and to be mostly evicted from memory.
   const prehistory = random.chance(0.04) ? random.integer(MAX_SESSIONS, MAX_SESSIONS + 1000) : 0;
-  const isHeavy = random.chance(0.05);
-  const clients = generateClients(random, isHeavy);
+  const is_heavy = random.chance(0.05);
+  const clients = generateClients(random, is_heavy);
   const snapshots = has_app ? generateSnapshots(new Random(seed, 'snapshots')) : undefined;
   const least_bytes = clients.long_values ? 32 * 1024 : 2 * 1024;
   const plan: Plan = {
@@ -53,7 +53,7 @@ export function generatePlan(seed: number, longest_ms = LONGEST_MS, fixed_nodes?
     has_app,
     prehistory,
     segment_bytes: Math.round(random.spread(least_bytes, LARGEST_SEGMENT_BYTES)),
-    duration_ms: prehistory > 0 || isHeavy ? Math.min(duration_ms, SHORT_MS) : duration_ms,
+    duration_ms: prehistory > 0 || is_heavy ? Math.min(duration_ms, SHORT_MS) : duration_ms,
     network: generateNetwork(random, nodes),
     disk: generateDisk(random),
     probes: random.chance(0.2) ? 0.2 : 0,
@@ -248,14 +248,14 @@ function generateDisk(random: Random): DiskPlan {
   return { least_ms, most_ms: least_ms * random.spread(1.1, 20) };
 }
 
-function generateClients(random: Random, isHeavy: boolean): ClientPlan {
+function generateClients(random: Random, is_heavy: boolean): ClientPlan {
   const sometimes = (probability: number, most: number): number =>
     random.chance(probability) ? random.next() * most : 0;
   return {
-    count: isHeavy ? random.integer(8, 20) : random.integer(1, 6),
+    count: is_heavy ? random.integer(8, 20) : random.integer(1, 6),
     // A heavy load exceeds both the leader's in-flight limit and the per-connection limit.
-    depth: isHeavy ? random.pick([64, 140, 160]) : random.pick([1, 2, 4, 16, 64, 64]),
-    think_ms: isHeavy ? random.spread(0.5, 10) : random.spread(2, 1000),
+    depth: is_heavy ? random.pick([64, 140, 160]) : random.pick([1, 2, 4, 16, 64, 64]),
+    think_ms: is_heavy ? random.spread(0.5, 10) : random.spread(2, 1000),
     patience_ms: random.spread(500, 8000),
     ask_again: sometimes(0.5, 0.3),
     query: sometimes(0.4, 0.3),
@@ -381,8 +381,8 @@ function generateCut(random: Random, nodes: number): Action {
       for (const a of all) if (random.chance(0.8)) cuts.push([a, target], [target, a]);
       break;
     case 'one-way': {
-      const isDeaf = random.chance(0.5);
-      for (const a of all) cuts.push(isDeaf ? [a, target] : [target, a]);
+      const is_deaf = random.chance(0.5);
+      for (const a of all) cuts.push(is_deaf ? [a, target] : [target, a]);
       break;
     }
     case 'partial':

@@ -10,11 +10,11 @@ const DAY_MS = 24 * 60 * MINUTE_MS;
 /** Generates wall clock jumps of up to a month, on a minority of the nodes or on all. */
 export function generateTime(random: Random, plan: Plan): Partial<Plan> {
   const { has_app, nodes, older, strange_lists, spares, duration_ms, actions } = plan;
-  const isMixed = older !== undefined || actions.some(({ kind }) => kind === 'go-back');
-  if (!has_app || isMixed || strange_lists !== undefined || !random.chance(SHARE)) return {};
+  const is_mixed = older !== undefined || actions.some(({ kind }) => kind === 'go-back');
+  if (!has_app || is_mixed || strange_lists !== undefined || !random.chance(SHARE)) return {};
   // If the voters change, it is not known in advance which clocks form a majority.
-  const isSteady = spares === undefined && !actions.some(({ kind }) => kind === 'voters');
-  const is_right = isSteady && random.chance(0.7);
+  const is_steady = spares === undefined && !actions.some(({ kind }) => kind === 'voters');
+  const is_right = is_steady && random.chance(0.7);
   const order = random.shuffle(Array.from({ length: nodes }, (_, node) => node));
   const wrong = is_right ? order.slice(0, (nodes - 1) >> 1) : order;
   const jumps: TimedAction[] = [];

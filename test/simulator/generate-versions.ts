@@ -14,8 +14,8 @@ const HOW = ['stop', 'stop', 'kill', 'power'] as const;
 export function generateVersions(random: Random, plan: Plan): Partial<Plan> {
   const { has_app, nodes, older, strange_lists, duration_ms, actions } = plan;
   // The first release does not support versions.
-  const isMixed = older !== undefined || actions.some(({ kind }) => kind === 'go-back');
-  if (!has_app || isMixed || strange_lists !== undefined || !random.chance(SHARE)) return {};
+  const is_mixed = older !== undefined || actions.some(({ kind }) => kind === 'go-back');
+  if (!has_app || is_mixed || strange_lists !== undefined || !random.chance(SHARE)) return {};
   const rules = generateRules(random);
   const changes: TimedAction[] = [];
   const mean_ms = random.spread(2_000, 20_000);
@@ -23,11 +23,11 @@ export function generateVersions(random: Random, plan: Plan): Partial<Plan> {
     changes.push(...generateChange(random, nodes, rules.length, at_ms));
   const deaths = random.chance(0.5) ? random.spread(0.01, 0.5) : 0;
   // Without snapshots, every crash replays the entire log, which is slow to simulate.
-  const isDeadly = plan.snapshots !== undefined && random.chance(0.4);
+  const is_deadly = plan.snapshots !== undefined && random.chance(0.4);
   // Most runs complete few requests, and would meet no rare poison request. A heavy run could not afford many.
-  const isHeavy = plan.prehistory > 0 || plan.clients.count >= HEAVY_CLIENTS;
-  const deadly = isDeadly
-    ? { deadly_one_of: isHeavy ? random.integer(500, 1_000) : random.integer(20, 200) }
+  const is_heavy = plan.prehistory > 0 || plan.clients.count >= HEAVY_CLIENTS;
+  const deadly = is_deadly
+    ? { deadly_one_of: is_heavy ? random.integer(500, 1_000) : random.integer(20, 200) }
     : {};
   return { versions: { rules, deaths, ...deadly }, actions: [...actions, ...changes] };
 }

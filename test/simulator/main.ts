@@ -144,8 +144,8 @@ function report(
 
 async function main(options: Options): Promise<void> {
   const first = options.seed ?? options.first;
-  const isOne = options.seed !== undefined || options.plan !== undefined;
-  const count = isOne ? 1 : (options.seeds ?? 100);
+  const is_one = options.seed !== undefined || options.plan !== undefined;
+  const count = is_one ? 1 : (options.seeds ?? 100);
   const heading = count === 1 ? `seed ${first}` : `seeds ${first} to ${first + count - 1}`;
   const version = commit();
   printLine(`${heading} at commit ${version}`);

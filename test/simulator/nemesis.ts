@@ -163,9 +163,9 @@ export class Nemesis {
     const { incarnation, disk, index } = node;
     const canDowngrade = (): boolean => {
       const states = world.checker.nodes.flatMap(({ state }) => state ?? []);
-      const isAgreed = incarnation?.state.learner.configuration !== undefined;
+      const is_agreed = incarnation?.state.learner.configuration !== undefined;
       return (
-        world.older === undefined && isAgreed && incarnation === node.incarnation && !states.some(hasChanged)
+        world.older === undefined && is_agreed && incarnation === node.incarnation && !states.some(hasChanged)
       );
     };
     if (!canDowngrade()) return;
@@ -186,12 +186,12 @@ export class Nemesis {
     const random = this.#takeovers;
     if (calm || !random.chance(plan.versions?.deaths ?? 0)) return;
     const victim = random.chance(0.6) ? leader : random.below(this.nodes.length);
-    const isApp = random.chance(0.3);
+    const is_app = random.chance(0.3);
     const death = { effects: random.below(16), power: random.chance(0.4), down_ms: random.spread(10, 2_000) };
     schedule.after(random.spread(0.1, 300), () => {
       counters.add('fault: death in a takeover');
       const { incarnation } = this.nodes[victim] ?? {};
-      if (isApp) incarnation?.app?.crash();
+      if (is_app) incarnation?.app?.crash();
       else if (incarnation) incarnation.crash_after ??= death;
     });
   }

@@ -66,9 +66,11 @@ export class Operator {
     const { versions } = leader?.incarnation?.versioned ?? {};
     const { kind = 'wait' } = versions?.step ?? {};
     // An empty log stays empty until the first request.
-    const isOver = kind === 'wait' || leader?.incarnation?.state.learner.committed === 0;
+    const is_over = kind === 'wait' || leader?.incarnation?.state.learner.committed === 0;
     if (versions === undefined) return undefined;
-    return versions.condition?.text ?? (isOver ? this.#awaited(nodes) : `a version step is pending: ${kind}`);
+    return (
+      versions.condition?.text ?? (is_over ? this.#awaited(nodes) : `a version step is pending: ${kind}`)
+    );
   }
 
   /** A version that can load the previous state must become active once a majority runs it. */
@@ -81,8 +83,8 @@ export class Operator {
       (_rules, i) =>
         2 * here.filter(({ incarnation }) => incarnation?.versioned?.version === i).length > voters.length,
     );
-    const isDue = plan.snapshots !== undefined && next !== undefined && next >= 0;
-    if (!isDue || version === undefined || versionName(next) === version) return undefined;
+    const is_due = plan.snapshots !== undefined && next !== undefined && next >= 0;
+    if (!is_due || version === undefined || versionName(next) === version) return undefined;
     return `version ${versionName(next)} has not replaced ${version} yet`;
   }
 

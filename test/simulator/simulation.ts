@@ -214,7 +214,7 @@ class Simulation {
     for (const client of this.#clients) client.requestOnce();
     await this.#await(began_ms, () => this.#lacks([...majority]));
     this.#world.counters.most('most ms until idle', Math.round(schedule.now_ms - began_ms));
-    if (!this.#hasMismatchedLists && this.plan.bucket === undefined) await this.#expectQuiet([...majority]);
+    if (!this.#has_mismatched_lists && this.plan.bucket === undefined) await this.#expectQuiet([...majority]);
   }
 
   /**
@@ -252,7 +252,7 @@ class Simulation {
    * round ignores the leader until a higher round. Only safety is guaranteed for such clusters
    * (docs/explanation/safety-proof.md). Here a leader must also exist and clients must get responses.
    */
-  get #hasMismatchedLists(): boolean {
+  get #has_mismatched_lists(): boolean {
     return this.#nodes.some(({ agents }) => agents.length !== this.plan.nodes);
   }
 
@@ -301,7 +301,7 @@ class Simulation {
     const leaders = majority.filter(({ incarnation }) => incarnation?.state.proposer.term !== undefined);
     const [leader] = leaders;
     if (leader === undefined || leaders.length > 1) return `${leaders.length} leaders`;
-    if (this.#hasMismatchedLists) return undefined;
+    if (this.#has_mismatched_lists) return undefined;
     const astray = majority.find(
       ({ self, incarnation }) => self !== leader.self && incarnation?.state.election.leader !== leader.self,
     );
@@ -316,7 +316,7 @@ class Simulation {
     const leader = majority.find(({ incarnation }) => incarnation?.state.proposer.term !== undefined)
       ?.incarnation?.state;
     const committed = leader?.learner.committed;
-    for (const { index, incarnation } of this.#hasMismatchedLists ? [] : majority) {
+    for (const { index, incarnation } of this.#has_mismatched_lists ? [] : majority) {
       const known = incarnation?.state.learner.committed;
       if (index === this.#world.older && isCompactedAmong(majority, known ?? 0)) continue;
       if (known !== committed)

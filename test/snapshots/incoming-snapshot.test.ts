@@ -79,14 +79,14 @@ describe('an incoming snapshot', () => {
       const torn = random.below(3);
       const after = storage.crash((sector) => torn === 0 || (torn === 1 && sector < 500), random.chance(0.5));
       const arrival = arrivalOn(after, snapshot.name);
-      const isFound = await arrival.find().catch(() => false);
+      const is_found = await arrival.find().catch(() => false);
       found.push(arrival.app_bytes);
-      expect(isFound).to.equal(arrival.app_bytes > 0);
-      const bytes = isFound ? after.bytes(appPath(DIRECTORY, snapshot.name)) : Buffer.alloc(0);
+      expect(is_found).to.equal(arrival.app_bytes > 0);
+      const bytes = is_found ? after.bytes(appPath(DIRECTORY, snapshot.name)) : Buffer.alloc(0);
       expect(bytes.subarray(0, arrival.app_bytes).equals(STATE.subarray(0, arrival.app_bytes))).to.equal(
         true,
       );
-      await receive(isFound ? arrival : arrivalOn(after, snapshot.name), snapshot);
+      await receive(is_found ? arrival : arrivalOn(after, snapshot.name), snapshot);
       expect(after.bytes(appPath(DIRECTORY, snapshot.name)).equals(STATE), `step ${k}`).to.equal(true);
     }
     expect(new Set(found).size, 'distinct resume offsets').to.be.above(3);

@@ -70,10 +70,10 @@ class Soak {
   constructor(
     readonly cluster: Cluster,
     readonly options: SoakOptions,
-    hasStrace: boolean,
+    has_strace: boolean,
   ) {
     const { seed, clients } = options;
-    this.#world = new World(cluster, hasStrace);
+    this.#world = new World(cluster, has_strace);
     this.#monitor = new ResourceMonitor(cluster);
     this.#randoms = Array.from({ length: PROCESS_LANES + 1 }, (_, i) => new SeededRandom(seed + i));
     this.#clients = Array.from(

@@ -18,7 +18,7 @@ const LACKING: ReadonlySet<string> = new Set([
 const SHELL = /\s(?:[|>;&#)]|2>).*$/s;
 
 /** Parses a `paxosd` command line without executing it. Returns the usage error, or undefined if it is valid. */
-export async function usageErrorOf(line: string, isComplete: boolean): Promise<string | undefined> {
+export async function usageErrorOf(line: string, is_complete: boolean): Promise<string | undefined> {
   const program = createProgram();
   for (const command of program.commands) [command, ...command.commands].forEach(disarm);
   disarm(program);
@@ -30,12 +30,12 @@ export async function usageErrorOf(line: string, isComplete: boolean): Promise<s
     // Configuration files are read while the command line is parsed.
     .map((word, i, all) => (all[i - 1] === '--config' ? 'test/support/minimal-config.yaml' : word))
     .filter((word) => word !== '');
-  const isFragment = !isComplete || line.includes('…');
+  const is_fragment = !is_complete || line.includes('…');
   try {
     await program.parseAsync(words, { from: 'user' });
     return undefined;
   } catch (error) {
-    if (error instanceof CommanderError && (error.exitCode === 0 || (isFragment && LACKING.has(error.code))))
+    if (error instanceof CommanderError && (error.exitCode === 0 || (is_fragment && LACKING.has(error.code))))
       return undefined;
     return `${line}: ${error instanceof Error ? error.message : String(error)}`;
   }

@@ -7,13 +7,13 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { runApp } from '../../clients/typescript/app.js';
 
 const orders = new Map<string, string>();
-const isFree = process.argv[2] === 'free';
+const is_free = process.argv[2] === 'free';
 /** `traced` breaks determinism: the value of each call contains the process id. */
 const trace = process.argv[2] === 'traced' ? ` trace ${process.pid}` : '';
 
 await runApp(
   (order, request) => {
-    if (isFree) orders.set(order, 'sent');
+    if (is_free) orders.set(order, 'sent');
     if (!orders.has(order)) {
       orders.set(order, 'being paid');
       const [, name = 'pay', ms] = /^(\w+)(?:\+(\d+))?:/.exec(order) ?? [];

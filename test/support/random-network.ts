@@ -223,9 +223,9 @@ export class RandomNetwork {
   #invite(membership: Membership): void {
     for (let i = this.nodes.length; i < membership.next - 1; i++) {
       const agent = agentIndex(i);
-      const isExpected = membership.members.some((member) => indexOf(member) === agent);
+      const is_expected = membership.members.some((member) => indexOf(member) === agent);
       const known = this.#invited.get(agent);
-      if (known === undefined || (isExpected && known.no < membership.no))
+      if (known === undefined || (is_expected && known.no < membership.no))
         this.#invited.set(agent, membership);
     }
   }

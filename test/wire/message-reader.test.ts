@@ -45,9 +45,9 @@ function read(
 /** Typical client and application lines, which the fast path reads without decoding the value. */
 const usual = fc
   .tuple(fc.nat(), fc.nat(), fc.string({ minLength: 1 }), fc.boolean())
-  .map(([id, no, value, isRequest]) =>
+  .map(([id, no, value, is_request]) =>
     JSON.stringify(
-      isRequest
+      is_request
         ? { type: 7, request: { id: id + 1, no: no + 1, value } }
         : { type: 14, request: { id: id + 1, no: 1 }, entry: no + 1, value },
     ),

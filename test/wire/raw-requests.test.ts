@@ -41,9 +41,9 @@ describe('wire: fast path for ClientRequests', () => {
   it('agrees with the codec or falls back to it', () => {
     let taken = 0;
     fc.assert(
-      fc.property(requests, fc.boolean(), (message, hasId) => {
+      fc.property(requests, fc.boolean(), (message, has_id) => {
         const { id, no } = message.request;
-        const request = { ...(hasId && { id }), no, value: message.value };
+        const request = { ...(has_id && { id }), no, value: message.value };
         const minimal = { type: 7, request };
         const lines = [minimal, { ...minimal, read: true }].map((one) => JSON.stringify(one));
         for (const line of [encodeMessage(message, undefined), ...lines]) {

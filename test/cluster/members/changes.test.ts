@@ -49,9 +49,9 @@ function changesOf(
 }
 
 /** Tries to add a fourth member, and returns the error text or `done`. */
-async function tryAdd(present: readonly number[], isAgreed: boolean): Promise<string> {
+async function tryAdd(present: readonly number[], is_agreed: boolean): Promise<string> {
   const state = newAgent(config(0, 3));
-  if (isAgreed) state.learner.configuration = { cluster: 'c', format: 2 };
+  if (is_agreed) state.learner.configuration = { cluster: 'c', format: 2 };
   const outcome = await changesOf(state, present).add(NEW_ADDRESS, 'joining');
   return 'text' in outcome ? outcome.text : 'done';
 }

@@ -48,9 +48,9 @@ describe('polling unreachable members', () => {
     const server = createServer((socket) => {
       socket.on('error', () => undefined).setEncoding('utf8');
       socket.on('data', (text: string) => {
-        const isLogRequest = text.includes('"members":"log"');
+        const is_log_request = text.includes('"members":"log"');
         const response = { type: 8, request: { noset: true }, value: responseOf(), members: 'log' };
-        if (isLogRequest) socket.end(`${JSON.stringify(response)}\n`);
+        if (is_log_request) socket.end(`${JSON.stringify(response)}\n`);
         else socket.end(greeting === undefined ? '' : `${JSON.stringify({ greeting })}\n`);
       });
     });

@@ -161,8 +161,8 @@ describe('a node\'s snapshots (spec.md, "Snapshots")', () => {
     third.learn(2 * DUE);
     await third.attach();
     dying.before = ({ operation, path }) => {
-      const isDead = operation === 'remove' && entryOfName(partOf(path.split('/').at(-1)!)!.name) === DUE;
-      if (isDead) throw new Error('dead');
+      const is_dead = operation === 'remove' && entryOfName(partOf(path.split('/').at(-1)!)!.name) === DUE;
+      if (is_dead) throw new Error('dead');
       return undefined;
     };
     await third.grow(DUE);

@@ -33,11 +33,11 @@ async function partsOfOther(state = 'state'): Promise<SnapshotPart[]> {
   const opened = (await snapshots.open('any', AT))!;
   const parts: SnapshotPart[] = [];
   for (const name of ['node', 'app'] as const) {
-    for (let offset = 0, isOver = false; !isOver;) {
+    for (let offset = 0, is_over = false; !is_over;) {
       const bytes = await opened.read(name, offset);
       parts.push({ snapshot: opened.name, entry: AT, file: name, offset, bytes });
       offset += bytes.length;
-      isOver = bytes.length === 0;
+      is_over = bytes.length === 0;
     }
   }
   return parts;
@@ -123,14 +123,14 @@ describe('receiving a snapshot (spec.md, "Installing a snapshot")', () => {
     const receive = async (storage: MemoryStorage): Promise<number[]> => {
       const transfer = new SnapshotTransfer(await open(storage), () => undefined);
       const streams: number[] = [];
-      for (let isOver = false; !isOver && streams.length < 3;) {
+      for (let is_over = false; !is_over && streams.length < 3;) {
         transfer.request(PEER, entry(0));
         transfer.request(PEER, entry(0));
         const { offset = 0 } = transfer.partial ?? {};
         streams.push(offset);
         const rest = parts.filter((part) => offset === 0 || (part.file === 'app' && part.offset >= offset));
         try {
-          for (const part of rest) isOver = (await transfer.take(part)) !== undefined;
+          for (const part of rest) is_over = (await transfer.take(part)) !== undefined;
         } catch (error) {
           expect(String(error)).to.contain('EMFILE');
         }

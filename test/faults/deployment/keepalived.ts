@@ -18,8 +18,10 @@ async function expectAddressAtPrimary(machines: readonly Machine[], note: string
   const poll = async (): Promise<Machine | undefined> => {
     const primary = await primaryOf(machines);
     const shown = await Promise.all(machines.map((machine) => machine.run('ip', 'address', 'show', 'eth0')));
-    const isRight = machines.every((machine, i) => shown[i]!.includes(VIRTUAL) === (machine === primary));
-    return isRight && (await send(VIRTUAL, 8090, { timeout_ms: 2_000 })).status === 200 ? primary : undefined;
+    const is_right = machines.every((machine, i) => shown[i]!.includes(VIRTUAL) === (machine === primary));
+    return is_right && (await send(VIRTUAL, 8090, { timeout_ms: 2_000 })).status === 200
+      ? primary
+      : undefined;
   };
   const primary = await eventually('the virtual address at the primary', poll, { poll_ms: 200 });
   expect(await send(VIRTUAL, 8090, { note })).to.include({ status: 303 });

@@ -46,15 +46,15 @@ function send(message: object): void {
 
 /** Sends the responses. Until the application is healthy, it reorders them and adds invalid messages. */
 function answer(due: { sent: Sent; value: string }[]): void {
-  const mayBeOdd = !existsSync(healthy_file);
+  const may_be_odd = !existsSync(healthy_file);
   // Reorder only within a batch, because a further request may never arrive.
-  for (let i = 1; mayBeOdd && i < due.length; i++) {
+  for (let i = 1; may_be_odd && i < due.length; i++) {
     if (random.chance(OVERTAKEN_SHARE)) due.splice(i - 1, 2, due[i]!, due[i - 1]!);
   }
   for (const { sent, value } of due) {
     const { entry = 0, request = {} } = sent;
     const right = { type: 14, request: { id: request.id, no: request.no }, entry, value };
-    const odd = mayBeOdd && random.chance(ODD_SHARE) ? random.below(4) : undefined;
+    const odd = may_be_odd && random.chance(ODD_SHARE) ? random.below(4) : undefined;
     if (odd === 0) send({ ...right, request: { id: request.id, no: (request.no ?? 0) + 1 }, value: FORGED });
     if (odd === 1) send({ ...right, request: {}, entry: entry + 1_000_000, value: FORGED });
     if (odd === 2) socket.write(random.pick(GARBAGE));

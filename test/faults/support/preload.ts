@@ -15,7 +15,7 @@ import { Socket } from 'node:net';
 import { enableMutants, type Mutant } from '../../../tools/mutants/switches.js';
 
 /** Applications inherit the environment but must not be affected. */
-const isNode = process.argv[1]?.endsWith('paxosd.js') === true;
+const is_node = process.argv[1]?.endsWith('paxosd.js') === true;
 
 type Place = 'datagram' | 'send' | 'answer' | 'timer';
 
@@ -92,7 +92,7 @@ function limitSendBuffers(max_bytes: number): void {
   };
 }
 
-if (isNode) {
+if (is_node) {
   const { FAULT_THROW, FAULT_ONCE, FAULT_CLOCK, FAULT_AHEAD, FAULT_STALL, FAULT_MUTANTS, FAULT_SEND_BUFFER } =
     process.env;
   enableMutants((FAULT_MUTANTS?.split(',') ?? []) as Mutant[]);

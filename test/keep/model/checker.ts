@@ -73,17 +73,17 @@ export class Checker {
   logged(text: string, session: number, response: string): void {
     const entry = JSON.parse(text) as Record<string, number | string>;
     const { epoch } = this;
-    const isExpected = 'node' in entry ? this.#hold(entry) : this.#change(entry, session);
+    const is_expected = 'node' in entry ? this.#hold(entry) : this.#change(entry, session);
     const rule = 'node' in entry ? 'R1' : 'R2';
-    const isAccepted = response.startsWith('{"counts":');
+    const is_accepted = response.startsWith('{"counts":');
     this.expect(
-      isAccepted === isExpected,
+      is_accepted === is_expected,
       rule,
       () => `${text} in epoch ${epoch} got the response ${response}`,
     );
-    const hasAll = this.#commits.length >= this.seen && agree(this.#commits, this.#seen);
+    const has_all = this.#commits.length >= this.seen && agree(this.#commits, this.#seen);
     this.expect(
-      hasAll,
+      has_all,
       'answered',
       () => `the log has lost commits that clients have seen: ${this.#describeSeen()}`,
     );
@@ -99,8 +99,8 @@ export class Checker {
   }
 
   #hold({ hold, node, session }: Record<string, number | string>): boolean {
-    const isRepeated = hold === this.epoch && this.#epochs.at(-1)?.session === session;
-    if (hold !== this.epoch + 1 || node === undefined) return isRepeated;
+    const is_repeated = hold === this.epoch && this.#epochs.at(-1)?.session === session;
+    if (hold !== this.epoch + 1 || node === undefined) return is_repeated;
     this.#epochs.push({ session: Number(session), commits: this.#commits });
     this.#no = 0;
     this.#unfinished = '';
@@ -125,9 +125,9 @@ export class Checker {
   started(epoch: number, commits: readonly Commit[]): void {
     const at_start = this.#epochs[epoch]?.commits ?? [NaN];
     const before = at_start.length === 0 ? this.#commits : at_start;
-    const isSame = before.length === commits.length && agree(before, commits);
+    const is_same = before.length === commits.length && agree(before, commits);
     this.expect(
-      isSame,
+      is_same,
       'R3',
       () => `epoch ${epoch} begins with [${commits.join()}] after [${before.join()}]`,
     );
@@ -141,23 +141,23 @@ export class Checker {
   /** Checks an output that is released to a client. The node attributes it to `epoch` and `machine`. */
   released(message: Message, epoch: number, machine: number): void {
     const { file, length, is_end, read_at, seen_before } = message;
-    const isOwn = message.epoch === epoch && message.machine === machine;
-    this.expect(isOwn, 'R7', () => `output of epoch ${message.epoch} is attributed to epoch ${epoch}`);
-    const isConfirmed = is_end || (this.#confirmed[epoch] ?? -1) >= read_at;
+    const is_own = message.epoch === epoch && message.machine === machine;
+    this.expect(is_own, 'R7', () => `output of epoch ${message.epoch} is attributed to epoch ${epoch}`);
+    const is_confirmed = is_end || (this.#confirmed[epoch] ?? -1) >= read_at;
     this.expect(
-      isConfirmed,
+      is_confirmed,
       'R4',
       () => `output read at ${read_at} was released without a later confirmation of the epoch`,
     );
     const list = file.commits.slice(0, length);
-    const isLogged = length <= this.#commits.length && agree(list, this.#commits);
+    const is_logged = length <= this.#commits.length && agree(list, this.#commits);
     this.expect(
-      isLogged,
+      is_logged,
       'R4',
       () => `[${list.join()}] was released, but the log has [${this.#commits.join()}]`,
     );
-    const hasAll = (is_end || length >= seen_before) && agree(list, this.#seen);
-    this.expect(hasAll, SEEN, () => `a client sees [${list.join()}] after [${this.#seen.join()}]`);
+    const has_all = (is_end || length >= seen_before) && agree(list, this.#seen);
+    this.expect(has_all, SEEN, () => `a client sees [${list.join()}] after [${this.#seen.join()}]`);
     if (length > this.seen) this.#seen = list;
   }
 }

@@ -69,13 +69,13 @@ export class Incarnation {
   }
 
   /** Ends the process. The program exits after a delay, which is sometimes long. */
-  end(isPowerFailure: boolean): void {
+  end(is_power_failure: boolean): void {
     const { random, schedule } = this.world;
     this.#is_over = true;
     const { program } = this;
     if (program === undefined) return;
     const late_ms = random.chance(0.2) ? random.between(50, 2_000) : random.between(0, 15);
-    if (isPowerFailure) program.end();
+    if (is_power_failure) program.end();
     else schedule.after(late_ms, () => program.end());
   }
 
@@ -95,9 +95,9 @@ export class Incarnation {
     if (event.type === 'polled' && effects.some(({ type }) => type === 'call')) this.#expectEmpty();
     for (const effect of effects) this.#execute(effect);
     const { program } = this;
-    const isKept = program === undefined || program.is_killed || program.epoch >= this.#reported_epoch;
+    const is_kept = program === undefined || program.is_killed || program.epoch >= this.#reported_epoch;
     checker.expect(
-      isKept,
+      is_kept,
       'R6',
       () => `epoch ${program?.epoch} has ended on this node, but its program still runs`,
     );
@@ -196,10 +196,10 @@ export class Incarnation {
   }
 
   /** The program may still commit and write output until it exits. */
-  #endProgram(isKilled: boolean): void {
+  #endProgram(is_killed: boolean): void {
     const { program } = this;
     if (program === undefined) return;
-    program.is_killed = isKilled;
+    program.is_killed = is_killed;
     this.later(this.world.random.between(0, 15), () => this.fail(program));
   }
 
@@ -228,9 +228,9 @@ export class Incarnation {
   #onOutput(program: Program): void {
     const { random, schedule, checker: checker } = this.world;
     const unconfirmed_ms = schedule.now_ms - this.#confirmed_at;
-    const isConfirmed = this.#is_over || program.is_killed || unconfirmed_ms <= FREEZE_MS;
+    const is_confirmed = this.#is_over || program.is_killed || unconfirmed_ms <= FREEZE_MS;
     checker.expect(
-      isConfirmed,
+      is_confirmed,
       'freeze',
       () => `a program runs though its epoch was last confirmed ${unconfirmed_ms} ms ago`,
     );
@@ -240,8 +240,8 @@ export class Incarnation {
   /** Reads the output of the program to which the proxy is connected. */
   #read(program: Program): void {
     const { schedule } = this.world;
-    const isMine = program === this.program || mutants.earlier_program_stays;
-    while (!this.#is_over && this.#is_connected && isMine) {
+    const is_mine = program === this.program || mutants.earlier_program_stays;
+    while (!this.#is_over && this.#is_connected && is_mine) {
       const message = program.unread.shift();
       if (message === undefined) return;
       message.read_at = schedule.now_ms;
@@ -312,8 +312,8 @@ export class Incarnation {
     report(parts.length);
   }
 
-  #request(request_id: number, text: string, isRead: boolean): void {
-    this.world.log.request(this, text, isRead, (response) => {
+  #request(request_id: number, text: string, is_read: boolean): void {
+    this.world.log.request(this, text, is_read, (response) => {
       if (this.#is_over) return;
       if (response === undefined) return this.handle({ type: 'failed', request_id });
       const parsed = parseResponse(response);

@@ -48,21 +48,21 @@ export class Log {
   request(
     sender: Sender,
     value: string,
-    isRead: boolean,
+    is_read: boolean,
     done: (response: string | undefined) => void,
   ): void {
     const { random, schedule } = this;
     const sent_at = schedule.now_ms;
-    let isTimedOut = false;
-    let hasResponse = false;
+    let is_timed_out = false;
+    let has_response = false;
     const timeout = schedule.after(TIMEOUT_MS, () => {
-      isTimedOut = true;
+      is_timed_out = true;
       done(undefined);
     });
     const reply = (response: string): void => {
-      if (sender.is_cut || hasResponse || random.chance(0.01)) return;
-      hasResponse = true;
-      if (isTimedOut) this.counters.add('responses after a timeout');
+      if (sender.is_cut || has_response || random.chance(0.01)) return;
+      has_response = true;
+      if (is_timed_out) this.counters.add('responses after a timeout');
       timeout.cancelled = true;
       const parsed = parseResponse(response);
       if (parsed?.type === 'accepted') this.checker.confirmed(parsed.epoch, sent_at);
@@ -75,11 +75,11 @@ export class Log {
         if (tries < 4 && random.chance(0.5)) schedule.after(random.between(20, 300), () => arrive(tries + 1));
         return;
       }
-      const response = isRead ? respondToEpochCheck(this.epochs, value) : this.append(value, session);
+      const response = is_read ? respondToEpochCheck(this.epochs, value) : this.append(value, session);
       schedule.after(this.#delay(), () => reply(response));
     };
     schedule.after(this.#delay(), () => arrive(0));
-    if (!isRead && random.chance(0.03)) schedule.after(random.between(1, 400), () => arrive(1));
+    if (!is_read && random.chance(0.03)) schedule.after(random.between(1, 400), () => arrive(1));
   }
 
   append(value: string, session: number): string {

@@ -26,8 +26,8 @@ export class Node {
     this.follow();
   }
 
-  die(isPowerFailure: boolean): void {
-    this.incarnation?.end(isPowerFailure);
+  die(is_power_failure: boolean): void {
+    this.incarnation?.end(is_power_failure);
     this.incarnation = undefined;
   }
 

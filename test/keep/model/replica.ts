@@ -26,7 +26,7 @@ export class ModelReplica {
   /** Applies the next entry and returns whether it began an epoch. */
   apply({ value, session }: Entry): boolean {
     const { epochs, action } = applyEntry(this.epochs, value, session);
-    const isNewEpoch = epochs.epoch !== this.epochs.epoch || epochs.session !== this.epochs.session;
+    const is_new_epoch = epochs.epoch !== this.epochs.epoch || epochs.session !== this.epochs.session;
     this.applied++;
     this.epochs = epochs;
     if (action?.type === 'begin') this.#parts = '';
@@ -35,7 +35,7 @@ export class ModelReplica {
       this.commits = applyChange(this.commits, this.#parts + action.content);
       this.#parts = '';
     }
-    return isNewEpoch;
+    return is_new_epoch;
   }
 
   save(): void {

@@ -128,9 +128,9 @@ class Run implements World {
       return checker.expect(false, 'liveness', () => `no client has seen new output after ${end_ms} ms`);
     }
     for (const { replica } of nodes) {
-      const isSame = replica.commits.join() === checker.commits.join();
+      const is_same = replica.commits.join() === checker.commits.join();
       checker.expect(
-        isSame,
+        is_same,
         'copies',
         () => `a replica has [${replica.commits.join()}] instead of [${checker.commits.join()}]`,
       );

@@ -164,8 +164,8 @@ describe('server: requests over HTTP', () => {
         let all = '';
         response.on('data', (chunk: Buffer) => (all += chunk.toString()));
         response.on('end', () => {
-          const isJson = response.headers['content-type'] === 'application/json';
-          const json = isJson ? (JSON.parse(all) as HttpResult['json']) : {};
+          const is_json = response.headers['content-type'] === 'application/json';
+          const json = is_json ? (JSON.parse(all) as HttpResult['json']) : {};
           resolve({ status: response.statusCode ?? 0, headers: response.headers, body: all, json });
           request.destroy();
         });

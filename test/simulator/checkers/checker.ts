@@ -125,9 +125,9 @@ export class Checker {
       this.votes.fold(node, record);
       if (record.verdict !== 'committed') continue;
       for (; disk.held < record.committed; disk.held++) {
-        const isHeld = disk.accepted.has(disk.held) || disk.learnt.has(disk.held);
+        const is_held = disk.accepted.has(disk.held) || disk.learnt.has(disk.held);
         mustHold(
-          isHeld,
+          is_held,
           '3 durable',
           () => `node ${node} has committed entry ${disk.held} but does not store it`,
         );
@@ -317,11 +317,11 @@ export class Checker {
         const { entry, round, preceding, request, value } = message;
         const decree = disk.accepted.get(entry)?.get(round);
         // A vote for a long value contains only the request.
-        const isLeftOut = value === '' && decree !== undefined && decree.value.length > MAX_VOTED_LENGTH;
-        if (isLeftOut) this.#counters.add('votes for long values');
+        const is_left_out = value === '' && decree !== undefined && decree.value.length > MAX_VOTED_LENGTH;
+        if (is_left_out) this.#counters.add('votes for long values');
         justified(
           decree !== undefined &&
-            sameDecree(isLeftOut ? { ...decree, value } : decree, { ...request, value }),
+            sameDecree(is_left_out ? { ...decree, value } : decree, { ...request, value }),
         );
         if (preceding > 0) this.#counters.add('entries accepted in one vote');
         for (let e = entry - preceding; e < entry; e++) justified(disk.accepted.get(e)?.has(round) === true);
@@ -402,10 +402,10 @@ export class Checker {
 
   /** Checks whether an entry should have been sent to the application. `known` is the node's commit index. */
   onOffered(entry: Entry, sent: boolean, known: number): void {
-    const isOwn = this.votes.chosen.get(entry)?.decree.id === 0;
+    const is_own = this.votes.chosen.get(entry)?.decree.id === 0;
     mustHold(
       this.model.isGiven(entry, known) === sent,
-      isOwn ? '17 due' : '8 once',
+      is_own ? '17 due' : '8 once',
       () => `entry ${entry} is sent to the application: ${sent}`,
     );
   }

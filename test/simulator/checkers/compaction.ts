@@ -53,10 +53,10 @@ export class DurableRecords {
    */
   onReadBack(records: readonly JournalRecord[], { first, before }: JournalStart): readonly JournalRecord[] {
     const { node } = this;
-    let isEnd = false;
+    let is_end = false;
     for (let discarded = 0; discarded <= this.#kept.length; discarded++) {
       if (this.#isRest(discarded, records)) {
-        isEnd = true;
+        is_end = true;
         if (this.#past.is(before)) {
           this.#discard(discarded, first);
           return records.slice(this.#kept.length);
@@ -67,7 +67,7 @@ export class DurableRecords {
       this.#past.add(next);
     }
     const text = `node ${node} reads back ${records.length} records of ${this.#kept.length}, from entry ${first} on`;
-    mustHold(isEnd, '3 durable', () => text);
+    mustHold(is_end, '3 durable', () => text);
     mustHold(
       false,
       '10 recovery',
@@ -85,9 +85,9 @@ export class DurableRecords {
 
   #discard(count: number, first: number): void {
     for (const record of this.#kept.splice(0, count)) {
-      const isGone = (record.verdict !== 'accepted' && record.verdict !== 'learnt') || record.entry < first;
+      const is_gone = (record.verdict !== 'accepted' && record.verdict !== 'learnt') || record.entry < first;
       mustHold(
-        isGone,
+        is_gone,
         '3 durable',
         () => `node ${this.node} has discarded a record of entry ${first} or later`,
       );
@@ -131,7 +131,7 @@ export class Tables {
       session.floor,
       [...session.entries].sort(([a], [b]) => a - b),
     ]);
-    const isSame = JSON.stringify([floor, own]) === this.#model.table;
-    mustHold(isSame, '8 once', () => `node ${node} has another session table at entry ${entry}`);
+    const is_same = JSON.stringify([floor, own]) === this.#model.table;
+    mustHold(is_same, '8 once', () => `node ${node} has another session table at entry ${entry}`);
   }
 }

@@ -108,8 +108,8 @@ export class History {
       () => `${id}/${no} is wrongly reported at entry ${entry}`,
     );
     if (this.model().outcome(entry)?.value !== value) {
-      const isKnown = entry >= this.model().compacted;
-      mustHold(!isKnown, '8 once', () => `${id}/${no} gets the response to another value`);
+      const is_known = entry >= this.model().compacted;
+      mustHold(!is_known, '8 once', () => `${id}/${no} gets the response to another value`);
       operation.state = 'outrun';
       return;
     }

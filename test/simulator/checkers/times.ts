@@ -16,8 +16,8 @@ export class Times {
 
   /** `right_ms` is the true time; undefined if a majority of the clocks may be wrong. */
   fold(decree: Decree, right_ms: number | undefined): void {
-    const isOwn = decree.id === 0 && decree.no === 0 && !decree.noset;
-    const [, logged] = (isOwn && TIME.exec(textOf(decree.value))) || [];
+    const is_own = decree.id === 0 && decree.no === 0 && !decree.noset;
+    const [, logged] = (is_own && TIME.exec(textOf(decree.value))) || [];
     const time_ms = Number(logged ?? 0);
     const entry = this.#times.length;
     mustHold(

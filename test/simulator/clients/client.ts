@@ -240,9 +240,9 @@ export class Client {
     if (again !== undefined) {
       const requested = this.#again.get(no) ?? again.value;
       this.#again.delete(no);
-      const isKnown = entry >= this.world.checker.model.compacted;
+      const is_known = entry >= this.world.checker.model.compacted;
       mustHold(
-        requested === again.value || !isKnown,
+        requested === again.value || !is_known,
         '8 once',
         () => `${id}/${no} gets a response although its value differs`,
       );

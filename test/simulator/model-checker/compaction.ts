@@ -36,16 +36,16 @@ export function installationOf(
   snapshot: Snapshot,
 ): { readonly isForJournal: boolean; readonly events: Event[] } {
   const { committed } = live.learner;
-  const isBehind = committed < snapshot.entry;
+  const is_behind = committed < snapshot.entry;
   const begins = disk?.learner.first ?? snapshot.entry;
   const installed: Event = { type: 'installed', snapshot };
   const compacted: Event = { type: 'compacted', first: committed };
   const nothing = { isForJournal: false, events: [] };
   if (doomed) return nothing;
-  if (mutants.installed_before_base && isBehind) return { isForJournal: false, events: [installed] };
-  if (begins < snapshot.entry && begins <= committed && (isBehind || mutants.installed_before_base))
+  if (mutants.installed_before_base && is_behind) return { isForJournal: false, events: [installed] };
+  if (begins < snapshot.entry && begins <= committed && (is_behind || mutants.installed_before_base))
     return { isForJournal: true, events: [compacted] };
-  return isBehind && begins === snapshot.entry
+  return is_behind && begins === snapshot.entry
     ? { isForJournal: false, events: [compacted, installed] }
     : nothing;
 }
@@ -78,8 +78,8 @@ export function recoverAfterSnapshot(protocol: Protocol, disk: AgentState, snaps
     records.push({ verdict: 'learnt', entry, peer: disk.config.self, decree });
   }
   const { round, owner } = acceptor.promised;
-  const isImplied = accepted.length === 0 || accepted.at(-1)?.[1].round === round;
-  if (!isImplied && owner !== undefined) {
+  const is_implied = accepted.length === 0 || accepted.at(-1)?.[1].round === round;
+  if (!is_implied && owner !== undefined) {
     records.push({ verdict: 'promised', round, owner, entry: snapshot.entry });
   }
   const agent = protocol.newAgent(disk.config);

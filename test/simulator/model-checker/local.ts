@@ -91,12 +91,12 @@ export class Local {
   first(self: AgentIndex): number {
     const { bounds, protocol } = this;
     const live = protocol.newAgent(configOf(self, bounds));
-    const hasDisk = bounds.restarts > 0;
-    const disk = hasDisk ? settle(cloneAgent(live), bounds, true) : undefined;
+    const has_disk = bounds.restarts > 0;
+    const disk = has_disk ? settle(cloneAgent(live), bounds, true) : undefined;
     protocol.step(live, { type: 'start' });
     return this.cores.id({
       self,
-      live: settle(live, bounds, hasDisk),
+      live: settle(live, bounds, has_disk),
       disk,
       pending: [],
       held: [],
@@ -240,8 +240,8 @@ export class Local {
   }
 
   /** Moves the journal base to a snapshot, and makes the snapshot available to the peers. */
-  #moveBase(core: Core, draft: Draft, snapshot: Snapshot, isForJournal: boolean): void {
-    if (draft.disk !== undefined && isForJournal) draft.disk = this.#compacted(draft.disk, snapshot);
+  #moveBase(core: Core, draft: Draft, snapshot: Snapshot, is_for_journal: boolean): void {
+    if (draft.disk !== undefined && is_for_journal) draft.disk = this.#compacted(draft.disk, snapshot);
     for (let i = 0; i < this.bounds.agents; i++) {
       const to = agentIndex(i);
       if (to !== core.self)
@@ -504,8 +504,8 @@ function roundSeen({ proposer: { candidate, term } }: AgentState, event: Event):
   if (event.type !== 'message') return NO_ROUND;
   const { message } = event;
   const { round } = message;
-  const isLookedAt = round === candidate?.round || round === term?.round;
-  return message.type === MessageType.Nack && isLookedAt ? higher(round, message.promised) : round;
+  const is_looked_at = round === candidate?.round || round === term?.round;
+  return message.type === MessageType.Nack && is_looked_at ? higher(round, message.promised) : round;
 }
 
 /** A message that is already held is sent no later than its duplicate would be. */

@@ -174,8 +174,8 @@ function explore(options: Options): void {
   });
   report(result);
   explain(checker, result, options);
-  const isLive = result.violation === undefined && tryLiveness(checker, options);
-  if (result.violation !== undefined || !isLive) process.exitCode = 1;
+  const is_live = result.violation === undefined && tryLiveness(checker, options);
+  if (result.violation !== undefined || !is_live) process.exitCode = 1;
 }
 
 const program = new Command('explore');

@@ -169,8 +169,8 @@ describe('model checker: detection of bugs', function () {
     const ignoring_prepares: Protocol = {
       ...SHIPPED,
       step(agent, event) {
-        const isRefused = agent.proposer.used >= 0 && event.type === 'message';
-        if (isRefused && event.message.type === MessageType.Prepare) return [];
+        const is_refused = agent.proposer.used >= 0 && event.type === 'message';
+        if (is_refused && event.message.type === MessageType.Prepare) return [];
         return SHIPPED.step(agent, event);
       },
     };

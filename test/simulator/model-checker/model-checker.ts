@@ -234,8 +234,8 @@ export class ModelChecker {
       if (this.bounds.reads && (this.bounds.reads_anywhere || this.cores.leads(core))) {
         this.#follow(j, this.#transitions.read(core, this.#known()), spare);
       }
-      const isDoomed = this.cores.isDoomed(core);
-      if (spare + (isDoomed ? 1 : 0) > 0) this.#restart(j, core);
+      const is_doomed = this.cores.isDoomed(core);
+      if (spare + (is_doomed ? 1 : 0) > 0) this.#restart(j, core);
     }
   }
 
@@ -254,7 +254,7 @@ export class ModelChecker {
   }
 
   #follow(j: number, rows: Int32Array, spare: number): void {
-    const wasDoomed = this.cores.isDoomed(this.#at_core[j] as number);
+    const was_doomed = this.cores.isDoomed(this.#at_core[j] as number);
     for (let at = 0; at < rows.length; at += ROW) {
       this.#count++;
       const core = rows[at] as number;
@@ -262,7 +262,7 @@ export class ModelChecker {
       const action = rows[at + 2] as number;
       if (core === BROKEN)
         return this.#breakAt(j, BROKEN, action, this.#transitions.broken[added]?.message ?? '');
-      if (spare === 0 && !wasDoomed && this.cores.isDoomed(core)) continue;
+      if (spare === 0 && !was_doomed && this.cores.isDoomed(core)) continue;
       const set = this.sets.union(this.#at_set[j] as number, added);
       if (core === this.#at_core[j] && set === this.#at_set[j]) continue;
       this.#succeed(j, core, set, action, this.#at_restarts);
@@ -279,9 +279,9 @@ export class ModelChecker {
       if (next === BROKEN)
         return this.#breakAt(j, BROKEN, action, this.#transitions.broken[added]?.message ?? '');
       const set = this.sets.union(this.#at_set[j] as number, added);
-      const isNew = this.#succeed(j, next, set, action, this.#at_restarts + 1);
+      const is_new = this.#succeed(j, next, set, action, this.#at_restarts + 1);
       const promised = this.cores.get(next).live.acceptor.promised.round >= 0;
-      if (isNew && promised) this.sometimes.restart_after_promise++;
+      if (is_new && promised) this.sometimes.restart_after_promise++;
     }
   }
 
@@ -315,13 +315,13 @@ export class ModelChecker {
     const [to_core, to_set, word, observations] = [this.#to_core, this.#to_set, this.#word, this.cores];
     const prunes = this.reduction === 'full';
     const outstanding = observations.outstanding(core);
-    const isOver = prunes && outstanding !== observations.outstanding(this.#at_core[j] as number);
+    const is_over = prunes && outstanding !== observations.outstanding(this.#at_core[j] as number);
     let kept = set;
     for (let i = 0; i < this.#n; i++) {
       if (i === j) continue;
       const other = this.#at_core[i] as number;
       const before = this.#at_set[i] as number;
-      const left = isOver ? this.sets.prune(before, agentIndex(j), outstanding) : before;
+      const left = is_over ? this.sets.prune(before, agentIndex(j), outstanding) : before;
       to_core[i] = other;
       to_set[i] = left;
       word[i] = left === before ? (this.#at_node[i] as number) : this.#node(other, left);
@@ -331,8 +331,8 @@ export class ModelChecker {
     to_core[j] = core;
     to_set[j] = kept;
     word[j] = this.#node(core, kept);
-    const isLast = restarts === this.bounds.restarts && restarts !== this.#at_restarts;
-    if (isLast && this.reduction !== 'none') this.#dropDisks();
+    const is_last = restarts === this.bounds.restarts && restarts !== this.#at_restarts;
+    if (is_last && this.reduction !== 'none') this.#dropDisks();
     word[0] = (word[0] as number) | (restarts << RESTART_SHIFT);
   }
 

@@ -49,7 +49,7 @@ function settleSeen(agent: AgentState, { rounds, voters }: Bounds): Round {
 export function settle(agent: AgentState, bounds: Bounds, sees_disk: boolean): AgentState {
   const { learner, acceptor, proposer, config, election } = agent;
   const { commit_notification } = learner;
-  const isNoticeSpent =
+  const is_notice_spent =
     commit_notification === undefined ||
     commit_notification.round < acceptor.promised.round ||
     commit_notification.committed <= learner.committed ||
@@ -61,7 +61,7 @@ export function settle(agent: AgentState, bounds: Bounds, sees_disk: boolean): A
       ...learner,
       recorded: sees_disk ? learner.recorded : learner.committed,
       retained_length: 0,
-      commit_notification: isNoticeSpent ? undefined : commit_notification,
+      commit_notification: is_notice_spent ? undefined : commit_notification,
     },
     proposer: {
       used: proposer.used,

@@ -139,8 +139,8 @@ export class ScenarioWriter {
   /** The model checker discards a campaign in an out-of-bounds round. */
   #endTry(actor: Actor): void {
     const { candidate, term } = actor.state.proposer;
-    const isBeyond = (candidate?.round ?? 0) >= this.explorer.bounds.rounds;
-    if (isBeyond && term === undefined) this.#timer(actor, 'try');
+    const is_beyond = (candidate?.round ?? 0) >= this.explorer.bounds.rounds;
+    if (is_beyond && term === undefined) this.#timer(actor, 'try');
   }
 
   #act(actor: Actor, action: Action, core: Core): void {
@@ -266,8 +266,8 @@ export class ScenarioWriter {
     const { reads } = clients;
     const request = reads.read_index_request;
     const heartbeat = this.#sent.find(({ from, to, message }) => {
-      const isCurrent = message.type === MessageType.Heartbeat && message.round >= acceptor.promised.round;
-      return from === leader && to === config.self && isCurrent;
+      const is_current = message.type === MessageType.Heartbeat && message.round >= acceptor.promised.round;
+      return from === leader && to === config.self && is_current;
     });
     if (heartbeat !== undefined) this.#hand(actor, heartbeat);
     this.#fire(actor, 'probe');

@@ -169,10 +169,10 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   /** Terminates the process permanently. */
   kill(): void {
     if (this.#killed) return;
-    const wasAttached = this.#stream !== undefined;
+    const was_attached = this.#stream !== undefined;
     this.#drop();
     this.#killed = true;
-    if (wasAttached && !this.process.dead) {
+    if (was_attached && !this.process.dead) {
       // The driver is in the middle of a step's effects, so notify the core afterwards.
       this.process.world.schedule.after(0, () => this.process.arrive(() => this.host.onDetached()));
     }
@@ -309,15 +309,15 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     const value = this.#program.apply(textOf(sent.value));
     if (this.host.counts())
       this.process.world.checker.onApplied(entry, value, this.core.state.learner.committed);
-    const isReordered = this.#reordered.delete(entry);
-    if (isReordered) this.#checkResponse(sent, value, ...AGAIN);
+    const is_reordered = this.#reordered.delete(entry);
+    if (is_reordered) this.#checkResponse(sent, value, ...AGAIN);
     else if (!request.noset) {
       this.#checkResponse(sent, value, 'answered');
       this.host.onResponse(entry, value);
     }
     const { random, plan, calm } = this.process.world;
-    const isOdd = !calm && random.chance(plan.odd_answers ?? 0);
-    if (isOdd && !isReordered && !this.#killed) this.#misbehave(sent);
+    const is_odd = !calm && random.chance(plan.odd_answers ?? 0);
+    if (is_odd && !is_reordered && !this.#killed) this.#misbehave(sent);
     this.feed();
   }
 
@@ -374,12 +374,12 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     );
   }
 
-  #write(entry: Entry, path: string, isCut: boolean): Promise<void> {
+  #write(entry: Entry, path: string, is_cut: boolean): Promise<void> {
     const { machine, world } = this.process;
     const { state } = this.#program;
     world.enter(() => this.#checkState(entry, state));
     const text = state + ' '.repeat(world.plan.snapshots?.state_bytes ?? 0);
-    return machine.writeFile(path, isCut ? text.slice(0, text.length / 2) : text);
+    return machine.writeFile(path, is_cut ? text.slice(0, text.length / 2) : text);
   }
 
   #checkState(entry: Entry, state: string): void {

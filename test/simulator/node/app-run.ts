@@ -44,8 +44,8 @@ export class AppRun implements AppRunner {
       ...(rules && { rules }),
       counts: () => {
         // A node accepts any version until it has applied the entry that names one.
-        const isNamed = world.checker.model.responses.version !== undefined;
-        if (isNamed && this.core.state.learner.active_version === undefined) return false;
+        const is_named = world.checker.model.responses.version !== undefined;
+        if (is_named && this.core.state.learner.active_version === undefined) return false;
         return !application.is_standby && application.answers.difference === undefined;
       },
       diesOf: (value) => isPoison(value, deadly_one_of),

@@ -169,9 +169,9 @@ export class ClusterMembers {
       journal,
       reported: pair ? { ...reported, ...pair, committed } : reported,
     });
-    const isNewer = membership.no > state.learner.membership.no;
-    if (isNewer && isRemoved(membership, state.config.self)) return this.process.machine.leave();
-    if (isNewer || (isBehind(state) && committed > state.learner.committed))
+    const is_newer = membership.no > state.learner.membership.no;
+    if (is_newer && isRemoved(membership, state.config.self)) return this.process.machine.leave();
+    if (is_newer || (isBehind(state) && committed > state.learner.committed))
       driver.dispatch({ type: 'outdated', peer: from, committed });
     this.handover.onGreeting(from);
     this.handover.transferIfStuck();

@@ -67,8 +67,8 @@ export class Connections {
     const message = this.#readMessage(text);
     switch (message.type) {
       case MessageType.ClientApp: {
-        const isGone = message.entry < this.core.state.learner.first;
-        if (!isGone && message.snapshot !== NEWEST_SNAPSHOT) return this.#serve(end, message.entry);
+        const is_gone = message.entry < this.core.state.learner.first;
+        if (!is_gone && message.snapshot !== NEWEST_SNAPSHOT) return this.#serve(end, message.entry);
         return this.snapshots?.openForPeer(end, message, (entry) => this.#serve(end, entry));
       }
       case MessageType.ClientConnectRequest:

@@ -312,9 +312,9 @@ export class Incarnation implements Core {
       if (is_raw) counters.add('votes and proposals read on the fast path', messages.length);
       const { older } = this.#world;
       // Like a real node, infer the sender's release when its message arrives.
-      const isOlder = from === older;
-      if (isOlder !== (this.state.older?.includes(from) === true))
-        this.driver.dispatch({ type: 'older', members: isOlder ? [from] : [] });
+      const is_older = from === older;
+      if (is_older !== (this.state.older?.includes(from) === true))
+        this.driver.dispatch({ type: 'older', members: is_older ? [from] : [] });
       this.driver.batch(() => {
         for (const { message, text } of messages) {
           trace.note('deliver', from, this.machine.index, MESSAGE_NAMES[message.type], text);

@@ -348,8 +348,8 @@ export class Node implements Listener, Machine, CheckedNode {
     if (this.#boot !== boot) return;
     if (boot.faulty && !(error instanceof JournalError && error.code === 'corrupt'))
       return this.crashFor(false, this.#fault_down_ms);
-    const isExpected = this.damaged && error instanceof JournalError && error.offset !== undefined;
-    mustHold(isExpected, 'disk', () => `node ${this.index} refuses its journal: ${String(error)}`);
+    const is_expected = this.damaged && error instanceof JournalError && error.offset !== undefined;
+    mustHold(is_expected, 'disk', () => `node ${this.index} refuses its journal: ${String(error)}`);
     this.world.trace.note('refuse', this.index, String(error));
     this.world.counters.add('damaged journal refused');
     this.refused = true;

@@ -71,10 +71,10 @@ export class SimulatedPorts implements Ports {
   send(to: AgentIndex, message: PeerMessage, alone: boolean): void {
     const { machine, world } = this.process;
     world.checker.onSend(machine.index, to, message);
-    const isCheck = message.type === MessageType.Prepare && isLeadershipCheck(message.entry);
+    const is_check = message.type === MessageType.Prepare && isLeadershipCheck(message.entry);
     // Counted separately: an idle cluster may still check for the read of a departed client, but holds no
     // election.
-    world.counters.add(`sent: ${isCheck ? 'probe' : (MESSAGE_NAMES[message.type] ?? '')}`);
+    world.counters.add(`sent: ${is_check ? 'probe' : (MESSAGE_NAMES[message.type] ?? '')}`);
     const raw = this.#writer.writeRaw(message);
     if (raw !== undefined) world.counters.add('AcceptRequests written on the fast path');
     const encoded = raw ?? encodeMessage(message, machine.address);

@@ -21,6 +21,6 @@ export function isForOlder({ proposer }: AgentState, message: PeerMessage): bool
  * members.
  */
 export function hasChanged({ config, learner: { membership }, proposer }: AgentState): boolean {
-  const isOther = membership.generation > 0 || membership.next > config.agents.length + 1;
-  return isOther || (proposer.term?.configures ?? 0) > membership.no;
+  const is_other = membership.generation > 0 || membership.next > config.agents.length + 1;
+  return is_other || (proposer.term?.configures ?? 0) > membership.no;
 }

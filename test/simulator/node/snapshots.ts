@@ -53,8 +53,8 @@ export function openSnapshots(
       world.enter(() => {
         trace.note('snapshots', index, code, details?.['entry']?.toString(), text);
         counters.add(COUNTED[code] ?? `snapshots: ${code}`);
-        const isExpected = code !== 'snapshot-damaged' || machine.snapshot_damaged;
-        mustHold(isExpected, '3 durable', () => `node ${index}: ${text}`);
+        const is_expected = code !== 'snapshot-damaged' || machine.snapshot_damaged;
+        mustHold(is_expected, '3 durable', () => `node ${index}: ${text}`);
         if (code === 'snapshot') checker.onSnapshot(index, Number(details?.['entry']));
       }),
   });

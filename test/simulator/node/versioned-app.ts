@@ -231,9 +231,9 @@ export class VersionedApp implements NodeApp, ChangingApp {
 
   #compareIn(ms: number): void {
     this.deps.after(ms, () => {
-      void this.#comparison.poll().then((isMore) => {
-        const isWaitedFor = isMore && !this.#comparison.is_over;
-        this.process.world.enter(() => this.#compareIn(isWaitedFor ? SEARCH_MS : COMPARE_MS));
+      void this.#comparison.poll().then((is_more) => {
+        const is_waited_for = is_more && !this.#comparison.is_over;
+        this.process.world.enter(() => this.#compareIn(is_waited_for ? SEARCH_MS : COMPARE_MS));
       });
     });
   }

@@ -75,10 +75,10 @@ export function mustBePrefix(
   all: readonly JournalRecord[],
   how: Corruption,
 ): void {
-  const isPrefix = found.every((record, i) => JSON.stringify(record) === JSON.stringify(all[i]));
-  const isEnough = how === 'none' ? found.length === all.length : found.length <= all.length;
+  const is_prefix = found.every((record, i) => JSON.stringify(record) === JSON.stringify(all[i]));
+  const is_enough = how === 'none' ? found.length === all.length : found.length <= all.length;
   mustHold(
-    isPrefix && isEnough,
+    is_prefix && is_enough,
     '10 recovery',
     () => `${found.length} records of ${all.length} after ${how}`,
   );

@@ -51,7 +51,7 @@ describe('the owner of a loopback connection', () => {
 });
 
 describe('an application that runs as another user', () => {
-  const isRoot = process.getuid?.() === 0;
+  const is_root = process.getuid?.() === 0;
   const OTHER_UID = 65_534;
   const CLIENT = `require('node:net').connect(PORT, '127.0.0.1').on('error', () => 0).end('{"type":${MessageType.ClientApp}}\\n')`;
 
@@ -60,7 +60,7 @@ describe('an application that runs as another user', () => {
     [undefined, []],
   ] as const) {
     const title = app_user === undefined ? 'is rejected without --app-user' : 'is accepted with --app-user';
-    (isRoot ? it : it.skip)(`${title}${isRoot ? '' : ' (skipped: needs root)'}`, async () => {
+    (is_root ? it : it.skip)(`${title}${is_root ? '' : ' (skipped: needs root)'}`, async () => {
       const events: string[] = [];
       const closed = new Inbox<unknown>('closed connections');
       const listener = await openOwnerCheckedListener(app_user)(
