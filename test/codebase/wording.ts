@@ -11,7 +11,7 @@ const MAX_MARKERS_PER_1000_WORDS = 10;
 /** The allowance of a file that is too short for a rate to be meaningful. */
 const MIN_ALLOWANCE = 2;
 
-const DIRECTORIES = ['docs', 'src', 'tools', 'schema', 'clients', 'examples', 'bench', 'scripts'];
+const DIRECTORIES = ['docs', 'src', 'tools', 'schema', 'clients', 'examples', 'bench', 'scripts', 'test'];
 const ENDINGS = '.md .ts .tsx .js .py .pyi .go .rs .java .sh .json .yaml .txt .service'.split(' ');
 
 /** String literals and comments in the languages that have no parser here. */
