@@ -182,36 +182,41 @@ renamed = open('a', 'ab', 0)`);
     });
   }
 
-  it('replicates mapped writes if leases miss mappings, as on overlayfs, and the list is unreadable', async () => {
-    const [{ readFileSync }, { fcntl }] = [fs, libc];
-    // Only this process has writable descriptors while a lease is requested.
-    libc.fcntl = (fd) => {
-      const path = fs.readlinkSync(`/proc/self/fd/${fd}`);
-      const isWriter = (link: string): boolean =>
-        linkTarget(link) === path && (fs.lstatSync(link).mode & fs.constants.S_IWUSR) !== 0;
-      if (fs.readdirSync('/proc/self/fd').some((name) => isWriter(`/proc/self/fd/${name}`)))
-        throw Object.assign(new Error('the file has a writer'), { code: 'EAGAIN' });
-      return 0;
-    };
-    const readDenied = (path: string, encoding: 'latin1'): string => {
-      if (!/^\/proc\/\d+\/maps$/.test(path)) return readFileSync(path, encoding);
-      throw Object.assign(new Error('permission denied'), { code: 'EACCES' });
-    };
-    replaceFs({ readFileSync: readDenied });
-    try {
-      const [pair, program] = await started();
-      await program.run(`${MAP_BYTE}; os.close(fd)`);
-      for (const value of '1234') {
-        await program.run(`ctypes.memset(address, ord('${value}'), 1)`);
-        awaitTick();
-        await pair.replicated();
-        expect(readFileSync(pair.replica.at('map'), 'utf8')).to.equal(value);
+  for (const obstacle of ['denies access to', 'hides'])
+    it(`replicates mapped writes if leases miss mappings, as on overlayfs, and /proc ${obstacle} the program`, async () => {
+      const [{ readFileSync }, { fcntl }] = [fs, libc];
+      // Only this process has writable descriptors while a lease is requested.
+      libc.fcntl = (fd) => {
+        const path = fs.readlinkSync(`/proc/self/fd/${fd}`);
+        const isWriter = (link: string): boolean =>
+          linkTarget(link) === path && (fs.lstatSync(link).mode & fs.constants.S_IWUSR) !== 0;
+        if (fs.readdirSync('/proc/self/fd').some((name) => isWriter(`/proc/self/fd/${name}`)))
+          throw Object.assign(new Error('the file has a writer'), { code: 'EAGAIN' });
+        return 0;
+      };
+      const readDenied = (path: string, encoding: 'latin1'): string => {
+        if (obstacle === 'hides' && path === '/proc/self/mounts')
+          return 'proc /proc proc rw,hidepid=invisible 0 0\n';
+        if (!/^\/proc\/.*\/maps$/.test(path)) return readFileSync(path, encoding);
+        throw Object.assign(new Error('unreadable'), { code: obstacle === 'hides' ? 'ENOENT' : 'EACCES' });
+      };
+      replaceFs({ readFileSync: readDenied });
+      try {
+        const [pair, program] = await started();
+        await program.run(`${MAP_BYTE}; os.close(fd)`);
+        // So many closed files cause a round that stops the program.
+        await program.run(`for i in range(70): open(str(i), 'w').close()`);
+        for (const value of '1234') {
+          await program.run(`ctypes.memset(address, ord('${value}'), 1)`);
+          awaitTick();
+          await pair.replicated();
+          expect(readFileSync(pair.replica.at('map'), 'utf8')).to.equal(value);
+        }
+      } finally {
+        replaceFs({ readFileSync });
+        libc.fcntl = fcntl;
       }
-    } finally {
-      replaceFs({ readFileSync });
-      libc.fcntl = fcntl;
-    }
-  });
+    });
 
   it('completes a cut of a WAL that has no watch while the program uses AIO', async () => {
     const [pair, program] = await started();
