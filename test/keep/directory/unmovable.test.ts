@@ -2,13 +2,14 @@ import { expect } from 'chai';
 import { execFileSync, spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { MAX_FILE_BYTES } from '../../../src/keep/store/records.js';
+import { MAX_FILE_BYTES, MAX_NAME_BYTES } from '../../../src/keep/store/records.js';
 import { describeTree, usePair, type Machine, type Pair } from './support.js';
 
 const UNPRIVILEGED_UID = 65_534;
 const IS_ROOT = process.getuid?.() === 0;
 const itAsRoot = IS_ROOT ? it : it.skip;
 const LONG_NAME = 'd'.repeat(200);
+const LONGEST_NAME = 'f'.repeat(MAX_NAME_BYTES);
 
 function asRoot<T>(act: () => T): T {
   if (IS_ROOT) process.seteuid?.(0);
@@ -111,7 +112,7 @@ describe('keep, directory: entries that a replica cannot move', () => {
 
   for (const [title, script] of [
     ['a renamed directory', 'mv "$1/uploads" .'],
-    ['a symbolic link', `ln -s target ${LONG_NAME}`],
+    ['a symbolic link', `ln -s target ${LONGEST_NAME}`],
   ] as const)
     it(`does not commit a path beyond PATH_MAX, which no replica could create (${title})`, async () => {
       const pair = await started();
@@ -120,7 +121,7 @@ describe('keep, directory: entries that a replica cannot move', () => {
       const deepest = first.at(...Array.from({ length: levels }, () => LONG_NAME));
       nest(first.path, levels);
       fs.mkdirSync(first.at('uploads/2026'));
-      fs.writeFileSync(first.at('uploads/2026', LONG_NAME), 'upload');
+      fs.writeFileSync(first.at('uploads/2026', LONGEST_NAME), 'upload');
       const committed = await pair.replicated();
       execFileSync('sh', ['-c', script, 'sh', first.path], { cwd: deepest });
       expect(await pair.cut().then(() => 'committed', String)).to.include('(ENAMETOOLONG). Shorten the path');
