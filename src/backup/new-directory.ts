@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { readdir, rename, rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { configurationOf } from '../core/types/configuration.js';
@@ -14,8 +15,11 @@ import {
 import { JournalError } from '../journal/journal-error.js';
 import { describeError, hasCode } from '../common/errors.js';
 import { openJournal, type Journal } from '../journal/journal.js';
-import { identityPath } from '../journal/segment.js';
+import { identityPath, journalPath } from '../journal/segment.js';
 import { disk, unreadable } from '../journal/storage.js';
+import { KEY_MARKER } from '../cluster/common/security.js';
+import { NOTE_FILE } from '../server/backup/note.js';
+import { snapshotsPath } from '../snapshots/files.js';
 import { Snapshots } from '../snapshots/snapshots.js';
 import { removeOnSignal } from './cleanup-on-signal.js';
 
@@ -24,6 +28,8 @@ const MAX_WAITING_BYTES = 8 * 1024 * 1024;
 
 /** Interval between commit records. A reader of the journal holds entries in memory until it reaches one. */
 const COMMIT_INTERVAL_ENTRIES = 1024;
+
+const stagingName = (directory: string): string => `${basename(resolve(directory))}.part`;
 
 const ignore = (): void => undefined;
 
@@ -59,9 +65,8 @@ export class NewDirectory {
     const path = resolve(directory);
     // An existing directory may be a mount point, which cannot be replaced and whose parent may not be
     // writable, so stage inside it.
-    const name = `${basename(path)}.part`;
     const is_there = await requireEmptyTarget(path);
-    const part = join(is_there ? path : dirname(path), name);
+    const part = join(is_there ? path : dirname(path), stagingName(path));
     await requireEmpty(part, 'It belongs to an earlier or running attempt. Remove it if none is running.');
     await initialise(part, options);
     const identity = await readIdentity(part);
@@ -167,9 +172,29 @@ export class NewDirectory {
 /** The name of a restore's temporary directory starts with this. It may be inside the target. */
 export const SCRATCH_PREFIX = '.paxosd-restore-';
 
+/** Removes what a killed restore has left in `directory`. The caller must hold its lock. */
+export async function removeInterruptedRestore(directory: string): Promise<void> {
+  const part = join(directory, stagingName(directory));
+  const scratch = (await readdir(directory)).filter((name) => name.startsWith(SCRATCH_PREFIX));
+  // The directory was empty when the staging began, and `publish` moves the identity file last.
+  const is_unpublished = existsSync(identityPath(part)) && !existsSync(identityPath(directory));
+  const moved = [
+    journalPath(directory),
+    snapshotsPath(directory),
+    join(directory, NOTE_FILE),
+    join(directory, KEY_MARKER),
+  ];
+  for (const path of [
+    ...(is_unpublished ? moved : []),
+    part,
+    ...scratch.map((name) => join(directory, name)),
+  ])
+    await rm(path, { recursive: true, force: true });
+}
+
 /** Rejects unless a data directory can be created at `path`. Returns whether the directory exists. */
 export function requireEmptyTarget(path: string): Promise<boolean> {
-  const harmless = [...HARMLESS_NAMES, `${basename(path)}.part`];
+  const harmless = [...HARMLESS_NAMES, stagingName(path)];
   return requireEmpty(resolve(path), 'Specify an empty or new directory.', harmless);
 }
 

@@ -1,8 +1,10 @@
 import { expect } from 'chai';
 import { existsSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 
+import { initialise } from '../../src/journal/identity.js';
+import { parseAddress } from '../../src/index.js';
 import { writeBackupNote } from '../../src/server/backup/note.js';
 import { backupOf, caughtUp, separator } from '../backup/continuous/support.js';
 import { itSlow } from '../faults/support/mode.js';
@@ -56,8 +58,18 @@ describe('continuous backup across restores and stops', function () {
 
     const third = await all.another();
     const { text } = await third.refusal(...flagsOf(all), '--restore-if-empty', '--listen', third.name);
-    // The check of the backup's end comes first, and the running node may still log entries.
-    expect(text).to.match(/is still running at|is still uploading/);
+    expect(text).to.include(`still running at ${second.name}`);
+    const same = await third.refusal(...flagsOf(all), '--restore-if-empty', '--listen', second.name);
+    expect(same.text).to.include(`still running at ${second.name}`);
+    expect(existsSync(join(third.directory, 'identity.json'))).to.equal(false);
+
+    // A restore was killed while it moved its files into place.
+    await stop(second);
+    const [self, part] = [parseAddress(third.name, 'the node'), `${basename(third.directory)}.part`];
+    await initialise(join(third.directory, part), { self, agents: [self], segment_bytes: 4096 });
+    await rename(join(third.directory, part, 'journal'), join(third.directory, 'journal'));
+    await third.start(...flagsOf(all), '--restore-if-empty', '--listen', third.name);
+    await expectKeys(all, [third], 'one', 'two');
   });
 
   itSlow('exits with 1 if the directory is missing at its stop, and does not create it again', async () => {

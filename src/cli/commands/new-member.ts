@@ -20,10 +20,11 @@ export interface NewMemberFlags {
   readonly restoreIfEmpty?: true;
 }
 
+/** `readNote` is called after the check for running members, when the backup can no longer grow. */
 export async function createMember(
   sources: readonly RecoverySource[],
   { listen, dataDir, key, ignoreRunningMembers, restoreIfEmpty }: NewMemberFlags,
-  note?: BackupNote,
+  readNote?: () => BackupNote | undefined | Promise<BackupNote>,
 ): ReturnType<typeof rebuild> {
   reachableMembers(listen, []);
   const keyring = key === undefined ? undefined : await readKeyring(key);
@@ -40,7 +41,7 @@ export async function createMember(
       throw new CommandFailure(restoreIfEmpty ? stillRunning(nodes) : splitWarning(listen, nodes));
   }
   const has_key = key !== undefined || sources.some(({ directory }) => needsKey(directory));
-  return rebuild(sources, listen, dataDir, has_key, note);
+  return rebuild(sources, listen, dataDir, has_key, await readNote?.());
 }
 
 function stillRunning(nodes: string): string {

@@ -209,7 +209,7 @@ async function make(
 ): Promise<string> {
   const { listen, dataDir, key, insecure, config } = flags;
   const had_key = sources.some(({ directory }) => needsKey(directory));
-  const { member, entries, warning } = await createMember(sources, flags, note);
+  const { member, entries, warning } = await createMember(sources, flags, () => note);
   if (warning !== undefined) standardError.write(`paxosd: ${warning}\n`);
   const secured = had_key || key !== undefined ? ['--key', key ?? UNKNOWN_KEY] : [];
   const settings = config === undefined ? [] : ['--config', config];

@@ -11,7 +11,7 @@ const PROBE_TIMEOUT_MS = 2_000;
 /**
  * Finds the running nodes that count `listen` as a member of their cluster. A new cluster at that address would split the clients that
  * use the old member list between two clusters. If `listen` is not in one of the memberships, no node is contacted.
- * With `is_any`, finds every other member that is still running, whatever `listen` is.
+ * With `is_any`, finds every member that is still running, including one at `listen`.
  */
 export async function runningMembers(
   listen: Address,
@@ -23,7 +23,7 @@ export async function runningMembers(
   const addresses = [...new Map(members.map(({ address }) => [formatAddress(address), address])).values()];
   const is_own = await Promise.all(addresses.map((address) => sameEndpoint(address, listen)));
   if (!is_any && !is_own.includes(true)) return [];
-  const others = addresses.filter((_, i) => is_own[i] !== true);
+  const others = addresses.filter((_, i) => is_any || is_own[i] !== true);
   const isSought = async ({ id, address: text }: MemberStatus): Promise<boolean> => {
     const address = readAddress(text);
     if (address === undefined) return false;

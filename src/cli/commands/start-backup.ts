@@ -1,7 +1,5 @@
 /** The steps of `paxosd start` that precede a node with `--backup-to`. */
 import { existsSync } from 'node:fs';
-import { readdir, rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import { Archive } from '../../backup/continuous/archive.js';
 import { readBackupKey } from '../../backup/continuous/envelope.js';
 import {
@@ -10,19 +8,20 @@ import {
   testStore,
 } from '../../backup/continuous/first-use.js';
 import { timelinesOf } from '../../backup/continuous/layout.js';
-import { SCRATCH_PREFIX } from '../../backup/new-directory.js';
+import { removeInterruptedRestore } from '../../backup/new-directory.js';
 import { hideCredentials } from '../../backup/store/credentials.js';
 import { openStore } from '../../backup/store/open-store.js';
 import { createStoreDirectory } from '../../backup/store/directory-store.js';
 import { describeError, hasCode } from '../../common/errors.js';
 import { OptionError, type Address, type Log } from '../../index.js';
-import { initialise } from '../../journal/identity.js';
+import { initialise, requireInitialisable } from '../../journal/identity.js';
+import { lockDirectory } from '../../journal/lock.js';
 import { identityPath } from '../../journal/segment.js';
 import { readBackupNote } from '../../server/backup/note.js';
 import type { BackupOptions } from '../../cluster/common/backup-options.js';
 import { reachableMembers } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
-import { scratchParent, withBackup } from './backup-source.js';
+import { withBackup } from './backup-source.js';
 import { DEFAULT_NODE } from './members-request.js';
 import { createMember } from './new-member.js';
 
@@ -111,20 +110,21 @@ async function restore(
   const { dataDir: data_dir, key } = flags;
   const { url } = archive.store;
   const { self } = addressesOf(flags);
-  // An earlier attempt may have been killed.
-  for (const name of await readdir(data_dir).catch(() => []))
-    if (name.startsWith(SCRATCH_PREFIX)) await rm(join(data_dir, name), { recursive: true, force: true });
   const report = (line: string): void => log('info', 'backup-restore', line);
-  await withBackup(
-    url,
-    { backupKey: key_file },
-    scratchParent(data_dir),
-    report,
-    async ({ source, point }) => {
-      const note = point && (await noteOfAutomaticRestore(archive, point));
+  if (!existsSync(data_dir)) await requireInitialisable(data_dir);
+  const lock = await lockDirectory(data_dir);
+  try {
+    await removeInterruptedRestore(data_dir);
+    await withBackup(url, { backupKey: key_file }, data_dir, report, async ({ source, point }) => {
       const member = { listen: self, dataDir: data_dir, key, restoreIfEmpty: true } as const;
-      const { entries } = await createMember([source], member, note);
+      const { entries } = await createMember(
+        [source],
+        member,
+        () => point && noteOfAutomaticRestore(archive, point),
+      );
       report(`restored all entries below ${entries} from ${url}`);
-    },
-  );
+    });
+  } finally {
+    await lock.release();
+  }
 }

@@ -26,7 +26,7 @@ import { OptionError, type AgentOptions } from './options.js';
  * Marks a data directory that has been used with a key, so that omitting `--key` cannot silently disable
  * authentication.
  */
-const KEY_MARKER = 'needs-key';
+export const KEY_MARKER = 'needs-key';
 
 /** Whether the data directory has been used with a key. Throws if the marker cannot be checked. */
 export function needsKey(directory: string): boolean {

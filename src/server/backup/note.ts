@@ -31,18 +31,18 @@ export function noteAtStart(note: BackupNote, url: string | undefined): BackupNo
   return { url, may_replace: note.is_stored !== true && note.may_replace !== false };
 }
 
-const FILE = 'backup.json';
+export const NOTE_FILE = 'backup.json';
 
 /** Returns an empty note if the file is missing or damaged. */
 export async function readBackupNote(data_dir: string): Promise<BackupNote> {
   try {
-    return { ...(JSON.parse(await readFile(join(data_dir, FILE), 'utf8')) as BackupNote) };
+    return { ...(JSON.parse(await readFile(join(data_dir, NOTE_FILE), 'utf8')) as BackupNote) };
   } catch {
     return {};
   }
 }
 
 export async function writeBackupNote(data_dir: string, note: BackupNote): Promise<void> {
-  await disk.replace(join(data_dir, FILE), `${JSON.stringify(note)}\n`);
+  await disk.replace(join(data_dir, NOTE_FILE), `${JSON.stringify(note)}\n`);
   await disk.syncDirectory(data_dir);
 }
