@@ -28,6 +28,11 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
     /^(?![^/:]*\d\d:\d\d(?!\d))[\w.@[\]-]*:/,
     'is a URL or a remote location. Write a path on this machine, such as a mount point',
   ],
+  [
+    /:\/\/|^s3\W?\/\/|^[^/]*\.amazonaws\.com\/|[?&](endpoint|region)=/i,
+    'is a malformed URL. Correct it, or write a path on this machine',
+  ],
+  [/^\s|\s$/, 'starts or ends with white space, such as a carriage return. Remove it'],
   [/\*/, 'contains a wildcard, which paxosd does not expand. Name one file or directory'],
   [/\n|, /, 'is a list. Give each path separately'],
 ];
