@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 
+import { openStore } from '../../src/backup/store/open-store.js';
 import { initialise } from '../../src/journal/identity.js';
 import { parseAddress } from '../../src/index.js';
 import { writeBackupNote } from '../../src/server/backup/note.js';
@@ -10,6 +11,7 @@ import { backupOf, caughtUp, separator } from '../backup/continuous/support.js';
 import { itSlow } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cluster.js';
+import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
 import { eventually, PAXOSD, runToEnd } from '../support/process.js';
 import { describeWithReleases, initializeWithRelease, releasedScript } from '../support/releases.js';
 import { addVoter, expectKeys, put, rebuildAt, succeed } from '../support/restoring.js';
@@ -98,6 +100,30 @@ describe('continuous backup across restores and stops', function () {
     expect(text).to.include(`still running at ${added.name}`);
     await added.kill();
     await expectKeys(all, [await startContainer(all)], 'one', 'two');
+  });
+});
+
+describeWithMinio('continuous backup to a bucket that is emptied', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  let minio: Minio | undefined;
+  const clusters = useClusters();
+  after(() => minio?.stop());
+
+  itSlow('is uploaded again before the node stops', async () => {
+    minio = await Minio.start();
+    const url = minio.url('emptied');
+    const all = await clusters({ nodes: 1, app: 'kvapp', starting: [], env: S3_ENV });
+    const first = all.nodes[0]!;
+    await first.start('--backup-to', url);
+    await put(all, [first], 'one');
+    await backupOf(first, 'a verification', ({ verified_at_ms }) => verified_at_ms !== null);
+    const store = openStore(url, S3_ENV);
+    for (const { key } of (await store.list('')).objects) await store.delete(key);
+    await put(all, [first], 'two');
+    expect(await stop(first)).to.equal(0);
+    const second = await all.another();
+    await second.start('--backup-to', url, '--restore-if-empty', '--listen', second.name);
+    await expectKeys(all, [second], 'one', 'two');
   });
 });
 

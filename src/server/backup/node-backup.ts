@@ -44,6 +44,7 @@ const LAST_UPLOAD_MS = 10_000;
 const MAX_LAG_MS = 5 * 60_000;
 const MAX_UNVERIFIED_MS = 2 * DAY_MS;
 const PING_MS = 60_000;
+const CONFIRM_MS = 60_000;
 /** The most log that is retained for the backup. */
 const MAX_RETAINED_BYTES = 2 ** 30;
 /** An error must fit into a greeting. */
@@ -101,6 +102,8 @@ export class NodeBackup {
   #led_ms = 0;
   #stamped_ms = -Infinity;
   #pinged_ms = -Infinity;
+  /** The time of the last `#confirmTimeline`, and the value of `uploaded` then. */
+  #confirmed = { at_ms: 0, uploaded: 0 };
 
   constructor(node: NodeBackupOptions) {
     this.#node = node;
@@ -234,8 +237,26 @@ export class NodeBackup {
   }
 
   /** Call while a stopping leader can still commit, because the start of a timeline needs a log entry. */
-  awaitTimeline(): Promise<void> {
-    return this.#uploadWhile(() => this.#node.state.proposer.term !== undefined && !this.#has_timeline);
+  async awaitTimeline(): Promise<void> {
+    const { state, now_ms } = this.#node;
+    const start_ms = now_ms();
+    // With several voters, the next leader compares the backup with its log.
+    if (state.learner.membership.voters.length === 1) await this.#confirmTimeline();
+    this.#last_upload_ms -= now_ms() - start_ms;
+    return this.#uploadWhile(() => state.proposer.term !== undefined && !this.#has_timeline);
+  }
+
+  /** A bucket that was emptied accepts further segments, which no restore could use. A new uploader compares all again. */
+  async #confirmTimeline(): Promise<void> {
+    const [uploader, { timeline, uploaded }] = [this.#uploader, this.#progress];
+    if (uploader === undefined || !this.#has_timeline) return;
+    this.#confirmed = { at_ms: this.#node.now_ms(), uploaded };
+    if ((await this.#check?.isMissing(timeline)) !== true || uploader !== this.#uploader) return;
+    this.#progress = NO_PROGRESS;
+    this.#has_timeline = false;
+    this.#lag.uploaded(0);
+    this.committed();
+    await this.#endUploader();
   }
 
   /** Repeats uploads while this node owes entries and `isNeeded` holds, for a limited time in total. */
@@ -293,6 +314,8 @@ export class NodeBackup {
     this.#upload();
     if (this.#node.state.proposer.term === undefined) void this.#check?.poll(this.#progress.timeline);
     else this.#check?.reset();
+    if (now_ms - this.#confirmed.at_ms >= CONFIRM_MS && this.uploaded !== this.#confirmed.uploaded)
+      void this.#confirmTimeline();
     this.#logProblems();
     this.#ping(now_ms);
     this.#warnAboutRestore();

@@ -1,8 +1,11 @@
+import { setTimeout } from 'node:timers/promises';
 import type { ObjectStore } from '../../backup/store/object-store.js';
 import { describeError } from '../../common/errors.js';
 
 const INTERVAL_MS = 3_600_000;
 const RETRY_MS = 30_000;
+/** A stopping node waits for `isMissing`. */
+const MISSING_TIMEOUT_MS = 5_000;
 
 /**
  * Tests on a node that does not upload whether it could continue the backup after a failover. It reads the description of
@@ -26,16 +29,26 @@ export class StoreCheck {
     if (timeline === '' || this.#is_running || (timeline === this.#timeline && this.now_ms() < this.#due_ms))
       return;
     this.#is_running = true;
-    const { store } = this;
-    this.error = await store
-      .get(`${timeline}/timeline.json`, { signal: this.#abort.signal })
-      .then(
-        (body) => (body === undefined ? `timeline ${timeline} is missing from ${store.url}` : ''),
-        describeError,
-      );
+    this.error = await this.#read(timeline).then(
+      (body) => (body === undefined ? `timeline ${timeline} is missing from ${this.store.url}` : ''),
+      describeError,
+    );
     this.#timeline = timeline;
     this.#due_ms = this.now_ms() + (this.error === '' ? INTERVAL_MS : RETRY_MS);
     this.#is_running = false;
+  }
+
+  /** Whether the store responds in time that it lacks the timeline. Never rejects. */
+  isMissing(timeline: string): Promise<boolean> {
+    const response = this.#read(timeline).then(
+      (body) => body === undefined,
+      () => false,
+    );
+    return Promise.race([response, setTimeout(MISSING_TIMEOUT_MS, false, { ref: false })]);
+  }
+
+  #read(timeline: string): Promise<Buffer | undefined> {
+    return this.store.get(`${timeline}/timeline.json`, { signal: this.#abort.signal });
   }
 
   /** Call while this node uploads, which is the better test. The next `poll` reads again. */

@@ -22,4 +22,13 @@ describe("continuous backup: a follower's test of the store", () => {
     expect(await errorAfter(0, 'two')).to.equal('timeline two is missing from memory');
     expect(store.requests.get).to.equal(4);
   });
+
+  it('does not take a failed request for a missing timeline', async () => {
+    const store = new MemoryStore();
+    const check = new StoreCheck(store, () => store.time_ms);
+    store.objects.set('one/timeline.json', Buffer.alloc(1));
+    expect([await check.isMissing('one'), await check.isMissing('two')]).to.deep.equal([false, true]);
+    store.fault = () => 'refused';
+    expect(await check.isMissing('two')).to.equal(false);
+  });
 });
