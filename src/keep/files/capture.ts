@@ -123,10 +123,10 @@ export class Capture {
   #next_id: number;
   /** See `CaptureOptions`. Cleared by the first commit. */
   is_replacing: boolean;
-  #running:
-    | { readonly round: Round; readonly stop: string | undefined; readonly work: Work<boolean> }
-    | undefined;
+  #running: { readonly round: Round; readonly work: Work<boolean> } | undefined;
   #cut: Progress | undefined;
+  /** `paused` of the last request. */
+  #paused: readonly number[] | undefined;
   /** What this cut has compared in each file that is still open for writing. */
   readonly #recompared = new Map<Node, number>();
   /** The files that this cut has compared in full, and those of the previous cut. */
@@ -308,23 +308,26 @@ export class Capture {
   async #continue(request: CutRequest): Promise<Cut> {
     const { has_output, paused, is_held, is_final } = request;
     const end_ms = performance.now() + REQUEST_MS;
-    const stampStop = (): string | undefined => paused && stopStamp(paused);
+    this.#paused = paused;
     if (paused === undefined && this.#running?.round.is_stopped === true) this.#abandon();
     for (;;) {
       // Only a round that began after the request can have missed no write that preceded it.
       const is_fresh = this.#running === undefined;
       if (this.#running === undefined) {
-        let stop = stampStop();
-        for (; stop === undefined && this.#cut?.needs_stop === true; stop = stampStop()) {
+        let stop = this.#stampStop();
+        for (; stop === undefined && this.#cut?.needs_stop === true; stop = this.#stampStop()) {
           if (paused === undefined) return this.#partial();
           if (performance.now() > end_ms) return this.#retryPause();
           await pause(1);
         }
         this.#open.drain();
-        const round = new Round(this.#context, stop !== undefined);
-        this.#running = { round, stop, work: round.run(has_output || this.#cut !== undefined) };
+        const round = new Round(
+          this.#context,
+          stop === undefined ? undefined : () => stop === this.#stampStop(),
+        );
+        this.#running = { round, work: round.run(has_output || this.#cut !== undefined) };
       }
-      const { round, stop, work } = this.#running;
+      const { round, work } = this.#running;
       const has_changes = await this.#advance(round, work, request, end_ms);
       if (has_changes === undefined) return this.#partial();
       if (!has_changes && this.#cut === undefined) {
@@ -332,7 +335,7 @@ export class Capture {
         if (is_final === true) this.#proveAll();
         return { outcome: 'complete', chunks: [], needs_pause: false };
       }
-      const changed = round.validate(is_fresh, round.is_stopped && stop === stampStop());
+      const changed = round.validate(is_fresh);
       this.#running = undefined;
       if (is_held) return this.#block('');
       if (changed === undefined) return this.#commit();
@@ -344,6 +347,10 @@ export class Capture {
       )
         return this.#partial();
     }
+  }
+
+  #stampStop(): string | undefined {
+    return this.#paused && stopStamp(this.#paused);
   }
 
   /** Counts an invalid round. A file that another process is copying in makes progress, and blocks nothing. */

@@ -4,7 +4,6 @@ import {
   fstatSync,
   futimesSync,
   openSync,
-  readFileSync,
   rmSync,
   writeFileSync,
   writeSync,
@@ -60,21 +59,15 @@ export function testFileSystem(directory: string): Abilities {
       });
       const sees_stores = sees_first_store && has_range_sync !== undefined;
       libc.munmap(address, PAGE_BYTES);
-      const has_leases = sees_descriptors && hasNoWriter(reader) && (sees_mappings || !mayHideProcesses());
       return {
         timestamps: sees_stores ? (is_exact ? 'exact' : 'coarse') : 'unreliable',
-        leases: has_leases ? (sees_mappings ? 'all' : 'descriptors') : 'none',
+        leases: sees_descriptors && hasNoWriter(reader) ? (sees_mappings ? 'all' : 'descriptors') : 'none',
         has_range_sync,
       };
     });
   } finally {
     rmSync(path, { force: true });
   }
-}
-
-/** With `hidepid`, a process that is not dumpable is invisible, so no list of mappings is known to be complete. */
-function mayHideProcesses(): boolean {
-  return /^\S+ \/proc proc \S*hidepid=/m.test(readFileSync('/proc/self/mounts', 'latin1'));
 }
 
 /** Writes back the file's dirty pages. Afterwards, the first store through any mapping sets ctime. */

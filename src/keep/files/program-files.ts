@@ -14,11 +14,13 @@ export interface Mappings {
   readonly shared: Map<string, boolean>;
   /** Why any file that is open for writing may change without an event; undefined if only mapped ones may. */
   unseen_writes: string | undefined;
-  /** Whether the mappings of a process were unreadable, so that any file may have one. */
+  /** Whether a mapping may be missing, for example because those of a process were unreadable. */
   is_incomplete: boolean;
 }
 
 const SHARED_MAPPING = /^\S+ .(.).s \S+ \S+ (\d+) +(.*)$/gm;
+/** With this option, a process that is not dumpable is invisible. */
+const HIDING_PROC = /^\S+ \/proc proc \S*hidepid=/m;
 const RING = 'anon_inode:[io_uring]';
 
 /** Returns `fallback` if the process or descriptor is gone. */
@@ -42,6 +44,11 @@ function namesIn(path: string): string[] {
 /** Unless the processes are stopped, a mapping that `mremap` or `fork` moves meanwhile can be missing. */
 export function readMappings(pids: readonly number[]): Mappings {
   const mappings: Mappings = { shared: new Map(), unseen_writes: undefined, is_incomplete: false };
+  if (HIDING_PROC.test(read('/proc/self/mounts'))) {
+    mappings.unseen_writes =
+      '/proc may hide processes of the program (hidepid, or ProtectProc= in the systemd unit)';
+    mappings.is_incomplete = true;
+  }
   for (const pid of pids) {
     const directory = `/proc/${pid}`;
     try {

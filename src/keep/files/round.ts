@@ -43,6 +43,7 @@ export class Round {
   readonly #context: RoundContext;
   /** Whether the program was stopped before the round began. */
   readonly is_stopped: boolean;
+  readonly #isStillStopped: (() => boolean) | undefined;
   #mappings: Mappings | undefined;
   /** The files that were compared in full, and those with a racy stamp that were equal a second time. */
   readonly #compared = new Set<Node>();
@@ -52,9 +53,11 @@ export class Round {
   /** The file that is being compared. */
   current: Node | undefined;
 
-  constructor(context: RoundContext, is_stopped: boolean) {
+  /** `isStillStopped` is defined if the program is stopped, and returns whether it has not run since. */
+  constructor(context: RoundContext, isStillStopped: (() => boolean) | undefined) {
     this.#context = context;
-    this.is_stopped = is_stopped;
+    this.#isStillStopped = isStillStopped;
+    this.is_stopped = isStillStopped !== undefined;
   }
 
   /** Returns false if nothing had changed. With `has_output`, the files of silent writers count as changed. */
@@ -104,7 +107,11 @@ export class Round {
 
   /** Call only after `OpenFiles.check`: a mapping that begins later changes a stamp that has been taken. */
   #readMappings(): Mappings {
-    return (this.#mappings ??= this.#context.readMappings());
+    if (this.#mappings === undefined) {
+      this.#mappings = this.#context.readMappings();
+      if (this.#isStillStopped?.() === false) this.#mappings.is_incomplete = true;
+    }
+    return this.#mappings;
   }
 
   /** D12: a file that stops being silent in this round is still compared in it. */
@@ -217,7 +224,8 @@ export class Round {
    * Only a round that `is_fresh`, having begun after the last request, may lack later writes: it has the
    * directory as it was when its last WAL was read.
    */
-  validate(is_fresh: boolean, is_still_stopped: boolean): Node | undefined {
+  validate(is_fresh: boolean): Node | undefined {
+    const is_still_stopped = this.#isStillStopped?.() === true;
     const isProven = (node: Node): boolean =>
       (is_still_stopped && this.#compared.has(node)) || (is_fresh && this.#confirmed.has(node));
     return findChanged(this.#context, is_fresh ? this.#last_wal : undefined, isProven);

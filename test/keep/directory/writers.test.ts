@@ -218,6 +218,20 @@ renamed = open('a', 'ab', 0)`);
       }
     });
 
+  it('compares open files for each response if /proc may hide a process of the program', async () => {
+    const [pair, program] = await started();
+    const { readFileSync } = fs;
+    const readHiding = (path: string, encoding: 'latin1'): string =>
+      path === '/proc/self/mounts'
+        ? 'proc /proc proc rw,hidepid=invisible 0 0\n'
+        : readFileSync(path, encoding);
+    await program.run(`log = open('log', 'wb', 0); log.write(b'line')`);
+    replaceFs({ readFileSync: readHiding });
+    await pair.cut().finally(() => replaceFs({ readFileSync }));
+    expect(await pair.primary.service.isLatest()).to.equal(false);
+    expect(pair.primary.logged.join()).to.include('ProtectProc=');
+  });
+
   it('completes a cut of a WAL that has no watch while the program uses AIO', async () => {
     const [pair, program] = await started();
     const [{ readFileSync }, { inotifyAddWatch }] = [fs, libc];
