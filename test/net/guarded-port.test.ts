@@ -389,7 +389,7 @@ const MUTANTS: Readonly<Record<string, Mutant>> = {
   strangers_take_places: {
     guard: guards.idleUnauthenticated,
     changes: [
-      ['    this.#unauthenticated.add(connection);\n', '    know();\n    seat(connection, false);\n'],
+      ['    this.#unauthenticated.add(connection);\n', '    know();\n    claimSlot(connection, false);\n'],
     ],
   },
   revoked_stays: {

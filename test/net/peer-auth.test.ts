@@ -135,9 +135,9 @@ const MUTANTS: Readonly<
 > = {
   never_reconnects: {
     guard: reconnectsOnUnknownSeal,
-    changes: [['peer.knocked_ms = now_ms;\n      this.#call(from);', 'peer.knocked_ms = now_ms;']],
+    changes: [['peer.unknown_seal_ms = now_ms;\n      this.#call(from);', 'peer.unknown_seal_ms = now_ms;']],
   },
-  silence_ignored: { guard: reconnectsOnTimeout, changes: [[' || silent.includes(index)', '']] },
+  silence_ignored: { guard: reconnectsOnTimeout, changes: [[' || unreachable.includes(index)', '']] },
 };
 
 describe('authentication between agents, mutants', () => {

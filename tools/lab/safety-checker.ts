@@ -136,7 +136,7 @@ export class SafetyChecker {
     this.chosen.set(entry, { round, decree, key });
     const response = this.#responses.get(entry);
     if (response !== undefined && response !== nameOf(decree))
-      this.#fail('an acknowledged write is lost', { entry, round, responses: response, key });
+      this.#fail('an acknowledged write is lost', { entry, round, acknowledged: response, key });
     if (isNoOp(decree)) this.seen.no_ops_chosen++;
     if (round > 0) this.seen.chosen_above_round_0++;
     this.#generations.follow(this.chosen);

@@ -159,7 +159,7 @@ const MUTANTS: Readonly<
     guard: onlyOwnProcesses,
     changes: [['`the process belongs to user ${owner}`', 'undefined']],
   },
-  inode_unchecked: { guard: closedImmediately, changes: [["isIt && inode !== '0'", 'isIt']] },
+  inode_unchecked: { guard: closedImmediately, changes: [["is_it && inode !== '0'", 'is_it']] },
 };
 
 describe('the owner of a loopback connection, mutants', () => {
