@@ -1,5 +1,6 @@
 /** `npm run test:operations`: runs a range of seeds, one cluster at a time. */
 import { Command, InvalidArgumentError } from 'commander';
+import { parseSeedRange } from '../support/seed-range.js';
 import { launchSeed } from './launch.js';
 
 interface Options {
@@ -10,12 +11,6 @@ interface Options {
   readonly verbose?: boolean;
 }
 
-function parseRange(text: string): [number, number] {
-  const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? [];
-  if (!(Number(first) <= Number(last))) throw new InvalidArgumentError('Expected N or A-B with A <= B.');
-  return [Number(first), Number(last)];
-}
-
 function parseLength(text: string): number {
   if (!/^[1-9]\d*$/.test(text)) throw new InvalidArgumentError('Expected a positive integer.');
   return Number(text);
@@ -23,7 +18,7 @@ function parseLength(text: string): number {
 
 const { seeds, length, steps, releases, verbose } = new Command('npm run test:operations --')
   .description('Run random operating procedures on real nodes and verify the status that they report.')
-  .option('--seeds <A-B>', 'seed or inclusive range of seeds', parseRange, [1, 200])
+  .option('--seeds <A-B>', 'seed or inclusive range of seeds', parseSeedRange, [1, 200])
   .option('--length <n>', 'number of random steps per seed', parseLength, 8)
   .option('--steps <names>', 'comma-separated procedures to run instead', (text) => text.split(','))
   .option('--no-releases', 'omit upgrades, which build earlier releases from the Git history')

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { PROJECT } from '../../support/project.js';
+import { parseSeedRange } from '../../support/seed-range.js';
 import { FILE_SYSTEMS, mounted, type FileSystem } from './file-systems.js';
 import { CAPTURE_MUTANTS } from './mutants.js';
 import { PAIRS } from './pairs.js';
@@ -23,12 +24,6 @@ export interface Options {
   readonly trace?: string;
 }
 
-function parseRange(text: string): [number, number] {
-  const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? [];
-  if (!(Number(first) <= Number(last))) throw new InvalidArgumentError('Expected N or A-B with A <= B.');
-  return [Number(first), Number(last)];
-}
-
 /** Returns a parser for a list of names. `groups` has the names, under the words that select several. */
 function listOf(groups: Record<string, readonly string[]>): (text: string) => readonly string[] {
   const names = Object.values(groups).flat();
@@ -44,7 +39,7 @@ const options = new Command('npm run test:capture --')
   .option(
     '--seeds <A-B>',
     'seed or inclusive range of seeds (default: 1-1000 without --scenarios)',
-    parseRange,
+    parseSeedRange,
   )
   .option(
     '--scenarios <names>',
