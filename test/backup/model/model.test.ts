@@ -1,0 +1,78 @@
+import { expect } from 'chai';
+import { deep, itSlow } from '../../faults/support/mode.js';
+import { describeWithReleases } from '../../support/releases.js';
+import { report, runSeed } from './run-seed.js';
+import { STEPS } from './steps.js';
+import { loadSubject, type Subject } from './subject.js';
+
+/** A run is deterministic, and needs about a minute of CPU time for 100 seeds. */
+const TIMEOUT_MS = 1_800_000;
+const SHORT_SEEDS = 6;
+const SEEDS_PER_TEST = 100;
+const SEEDS = deep(1000, 5000);
+
+/** The most seeds that a search for a known fault may need. */
+const SEARCH_SEEDS = 30;
+
+/** The faults of release 0.4.0, each with the steps that lead to it. */
+const FAULTS_OF_0_4_0 = [
+  { title: 'the upload of all data after a restore', steps: ['count-puts'], property: 'one-put' },
+  { title: 'restored clusters that never expire', steps: ['outlive-retention'], property: 'retention' },
+  { title: 'a restore without the key', steps: ['restart'], property: 'usable' },
+  { title: 'a restore of an older state', steps: ['restore-if-empty'], property: 'latest' },
+  { title: 'a restore of the wrong time', steps: ['step-clock'], property: 'point-in-time' },
+  { title: 'a new cluster that replaces the backup', steps: ['new-cluster'], property: 'no-replacement' },
+  {
+    title: 'a second cluster beside a running one',
+    steps: ['add-member', 'lose-one-disk'],
+    property: 'no-second-cluster',
+  },
+];
+
+describe('the continuous backup against a simulated store', function () {
+  this.timeout(TIMEOUT_MS);
+  let subject: Subject;
+  before(async () => (subject = await loadSubject()));
+
+  /** Returns the names of the steps that ran. */
+  async function expectPass(first: number, last: number, upgrade?: Subject): Promise<Set<string>> {
+    const steps = new Set<string>();
+    for (let seed = first; seed <= last; seed++) {
+      const result = await runSeed(subject, seed, { upgrade });
+      const flags = `--seeds ${seed}${upgrade ? ' --upgrade-from 0.4.0' : ''}`;
+      if (result.failure !== undefined)
+        expect.fail(`${report(seed, result)}\nReplay: npm run test:backup -- ${flags} --trace`);
+      for (const step of result.steps) steps.add(step);
+    }
+    return steps;
+  }
+
+  it(`passes seeds 1-${SHORT_SEEDS}`, () => expectPass(1, SHORT_SEEDS));
+
+  it('produces the same trace when a seed is replayed', async () => {
+    expect(await runSeed(subject, 1)).to.eql(await runSeed(subject, 1));
+  });
+
+  for (let first = 1; first < SEEDS; first += SEEDS_PER_TEST) {
+    const last = first + SEEDS_PER_TEST - 1;
+    itSlow(`passes seeds ${first}-${last}, which include every step`, async () => {
+      expect([...(await expectPass(first, last))]).to.have.members(STEPS.map(({ name }) => name));
+    });
+  }
+
+  describeWithReleases('with release 0.4.0', () => {
+    let loading: Promise<Subject> | undefined;
+    const release = (): Promise<Subject> => (loading ??= loadSubject('0.4.0'));
+
+    itSlow(`passes seeds 1-${SEEDS_PER_TEST} after an upgrade`, async () => {
+      await expectPass(1, SEEDS_PER_TEST, await release());
+    });
+
+    for (const { title, steps, property } of FAULTS_OF_0_4_0)
+      itSlow(`detects ${title}`, async () => {
+        for (let seed = 1; seed <= SEARCH_SEEDS; seed++)
+          if ((await runSeed(await release(), seed, { steps })).failure?.property === property) return;
+        expect.fail(`none of ${SEARCH_SEEDS} seeds violates ${property}`);
+      });
+  });
+});
