@@ -26,6 +26,8 @@ const SLOW_SEEDS: typeof SEEDS = [
   { seed: 2, steps: ['install-directory', 'edit-on-replica', 'correct-mistake', 'replace', 'restore'] },
   { seed: 1, steps: ['install', 'migrate-to-directory', 'edit-while-stopped', 'correct-mistake'] },
   { seed: 2, steps: ['install', 'enable-backup', 'restore-to-time', 'check-backup'] },
+  { seed: 3, steps: ['install', 'enable-backup', 'restore-chain', 'store-disappears'] },
+  { seed: 4, steps: ['install', 'enable-backup', 'restore-if-empty-chain', 'restore-if-empty-on-member'] },
   { seed: 3, steps: ['install', 'rollout', 'rollout-dependency', 'rollout-unloadable'] },
   { seed: 6, steps: ['install', 'rollout-crashing', 'rollout-rolled-back'] },
 ];

@@ -41,7 +41,12 @@ export interface NodeStatus {
   readonly leader: string | null;
   readonly entries: { readonly chosen: number };
   readonly kept?: { readonly runs_on: string | null; readonly directory?: object };
-  readonly backup?: { readonly timeline: string | null; readonly lag_ms: number; readonly uploaded: number };
+  readonly backup?: {
+    readonly timeline: string | null;
+    readonly lag_ms: number;
+    readonly uploaded: number;
+    readonly problems: readonly object[];
+  };
   readonly security?: { readonly key: string | null };
 }
 

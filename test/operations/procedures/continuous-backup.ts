@@ -1,21 +1,43 @@
+import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Deployment } from '../harness/deployment.js';
+import type { Flags, Machine } from '../harness/machine.js';
 import { poll, Violation, within } from '../harness/violation.js';
+import { awaitRecovery } from '../invariants.js';
 import { regrow } from './backups.js';
 import { isHealthy, pickSignal, type Procedure } from './procedure.js';
 
 /** More than the accuracy of `--at`. */
 const MARGIN_MS = 30;
 
+/** The number of restores in a chain. Each but the first restores a cluster that was itself restored. */
+const CHAIN_LENGTH = 3;
+
 const storeOf = ({ options }: Deployment): string => join(options.directory, 'continuous-backup');
 const isEnabled = ({ common_flags }: Deployment): boolean => common_flags['--backup-to'] !== undefined;
+const isBackedUp = (deployment: Deployment): boolean => isHealthy(deployment) && isEnabled(deployment);
 
-/** Waits until a member reports that the store has every chosen entry. */
-async function awaitUpload(deployment: Deployment): Promise<void> {
-  await within('procedure', 'the backup does not catch up', async () => {
+/** Waits until the primary reports that the store has every chosen entry. Returns the timeline. */
+function awaitUpload(deployment: Deployment): Promise<string> {
+  return within('procedure', 'the backup does not catch up', async () => {
     const { backup } = (await deployment.status(await deployment.primary())) ?? {};
-    return typeof backup?.timeline === 'string' && backup.lag_ms === 0;
+    return backup?.lag_ms === 0 && (backup.timeline ?? undefined);
   });
+}
+
+const restoreIfEmptyFlags = ({ address }: Machine): Flags => ({
+  '--restore-if-empty': true,
+  '--listen': address,
+});
+
+async function awaitWrite(deployment: Deployment, machine: Machine): Promise<void> {
+  await within('recovery', `${machine.name} acknowledges no write`, () => deployment.write(machine));
+}
+
+async function requireTimeline(deployment: Deployment, timeline: string, event: string): Promise<void> {
+  const current = await awaitUpload(deployment);
+  if (current !== timeline)
+    throw new Violation('procedure', `after ${event}, timeline ${current} has replaced ${timeline}`);
 }
 
 /** Adds `--backup-to` with a rolling restart. It stays on during all later steps. */
@@ -37,7 +59,7 @@ const enableBackup: Procedure = {
 const checkBackup: Procedure = {
   name: 'check-backup',
   without_clients: true,
-  precondition: (deployment) => isHealthy(deployment) && isEnabled(deployment),
+  precondition: isBackedUp,
   async run(deployment) {
     await awaitUpload(deployment);
     const { backup } = (await deployment.status(await deployment.primary())) ?? {};
@@ -56,7 +78,7 @@ const restoreToTime: Procedure = {
   name: 'restore-to-time',
   weight: 2,
   without_clients: true,
-  precondition: (deployment) => isHealthy(deployment) && isEnabled(deployment),
+  precondition: isBackedUp,
   async run(deployment, random) {
     const { model } = deployment;
     await awaitUpload(deployment);
@@ -79,4 +101,97 @@ const restoreToTime: Procedure = {
   },
 };
 
-export const CONTINUOUS_BACKUP: readonly Procedure[] = [enableBackup, checkBackup, restoreToTime];
+/** Loses all machines several times in a row. Each restore must have every write, and continue the timeline. */
+function restoreChain(name: string, is_automatic: boolean): Procedure {
+  return {
+    name,
+    without_clients: true,
+    precondition: isBackedUp,
+    async run(deployment, random) {
+      const { model } = deployment;
+      const timeline = await awaitUpload(deployment);
+      await deployment.stop(model.members, pickSignal(random));
+      for (let count = 1; ; count++) {
+        const machine = await deployment.newMachine();
+        model.members = [machine];
+        if (!is_automatic)
+          await deployment.succeed('restore', storeOf(deployment), ...deployment.directoryFlags(machine));
+        await deployment.start([machine], is_automatic ? restoreIfEmptyFlags(machine) : {});
+        await awaitWrite(deployment, machine);
+        if (count === CHAIN_LENGTH) break;
+        // A graceful stop must upload the write itself.
+        const signal = pickSignal(random);
+        if (signal === 'SIGKILL') await awaitUpload(deployment);
+        await deployment.stop([machine], signal);
+      }
+      await requireTimeline(deployment, timeline, `${CHAIN_LENGTH} restores`);
+      await regrow(deployment, model.members[0]!, random);
+    },
+  };
+}
+
+/** A member starts without its disk while the others run. It must not become a second cluster. */
+const restoreBesideCluster: Procedure = {
+  name: 'restore-if-empty-on-member',
+  without_clients: true,
+  precondition: isBackedUp,
+  async run(deployment, random) {
+    await awaitUpload(deployment);
+    const machine = random.pick(deployment.model.members);
+    await deployment.stop([machine], pickSignal(random));
+    const flags = { ...restoreIfEmptyFlags(machine), '--data-dir': deployment.newPath('empty') };
+    await deployment.start([machine], flags);
+    if (machine.is_running)
+      throw new Violation('procedure', `${machine.name} restores the backup although its cluster is running`);
+    const { stderr } = machine.processes.at(-1)!;
+    // A failover can add entries to the backup during the restore, which is detected first.
+    const evidence = ['still uploading', ...deployment.running.map(({ address }) => address)];
+    if (!evidence.some((text) => stderr.includes(text)))
+      throw new Violation(
+        'procedure',
+        `${machine.name} exits without reporting the running cluster: ${stderr}`,
+      );
+    await deployment.start([machine]);
+  },
+};
+
+/** The disk of the store is unmounted for a while. The nodes must report that, and write nothing in its place. */
+const storeDisappears: Procedure = {
+  name: 'store-disappears',
+  without_clients: true,
+  precondition: isBackedUp,
+  async run(deployment, random) {
+    const timeline = await awaitUpload(deployment);
+    const [store, unmounted] = [storeOf(deployment), deployment.newPath('unmounted')];
+    const has_mount_point = random.chance(0.5);
+    deployment.trace(`the store disappears${has_mount_point ? ' and leaves an empty directory' : ''}`);
+    renameSync(store, unmounted);
+    if (has_mount_point) mkdirSync(store);
+    if (random.chance(0.5)) {
+      await deployment.stop([await deployment.primary()], 'SIGKILL');
+      await deployment.start(deployment.model.members);
+      await awaitRecovery(deployment);
+    }
+    await awaitWrite(deployment, await deployment.primary());
+    await within('procedure', 'the primary does not report the missing store', async () => {
+      const { backup } = (await deployment.status(await deployment.primary())) ?? {};
+      return backup !== undefined && backup.lag_ms > 0 && backup.problems.length > 0;
+    });
+    if (has_mount_point ? readdirSync(store).length > 0 : existsSync(store))
+      throw new Violation('procedure', 'a node has written to the path of the missing store');
+    deployment.trace('the store returns');
+    renameSync(unmounted, store);
+    await requireTimeline(deployment, timeline, 'the return of the store');
+    await checkBackup.run(deployment, random);
+  },
+};
+
+export const CONTINUOUS_BACKUP: readonly Procedure[] = [
+  enableBackup,
+  checkBackup,
+  restoreToTime,
+  restoreChain('restore-chain', false),
+  restoreChain('restore-if-empty-chain', true),
+  restoreBesideCluster,
+  storeDisappears,
+];
