@@ -12,9 +12,9 @@ import { getSegment, timeOfLine } from './segment.js';
 /** In format 1, a history that was written this shortly before the last write of a later timeline is its rival. */
 const RIVAL_MS = DAY_MS;
 
-/** Whether the history has all entries that its cluster had when the timeline started. */
+/** Whether the history has all entries that its cluster had when the timeline started. Format 1 records only a restore point. */
 export function isComplete({ timeline, end }: History): boolean {
-  return end >= (timeline.info?.barrier ?? 0);
+  return end >= (timeline.info?.barrier ?? timeline.info?.before.at(-1)?.entry ?? 0);
 }
 
 /** Whether `timeline` replaces `old`. It does not if `old` has grown since, because its cluster still ran. */

@@ -163,6 +163,23 @@ describe('continuous backup: timelines', () => {
   });
 
   describe('the latest state', () => {
+    it('ignores a timeline of format 1 that ends before the entry from which its cluster was restored', async () => {
+      const at_ms = await node.upload('a');
+      await node.upload('b', 'c');
+      const copy = await node.replacement({ at_ms });
+      await copy.upload();
+      const facts = { ...(await node.cluster()), reason: 'first', ancestors: [] };
+      await node.archive.putJson(infoKey(node.timeline!), facts);
+      const results: string[] = [];
+      for (const entry of [copy.log.length, node.log.length]) {
+        const before = [{ cluster: 'c'.repeat(32), entry }];
+        const info = { ...(await copy.cluster()), reason: 'restored', ancestors: [node.timeline], before };
+        await node.archive.putJson(infoKey(copy.timeline!), info);
+        results.push(await restored());
+      }
+      expect(results).to.deep.equal(['a', 'abc']);
+    });
+
     it('ignores a timeline until it has all entries that its cluster had', async () => {
       await node.upload('a');
       await node.upload(...Array.from({ length: 110 }, () => 'x'.repeat(50_000)), 'z');
