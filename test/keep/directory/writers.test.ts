@@ -182,8 +182,8 @@ renamed = open('a', 'ab', 0)`);
     });
   }
 
-  for (const obstacle of ['denies access to', 'hides'])
-    it(`replicates mapped writes if leases miss mappings, as on overlayfs, and /proc ${obstacle} the program`, async () => {
+  for (const blocker of ['denies access to', 'hides'])
+    it(`replicates mapped writes if leases miss mappings, as on overlayfs, and /proc ${blocker} the program`, async () => {
       const [{ readFileSync }, { fcntl }] = [fs, libc];
       // Only this process has writable descriptors while a lease is requested.
       libc.fcntl = (fd) => {
@@ -195,10 +195,10 @@ renamed = open('a', 'ab', 0)`);
         return 0;
       };
       const readDenied = (path: string, encoding: 'latin1'): string => {
-        if (obstacle === 'hides' && path === '/proc/self/mounts')
+        if (blocker === 'hides' && path === '/proc/self/mounts')
           return 'proc /proc proc rw,hidepid=invisible 0 0\n';
         if (!/^\/proc\/.*\/maps$/.test(path)) return readFileSync(path, encoding);
-        throw Object.assign(new Error('unreadable'), { code: obstacle === 'hides' ? 'ENOENT' : 'EACCES' });
+        throw Object.assign(new Error('unreadable'), { code: blocker === 'hides' ? 'ENOENT' : 'EACCES' });
       };
       replaceFs({ readFileSync: readDenied });
       try {
