@@ -50,10 +50,16 @@ export class Bucket {
     const request = new EventEmitter();
     let is_open = true;
     const emit = (event: string, value: unknown): boolean => is_open && request.emit(event, value);
-    signal?.addEventListener('abort', () => emit('error', signal.reason));
+    const onAbort = (): boolean => emit('error', signal?.reason);
+    const close = (): void => {
+      is_open = false;
+      signal?.removeEventListener('abort', onAbort);
+    };
+    signal?.addEventListener('abort', onAbort);
+    request.once('response', close);
     return Object.assign(request, {
       end: (body?: Uint8Array) => this.#send(method, url, body, emit),
-      destroy: () => (is_open = false),
+      destroy: close,
     });
   }
 

@@ -116,8 +116,12 @@ export class Sandbox {
     ): Promise<unknown> =>
       new Promise((resolve, reject) => {
         signal?.throwIfAborted();
-        this.#timeout(() => resolve(value), delay_ms);
-        signal?.addEventListener('abort', () => reject(signal.reason as Error));
+        const onAbort = (): void => reject(signal?.reason as Error);
+        signal?.addEventListener('abort', onAbort);
+        this.#timeout(() => {
+          signal?.removeEventListener('abort', onAbort);
+          resolve(value);
+        }, delay_ms);
       });
     return {
       'node:timers/promises': { setTimeout: sleep, setImmediate: sleep },
