@@ -168,8 +168,8 @@ describe('continuous backup: timelines', () => {
       await node.upload('b', 'c');
       const copy = await node.replacement({ at_ms });
       await copy.upload();
-      const facts = { ...(await node.cluster()), reason: 'first', ancestors: [] };
-      await node.archive.putJson(infoKey(node.timeline!), facts);
+      const cluster_description = { ...(await node.cluster()), reason: 'first', ancestors: [] };
+      await node.archive.putJson(infoKey(node.timeline!), cluster_description);
       const results: string[] = [];
       for (const entry of [copy.log.length, node.log.length]) {
         const before = [{ cluster: 'c'.repeat(32), entry }];
