@@ -17,7 +17,7 @@ describe('cli: --keep-ignore', () => {
   const directoryWith = (...patterns: string[]): KeptDirectory =>
     new KeptDirectory({
       path: top,
-      directory: '/missing/kept',
+      replica_dir: '/missing/kept',
       databases: [],
       patterns,
     } as unknown as KeptDirectoryOptions);

@@ -49,7 +49,7 @@ async function sendAll(request: (text: string) => Promise<string | undefined>): 
       is_last,
     });
     if (response === undefined) continue;
-    expect(parseResponse(response), `part ${part}`).to.deep.equal({ type: 'counts', epoch: 1 });
+    expect(parseResponse(response), `part ${part}`).to.deep.equal({ type: 'accepted', epoch: 1 });
     part++;
   }
 }

@@ -135,12 +135,12 @@ describe('keep, epochs', () => {
       part(2, 3, 'd'),
     );
     expect(answers.map((response) => parseResponse(response)?.type)).to.deep.equal([
-      'counts',
-      'counts',
-      'over',
-      'counts',
-      'over',
-      'over',
+      'accepted',
+      'accepted',
+      'superseded',
+      'accepted',
+      'superseded',
+      'superseded',
     ]);
     expect(deeds.flatMap((action) => action ?? [])).to.deep.equal([
       { type: 'apply', content: 'a', file: 0 },
@@ -152,7 +152,7 @@ describe('keep, epochs', () => {
       parseResponse(other_session.answer)?.type,
       other_session.epochs,
       other_session.action,
-    ]).to.deep.equal(['over', epochs, undefined]);
+    ]).to.deep.equal(['superseded', epochs, undefined]);
   });
 
   it('apply a multi-chunk changeset atomically', () => {
@@ -181,9 +181,9 @@ describe('keep, epochs', () => {
 
   it('respond to an epoch check equally as a log entry and as a read', () => {
     for (const [epoch, type] of [
-      [1, 'counts'],
-      [2, 'over'],
-      [0, 'over'],
+      [1, 'accepted'],
+      [2, 'superseded'],
+      [0, 'superseded'],
     ] as const) {
       const { answer, epochs } = applyEntry(held, formatEpochCheck(epoch), 0);
       expect([parseResponse(answer)?.type, epochs]).to.deep.equal([type, held]);

@@ -39,7 +39,7 @@ describe('keep, directory: patterns that match SQLite journals', () => {
     const { path, replica_dir: directory } = newPair().primary;
     const logged: string[] = [];
     const log = (_level: string, code: string): unknown => logged.push(code);
-    const options = { path, directory, databases: [], patterns: ['*.sqlite3-*'], log };
+    const options = { path, replica_dir: directory, databases: [], patterns: ['*.sqlite3-*'], log };
     const node = new KeptDirectory(options as unknown as KeptDirectoryOptions);
     expect([node.check(), node.check(), logged]).to.deep.equal([undefined, undefined, ['keep-ignore']]);
   });

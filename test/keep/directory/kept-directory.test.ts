@@ -74,8 +74,8 @@ describe('keep, directory: the node', () => {
     const script = `
       const { KeptDirectory } = await import('${PROJECT}dist/src/keep/program/kept-directory.js');
       if (${is_root}) process.setuid(${UNPRIVILEGED_UID});
-      const [path, folder] = process.argv.slice(1);
-      console.log(new KeptDirectory({ path, folder, databases: [], patterns: [] }).check());`;
+      const [path, replica_dir] = process.argv.slice(1);
+      console.log(new KeptDirectory({ path, replica_dir, databases: [], patterns: [] }).check());`;
     const args = ['--input-type=module', '-e', script, primary.path, primary.replica_dir];
     expect(execFileSync(process.execPath, args, { encoding: 'utf8' }))
       .to.include(`cannot write to ${primary.path}`)
