@@ -14,6 +14,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { awaitTick } from '../../src/keep/files/file-system.js';
 import { ChangesetError, encodeChangeset, MAX_CHUNK_BYTES } from '../../src/keep/sqlite/changeset.js';
 import { REPLICA_FILES, replicaPath, Replica, readReplicaState } from '../../src/keep/replica/replica.js';
 import { formatPromotion, formatChunk } from '../../src/keep/common/log-entries.js';
@@ -147,6 +148,8 @@ describe('keep, a replica after a node restart', () => {
     };
     for (const [why, inject] of Object.entries(faults)) {
       follow(LOG, new Replica(directory, `${++node}`));
+      // With coarse timestamps, a change within the same tick leaves the modification time as it is.
+      awaitTick();
       inject();
       expect(new Replica(directory, `${++node}`).first, why).to.equal(0);
       expect(readReplicaState(directory), why).to.equal(undefined);

@@ -24,6 +24,9 @@ import { DirectoryService } from '../../../src/keep/replica/directory-service.js
 import { exportReplica } from '../../../src/keep/replica/export.js';
 import { Replica } from '../../../src/keep/replica/replica.js';
 
+/** Above every pid. The program is only `Pair.pids`, whatever other children earlier tests have left. */
+const NO_PID = 2 ** 22 + 1;
+
 /** The replica process of one node, in this process. */
 export class Machine {
   readonly path: string;
@@ -56,7 +59,7 @@ export class Machine {
     this.replica = new Replica(this.replica_dir);
     this.service = new DirectoryService({
       replica: this.replica,
-      node_pid: process.pid,
+      node_pid: NO_PID,
       notify: (notice) => {
         if (notice.type === 'log') this.logged.push(`${notice.code}: ${notice.text}`);
         else if (notice.type === 'busy') this.has_backlog ||= notice.has_backlog;
@@ -118,6 +121,7 @@ export class Pair {
   /** The processes of the program, and whether a cut has paused them. */
   pids: number[] = [];
   is_paused = false;
+  #polled_pids = '';
   #epoch = 0;
   #no = 0;
   /** The characters that chunks have added to the log. */
@@ -152,6 +156,7 @@ export class Pair {
   async promote(machine = this.primary): Promise<void> {
     await this.primary.service.release();
     this.primary = machine;
+    this.#polled_pids = '';
     this.hold();
     if (!(await machine.service.promote({ ...machine.settings, epoch: this.#epoch })))
       throw new Error('not promoted');
@@ -159,6 +164,7 @@ export class Pair {
 
   /** One request for a cut, whose chunks go into the log. A request that only ran out of time is repeated. */
   async step(): Promise<Cut> {
+    if (this.pids.join() !== this.#polled_pids) await this.poll();
     const paused = this.is_paused ? this.pids : undefined;
     const cut = await this.primary.service.cut({ has_output: true, paused, is_held: false });
     for (const [i, content] of cut.chunks.entries())
@@ -181,6 +187,7 @@ export class Pair {
 
   /** Runs the checks that the node requests every second. */
   async poll(): Promise<void> {
+    this.#polled_pids = this.pids.join();
     await this.primary.service.status({ pids: this.pids, entry: 0 });
   }
 
