@@ -65,8 +65,8 @@ export class NewDirectory {
     const path = resolve(directory);
     // An existing directory may be a mount point, which cannot be replaced and whose parent may not be
     // writable, so stage inside it.
-    const is_there = await requireEmptyTarget(path);
-    const part = join(is_there ? path : dirname(path), stagingName(path));
+    const is_present = await requireEmptyTarget(path);
+    const part = join(is_present ? path : dirname(path), stagingName(path));
     await requireEmpty(part, 'It belongs to an earlier or running attempt. Remove it if none is running.');
     await initialise(part, options);
     const identity = await readIdentity(part);

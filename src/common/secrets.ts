@@ -1,8 +1,8 @@
 /** The prefixes that identify keys and tokens as secrets. */
-export const KEY_MARK = 'pxk1';
-export const TOKEN_MARK = 'pxt1';
+export const KEY_PREFIX = 'pxk1';
+export const TOKEN_PREFIX = 'pxt1';
 
-const SECRET = new RegExp(`(${KEY_MARK}|${TOKEN_MARK})\\.[\\w.-]*`, 'g');
+const SECRET = new RegExp(`(${KEY_PREFIX}|${TOKEN_PREFIX})\\.[\\w.-]*`, 'g');
 
 /** Redacts keys and tokens, leaving only their prefix. */
 export function withoutSecrets(text: string): string {
@@ -11,5 +11,5 @@ export function withoutSecrets(text: string): string {
 
 /** Whether the text contains a key or a token. */
 export function containsSecret(text: string): boolean {
-  return text.includes(`${KEY_MARK}.`) || text.includes(`${TOKEN_MARK}.`);
+  return text.includes(`${KEY_PREFIX}.`) || text.includes(`${TOKEN_PREFIX}.`);
 }

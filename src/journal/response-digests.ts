@@ -33,7 +33,7 @@ export class ResponseDigests {
   /** Opened when there is something to write. */
   #file: StorageFile | undefined;
   #opening: Promise<StorageFile> | undefined;
-  #is_there = false;
+  #is_present = false;
   #end = 0;
   #writing: Promise<void> | undefined;
   #is_failing = false;
@@ -52,7 +52,7 @@ export class ResponseDigests {
     try {
       const file = await storage.open(answersPath(directory), 'read');
       await record.#read(file).finally(() => file.close());
-      record.#is_there = true;
+      record.#is_present = true;
     } catch (error) {
       if (!hasCode(error, 'ENOENT')) record.#report(error);
     }
@@ -158,12 +158,12 @@ export class ResponseDigests {
 
   async #open(): Promise<StorageFile> {
     if (this.#file !== undefined) return this.#file;
-    const mode = this.#is_there ? 'write' : 'create';
+    const mode = this.#is_present ? 'write' : 'create';
     this.#opening ??= this.storage
       .open(answersPath(this.directory), mode)
       .finally(() => (this.#opening = undefined));
     this.#file = await this.#opening;
-    this.#is_there = true;
+    this.#is_present = true;
     return this.#file;
   }
 

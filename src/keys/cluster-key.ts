@@ -8,7 +8,7 @@ import {
 } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';
 import { around, bits, integer, octets, oid, sequence } from './der.js';
-import { KEY_MARK } from '../common/secrets.js';
+import { KEY_PREFIX } from '../common/secrets.js';
 
 /**
  * The subkeys of a cluster key. Each is derived independently from the secret, so none reveals another. They
@@ -27,7 +27,7 @@ export interface ClusterKey {
 
 const SECRET_BYTES = 32;
 const NAME_LENGTH = 8;
-const LINE = new RegExp(`^${KEY_MARK}\\.([0-9a-f]{${NAME_LENGTH}})\\.([\\w-]{43})$`);
+const LINE = new RegExp(`^${KEY_PREFIX}\\.([0-9a-f]{${NAME_LENGTH}})\\.([\\w-]{43})$`);
 
 /** The curve P-256 and its order. */
 const CURVE = { name: 'prime256v1', oid: '1.2.840.10045.3.1.7' };
@@ -40,7 +40,7 @@ export function newKeyLine(): string {
 
 function lineOf(secret: Buffer): string {
   const name = createHash('sha256').update(secret).digest('hex').slice(0, NAME_LENGTH);
-  return `${KEY_MARK}.${name}.${secret.toString('base64url')}`;
+  return `${KEY_PREFIX}.${name}.${secret.toString('base64url')}`;
 }
 
 /** Parses a key line; undefined if it is malformed or altered. */

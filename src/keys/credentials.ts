@@ -7,7 +7,7 @@ import { CERTIFICATES, credentialsFile, nameIn } from './credentials-file.js';
 import { readKeyText } from './key-file.js';
 import { KeyFileError, type Keyring } from './keyring.js';
 import type { Role } from './roles.js';
-import { KEY_MARK, TOKEN_MARK } from '../common/secrets.js';
+import { KEY_PREFIX, TOKEN_PREFIX } from '../common/secrets.js';
 
 /** The environment variable that names the credentials file if the command line does not. */
 export const CLIENT_VARIABLE = 'PAXOSD_CLIENT';
@@ -15,8 +15,8 @@ export const CLIENT_VARIABLE = 'PAXOSD_CLIENT';
 /** Only TLS 1.3, regardless of the environment's defaults. */
 const TLS_VERSION = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' } as const;
 
-const TOKEN_LINE = new RegExp(`^token (${TOKEN_MARK}\\.[\\w.-]+)\\s*$`, 'm');
-const KEY_LINE = new RegExp(`^\\s*${KEY_MARK}\\.`, 'm');
+const TOKEN_LINE = new RegExp(`^token (${TOKEN_PREFIX}\\.[\\w.-]+)\\s*$`, 'm');
+const KEY_LINE = new RegExp(`^\\s*${KEY_PREFIX}\\.`, 'm');
 
 const WRONG_TIME: ReadonlySet<string> = new Set(['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID']);
 /** Prefixes of the other Node.js error codes for an invalid certificate. */

@@ -1,5 +1,5 @@
 import { newKeyLine, readKeyLine, type ClusterKey } from './cluster-key.js';
-import { KEY_MARK } from '../common/secrets.js';
+import { KEY_PREFIX } from '../common/secrets.js';
 
 /**
  * An unusable key or credentials file. The message gives the path, cause and remedy, and never the file's
@@ -69,5 +69,5 @@ function linesOf(text: string): string[] {
 }
 
 function isKeyLine(line: string): boolean {
-  return line.startsWith(KEY_MARK);
+  return line.startsWith(KEY_PREFIX);
 }

@@ -2,7 +2,7 @@ import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { ClusterKey } from './cluster-key.js';
 import { isName, type Keyring } from './keyring.js';
 import { ROLES, type Role } from './roles.js';
-import { TOKEN_MARK } from '../common/secrets.js';
+import { TOKEN_PREFIX } from '../common/secrets.js';
 
 /** The identity and permissions that a token grants. */
 export interface Principal {
@@ -24,14 +24,14 @@ export type TokenResult =
 
 const MAC_BYTES = 16;
 const TOKEN = new RegExp(
-  `^(${TOKEN_MARK}\\.([a-z]+)\\.([\\w-]+)\\.(0|[1-9]\\d{0,11})\\.([0-9a-f]{8}))\\.([\\w-]+)$`,
+  `^(${TOKEN_PREFIX}\\.([a-z]+)\\.([\\w-]+)\\.(0|[1-9]\\d{0,11})\\.([0-9a-f]{8}))\\.([\\w-]+)$`,
 );
 
 /** Issues a token signed with the newest key. Tokens are self-contained, so the cluster stores nothing. */
 export function makeToken({ keys: [newest], revoked }: Keyring, { name, role, ends_s }: Principal): string {
   if (!isName(name)) throw new RangeError('invalid client name: use up to 64 letters, digits, - and _');
   if (revoked.has(name)) throw new RangeError(`"${name}" is revoked in the key file; use another name`);
-  const payload = `${TOKEN_MARK}.${role}.${name}.${ends_s}.${newest.name}`;
+  const payload = `${TOKEN_PREFIX}.${role}.${name}.${ends_s}.${newest.name}`;
   return `${payload}.${sign(newest, payload)}`;
 }
 

@@ -538,7 +538,7 @@ export class Node implements StatusSource {
       query: queryDigests,
       recorder: this.#responses,
       is_replica: this.#recovered.options.members_write === true,
-      newestState: () => snapshots.newest,
+      newestSnapshotEntry: () => snapshots.newest,
     });
   }
 

@@ -134,7 +134,7 @@ describe('paxosd start --join', function () {
     await writeFile(path('node.yaml'), settings.join('\n'));
   });
 
-  it('forms a cluster from one file in any start order, and is ignored at a restart', async () => {
+  it('waits for the first listed node, which alone may bootstrap, and is ignored at a restart', async () => {
     await bootstrap();
     const twice = await run('init', '--bootstrap', ...flagsOf(1));
     expect(twice.stderr).to.include(`only the first node of the --join list, ${addresses[0]}`);

@@ -63,9 +63,9 @@ function receive({ type, request = {}, value = '', leaderaddress = '', leaderpor
   if (type === 10) return onClientConn(request);
   if (type === 8 || (type === 16 && isMutant('error-is-answer'))) return onResponse(request.no, value);
   if (type === 9 && !isMutant('ignores-redirect')) {
-    const is_enough = ++redirects > MAX_REDIRECTS && !isMutant('follows-for-ever');
-    if (is_enough) redirects = 0;
-    const address = is_enough ? nextServer() : `${leaderaddress}:${leaderport}`;
+    const is_exhausted = ++redirects > MAX_REDIRECTS && !isMutant('follows-for-ever');
+    if (is_exhausted) redirects = 0;
+    const address = is_exhausted ? nextServer() : `${leaderaddress}:${leaderport}`;
     setTimeout(() => connectTo(address), PAUSE_MS);
   }
   // A failed request is not retried.

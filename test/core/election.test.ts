@@ -89,7 +89,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(one.of('follow')).to.be.empty;
     });
 
-    it('does not reset the leader timer on any other message', () => {
+    it('does not reset the leader timer on a Prepare, Promise, Nack, Accepted or stale Heartbeat', () => {
       const one = new OneAgent(1).message(0, prepare(0, 3)).message(0, heartbeat(0, 3));
       for (const message of [prepare(0, 3), promise(0, 3), nack(3, 3), accepted(0, 3, x), heartbeat(0, 0)]) {
         one.message(message.type === MessageType.Heartbeat ? 2 : 0, message);

@@ -98,9 +98,9 @@ class FakeNode {
     this.state.learner.committed = entry(5);
   }
 
-  attach(is_there: boolean): void {
-    this.state.clients.answers.app = is_there ? 'attached' : 'expected';
-    this.state.clients.reads.known = is_there;
+  attach(is_present: boolean): void {
+    this.state.clients.answers.app = is_present ? 'attached' : 'expected';
+    this.state.clients.reads.known = is_present;
   }
 
   follow(leader: number | undefined): void {

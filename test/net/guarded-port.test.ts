@@ -319,9 +319,9 @@ describe('a port with a cluster key', () => {
   });
 
   for (const [tool, words] of Object.entries(TOOLS)) {
-    const is_there = isOnPath(words[0] ?? '');
-    it(`serves ${tool} using only the credentials file${is_there ? '' : ' (left out)'}`, async function () {
-      if (!is_there) return this.skip();
+    const is_present = isOnPath(words[0] ?? '');
+    it(`serves ${tool} using only the credentials file${is_present ? '' : ' (left out)'}`, async function () {
+      if (!is_present) return this.skip();
       const { listener, guard } = await open({ time_ms: Date.now() });
       const directory = await mkdtemp(join(tmpdir(), 'paxosd-port-'));
       try {

@@ -8,10 +8,10 @@ describe('handshake limiter', () => {
   it('starts four handshakes per turn, trusted hosts first', async () => {
     const handshakes = new HandshakeLimiter();
     const started: string[] = [];
-    const add = (host: string, is_there = true): void =>
+    const add = (host: string, is_present = true): void =>
       handshakes.add(host, () => {
-        if (is_there) started.push(host);
-        return is_there;
+        if (is_present) started.push(host);
+        return is_present;
       });
     handshakes.trust('friend');
     for (const host of ['a', 'b', 'c']) add(host);

@@ -39,8 +39,8 @@ describe('schema: examples', () => {
   it('has compiled validators that match the current schemas', () => {
     const checks = readFileSync(urlOf('dist/checks.cjs'), 'utf8');
     for (const name of MESSAGE_NAMES) {
-      const is_there = checks.includes(JSON.stringify(loadSchema(schemaFileOf(name))));
-      expect(is_there, `${name}: its schema has changed since "npm run build"`).to.equal(true);
+      const is_present = checks.includes(JSON.stringify(loadSchema(schemaFileOf(name))));
+      expect(is_present, `${name}: its schema has changed since "npm run build"`).to.equal(true);
     }
   });
 

@@ -15,13 +15,13 @@ export function commandsPage(
   others: Readonly<Record<string, string>>,
 ): string {
   const commands = program.commands.filter(({ path }) => path.at(-1) !== 'help');
-  const ofNodes = sharedFlags(commands);
-  const isOwn = (flag: Flag): boolean => !ofNodes.some(({ help }) => help === flag.help);
+  const node_flags = sharedFlags(commands);
+  const isOwn = (flag: Flag): boolean => !node_flags.some(({ help }) => help === flag.help);
   return `${[
     INTRODUCTION,
     ...commands.flatMap((command) => {
       const own = command.flags.filter(isOwn);
-      const runsNodes = ofNodes.every(({ help }) => command.flags.some((flag) => flag.help === help));
+      const runsNodes = node_flags.every(({ help }) => command.flags.some((flag) => flag.help === help));
       return [
         ...sectionOf({ ...command, flags: runsNodes ? own : command.flags }, epilogueOf),
         ...(runsNodes ? ['This command also accepts the [node flags](#flags-of-a-node).'] : []),
@@ -29,7 +29,7 @@ export function commandsPage(
     }),
     '## Flags of a node',
     'These flags apply to `paxosd start` and to `paxosd cluster`, which passes them to every node.',
-    tableOf(ofNodes),
+    tableOf(node_flags),
     ...Object.entries(others).flatMap(([name, help]) => [`## ${name}`, codeOf(help)]),
   ].join('\n\n')}\n`;
 }

@@ -20,8 +20,8 @@ export function versionLines(list: MemberList): string[] {
     return [...(known.size < 2 ? [] : [describeVersions(known)]), ...describeUnversioned(known, list)];
   const others = [...known].filter(([version]) => version !== active);
   if (others.length === 0) return [];
-  const is_there = known.has(active);
-  const first = `Version ${printable(active)} of the application ${is_there ? 'is active' : 'was active until now'}.`;
+  const is_present = known.has(active);
+  const first = `Version ${printable(active)} of the application ${is_present ? 'is active' : 'was active until now'}.`;
   const lines = [
     first,
     ...others.flatMap(([version, members]) => [
@@ -30,7 +30,7 @@ export function versionLines(list: MemberList): string[] {
     ]),
   ];
   const { unanswered, may_fail } = list;
-  if (!is_there) {
+  if (!is_present) {
     const reason = printable(unanswered ?? '', MAX_REASON_LENGTH);
     return unanswered === undefined ? lines : [...lines, `No requests are served: ${reason}`];
   }

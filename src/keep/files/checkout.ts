@@ -29,7 +29,7 @@ import { isLmdbLock } from './ignore.js';
 import {
   headOf,
   identityOf,
-  isSameButForNames,
+  equalsIgnoringCtime,
   list,
   lstat,
   nameTooLong,
@@ -409,7 +409,7 @@ export class Checkout {
     change();
     const path = node !== undefined && is_proven ? (to ?? this.#whereIs(node)) : undefined;
     const after = path === undefined ? undefined : lstat(path);
-    if (node !== undefined && after !== undefined && isSameButForNames(stampOf(after), node.stamp))
+    if (node !== undefined && after !== undefined && equalsIgnoringCtime(stampOf(after), node.stamp))
       node.stamp = stampOf(after);
   }
 

@@ -129,7 +129,7 @@ export function ctimeOf(stamp: string): bigint {
 }
 
 /** Whether two stamps differ at most in ctime, which also changes when a name is added or removed. */
-export function isSameButForNames(stamp: string, other: string): boolean {
+export function equalsIgnoringCtime(stamp: string, other: string): boolean {
   return stamp.startsWith(other.slice(0, other.lastIndexOf('/') + 1));
 }
 

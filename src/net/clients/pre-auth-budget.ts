@@ -34,17 +34,17 @@ export class PreAuthShare {
 
   /** Charges a complete message. Returns false if the allowance was already exhausted. */
   chargeMessage(length: number): boolean {
-    const is_enough = this.#received_bytes > OWN_BYTES;
+    const is_exhausted = this.#received_bytes > OWN_BYTES;
     this.#received_bytes += length + TEXT_BYTES;
-    return !is_enough;
+    return !is_exhausted;
   }
 
   /** Records the size of an incomplete message. Returns false if the shared budget is exhausted. */
   chargePartial(bytes: number): boolean {
     const taken_bytes = bytes > OWN_BYTES ? bytes : 0;
-    const is_there = this.#budget.take(taken_bytes - this.#taken_bytes);
-    if (is_there) this.#taken_bytes = taken_bytes;
-    return is_there;
+    const is_reserved = this.#budget.take(taken_bytes - this.#taken_bytes);
+    if (is_reserved) this.#taken_bytes = taken_bytes;
+    return is_reserved;
   }
 
   /** Releases the share after authentication or disconnect. */

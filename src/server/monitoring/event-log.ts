@@ -44,9 +44,9 @@ export class EventLog {
   /** Records the changes since the previous sample. */
   poll({ reason, others, flush_ms, slow_ms }: NodeSample): void {
     this.#trackReadiness(reason, others !== undefined);
-    for (const [member, is_there] of others ?? []) {
-      const was_there = this.#others.get(member) ?? true;
-      if (was_there !== is_there) this.note({ kind: is_there ? 'heard' : 'silent', member });
+    for (const [member, is_present] of others ?? []) {
+      const was_present = this.#others.get(member) ?? true;
+      if (was_present !== is_present) this.note({ kind: is_present ? 'heard' : 'silent', member });
     }
     // Only the leader reports reachability; after a step-down the next leader does.
     this.#others = others ?? new Map();

@@ -219,7 +219,7 @@ describe('continuous backup', () => {
       expect(await restored({ at_ms: Date.parse(/--at "(.*?)"/.exec(message)![1]!) })).to.equal('a');
     });
 
-    it('falls back to an earlier state if a snapshot is damaged', async () => {
+    it('restores all entries although a snapshot is damaged', async () => {
       await node.upload('a');
       await node.maintain(DAY_MS);
       await node.upload('b');

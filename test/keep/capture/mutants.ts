@@ -1,4 +1,4 @@
-/** The mutants in docs/reference/mutants.md, "Directory capture", as source patches. */
+/** The mutants in tools/mutants/README.md, "Directory capture", as source patches. */
 import type { SourcePatch } from '../../support/build-mutant.js';
 import type { FileSystem } from './file-systems.js';
 import type { ScenarioName } from './scenarios.js';

@@ -126,7 +126,7 @@ describe('keep, directory: the node', () => {
     expect(reports).to.deep.equal(['empty', 'empty', undefined]);
   });
 
-  it('discards what the program wrote after the replica process had died', async () => {
+  it('moves files written after the replica process died to discarded', async () => {
     const pair = newPair();
     const { primary } = pair;
     const node = nodeOf(primary);

@@ -122,7 +122,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
       app: this.#application,
       check: this.#application.answers,
       query: this.#queryDigests,
-      newestState: () => snapshots.newest,
+      newestSnapshotEntry: () => snapshots.newest,
     });
   }
 

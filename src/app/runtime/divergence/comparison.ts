@@ -49,7 +49,7 @@ export interface ComparisonOptions {
   /** The response digest file. The leader's digests are authoritative. */
   readonly record: Pick<ResponseDigests, 'end' | 'set' | 'cut'>;
   /** Returns the entry of the newest snapshot. */
-  readonly newestState: () => Entry;
+  readonly newestSnapshotEntry: () => Entry;
   /** Whether the application is the replica process, which verifies each entry itself. */
   readonly is_replica?: boolean;
   readonly query: typeof queryDigests;
@@ -196,11 +196,11 @@ export class Comparison {
    * response; otherwise it can restart from a snapshot taken after the divergence.
    */
   async #recheck(leader: AgentIndex, { entry, digest }: Difference): Promise<boolean> {
-    const { app, check, record, newestState } = this.#options;
-    if (check.verdict === 'unsteady') return false;
+    const { app, check, record, newestSnapshotEntry } = this.#options;
+    if (check.verdict === 'nondeterministic') return false;
     const [theirs = 0] = await this.#query(leader, entry, 1);
     const is_matching = theirs === digest;
-    const state = newestState();
+    const state = newestSnapshotEntry();
     const is_past = state > Math.max(entry, this.#tried_state);
     if (check.difference?.entry !== entry || !(is_matching || is_past)) return false;
     if (is_matching) record.cut(entry);

@@ -115,7 +115,7 @@ export class DivergenceHandler {
         log('warn', 'app-diverged', `${what}; restarting it to check whether this is reproducible`, details);
         // Deferred, because the caller is still processing the response.
         return queueMicrotask(reload);
-      case 'unsteady':
+      case 'nondeterministic':
         log(
           'error',
           'app-diverged',

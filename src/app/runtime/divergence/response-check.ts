@@ -29,9 +29,9 @@ export function differenceAt(entry: Entry, answer: Value, actions_digest = 0): D
  * The diagnosis after a divergence.
  * - `suspected`: the application is restarted to see whether the response repeats.
  * - `changed`: it repeated, so this is a different program from the one that served the clients.
- * - `unsteady`: the response differed again, so the application is nondeterministic.
+ * - `nondeterministic`: the response differed again, so the application is nondeterministic.
  */
-export type Verdict = 'suspected' | 'changed' | 'unsteady';
+export type Verdict = 'suspected' | 'changed' | 'nondeterministic';
 
 /** An application that is suspected more often counts as nondeterministic. */
 const MAX_SUSPICIONS = 2;
@@ -76,7 +76,7 @@ export class ResponseCheck {
    * is a new one.
    */
   verify(entry: Entry, answer: Value | undefined, actions_digest = 0): Verdict | undefined {
-    if (entry >= this.sent_responses.end || this.#is_suppressed || this.#verdict === 'unsteady')
+    if (entry >= this.sent_responses.end || this.#is_suppressed || this.#verdict === 'nondeterministic')
       return undefined;
     const sent_digest = this.sent_responses.get(entry);
     const digest = sent_digest === 0 || answer === undefined ? 0 : digestOf(answer, actions_digest);
@@ -90,15 +90,15 @@ export class ResponseCheck {
   /** Records a divergent response. Returns the verdict if there is a new one. */
   differ(difference: Difference): Verdict | undefined {
     const before = this.#difference;
-    if (this.#verdict === 'unsteady' || this.#is_suppressed) return undefined;
+    if (this.#verdict === 'nondeterministic' || this.#is_suppressed) return undefined;
     this.#difference = difference;
     if (before?.entry === difference.entry && before.digest === difference.digest) this.#verdict = 'changed';
-    else if (before !== undefined || this.#suspicions === MAX_SUSPICIONS) this.#verdict = 'unsteady';
+    else if (before !== undefined || this.#suspicions === MAX_SUSPICIONS) this.#verdict = 'nondeterministic';
     else {
       this.#suspicions++;
       this.#verdict = 'suspected';
     }
-    this.#is_suppressed = this.#verdict !== 'unsteady';
+    this.#is_suppressed = this.#verdict !== 'nondeterministic';
     return this.#verdict;
   }
 

@@ -51,7 +51,7 @@ class Fixture {
       ...{ state: own, app: this.app, check: this.check, record: this.record },
       recorder: { start: () => undefined, stop: () => Promise.resolve() },
       here: { address: '127.0.0.1', port: '7001' },
-      newestState: () => entry(this.newest_state),
+      newestSnapshotEntry: () => entry(this.newest_state),
       query: (_self, _peer, { entry: first, digests }, onAnswer) => {
         this.requests.push(first);
         onAnswer(this.leader && digestsOf(this.leader.clients.answers, first, digests));

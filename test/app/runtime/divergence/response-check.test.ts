@@ -54,10 +54,10 @@ describe('checking responses against recorded digests', () => {
       ['w', 'x', 'y'],
     ]) {
       const check = checkRuns(sent, ['a', 'x', 'y'], second);
-      expect(check).to.deep.include({ verdict: 'unsteady', mayAnswer: true });
+      expect(check).to.deep.include({ verdict: 'nondeterministic', mayAnswer: true });
     }
     const odd = checkRuns(sent, ['a', 'x', 'c'], ['a', 'b', 'x'], ['x', 'b', 'c']);
-    expect(odd, 'some responses match').to.deep.include({ verdict: 'unsteady', mayAnswer: true });
+    expect(odd, 'some responses match').to.deep.include({ verdict: 'nondeterministic', mayAnswer: true });
   });
 
   it('clears the verdict when a later run matches or starts after the differing entry', () => {
