@@ -131,7 +131,9 @@ async function historyAt(
   const started = histories.filter((one) => (restorableFrom(one) ?? Infinity) <= at_ms);
   const covering = started.filter((one) => at_ms <= lastTime(one));
   // A timeline that has begun before the last write of the one it replaces shows that a clock was wrong.
-  const possible = started.filter((one) => covering.some((old) => one === old || supersedes(one, old)));
+  const possible = histories
+    .filter((one) => started.includes(one) || returnsTo(one, at_ms))
+    .filter((one) => covering.some((old) => one === old || supersedes(one, old)));
   if (possible.length > 1) throw refusal(`several timelines cover ${time}`, possible);
   if (possible[0] !== undefined) return possible[0];
   // After its last write, a history stays valid until entries are missing.
@@ -152,6 +154,14 @@ async function historyAt(
   )
     throw refusal(`the backup has a gap at ${time}`, catalog.histories);
   return history;
+}
+
+/** Whether the clock went back to `at_ms` or earlier after the timeline had started. */
+function returnsTo({ path, timeline }: History, at_ms: number): boolean {
+  return path.some(
+    ({ end, time_ms }, i) =>
+      end > (timeline.info?.barrier ?? 0) && time_ms <= at_ms && time_ms < (path[i - 1]?.time_ms ?? 0),
+  );
 }
 
 /** Whether a timeline that started after this one has expired, so that its writes are unknown. */
