@@ -384,7 +384,8 @@ const outliveRetention: Step = {
     const isOld = (key: string): boolean =>
       key.startsWith(prefix) && parseInt(key.slice(prefix.length)) <= entry;
     const old = [...bucket.objects.keys()].find(isOld);
-    if (old !== undefined)
+    // A late upload of a lost cluster causes a conflict, whose timelines must not be deleted.
+    if (old !== undefined && !checker.has_rival)
       throw new Violation('retention', `${days} days after ${value}, the store still has ${old}`);
   },
 };
