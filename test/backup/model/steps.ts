@@ -82,6 +82,8 @@ async function restoreLatest(world: World, machine: Machine, is_automatic: boole
   if (result instanceof Error) {
     if (!is_automatic) world.trace(`the restore fails: ${result.message}`);
     if (bucket.fault_rate > 0 || checker.has_rival || !(checker.has_backup || is_automatic)) return false;
+    // Nothing was reported as uploaded, and an automatic start must not choose a part of the data.
+    if (!checker.has_backup && result.message.includes('the first upload has not finished')) return false;
     throw new Violation('restorable', `a restore fails although the store works: ${result.message}`);
   }
   const is_new = result.identity.joined === undefined;
