@@ -102,7 +102,7 @@ export class Credentials {
 let default_credentials: Credentials | undefined;
 
 /** Sets the credentials that this process uses instead of those of the environment, as for `--config`. */
-export function setDefaultCredentials(credentials: Credentials): void {
+export function setDefaultCredentials(credentials: Credentials | undefined): void {
   default_credentials = credentials;
 }
 

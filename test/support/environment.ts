@@ -4,6 +4,8 @@
  */
 import { ChildProcess, execFileSync } from 'node:child_process';
 import { basename, dirname } from 'node:path';
+import { suggestConfig } from '../../src/cli/terminal/shell.js';
+import { setDefaultCredentials } from '../../src/keys/credentials.js';
 import { findOnPath } from './process.js';
 
 const SAVED_CA_CERTS = 'TEST_EXTRA_CA_CERTS';
@@ -15,7 +17,13 @@ export function mochaGlobalSetup(): void {
 }
 
 export function mochaHooks(): Mocha.RootHookObject {
-  return { beforeAll: startTimer, afterEach: [includeHooksInDuration, guardKill()] };
+  return { beforeAll: startTimer, afterEach: [includeHooksInDuration, guardKill(), forgetConfig] };
+}
+
+/** A command with `--config` sets these for its process, which a test shares with later tests. */
+function forgetConfig(): void {
+  suggestConfig(undefined);
+  setDefaultCredentials(undefined);
 }
 
 let previous_end_ms = 0;

@@ -25,7 +25,7 @@ export function ownCommand(): string[] {
 let config_path: string | undefined;
 
 /** Makes `asTyped` authorize commands with this configuration file. */
-export function suggestConfig(path: string): void {
+export function suggestConfig(path: string | undefined): void {
   config_path = path;
 }
 
