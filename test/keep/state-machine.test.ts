@@ -147,6 +147,13 @@ describe('keep, the state machine of the primary', () => {
       expect(apply(state, checked, output(3), pollResult(0, true))).to.deep.equal([newCheck]);
     });
 
+    it('starts no early check for output that had to wait for the previous round', () => {
+      expect(apply(state, pollResult(0), output(3), checked)).to.deep.equal([
+        { type: 'release', upto: 2 },
+        { type: 'poll', ask: 7 },
+      ]);
+    });
+
     it('checks the epoch again if the early check has failed', () => {
       expect(apply(state, { type: 'failed', request_id: 5 }, checked, pollResult(0))).to.deep.equal([
         newCheck,

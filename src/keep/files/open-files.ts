@@ -55,10 +55,15 @@ export class OpenFiles {
     return [...this.#files.values()].filter(({ state }) => state === 'open').length;
   }
 
+  /** Only coarse timestamps are compared with the clock. */
+  get #now_ns(): bigint {
+    return this.#abilities.timestamps === 'coarse' ? coarseClock() : 0n;
+  }
+
   /** D1: processes the queued events. */
   drain(): void {
     const tree = this.#tree;
-    const now_ns = coarseClock();
+    const now_ns = this.#now_ns;
     tree.watches.drain();
     // The stamp of a tracked file is not trusted to reveal a write whose event was lost.
     if (tree.has_overflowed) for (const node of this.#files.keys()) tree.dirty_files.add(node);
@@ -130,7 +135,7 @@ export class OpenFiles {
     const is_probed = file.state !== 'open' && file.state !== 'leased' && this.#mayProbe(node);
     const fd = is_probed ? unlessDenied(() => openFile(path)) : undefined;
     try {
-      const now_ns = coarseClock();
+      const now_ns = this.#now_ns;
       const stats = fd === undefined ? this.#tree.locate(node)?.stats : this.#probe(node, file, fd);
       if (stats === undefined) return false;
       if (fd === undefined && file.state !== 'leased') file.state = 'open';
@@ -257,7 +262,7 @@ export class OpenFiles {
       if (this.#abilities.timestamps === 'coarse') awaitTick();
     }
     if (fd === undefined) return undefined;
-    const now_ns = coarseClock();
+    const now_ns = this.#now_ns;
     const was_closed = file.state === 'closed';
     const stats = file.state === 'open' ? fstatSync(fd, { bigint: true }) : this.#probe(node, file, fd);
     // The stopped program cannot have mapped the file since `closeUnmapped`.

@@ -694,6 +694,8 @@ function onAcknowledged(
     primary.released = upto;
     out.push({ type: 'release', upto });
   }
+  // Under load, more output arrives during the poll, and an early check would not cover it.
+  if (hasBufferedOutput(primary)) primary.is_reading = false;
   if (round.type === 'send') out.push({ type: 'confirmed' });
   endRound(out, primary);
   primary.is_due ||= primary.stage === 'left';
