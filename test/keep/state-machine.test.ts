@@ -150,7 +150,7 @@ describe('keep, the state machine of the primary', () => {
     it('starts no early check for output that had to wait for the previous round', () => {
       expect(apply(state, pollResult(0), output(3), checked)).to.deep.equal([
         { type: 'release', upto: 2 },
-        { type: 'poll', ask: 7 },
+        { type: 'poll', request_id: 7 },
       ]);
     });
 
