@@ -338,7 +338,11 @@ export class Capture {
       const changed = round.validate(is_fresh);
       this.#running = undefined;
       if (is_held) return this.#block('');
-      if (changed === undefined) return this.#commit();
+      if (changed === undefined) {
+        const cut = this.#commit();
+        if (is_final === true && cut.chunks.length === 0) this.#proveAll();
+        return cut;
+      }
       if (this.#isUnstable(changed, round))
         return { ...(await this.#block(unstable(this.#tree.pathOf(changed) ?? ''))), needs_pause: true };
       if (

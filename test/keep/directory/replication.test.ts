@@ -375,7 +375,13 @@ describe('keep, directory: replication', function () {
     await pair.promote();
     fs.writeFileSync(first.at('file'), 'acknowledged');
     await pair.cut();
-    await first.service.cut({ has_output: false, is_held: false, is_final: true });
+    // As with a racy timestamp, the final cut compares the file again and finds no difference.
+    fs.chmodSync(first.at('file'), fs.statSync(first.at('file')).mode);
+    const request = { has_output: false, is_held: false, is_final: true };
+    let cut;
+    do cut = await first.service.cut(request);
+    while (cut.outcome !== 'complete');
+    expect(cut.chunks).to.deep.equal([]);
     pair.primary = second;
     await pair.promote();
     await first.service.release();
