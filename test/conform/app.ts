@@ -40,7 +40,7 @@ function receive(message: Line): void {
   if (type !== 12) return;
   if (save !== undefined || load !== undefined) return saveOrLoad(message);
   if (request.noset === true && isMutant('passes-over')) return;
-  if (later === true && isMutant('hears-silently')) return void apply(value);
+  if (later === true && isMutant('time-without-response')) return void apply(value);
   const reply = read === true && !isMutant('read-changes') ? String(counts.get(value) ?? 0) : apply(value);
   if (request.noset === true && !isMutant('answers-all')) return;
   const response = {
@@ -62,6 +62,6 @@ socket.on('data', messageReader(receive));
 socket.on('close', () => process.exit());
 send({ type: 11 });
 /** Whether the application uses alarms. */
-const timed = isMutant('later') || isMutant('own-clock') || isMutant('hears-silently');
-const can = !isMutant('says-little');
+const timed = isMutant('later') || isMutant('own-clock') || isMutant('time-without-response');
+const can = !isMutant('no-capabilities');
 if (!isMutant('asks-nothing')) send({ type: 13, reads: can, saves: can, later: timed });

@@ -24,7 +24,7 @@ const MUTANTS: readonly MutantCase[] = [
   ['gives-up', 'at-a-follower', 'Connecting an application', 'response for entry 0'],
   ['read-changes', 'reads', 'Application protocol', 'after serving reads'],
   ['own-clock', 'deterministic', 'Determinism', 'in its next run'],
-  ['hears-silently', 'own-values', 'Alarms', 'sent no response for entry 4'],
+  ['time-without-response', 'own-values', 'Alarms', 'sent no response for entry 4'],
   ['saves-nothing', 'saves', 'Application protocol', 'after loading its snapshot'],
 ];
 

@@ -37,7 +37,7 @@ describe('the command paxosd conform', () => {
   });
 
   it('reports an absent extension, which fails only with --strict, also as JSON', async () => {
-    const args = ['--only', 'reads', '--', ...program('app', 'says-little')];
+    const args = ['--only', 'reads', '--', ...program('app', 'no-capabilities')];
     const lenient = await conform('app', ...args);
     expect(lenient.stdout).to.match(/^absent {2}reads /);
     expect(lenient.code).to.equal(0);
