@@ -18,7 +18,7 @@ import {
   MAX_SESSIONS,
   MAX_VALUE_COST,
 } from '../core/types/limits.js';
-import { isClusterName, NEWEST_FORMAT, VERSIONS_FORMAT } from '../core/types/configuration.js';
+import { isClusterName, NEWEST_FORMAT } from '../core/types/configuration.js';
 import { indexOf, isId, readMembership, writeMembership, type Membership } from '../core/types/membership.js';
 import { FORMAT_VERSION, segmentHeader, type Members, type Stamp } from './format.js';
 import { JournalError, RESTORE_ADVICE } from './journal-error.js';
@@ -336,10 +336,10 @@ function decodeIdentity(text: string, path: string): Identity {
   if (checksum !== checksumOf(body)) throw damaged(path, 'its checksum is wrong');
   const format = body['version'];
   if (
-    format !== FORMAT_VERSION &&
-    format !== RAISED_VERSION &&
-    format !== VERSIONS_FORMAT &&
-    format !== NEWEST_FORMAT
+    typeof format !== 'number' ||
+    !Number.isInteger(format) ||
+    format < FORMAT_VERSION ||
+    format > NEWEST_FORMAT
   ) {
     throw foreign(
       path,

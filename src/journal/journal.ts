@@ -95,6 +95,8 @@ export interface Journal {
    * from then on.
    */
   compact(first: Entry, format?: number): Promise<void>;
+  /** The directory's current format. */
+  readonly format: number;
   /** Number of groups on disk, including those of earlier incarnations. */
   readonly groups: number;
   /**
@@ -203,8 +205,7 @@ class GroupCommitJournal implements Journal {
   private closing: Promise<void> | undefined;
   /** Serializes compactions. */
   private compaction: Promise<void> = Promise.resolve();
-  /** The directory's current format. */
-  private format: number;
+  format: number;
   /** Serializes format changes, each of which reads and replaces the identity file. */
   private raising: Promise<void> = Promise.resolve();
 

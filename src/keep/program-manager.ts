@@ -591,6 +591,7 @@ export class ProgramManager {
     if (text !== this.#members_text) this.#dispatch({ type: 'members', leads, eligible });
     this.#members_text = text;
     candidates.followPrimary(epochs);
+    if (epochs.has_tree) peers.raiseFormat();
     if (this.#data.has_hung_volume) this.#leaveHungVolume(peers, eligible[0]);
     const { primary: reported } = peers;
     this.#proxy.poll(reported !== undefined);

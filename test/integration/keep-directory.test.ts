@@ -218,7 +218,7 @@ describe('integration: --keep DIR', function () {
       expect(uploads).to.include({ ...before, ...after });
       expect(uploads, 'every acknowledged row').to.include.keys(Object.keys(rows));
       source.node.script = script;
-      expect((await source.node.refusal(...source.flags(database(source)))).text).to.include('format 4');
+      expect((await source.node.refusal(...source.flags(database(source)))).text).to.include('format 5');
     });
   });
 });

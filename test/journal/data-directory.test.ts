@@ -246,7 +246,7 @@ describe('a member\'s data directory (spec.md, "Durability")', () => {
       expect(message).to.include(`its ${name} is 7`).and.to.include('incompatible release');
     }
     expect(await rewrite((body) => delete body['constants'])).to.include('is undefined');
-    expect(await rewrite((body) => (body['version'] = 5))).to.include('has format 5');
+    expect(await rewrite((body) => (body['version'] = 6))).to.include('has format 6');
     expect(await rewrite((body) => (body['agents'] = ['x']))).to.include('addresses are invalid');
     expect(await rewrite((body) => (body['self'] = '1.2.3.4:5'))).to.include('addresses are invalid');
     expect(await rewrite((body) => delete body['journal'])).to.include('has no journal id');

@@ -1,4 +1,5 @@
 import { formatAddress } from '../../core/types/address.js';
+import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
 import { agentIndex, type AgentIndex } from '../../core/types/ids.js';
 import type { Member } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
@@ -25,6 +26,8 @@ export interface GreetingContext extends Origin {
   readonly incarnation: string;
   readonly began: number;
   readonly notes: MemberMetadataMap;
+  /** The format of this node's data directory. */
+  readonly format: () => number;
   /** Formats commands that messages suggest to the operator. */
   readonly command: CommandLine;
 }
@@ -52,6 +55,9 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
     );
   if (greeting.members !== ours)
     return `${peer} was initialised with a different member list: ${differences(greeting.members, ours, peer)}`;
+  // The peer was downgraded before it stored the format. Its replica would skip the entries that it cannot read.
+  if (here.format() >= ATTACHMENTS_FORMAT && greeting.format < here.format())
+    return `${peer} runs an older release that cannot read format ${here.format()} of this cluster; upgrade it`;
   const member = here.memberOf(from);
   const { journal: voted = '' } = member ?? {};
   if (voted !== '' && !isSameJournal(voted, greeting.journal))

@@ -156,6 +156,7 @@ export class Peers {
           : KEYED_GREETING_TIMEOUT_MS,
       first_count: randomInt(2 ** 47),
       reached: () => journal.groups,
+      format: () => journal.format,
       notReadyReason: () => blocking(options.conditions(), 'serve')?.text ?? '',
       peerState: () => this.#ownState(),
       greet: (to, greeting) => socket.greet(to, greeting),

@@ -27,7 +27,7 @@ import {
 } from './switchover.js';
 import type { Peers } from './peers.js';
 import { randomBytes } from 'node:crypto';
-import { NEWEST_FORMAT } from '../../core/types/configuration.js';
+import { ATTACHMENTS_FORMAT, DIRECTORY_FORMAT, FIRST_FORMAT } from '../../core/types/configuration.js';
 import type { Driver } from '../../driver/driver.js';
 import { nextConfiguration } from './plan.js';
 import { blocking, type BlockingCondition } from '../common/condition.js';
@@ -169,19 +169,26 @@ export class ReplicationPeers {
       .filter(({ witness }) => witness === true);
   }
 
+  /** The format that the log has reached. All members can read the entries that it allows. */
+  get format(): number {
+    return this.#options.state.learner.configuration?.format ?? FIRST_FORMAT;
+  }
+
   /**
-   * Makes the leader log that the cluster needs the newest format, so that earlier releases can no longer vote.
-   * Returns why that has not happened yet, or undefined once it has.
+   * Makes the leader log the newest format that all members support, so that earlier releases can no longer
+   * vote. Returns why the log cannot hold a directory yet, or undefined once it can.
    */
   raiseFormat(): string | undefined {
     const { state, peers, driver } = this.#options;
-    if ((state.learner.configuration?.format ?? 0) >= NEWEST_FORMAT) return undefined;
-    const unsupported = peers.whyNotAll(NEWEST_FORMAT);
-    if (unsupported === undefined && this.leads) {
+    const format = [ATTACHMENTS_FORMAT, DIRECTORY_FORMAT].find(
+      (one) => one > this.format && this.leads && peers.whyNotAll(one) === undefined,
+    );
+    if (format !== undefined) {
       const next = nextConfiguration(state.learner, (bytes) => randomBytes(bytes).toString('hex'));
-      driver.dispatch({ type: 'configure', configuration: { ...next, format: NEWEST_FORMAT } });
+      driver.dispatch({ type: 'configure', configuration: { ...next, format } });
     }
-    return unsupported ?? 'the leader has not raised the format of the log yet';
+    if (this.format >= DIRECTORY_FORMAT) return undefined;
+    return peers.whyNotAll(DIRECTORY_FORMAT) ?? 'the leader has not raised the format of the log yet';
   }
 
   get journal(): string {

@@ -2,7 +2,7 @@ import type { Log } from '../../common/logging.js';
 import { isOutdated, isUsingClaim } from '../../core/liveness/election.js';
 import { whyNoClaim } from '../../core/safety/claim.js';
 import type { AgentState } from '../../core/state/state.js';
-import { NEWEST_FORMAT, type ConfigurationEntry } from '../../core/types/configuration.js';
+import { DIRECTORY_FORMAT, type ConfigurationEntry } from '../../core/types/configuration.js';
 import type { Event } from '../../core/types/event.js';
 import { indexOf, type Member, type Membership } from '../../core/types/membership.js';
 import type { After } from '../../driver/ports.js';
@@ -320,7 +320,7 @@ export class Tiebreaker {
     const { voters, tiebreaker } = this.#membership;
     if (this.#findings.lacks_marker === false && this.#marker !== undefined) this.#new_marker = undefined;
     if (this.#new_marker === undefined) return;
-    if (tiebreaker === undefined && peers.whyNotAll(NEWEST_FORMAT) !== undefined) return;
+    if (tiebreaker === undefined && peers.whyNotAll(DIRECTORY_FORMAT) !== undefined) return;
     const others = voters
       .filter((voter) => voter !== state.config.self)
       .map((voter) => peers.peerState(voter));
@@ -329,7 +329,7 @@ export class Tiebreaker {
   }
 
   #logTiebreaker(marker: string): void {
-    this.#configure({ format: NEWEST_FORMAT, tiebreaker: { url: this.#bucket.url, marker } });
+    this.#configure({ format: DIRECTORY_FORMAT, tiebreaker: { url: this.#bucket.url, marker } });
   }
 
   #demote(member: Member, why: string): void {

@@ -1,5 +1,5 @@
 import { forget } from '../collections/acceptances.js';
-import { configurationOf, NEWEST_FORMAT } from '../types/configuration.js';
+import { configurationOf, DIRECTORY_FORMAT } from '../types/configuration.js';
 import { changeMembers } from '../types/membership.js';
 import { isNoOp, sameDecree, type Decree } from '../types/decree.js';
 import { entry as entryOf, type Entry } from '../types/ids.js';
@@ -185,7 +185,7 @@ function applyConfiguration(learner: LearnerState, entry: Entry, decree: Decree)
   if (no > learner.membership.no) return;
   learner.configuration ??= { cluster, format };
   // Earlier releases retain the format of the first entry, so only formats that they cannot read replace it.
-  if (format >= NEWEST_FORMAT && format > learner.configuration.format)
+  if (format >= DIRECTORY_FORMAT && format > learner.configuration.format)
     learner.configuration = { ...learner.configuration, format };
 }
 

@@ -52,8 +52,13 @@ export const FORMAT = 2;
 /** The format that adds application version changes, skipped entries and time entries. */
 export const VERSIONS_FORMAT = 3;
 
-/** The newest format, introduced after release 0.3.0. It adds the tiebreaker and replicated directories. */
-export const NEWEST_FORMAT = 4;
+/** The format that adds the tiebreaker and replicated directories. */
+export const DIRECTORY_FORMAT = 4;
+
+/** The format that adds attachments, and WAL frames as differences. */
+export const ATTACHMENTS_FORMAT = 5;
+
+export const NEWEST_FORMAT = ATTACHMENTS_FORMAT;
 
 export function decreeOfConfiguration({ no, list, skip, ...configuration }: ConfigurationEntry): Decree {
   const members = list && { next: list.next, members: list.members.map(writeMember) };
@@ -70,7 +75,8 @@ export function formatFor(decree: Decree): number {
   if (decree.id !== NO_CLIENT) return FIRST_FORMAT;
   if (systemEntryOf(decree) !== undefined) return VERSIONS_FORMAT;
   const input = configurationOf(decree);
-  if (input?.tiebreaker !== undefined || input?.format === NEWEST_FORMAT) return NEWEST_FORMAT;
+  if (input !== undefined && input.format >= DIRECTORY_FORMAT) return Math.min(input.format, NEWEST_FORMAT);
+  if (input?.tiebreaker !== undefined) return DIRECTORY_FORMAT;
   if (input?.app?.from !== undefined || input?.skip !== undefined) return VERSIONS_FORMAT;
   return input?.list === undefined ? FIRST_FORMAT : FORMAT;
 }
@@ -86,7 +92,9 @@ export function formatAfterSnapshot({
   membership,
   configuration,
 }: SnapshotFeatures): number {
-  if (membership?.tiebreaker !== undefined || configuration?.format === NEWEST_FORMAT) return NEWEST_FORMAT;
+  if (configuration !== undefined && configuration.format >= DIRECTORY_FORMAT)
+    return Math.min(configuration.format, NEWEST_FORMAT);
+  if (membership?.tiebreaker !== undefined) return DIRECTORY_FORMAT;
   return active_version?.from === undefined && skips.length === 0 && time_ms === undefined
     ? FORMAT
     : VERSIONS_FORMAT;

@@ -81,6 +81,7 @@ export class Member {
   readonly greetings: Greetings;
   readonly log: string[] = [];
   groups: number;
+  format = 4;
   kept: MemberMetadataMap;
   last_message_ms: number | undefined;
 
@@ -106,6 +107,7 @@ export class Member {
       timeout_ms: TIMEOUT_MS,
       first_count: Number(incarnation.slice(4)) * 1_000_000,
       reached: () => this.groups,
+      format: () => this.format,
       memberOf: (agent) => {
         const member = memberAt(firstMembers(agents), agent);
         return member && network.gone.has(agent) ? { ...member, role: 'gone' } : member;

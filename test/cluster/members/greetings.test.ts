@@ -76,6 +76,19 @@ describe('greetings (spec.md, "Greetings")', () => {
     expect(a.greetings.whyNotAll(2)).to.match(/^127\.0\.0\.1:7003 runs an older release/);
   });
 
+  it('a member that was downgraded to format 4 is refused once the cluster has format 5', async () => {
+    const network = new SimulatedNetwork();
+    const [a, , c] = ['aa', 'bb', 'cc'].map((name, i) => network.start(7001 + i, fresh(name)));
+    await network.pass(TIMEOUT_MS + 100);
+    const downgraded = { ...network.sent.findLast(({ from }) => from === c!.self)!.greeting, format: 4 };
+    a!.receive(c!.self, downgraded);
+    expect(a!.communicatesWith(7003)).to.equal(true);
+    a!.format = 5;
+    a!.receive(c!.self, downgraded);
+    expect(a!.refusal(7003)).to.match(/cannot read format 5 of this cluster; upgrade it/);
+    expect(a!.communicatesWith(7003)).to.equal(false);
+  });
+
   it('a removed member that is unreachable does not block a new format', async () => {
     const [a, , c] = await threeOf(new SimulatedNetwork());
     const { network } = a!;
