@@ -206,7 +206,7 @@ function headText(
   };
   return [
     '# Benchmark results',
-    `Measured ${new Date().toISOString().slice(0, 16)}Z by \`${command}\`: ${rounds}. Method: docs/explanation/performance.md. ` +
+    `Measured ${new Date().toISOString().slice(0, 16)}Z by \`${command}\`: ${rounds}. Method: docs/design/performance.md. ` +
       'Compare figures only within one run.',
     ...unavailable,
     tableText(machineTable(directory)),

@@ -1,4 +1,4 @@
-# Three nodes with the example program on one host. docs/how-to/containers.md describes the image and the first start.
+# Three nodes with the example program on one host. docs/deploy.md describes the image and the first start.
 x-node: &node
   image: notes
   init: true

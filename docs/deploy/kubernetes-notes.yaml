@@ -1,4 +1,4 @@
-# Three nodes with the example program. docs/how-to/containers.md describes the image, the secret and the first start.
+# Three nodes with the example program. docs/deploy.md describes the image, the secret and the first start.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -106,7 +106,7 @@ export interface DriverOptions {
 }
 
 /**
- * The only executor of effects (docs/explanation/architecture.md). It runs each event to completion before
+ * The only executor of effects (docs/design/architecture.md). It runs each event to completion before
  * the next. Events dispatched by a handler are queued.
  */
 export class Driver {

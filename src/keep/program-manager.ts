@@ -90,7 +90,7 @@ export interface ProgramManagerOptions extends DataSettings {
 
 /**
  * Runs a program on one node of the cluster at a time and replicates its databases
- * (docs/explanation/sqlite-replication.md). `step` makes the decisions; this class executes its effects and
+ * (docs/design/replication.md). `step` makes the decisions; this class executes its effects and
  * feeds the results back as events.
  */
 export class ProgramManager {

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { filesBelow, importsOf, read, moduleOf, type Import } from './source-files.js';
 
 /**
- * The modules that each module may import (docs/explanation/architecture.md). `top` is the package's entry
+ * The modules that each module may import (docs/design/architecture.md). `top` is the package's entry
  * point. `cli` may import any module, and no module imports it.
  */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
@@ -145,7 +145,7 @@ function importEdges(files: readonly string[]): Map<string, string[]> {
   );
 }
 
-describe('code base, imports (docs/explanation/architecture.md)', () => {
+describe('code base, imports (docs/design/architecture.md)', () => {
   const sources = ['src', 'tools'].flatMap((directory) => filesBelow(directory, '.ts', '.tsx'));
 
   it('are parsed in every form', () => {
@@ -198,7 +198,7 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
 
   it('match the tables in the architecture page', () => {
     const rows = [
-      ...read('docs/explanation/architecture.md').matchAll(
+      ...read('docs/design/architecture.md').matchAll(
         /^\| `(?:src\/)?([\w/]+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm,
       ),
     ];
@@ -210,9 +210,7 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
     };
     const all = { ...MAY_IMPORT, ...documented, cli: ['any module'] };
     expect({ top: MAY_IMPORT['top'], ...Object.fromEntries(modules) }).to.deep.equal(all);
-    const inner = [
-      ...read('docs/explanation/architecture.md').matchAll(/^\| `(\w+\/\w+)` \| `([^|]+)` \|$/gm),
-    ];
+    const inner = [...read('docs/design/architecture.md').matchAll(/^\| `(\w+\/\w+)` \| `([^|]+)` \|$/gm)];
     expect(
       Object.fromEntries(inner.map(([, module, names = '']) => [module, names.split('`, `')])),
     ).to.deep.equal(SUBDIRECTORIES);

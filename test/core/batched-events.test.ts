@@ -16,7 +16,7 @@ const from = (sender: number, message: (Event & { type: 'message' })['message'])
 const sent = (effects: readonly Effect[]): unknown[] =>
   effects.flatMap((effect) => (effect.type === 'send' ? [{ to: effect.to, message: effect.message }] : []));
 
-describe('core, batched events (docs/explanation/internals.md)', () => {
+describe('core, batched events (docs/design/architecture.md)', () => {
   it('reaches the same state as with single events, and sends one vote for the batch', () => {
     const requests = [0, 1, 2, 3, 4].map((e) =>
       from(1, acceptRequest(e, 1, decree(`v${e}`, 65537, e + 1), e)),

@@ -94,7 +94,7 @@ describe('core, message types (spec.md, "Messages")', () => {
   });
 });
 
-describe('core, invariants (docs/explanation/safety-proof.md)', () => {
+describe('core, invariants (docs/design/safety-proof.md)', () => {
   function expectBroken(invariant: string, act: () => void): void {
     expect(act, invariant).to.throw(InvariantError, invariant);
   }

@@ -21,7 +21,7 @@ function runNetwork(seed: number, agents: number, deliveries: number, odds: Odds
 /** Set `SEED` to run a different seed. */
 const FIRST_SEED = Number(process.env['SEED'] ?? 20260731);
 
-describe('core, random message delivery (docs/explanation/safety-proof.md)', function () {
+describe('core, random message delivery (docs/design/safety-proof.md)', function () {
   this.timeout(60_000);
 
   const runs: RandomNetwork[] = [];

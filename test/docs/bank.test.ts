@@ -42,13 +42,13 @@ def run_app(handle, save, load, first):
         print(deposit("ann 0"))
 `;
 
-describe('docs, the database of docs/how-to/write-an-application.md', () => {
+describe('docs, the database of docs/applications.md', () => {
   let directory = '';
   beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'paxosd-'))));
   afterEach(() => rmSync(directory, { recursive: true }));
 
   itWith('python3')('stays intact when loading a snapshot is interrupted', () => {
-    const program = codeBlocks(readText('docs/how-to/write-an-application.md'), 'python').find((text) =>
+    const program = codeBlocks(readText('docs/applications.md'), 'python').find((text) =>
       text.includes('bank.db'),
     );
     writeFileSync(join(directory, 'bank.py'), program ?? '');

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { expect } from 'chai';
 import { filesBelow as sourcesBelow } from '../codebase/source-files.js';
-import { anchors, codeSpans, linkTargets, markdownFiles, readText, tableRows } from './markdown.js';
+import { anchors, codeSpans, linkTargets, markdownFiles, readText, section, tableRows } from './markdown.js';
 
 /** Describes a broken link in `file`. Returns undefined for a valid or external link. */
 function faultOf(file: string, target: string): string | undefined {
@@ -15,9 +15,13 @@ function faultOf(file: string, target: string): string | undefined {
 }
 
 /** The pages that name source files. Tutorials name the reader's files instead. */
-const NAMING_FILES = ['README.md', 'CONTRIBUTING.md', ...markdownFiles('docs')].filter(
-  (page) => !page.startsWith('docs/tutorials/'),
-);
+const NAMING_FILES = [
+  'README.md',
+  'CONTRIBUTING.md',
+  'tools/README.md',
+  'test/faults/README.md',
+  ...markdownFiles('docs'),
+].filter((page) => !page.endsWith('tutorial.md'));
 
 function filesBelow(directory: string): string[] {
   return readdirSync(directory, { recursive: true, withFileTypes: true }).map((entry) => entry.name);
@@ -39,7 +43,7 @@ function brokenCitations(text: string): string[] {
 
 describe('the documentation', () => {
   it('detects broken citations', () => {
-    expect(brokenCitations('docs/README.md#reference and (docs/README.md,\n * "How-to guides")')).to.eql([]);
+    expect(brokenCitations('docs/README.md#manual and (docs/limits.md,\n * "Exit codes")')).to.eql([]);
     expect(brokenCitations('docs/none.md, docs/README.md#none, docs/README.md, "None"')).to.have.length(3);
   });
 
@@ -63,7 +67,7 @@ describe('the documentation', () => {
       'CHANGELOG.md',
       'CONTRIBUTING.md',
       'spec.md',
-      'docs/explanation/architecture.md',
+      'docs/design/architecture.md',
       'clients/README.md',
     ]);
   });
@@ -92,10 +96,10 @@ describe('the documentation', () => {
     });
   }
 
-  it('docs/reference/dependencies.md accounts for every dependency', () => {
+  it('docs/design/architecture.md accounts for every dependency', () => {
     const manifest = JSON.parse(readFileSync('package.json', 'utf8')) as Record<string, object>;
     const { dependencies = {}, devDependencies = {} } = manifest;
-    const rows = tableRows(readText('docs/reference/dependencies.md'));
+    const rows = tableRows(section(readText('docs/design/architecture.md'), '## Dependencies'));
     const named = rows.flatMap(([packages = '']) => codeSpans(packages));
     const all = [...Object.keys(dependencies), ...Object.keys(devDependencies)];
     const untyped = all.filter((name) => !name.startsWith('@types/'));

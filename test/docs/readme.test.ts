@@ -44,7 +44,7 @@ for value in ["add a b", "add c", "take", "take", "take", "", "add"]: print(answ
   });
 
   it('repeats figures of the performance page', () => {
-    const page = readText('docs/explanation/performance.md');
+    const page = readText('docs/design/performance.md');
     // The README omits the ranges and the CPU column.
     const measured = tableRows(section(page, '### Comparison with other systems')).map((row) =>
       row.slice(0, -1).map((cell) => cell.replace(/ \(.*\)$/, '')),

@@ -8,12 +8,13 @@ import { freePorts } from '../support/cluster-ports.js';
 import { registryEnvironment } from '../support/environment.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
 import { isOnPath, runToEnd } from '../support/process.js';
-import { readText } from './markdown.js';
+import { readText, section } from './markdown.js';
 import { PageReader, type Substitutions } from './page-reader.js';
 
 /** Executes the tutorials: creates their files, runs their commands and compares the output. */
 
 interface Page {
+  /** A language in the application tutorial, or a part of the program tutorial. */
   readonly name: string;
   /** The program that the tutorial requires. */
   readonly tool: string;
@@ -23,15 +24,30 @@ interface Page {
 }
 
 const PAGES: readonly Page[] = [
-  { name: 'typescript', tool: 'npm', npm: 12 },
-  { name: 'program', tool: 'python3', npm: 11 },
-  { name: 'shell', tool: 'bash', npm: 11 },
-  { name: 'python', tool: 'python3', npm: 10 },
-  { name: 'go', tool: 'go', env: GO.env, npm: 12 },
-  { name: 'rust', tool: 'cargo', env: RUST.env, npm: 11 },
+  { name: 'TypeScript', tool: 'npm', npm: 12 },
+  { name: 'Failover', tool: 'python3', npm: 11 },
+  { name: 'Shell', tool: 'bash', npm: 11 },
+  { name: 'Python', tool: 'python3', npm: 10 },
+  { name: 'Go', tool: 'go', env: GO.env, npm: 12 },
+  { name: 'Rust', tool: 'cargo', env: RUST.env, npm: 11 },
   // JDK 17 reads sources in the encoding of the locale.
-  { name: 'java', tool: 'javac', env: { LC_ALL: 'C' }, npm: 10 },
+  { name: 'Java', tool: 'javac', env: { LC_ALL: 'C' }, npm: 10 },
 ];
+
+const PROGRAM_TUTORIAL = readText('docs/tutorial.md');
+const APP_TUTORIAL = readText('docs/app-tutorial.md');
+
+/** The text that a reader follows after choosing one part or language, and the commands that it exports. */
+function routeOf(name: string): { text: string; exported: NodeJS.ProcessEnv } {
+  if (PROGRAM_TUTORIAL.includes(`\n## ${name}\n`)) {
+    const parts = ['Installation', name].map((title) => section(PROGRAM_TUTORIAL, `## ${title}`));
+    return { text: parts.join('\n'), exported: {} };
+  }
+  const languages = section(APP_TUTORIAL, '## 2. Write the application and the client');
+  const own = section(languages, `### ${name}`);
+  const [, APP, BUY] = /^export APP='(.+)' BUY='(.+)'$/m.exec(own) ?? [];
+  return { text: APP_TUTORIAL.replace(languages, () => own), exported: { APP, BUY } };
+}
 
 /** Covers installation, compilation and the run. */
 const PAGE_TIMEOUT_MS = 2 * BUILD_TIMEOUT_MS;
@@ -83,21 +99,22 @@ describe('the tutorials', function () {
   for (const { name, tool, env = {}, npm } of some(1, PAGES)) {
     const is_available = isOnPath(tool);
     (is_available ? it : it.skip)(
-      `docs/tutorials/${name}.md, with npm ${npm}${is_available ? '' : ` (${tool} is missing)`}`,
+      `${name}, with npm ${npm}${is_available ? '' : ` (${tool} is missing)`}`,
       async () => {
         // Reuse the Rust build output of other tests.
         const target = env['CARGO_TARGET_DIR'];
         if (target !== undefined) await symlink(target, join(directory, 'target'));
         const PATH = `${await npmOf(npm, shared)}:${process.env['PATH'] ?? ''}`;
-        await read(readText(`docs/tutorials/${name}.md`), { ...env, PATH });
+        const { text, exported } = routeOf(name);
+        await read(text, { ...env, ...exported, PATH });
       },
     );
   }
 
   describeWithMinio('with a bucket', () => {
-    itSlow('docs/tutorials/backup.md', async () => {
+    itSlow('Backup and point-in-time restore', async () => {
       const minio = await Minio.start();
-      const page = readText('docs/tutorials/backup.md');
+      const page = routeOf('Backup and point-in-time restore').text;
       await read(page, S3_ENV, [['s3://acme/notes', `'${minio.url('notes')}'`]]).finally(() => minio.stop());
     });
   });

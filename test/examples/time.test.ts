@@ -12,7 +12,7 @@ import { itWith } from '../support/it-with.js';
 import { eventually, PROJECT } from '../support/process.js';
 import { useRuns, type AppRun } from './app-run.js';
 
-const PAGE = readText('docs/how-to/write-an-application.md');
+const PAGE = readText('docs/applications.md');
 
 /** Returns the code block of the page that contains `part`. */
 function programWith(fence: string, part: string): string {
@@ -24,7 +24,7 @@ function programWith(fence: string, part: string): string {
 
 const MINUTE_MS = 60_000;
 
-describe('examples: applications that use log time (docs/how-to/write-an-application.md)', function () {
+describe('examples: applications that use log time (docs/applications.md)', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const directory = mkdtempSync(join(tmpdir(), 'paxosd-time-'));
   after(() => rmSync(directory, { recursive: true }));

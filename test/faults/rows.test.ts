@@ -4,7 +4,7 @@ import { basename, dirname } from 'node:path';
 import { codeSpans, readText, section, tableRows } from '../docs/markdown.js';
 import { PROJECT, runToEnd } from '../support/process.js';
 
-/** The ranges of rows in docs/reference/faults.md that must be tested on real nodes. */
+/** The ranges of rows in test/faults/README.md that must be tested on real nodes. */
 const REAL: readonly (readonly [from: number, to: number])[] = [
   [1, 14],
   [17, 18],
@@ -59,9 +59,9 @@ async function filesByRow(): Promise<Map<number, Set<string>>> {
   return found;
 }
 
-/** The rows of docs/reference/faults.md, each with the files that it names, such as `faults/disks`. */
+/** The rows of test/faults/README.md, each with the files that it names, such as `faults/disks`. */
 function documentedFiles(): [row: number, files: string[]][] {
-  const rows = tableRows(section(readText('docs/reference/faults.md'), '## Faults'));
+  const rows = tableRows(section(readText('test/faults/README.md'), '## Faults'));
   return rows.map(([row = '', , files = '']) => [Number(row), codeSpans(files)]);
 }
 
@@ -74,7 +74,7 @@ describe('faults: the rows of the fault table', function () {
     expect(rowsIn('nothing of row 5')).to.eql([]);
   });
 
-  it('each have a test if they require real nodes, and docs/reference/faults.md lists its file', async () => {
+  it('each have a test if they require real nodes, and test/faults/README.md lists its file', async () => {
     const found = await filesByRow();
     const wanted = REAL.flatMap(([from, to]) => range(from, to));
     expect(

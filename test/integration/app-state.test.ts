@@ -7,9 +7,9 @@ import { codeBlocks, readText } from '../docs/markdown.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { PROJECT } from '../support/process.js';
 
-/** Returns the program in docs/how-to/write-an-application.md that contains `text`. */
+/** Returns the program in docs/applications.md that contains `text`. */
 function programWith(text: string): string {
-  const programs = codeBlocks(readText('docs/how-to/write-an-application.md'), 'python');
+  const programs = codeBlocks(readText('docs/applications.md'), 'python');
   return programs.find((program) => program.includes(text)) ?? expect.fail(`no program has ${text}`);
 }
 
@@ -22,7 +22,7 @@ function linesOf(program: string): number {
   return program.split('\n').filter((line) => line.trim() !== '').length;
 }
 
-describe('integration: the applications of docs/how-to/write-an-application.md', function () {
+describe('integration: the applications of docs/applications.md', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
   const withPython = PYTHON.missing === undefined ? it : it.skip;

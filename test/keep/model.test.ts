@@ -11,7 +11,7 @@ type Mutant = keyof typeof REPLICATION_MUTANTS;
 /** Each mutant must be detected within this many seeds. */
 const CANDIDATES = 400;
 
-/** The rule that each mutant violates first (docs/explanation/sqlite-replication.md). */
+/** The rule that each mutant violates first (docs/design/replication.md). */
 const BREAKS: Readonly<Record<Mutant, string>> = {
   epoch_begins_twice: 'R1',
   earlier_epoch_counts: 'R2',

@@ -55,16 +55,16 @@ describe(promtoolTitle('monitoring'), function () {
       expect(total(`paxosd_${stage}_duration_seconds_count`), stage).to.be.at.least(3);
   });
 
-  it('documents every metric and its type in docs/reference/metrics-and-log-codes.md', async () => {
+  it('documents every metric and its type in docs/metrics-and-log-codes.md', async () => {
     // One metric appears only after the log has recorded an application version.
     await cluster().nodes[0]!.until('a version', ({ deciding: active }) => typeof active === 'string');
     const own = [...(await metrics()).matchAll(/^# TYPE (paxosd_\w+) (\w+)/gm)].map(([, name, type]) => [
       name,
       type,
     ]);
-    const documented = tableRows(
-      section(readText('docs/reference/metrics-and-log-codes.md'), '### All nodes'),
-    ).map(([name = '', type]) => [codeSpans(name)[0], type]);
+    const documented = tableRows(section(readText('docs/metrics-and-log-codes.md'), '### All nodes')).map(
+      ([name = '', type]) => [codeSpans(name)[0], type],
+    );
     // Three nodes are no pair, so that metric has no samples.
     expect(documented).to.have.deep.members([...own, ['paxosd_pair_state', 'gauge']]);
   });

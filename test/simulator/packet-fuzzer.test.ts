@@ -52,7 +52,7 @@ function sends(type: MessageType): Effect {
   return { type: 'send', to: agentIndex(0), message, after: position(0), alone: false } as unknown as Effect;
 }
 
-describe('fuzzed datagrams (faults.md, invariant 11)', function () {
+describe('fuzzed datagrams (test/faults/README.md, invariant 11)', function () {
   this.timeout(60_000);
 
   it('of every kind leave a simulated cluster safe and live', async () => {

@@ -250,7 +250,7 @@ class Simulation {
   /**
    * Whether the peer lists differ. A node may then claim another's round, and a node that promised it that
    * round ignores the leader until a higher round. Only safety is guaranteed for such clusters
-   * (docs/explanation/safety-proof.md). Here a leader must also exist and clients must get responses.
+   * (docs/design/safety-proof.md). Here a leader must also exist and clients must get responses.
    */
   get #has_mismatched_lists(): boolean {
     return this.#nodes.some(({ agents }) => agents.length !== this.plan.nodes);

@@ -38,7 +38,7 @@ Examples:
   paxosd conform agent -- ./agent --me {self} --others {peers} --data {dir}
   paxosd conform client --list
 
-docs/how-to/conformance.md describes how the program under test is started and controlled.
+tools/README.md describes how the program under test is started and controlled.
 Exit codes: 0 all required checks passed, 1 a required check failed, 2 usage error.`;
 
 /** `paxosd conform`: tests third-party implementations against spec.md. */

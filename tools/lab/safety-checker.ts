@@ -48,7 +48,7 @@ interface RequestedRead {
 
 /**
  * Observes all agents across restarts and reports each safety violation immediately
- * (docs/explanation/safety-proof.md). It shares no quorum logic with the core.
+ * (docs/design/safety-proof.md). It shares no quorum logic with the core.
  */
 export class SafetyChecker {
   /** For each entry, the decree that a majority has durably accepted in one round. */

@@ -496,7 +496,7 @@ export const PROTOCOL_MUTANTS = {
   ],
 } satisfies Record<string, Row>;
 
-/** Violations of the rules in docs/explanation/sqlite-replication.md, which the replication model detects. */
+/** Violations of the rules in docs/design/replication.md, which the replication model detects. */
 export const REPLICATION_MUTANTS = {
   epoch_begins_twice: [
     'R1: two epochs start with the same number.',
@@ -605,7 +605,7 @@ export const REPLICATION_MUTANTS = {
   ],
 } satisfies Record<string, Row>;
 
-/** Violations of the rules in docs/explanation/directory-replication.md, which tests on real files detect. */
+/** Violations of the rules in docs/design/replication.md, which tests on real files detect. */
 export const DIRECTORY_MUTANTS = {
   staged_bytes_stay: [
     'D5: bytes that an earlier epoch staged remain in the store.',

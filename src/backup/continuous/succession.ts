@@ -1,5 +1,5 @@
 /**
- * Decides which history is the latest (docs/explanation/continuous-backup.md, "The latest state"). A timeline
+ * Decides which history is the latest (docs/design/replication.md, "The latest state"). A timeline
  * records what it replaces, so no clock is needed.
  */
 import { DAY_MS } from '../../server/backup/status.js';

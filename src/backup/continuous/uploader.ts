@@ -31,7 +31,7 @@ interface Cursor {
   initial?: LocalSnapshot | undefined;
 }
 
-/** Appends a node's chosen entries to the backup (docs/explanation/continuous-backup.md). */
+/** Appends a node's chosen entries to the backup (docs/design/replication.md). */
 export class Uploader {
   #cursor: Cursor | undefined;
   /** Set if the current timeline must not be continued. */

@@ -10,7 +10,7 @@ interface ModeFlag {
   readonly mode: ProxyMode;
 }
 
-/** The flags that configure the proxy of a replicated program (docs/reference/proxy.md). */
+/** The flags that configure the proxy of a replicated program (docs/proxy.md). */
 export interface ProxyFlags {
   readonly front?: readonly { readonly port: number }[];
   readonly frontMode?: readonly ModeFlag[];

@@ -8,7 +8,7 @@ This page lists every command and flag. The same text is available from \`--help
 
 The page is generated: \`REWRITE=1 npx mocha --no-config dist/test/cli/manual.test.js\` updates it.`;
 
-/** Generates docs/reference/commands.md. `others` maps the package's other executables to their help. */
+/** Generates docs/commands.md. `others` maps the package's other executables to their help. */
 export function commandsPage(
   program: Outline,
   epilogueOf: Epilogues,

@@ -51,7 +51,7 @@ export interface MemberList {
   readonly pair?: PairStatus;
 }
 
-/** The state of two members with a tiebreaker (docs/how-to/two-machines.md). */
+/** The state of two members with a tiebreaker (docs/deploy.md). */
 export interface PairStatus {
   /**
    * `protected`: either member may fail. `unprotected`: both serve, but a failover might be impossible.

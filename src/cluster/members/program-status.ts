@@ -22,7 +22,7 @@ export interface ReplicationMember extends ReplicationReport {
 }
 
 /**
- * The state of the program on the primary (docs/how-to/supervise-and-administer.md). `listening` replaces
+ * The state of the program on the primary (docs/programs.md). `listening` replaces
  * `healthy` if there is no health check.
  */
 export type ProgramCondition =

@@ -72,7 +72,7 @@ const POLL_MS = 20;
 /** A greeting must fit into one datagram. */
 const MAX_PROBLEM_LENGTH = 200;
 
-/** Exchanges reports on the managed program between members (docs/explanation/sqlite-replication.md). */
+/** Exchanges reports on the managed program between members (docs/design/replication.md). */
 export class ReplicationPeers {
   readonly #options: ReplicationPeersOptions;
   #last = '';

@@ -30,7 +30,7 @@ export function snapshotOf(
 /**
  * Installs a snapshot in place of the entries below it (spec.md, "Snapshots"). A snapshot proves that those
  * entries are chosen, but not which decrees were. A leader must therefore never install one, since its commit
- * notifications vouch for the decrees (docs/explanation/safety-proof.md). The promise and later acceptances
+ * notifications vouch for the decrees (docs/design/safety-proof.md). The promise and later acceptances
  * are unchanged.
  */
 export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapshot: Snapshot): void {

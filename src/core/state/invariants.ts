@@ -59,7 +59,7 @@ function isSuccessor({ own_promise, electorate }: Candidate, term: LeaderState):
   return own_promise === undefined && electorate.generation > term.electorate.generation;
 }
 
-/** Checks the invariants of a single state (docs/explanation/safety-proof.md). */
+/** Checks the invariants of a single state (docs/design/safety-proof.md). */
 export function checkState(agent: AgentState): void {
   const { acceptor, proposer, learner, journal, config } = agent;
   assertInvariant(journal.durable <= journal.appended, 'nothing is durable before it is appended');

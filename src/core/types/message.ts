@@ -123,7 +123,7 @@ const BACKUP = {
   error: TEXT,
 };
 
-/** A member's status for the managed program (docs/explanation/sqlite-replication.md). */
+/** A member's status for the managed program (docs/design/replication.md). */
 const KEEPS = {
   /** The session in which the member logs the program's changes; 0 if it has none yet. */
   session: counter<ClientId>(),

@@ -1,7 +1,7 @@
 import { MAX_LARGE_VALUE_COST } from '../../core/types/limits.js';
 
 /**
- * The state that results from applying the replication log (docs/explanation/sqlite-replication.md). An epoch
+ * The state that results from applying the replication log (docs/design/replication.md). An epoch
  * is the period in which one node is the primary. It starts with a `promotion` entry, and only that node's
  * changesets are accepted in it. All nodes must apply the log identically, so the responses are part of the
  * format.
@@ -23,7 +23,7 @@ export interface Epochs {
   readonly has_files: boolean;
   /** The number of databases, fixed by the first epoch. */
   readonly files: number;
-  /** Whether the chunks of this epoch describe a directory (docs/explanation/directory-replication.md). */
+  /** Whether the chunks of this epoch describe a directory (docs/design/replication.md). */
   readonly is_directory?: true;
   /** Whether a directory has been committed. From then on, only epochs for a directory start. */
   readonly has_tree?: true;

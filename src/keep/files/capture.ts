@@ -107,7 +107,7 @@ interface Progress {
 }
 
 /**
- * Takes cuts of the directory on the primary (docs/explanation/directory-replication.md). A cut repeats its
+ * Takes cuts of the directory on the primary (docs/design/replication.md). A cut repeats its
  * `Round` until one is valid. The store must have applied the chunks of one result before the next request.
  */
 export class Capture {

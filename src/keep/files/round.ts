@@ -36,7 +36,7 @@ export interface RoundContext {
 }
 
 /**
- * One attempt to read everything that has changed (docs/explanation/directory-replication.md). The order of
+ * One attempt to read everything that has changed (docs/design/replication.md). The order of
  * its steps matters: names, leases and stamps, mappings, contents, and the WALs last.
  */
 export class Round {

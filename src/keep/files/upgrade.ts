@@ -8,7 +8,7 @@ const MAX_LEASE_MS = 10_000;
 
 /**
  * Release 0.4.0 could miss writes, so the directory of its last primary may have more than the store
- * (docs/how-to/upgrade.md). Returns why that directory may instead have less, or undefined if it is as its
+ * (docs/operate.md). Returns why that directory may instead have less, or undefined if it is as its
  * program left it.
  */
 export function whyNotIntact(tree: Tree, marker: DirectoryMarker): string | undefined {

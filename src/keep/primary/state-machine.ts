@@ -8,7 +8,7 @@ import {
 
 /**
  * Decides on each node whether the managed program runs there, and when its output is released. R3 to R7
- * refer to the rules in docs/explanation/sqlite-replication.md. `step` applies an event to the state and
+ * refer to the rules in docs/design/replication.md. `step` applies an event to the state and
  * returns effects, which the caller executes in order. It reads no clock and never waits.
  *
  * A node creates one state at startup and dispatches these events:

@@ -35,7 +35,7 @@ type Stage = 'head' | 'body' | 'until-end' | 'chunk-size' | 'chunk' | 'chunk-end
 
 /**
  * Parses the program's response to one request (RFC 9112). The public alternatives cost much more CPU time
- * (docs/explanation/sqlite-replication.md). Requests come from untrusted clients, and are parsed
+ * (docs/design/replication.md). Requests come from untrusted clients, and are parsed
  * by Node.js.
  */
 export class ResponseParser {

@@ -59,7 +59,7 @@ export interface ProxyOptions
 }
 
 /**
- * The proxy ports of one node (docs/reference/proxy.md). The node that a client reaches parses HTTP, holds
+ * The proxy ports of one node (docs/proxy.md). The node that a client reaches parses HTTP, holds
  * and retries requests. The primary passes all output of the program through the output gate.
  */
 export class ProgramProxy {

@@ -77,7 +77,7 @@ export interface ReplicaListener {
 
 /**
  * Applies the replication log to the store: the changesets of `--keep FILE`
- * (docs/explanation/sqlite-replication.md) and the transactions of `--keep DIR`. The log and snapshots contain
+ * (docs/design/replication.md) and the transactions of `--keep DIR`. The log and snapshots contain
  * everything needed, so files from an earlier run are discarded unless `PositionFile` shows that they are intact.
  */
 export class Replica {

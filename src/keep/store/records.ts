@@ -3,7 +3,7 @@ import { ChangesetError, MAX_CHUNK_BYTES } from '../sqlite/changeset.js';
 
 /**
  * The records that describe changes to a directory, and their encoding as chunks
- * (docs/explanation/directory-replication.md). Names and link targets are byte strings in `latin1`, because
+ * (docs/design/replication.md). Names and link targets are byte strings in `latin1`, because
  * Linux does not require them to be UTF-8.
  */
 export type ChangeRecord = DataRecord | InodeRecord | NameRecord | SettingsRecord;

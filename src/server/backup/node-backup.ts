@@ -67,7 +67,7 @@ export interface NodeBackupOptions extends UploadSourceOptions {
 }
 
 /**
- * A node's part in the continuous backup (docs/explanation/continuous-backup.md). The leader logs timestamps
+ * A node's part in the continuous backup (docs/design/replication.md). The leader logs timestamps
  * and runs the uploader. Every node measures the lag and retains the log that is not uploaded.
  */
 export class NodeBackup {

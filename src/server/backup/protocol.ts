@@ -1,4 +1,4 @@
-/** The interface between a node and its uploader process (docs/explanation/continuous-backup.md). */
+/** The interface between a node and its uploader process (docs/design/replication.md). */
 import type { RequestCounts } from '../../backup/store/object-store.js';
 import type { Predecessor } from '../../journal/identity.js';
 import type { BackupOptions } from '../../cluster/common/backup-options.js';

@@ -127,7 +127,7 @@ export async function withSite(test: (site: Site) => Promise<void>): Promise<voi
   });
 }
 
-/** Follows docs/how-to/deploy.md: two commands on each machine. */
+/** Follows docs/deploy.md: two commands on each machine. */
 export async function deploy({ machines }: Site): Promise<void> {
   const [first, ...others] = machines;
   for (const machine of machines) machine.write(CONFIG, deployFile('notes.yaml'));

@@ -1,7 +1,7 @@
 /**
  * Selects the depth of the test run. `npm test` runs one of each group of similar tests, with few iterations. `npm run
  * test:faults` runs all tests; `-- --deep` or `FAULTS=deep` also increases the iterations. See
- * docs/explanation/testing.md, "Running the checks".
+ * docs/design/testing.md, "Running the checks".
  */
 export const DEEP = process.env['FAULTS'] === 'deep' || process.argv.includes('--deep');
 export const EVERY = DEEP || process.env['FAULTS'] === 'every';

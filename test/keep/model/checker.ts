@@ -1,4 +1,4 @@
-/** A violated invariant of docs/explanation/sqlite-replication.md. It ends the run. */
+/** A violated invariant of docs/design/replication.md. It ends the run. */
 export class Violation extends Error {
   constructor(
     /** The name of the rule on that page. */

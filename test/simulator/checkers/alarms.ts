@@ -10,7 +10,7 @@ interface Open {
 
 /**
  * Derives which alarms fire from the chosen log and the program's requests, following spec.md, "Alarms"
- * (faults.md, invariant 17).
+ * (test/faults/README.md, invariant 17).
  */
 export class Alarms {
   /** By value. */

@@ -34,7 +34,7 @@ export interface CheckedNode {
   readonly state: AgentState | undefined;
 }
 
-/** Checks the numbered invariants of faults.md across all nodes and their history. */
+/** Checks the numbered invariants of test/faults/README.md across all nodes and their history. */
 export class Checker {
   nodes: readonly CheckedNode[] = [];
   /** The node that runs the first release, if any. */

@@ -13,7 +13,7 @@ interface SupersededResponses {
 
 /**
  * Derives from the log alone which version is active for each entry, and therefore its response. A response
- * that a client has received must never change (faults.md, invariant 15).
+ * that a client has received must never change (test/faults/README.md, invariant 15).
  */
 export class ExpectedResponses {
   readonly #program: Program;

@@ -6,14 +6,14 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import { mustHold } from '../report/failure.js';
 
 /**
- * The required outcome of a fuzzed datagram (faults.md, rows 43 to 50, 76 and 77, and invariant 11).
+ * The required outcome of a fuzzed datagram (test/faults/README.md, rows 43 to 50, 76 and 77, and invariant 11).
  * - `refused`: it never reaches the core.
  * - `ignored`: the core changes nothing and sends nothing.
  * - `answered`: the core changes nothing and replies with a Nack.
  * - `safe`: all invariants hold, whatever the core does.
  *
  * No datagram is Byzantine: none claims a false acceptance, report or commit index, or proposes in a free
- * round of another agent. The protocol does not tolerate that (docs/explanation/safety-proof.md).
+ * round of another agent. The protocol does not tolerate that (docs/design/safety-proof.md).
  */
 export type Outcome = 'refused' | 'ignored' | 'answered' | 'safe';
 

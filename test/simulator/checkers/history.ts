@@ -25,7 +25,7 @@ export interface Operation {
 /**
  * The histories of all clients. The chosen log gives the order in which operations took effect, and responses
  * are checked against it. Linearizability then requires only real-time order: an operation that started after
- * another completed must follow it in the log (faults.md, invariants 8 and 9).
+ * another completed must follow it in the log (test/faults/README.md, invariants 8 and 9).
  */
 export class History {
   readonly operations: Operation[] = [];

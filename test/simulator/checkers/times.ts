@@ -8,7 +8,7 @@ const TIME = /^\{"time_ms":(\d+)[,}]/;
 /** How far the logged time may be ahead because of fast timers that are not corrected. */
 const TOLERANCE_MS = 30_000;
 
-/** Derives the time of each entry from the chosen log alone (faults.md, invariant 16). */
+/** Derives the time of each entry from the chosen log alone (test/faults/README.md, invariant 16). */
 export class Times {
   /** By entry; 0 before the first logged time. */
   readonly #times: number[] = [];

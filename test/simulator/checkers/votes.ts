@@ -41,8 +41,8 @@ export function show(decree: Decree): string {
 }
 
 /**
- * All durable votes of all nodes and incarnations, and the values that they choose (faults.md, invariants 1,
- * 2, 4 and 5).
+ * All durable votes of all nodes and incarnations, and the values that they choose (test/faults/README.md,
+ * invariants 1, 2, 4 and 5). /
  */
 export class Votes {
   readonly disks: DurableNode[];

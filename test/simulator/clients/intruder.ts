@@ -14,9 +14,9 @@ const MOST_MESSAGES = 8;
 const GAP = 40;
 
 /**
- * A client that uses other clients' sessions, ids that were never issued, and arbitrary numbers (faults.md,
- * rows 57 to 59). Its replies are checked when the node sends them. The only allowed effect on a session's
- * owner is that a number is already used.
+ * A client that uses other clients' sessions, ids that were never issued, and arbitrary numbers
+ * (test/faults/README.md, rows 57 to 59). Its replies are checked when the node sends them. The only allowed
+ * effect on a session's owner is that a number is already used. /
  */
 export class Intruder {
   readonly #random: Random;

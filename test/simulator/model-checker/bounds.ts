@@ -1,4 +1,4 @@
-/** The model checker explores every interleaving within these bounds (docs/explanation/safety-proof.md). */
+/** The model checker explores every interleaving within these bounds (docs/design/safety-proof.md). */
 export interface Bounds {
   readonly agents: number;
   /** New values are proposed at entries below this. */

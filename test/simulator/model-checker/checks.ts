@@ -24,7 +24,7 @@ export interface Verdict {
 }
 
 /**
- * Checks the facts and claims of all agents against each other (docs/explanation/safety-proof.md). Majorities
+ * Checks the facts and claims of all agents against each other (docs/design/safety-proof.md). Majorities
  * are counted independently of the core. Results are memoized.
  */
 export class Checks {

@@ -410,7 +410,10 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     );
   }
 
-  /** Sends a duplicate, unsolicited or out-of-order response, which must be ignored (faults.md, row 62). */
+  /**
+   * Sends a duplicate, unsolicited or out-of-order response, which must be ignored (test/faults/README.md,
+   * row 62).
+   */
   #misbehave(sent: LogResponse): void {
     const { world } = this.process;
     const oddity = world.random.pick(['twice', 'never-sent', 'out-of-order'] as const);

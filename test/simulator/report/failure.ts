@@ -1,4 +1,4 @@
-/** A violated invariant of faults.md or of the core. It ends the run. */
+/** A violated invariant of test/faults/README.md or of the core. It ends the run. */
 export class SimulationFailure extends Error {
   constructor(
     /** A short name, by which the shrinker recognizes the same failure. */

@@ -6,8 +6,8 @@ import type { Disk } from './disk.js';
 import type { Random } from './random.js';
 
 /**
- * Corruption of durable bytes (faults.md, rows 35 to 37). A flipped bit, or zeros before a later write, can
- * be distinguished from a torn write. The node must refuse its journal or have lost nothing.
+ * Corruption of durable bytes (test/faults/README.md, rows 35 to 37). A flipped bit, or zeros before a later
+ * write, can be distinguished from a torn write. The node must refuse its journal or have lost nothing. /
  */
 export type Damage = 'flip' | 'zero';
 
