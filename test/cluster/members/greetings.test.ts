@@ -80,7 +80,8 @@ describe('greetings (spec.md, "Greetings")', () => {
     const network = new SimulatedNetwork();
     const [a, , c] = ['aa', 'bb', 'cc'].map((name, i) => network.start(7001 + i, fresh(name)));
     await network.pass(TIMEOUT_MS + 100);
-    const downgraded = { ...network.sent.findLast(({ from }) => from === c!.self)!.greeting, format: 4 };
+    const { greeting } = network.sent.findLast(({ from, to }) => from === c!.self && to === a!.self)!;
+    const downgraded = { ...greeting, format: 4 };
     a!.receive(c!.self, downgraded);
     expect(a!.communicatesWith(7003)).to.equal(true);
     a!.format = 5;
