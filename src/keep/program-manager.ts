@@ -411,6 +411,7 @@ export class ProgramManager {
       hasLeft,
       whyHeld,
       isReplicated: () => this.#state.epochs.has_tree === true,
+      format: () => peers.format,
       onLost,
       log,
     };

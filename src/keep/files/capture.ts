@@ -2,11 +2,18 @@ import { existsSync } from 'node:fs';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { describeError, hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
+import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
 import { KeepError } from '../common/errors.js';
 import { runSlice, type Work } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import { databaseInode, ROOT } from '../store/inode-table.js';
-import { encodeRecords, type Attributes, type ChangeRecord, type FileType } from '../store/records.js';
+import {
+  encodeRecords,
+  type Attributes,
+  type ChangeRecord,
+  type DataRecord,
+  type FileType,
+} from '../store/records.js';
 import type { Store } from '../store/store.js';
 import { contentOf, differs } from './compare.js';
 import { Costs } from './costs.js';
@@ -34,6 +41,8 @@ export interface CutRequest {
   readonly is_held: boolean;
   /** Whether the program has exited for the rest of the epoch. */
   readonly is_final?: boolean;
+  /** The format of the log, which determines the records that all replicas can read. */
+  readonly format?: number;
 }
 
 export interface Cut {
@@ -339,7 +348,7 @@ export class Capture {
       this.#running = undefined;
       if (is_held) return this.#block('');
       if (changed === undefined) {
-        const cut = this.#commit();
+        const cut = this.#commit(request);
         if (is_final === true && cut.chunks.length === 0) this.#proveAll();
         return cut;
       }
@@ -443,11 +452,26 @@ export class Capture {
     };
   }
 
-  #takeData(): ChangeRecord[] {
+  /** Replaces the writes to each WAL by a delta. */
+  #withDeltas(writes: DataRecord[]): ChangeRecord[] {
+    const deltas: ChangeRecord[] = [];
+    for (const [node, { size }] of this.#scanner.attributes) {
+      const database = this.#context.databases.of(node);
+      const own = database?.wal === node ? writes.filter(({ id }) => id === node.id) : [];
+      const delta =
+        own.length > 0 && database?.delta.encode(this.#options.store, own, size, database.main.id);
+      if (!delta) continue;
+      deltas.push(delta);
+      writes = writes.filter(({ id }) => id !== node.id);
+    }
+    return deltas.concat(writes);
+  }
+
+  #takeData(): DataRecord[] {
     return this.#patches.take((id) => this.#options.store.table.get(id)?.size ?? 0);
   }
 
-  #commit(): Cut {
+  #commit({ format = 0 }: CutRequest): Cut {
     const [tree, scanner] = [this.#tree, this.#scanner];
     this.#access.revokeUnnoticed(scanner.attributes);
     for (const node of scanner.unlinked)
@@ -455,7 +479,10 @@ export class Capture {
     const has_staged = this.#cut?.has_staged === true;
     const needs_pause = has_staged || this.#patches.bytes >= BACKLOG_BYTES;
     if (this.is_replacing) this.#dropOtherNames();
-    const records = [...this.#records()].concat(this.#takeData());
+    const changes = [...this.#records()];
+    // A delta is built from the store's bytes, which lack the spooled writes.
+    const has_deltas = format >= ATTACHMENTS_FORMAT && !has_staged;
+    const records = changes.concat(has_deltas ? this.#withDeltas(this.#takeData()) : this.#takeData());
     // Staged bytes must be resolved by a commit, even if the directory is unchanged after all.
     if (this.#has_new_settings || (has_staged && records.length === 0))
       records.push({ kind: 'settings', ignore: tree.ignore.patterns });

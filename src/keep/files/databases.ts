@@ -1,4 +1,5 @@
 import type { Node, Tree } from './tree.js';
+import { WalDelta } from './wal-delta.js';
 import { WalTracker } from './wal-tracker.js';
 
 /** A file and the file next to it whose name has the suffix `-wal`. Each has only one name. */
@@ -6,6 +7,7 @@ export interface Database {
   readonly main: Node;
   readonly wal: Node;
   readonly tracker: WalTracker;
+  readonly delta: WalDelta;
 }
 
 const SUFFIX = '-wal';
@@ -31,7 +33,7 @@ export class Databases {
     let database = this.#known.get(wal);
     if (database?.main !== main) {
       const tracker = new WalTracker(() => `${this.#tree.pathOf(main) ?? ''}-shm`);
-      this.#known.set(wal, (database = { main, wal, tracker }));
+      this.#known.set(wal, (database = { main, wal, tracker, delta: new WalDelta() }));
     }
     return database;
   }

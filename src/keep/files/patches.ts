@@ -113,7 +113,7 @@ function runsOf(patches: ReadonlyMap<number, Patch>): Run[] {
 }
 
 /** Both buffers start on a word boundary. */
-function differences(before: Buffer, after: Buffer): [number, number][] {
+export function differences(before: Buffer, after: Buffer): [number, number][] {
   const words = Math.floor(after.length / WORD_BYTES);
   const [a, b] = [before, after].map(({ buffer, byteOffset }) => new Int32Array(buffer, byteOffset, words));
   const ranges: [number, number][] = [];

@@ -33,6 +33,8 @@ export interface DirectoryCaptureOptions {
   readonly whyHeld: () => Promise<string | undefined>;
   /** Whether the log has the directory, so that another node could serve from it. */
   readonly isReplicated: () => boolean;
+  /** The format of the log. */
+  readonly format: () => number;
   readonly onLost: () => void;
   readonly log: Log;
 }
@@ -106,6 +108,7 @@ export class DirectoryCapture {
         paused: this.#paused,
         is_held: held !== undefined,
         is_final: hasLeft(),
+        format: this.#options.format(),
       };
       const cut = await control.request('cut', request);
       const { outcome, chunks, needs_pause } = cut;

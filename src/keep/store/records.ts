@@ -6,13 +6,18 @@ import { ChangesetError, MAX_CHUNK_BYTES } from '../sqlite/changeset.js';
  * (docs/design/replication.md). Names and link targets are byte strings in `latin1`, because
  * Linux does not require them to be UTF-8.
  */
-export type ChangeRecord = DataRecord | InodeRecord | NameRecord | SettingsRecord;
+export type ChangeRecord = DataRecord | DeltaRecord | InodeRecord | NameRecord | SettingsRecord;
 
 export interface DataRecord {
   readonly kind: 'data';
   readonly id: number;
   readonly offset: number;
   readonly bytes: Buffer;
+}
+
+/** Format 5: a write whose `bytes` describe the data (delta.ts). */
+export interface DeltaRecord extends Omit<DataRecord, 'kind'> {
+  readonly kind: 'delta';
 }
 
 export const FILE_TYPES = ['file', 'directory', 'symlink'] as const;
@@ -54,7 +59,7 @@ const MAX_TARGET_BYTES = 4_095;
 /** The year 2446, where the timestamps of ext4 end. */
 export const MAX_MTIME_MS = 15_000_000_000_000;
 
-const KINDS = ['data', 'inode', 'name', 'settings'] as const;
+const KINDS = ['data', 'inode', 'name', 'settings', 'delta'] as const;
 const NUMBER_BYTES = 6;
 const LENGTH_BYTES = 3;
 /** An upper bound on the fixed fields of a record. */
@@ -64,7 +69,7 @@ const HEADER_BYTES = 32;
 const ENCODING = { plain: 0, deflated: 1 } as const;
 const MAX_BODY_BYTES = MAX_CHUNK_BYTES - 1;
 /** Compressing less than this costs more time than it saves. */
-const MIN_DEFLATED_BYTES = 1_024;
+const MIN_DEFLATED_BYTES = 4_096;
 /** A large body is compressed only if a sample shrinks, because most uploads are compressed already. */
 const SAMPLE_BYTES = 16_384;
 const MAX_SAMPLE_RATIO = 0.9;
@@ -88,7 +93,7 @@ export function* encodeRecords(records: Iterable<ChangeRecord>): Generator<strin
 }
 
 function payloadOf(record: ChangeRecord): Buffer {
-  if (record.kind === 'data') return record.bytes;
+  if (record.kind === 'data' || record.kind === 'delta') return record.bytes;
   if (record.kind === 'settings') return Buffer.from(record.ignore.join('\0'));
   return Buffer.from(record.kind === 'name' ? record.name : record.target, 'latin1');
 }
@@ -97,7 +102,8 @@ function writeFields(record: ChangeRecord, start: number): number {
   let at = body.writeUInt8(KINDS.indexOf(record.kind), start);
   if (record.kind === 'settings') return at;
   at = body.writeUIntLE(record.id, at, NUMBER_BYTES);
-  if (record.kind === 'data') return body.writeUIntLE(record.offset, at, NUMBER_BYTES);
+  if (record.kind === 'data' || record.kind === 'delta')
+    return body.writeUIntLE(record.offset, at, NUMBER_BYTES);
   if (record.kind === 'name') return body.writeUIntLE(record.parent, at, NUMBER_BYTES);
   at = body.writeUInt16LE(record.mode, body.writeUInt8(FILE_TYPES.indexOf(record.type), at));
   return body.writeDoubleLE(record.mtime_ms, body.writeUIntLE(record.size, at, NUMBER_BYTES));

@@ -2,6 +2,7 @@ import { appendFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { linesOf } from '../common/lines.js';
 import { Contents } from './contents.js';
+import { expandDelta } from './delta.js';
 import { databaseInode, FIRST_FREE_INODE, InodeTable, ROOT, type Inode } from './inode-table.js';
 import {
   decodeRecords,
@@ -185,7 +186,8 @@ export class Store {
   /** Separates the data beyond the committed sizes from the records that must wait for the commit. */
   #split(records: readonly ChangeRecord[]): { early: DataRecord[]; late: ChangeRecord[] } {
     const [early, late]: [DataRecord[], ChangeRecord[]] = [[], []];
-    for (const record of records) {
+    for (const encoded of records) {
+      const record = encoded.kind === 'delta' ? expandDelta(encoded, this) : encoded;
       const is_reserved = record.kind !== 'settings' && record.id > ROOT && record.id < FIRST_FREE_INODE;
       if (is_reserved && this.table.get(record.id) === undefined)
         throw invalid('an inode number is reserved');

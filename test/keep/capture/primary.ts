@@ -155,7 +155,7 @@ export class Primary {
         polled_ms = performance.now();
       }
       const instant = program.now();
-      const request = { has_output, paused: program.paused, is_held: false };
+      const request = { has_output, paused: program.paused, is_held: false, format: 5 };
       this.#log(`cut ${JSON.stringify(request)}`);
       const { outcome, chunks, needs_pause, reason } = await this.#request((service) => service.cut(request));
       this.#log(`${outcome} with ${chunks.length} chunks ${reason ?? ''}`);

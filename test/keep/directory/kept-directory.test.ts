@@ -96,6 +96,7 @@ describe('keep, directory: the node', () => {
       hasLeft: () => false,
       whyHeld: () => Promise.resolve(undefined),
       isReplicated: () => true,
+      format: () => 5,
       onLost: () => undefined,
       log: () => undefined,
     });
