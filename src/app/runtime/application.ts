@@ -33,7 +33,7 @@ import {
   REPLICA_CRASH_ADVICE,
   type AppSummary,
 } from './app-summary.js';
-import { ApplyBatcher } from './apply-batcher.js';
+import { ApplyBatcher, REPLICA_BATCH_INTERVALS } from './apply-batcher.js';
 import { ReadCache } from './read-cache.js';
 import { Latch } from '../../cluster/common/latch.js';
 import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
@@ -142,6 +142,7 @@ export class Application {
       () => this.#source?.committed() ?? entry(0),
       () => this.#process?.wake(),
       options.after,
+      options.is_replica === true ? REPLICA_BATCH_INTERVALS : 1,
     );
     this.#program = new AppProgram(options, () => {
       this.#diverged_from = undefined;

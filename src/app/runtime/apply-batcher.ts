@@ -8,6 +8,12 @@ import { afterTimeout } from '../../cluster/common/platform.js';
  */
 const FOLLOWER_BATCH_MS = 20;
 
+/**
+ * The replica process serves no reads, so its batch continues for this many intervals while the log grows. The
+ * promotion of a node is the last entry until that node has applied it, so it waits for two intervals at most.
+ */
+export const REPLICA_BATCH_INTERVALS = 5;
+
 /** Controls how much of the log a follower's application may receive. */
 export class ApplyBatcher {
   #cancel: (() => void) | undefined;
@@ -20,6 +26,7 @@ export class ApplyBatcher {
     private readonly committed: () => Entry,
     private readonly wake: () => void,
     private readonly after: After = afterTimeout,
+    private readonly max_intervals = 1,
   ) {}
 
   /** The application may receive all entries below this one. */
@@ -40,7 +47,15 @@ export class ApplyBatcher {
    */
   soon(): void {
     if (this.#is_wanted) this.now();
-    else this.#cancel ??= this.after(FOLLOWER_BATCH_MS, () => this.now());
+    else if (this.#cancel === undefined) this.#wait(this.max_intervals);
+  }
+
+  #wait(intervals: number): void {
+    const committed = this.committed();
+    this.#cancel = this.after(FOLLOWER_BATCH_MS, () => {
+      if (intervals > 1 && this.committed() > committed) this.#wait(intervals - 1);
+      else this.now();
+    });
   }
 
   /** Registers a read that needs the entries below `index`. */
