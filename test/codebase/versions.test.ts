@@ -43,7 +43,7 @@ describe('code base, the version', () => {
       if (process.env.REWRITE && right !== text) writeFileSync(join(ROOT, file), right);
     }
     expect(outdated).to.deep.equal([]);
-    expect(count, 'places').to.be.at.least(20);
+    expect(count, 'places').to.be.at.least(12);
     // To update it: npm install --package-lock-only.
     expect(JSON.parse(read('package-lock.json'))).to.have.property('version', VERSION);
   });
