@@ -3,6 +3,7 @@ import { createCipheriv, createDecipheriv, createHmac, hkdfSync, randomBytes } f
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
+import { isCompressible } from '../../common/compressible.js';
 import { describeError } from '../../common/errors.js';
 import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
 
@@ -59,7 +60,8 @@ function objectKey({ secret }: BackupKey, salt: Buffer): Buffer {
 
 /** The name is authenticated, so that encrypted objects cannot be swapped. */
 export async function seal(name: string, contents: Buffer, key: BackupKey | undefined): Promise<Buffer> {
-  const compressed = await promisify(gzip)(contents, { level: 1, chunkSize: 256 * 1024 });
+  const level = isCompressible(contents) ? 1 : 0;
+  const compressed = await promisify(gzip)(contents, { level, chunkSize: 256 * 1024 });
   if (key === undefined) return compressed;
   const salt = randomBytes(SALT_BYTES);
   const cipher = createCipheriv('aes-256-gcm', objectKey(key, salt), NONCE).setAAD(Buffer.from(name));

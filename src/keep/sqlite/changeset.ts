@@ -1,5 +1,6 @@
 import { fstatSync, ftruncateSync } from 'node:fs';
 import { crc32, deflateRawSync, inflateRawSync } from 'node:zlib';
+import { isCompressible } from '../../common/compressible.js';
 import { PageWriter, readPage, writeAt } from './pages.js';
 
 /** A modified page. Both buffers are reused for the next page. */
@@ -119,6 +120,7 @@ function pagesPerChunk(page_size: number): number {
 
 function deflate(body: Buffer): Buffer {
   if (body.length <= MAX_STORED_BYTES) return Buffer.concat([storedHeader(body.length), body]);
+  if (!isCompressible(body)) return deflateRawSync(body, { level: 0, chunkSize: MAX_CHUNK_BYTES });
   return deflateRawSync(body, body.length <= SMALL_BODY_BYTES ? DEFLATED_SMALL : DEFLATED);
 }
 
