@@ -20,6 +20,7 @@ import { needsKey, writeKeyMarker } from '../cluster/common/security.js';
 import { writeBackupNote, type BackupNote } from '../server/backup/note.js';
 import { copySnapshotFiles, entryOfName } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
+import { NO_PROGRESS } from './progress.js';
 import { startWarning, type RecoverySource } from './recovery-source.js';
 
 /** Bounds `identity.json` and the description in each backup segment, however often a machine is replaced. */
@@ -132,6 +133,7 @@ export async function rebuild(
   directory: string,
   has_key = sources.some((source) => needsKey(source.directory)),
   note?: BackupNote,
+  progress = NO_PROGRESS,
 ): Promise<{ readonly member: number; readonly entries: Entry; readonly warning: string | undefined }> {
   const { best, known, accepted } = recoverLog(sources);
   const membership = singleMembership(self, newestMembers(sources), accepted);
@@ -146,7 +148,7 @@ export async function rebuild(
     const snapshots = snapshotsToCopy(best, sources);
     for (const [from, name] of snapshots) {
       await made.snapshots.makeDirectory();
-      await copySnapshotFiles(disk, from, made.part, name);
+      await copySnapshotFiles(disk, from, made.part, name, progress.of('copying the snapshot'));
     }
     const { first, active_version, skips, time, configuration } = best.state.learner;
     const format = formatAfterSnapshot({
@@ -156,7 +158,9 @@ export async function rebuild(
       ...(time && { time_ms: time.now_ms }),
     });
     if (first > 0 && oldest !== undefined) await made.startAfterSnapshot(entryOfName(oldest), format);
-    for await (const batch of best.entries(made.next)) {
+    const [start, onProgress] = [made.next, progress.of('copying the log', 'entries')];
+    for await (const batch of best.entries(start)) {
+      onProgress(made.next - start, known - start);
       for (const { decree } of batch) made.append(decree);
       await made.drained();
     }

@@ -15,8 +15,13 @@ import { readRecords } from '../journal/recover.js';
 import { disk } from '../journal/storage.js';
 import { appPath, entryOfName, namesOfSnapshots, objectsPath, readSnapshot } from '../snapshots/files.js';
 import { ObjectDirectory } from '../snapshots/object-directory.js';
-import { objectName, readObjectList } from '../snapshots/objects.js';
+import type { ObjectFault } from '../snapshots/object-reader.js';
+import { bytesOf, objectName, readObjectList } from '../snapshots/objects.js';
 import type { Contents } from '../snapshots/text.js';
+import { NO_PROGRESS, type OnProgress } from './progress.js';
+
+/** Progress is reported after objects of this total size. */
+const PROGRESS_BYTES = 16 * 1024 * 1024;
 
 const READ_BATCH = { entries: 1024, bytes: 1024 * 1024 };
 
@@ -36,10 +41,7 @@ export interface RecoverySource {
 }
 
 /** Reads and verifies a whole directory. Rejects if its node is running. */
-export async function readRecoverySource(
-  directory: string,
-  onProgress?: (done: number, total: number) => void,
-): Promise<RecoverySource> {
+export async function readRecoverySource(directory: string, progress = NO_PROGRESS): Promise<RecoverySource> {
   const identity = await readIdentity(directory);
   // No node uses a backup, and it may be on a read-only file system.
   const lock = identity.is_backup ? undefined : await lockDirectory(directory);
@@ -61,7 +63,7 @@ export async function readRecoverySource(
     const faults: string[] = [];
     const verified = new Set<string>();
     for (const name of await namesOfSnapshots(disk, directory, base.first)) {
-      const contents = await verifySnapshot(directory, name, verified);
+      const contents = await verifySnapshot(directory, name, verified, progress.of('checking the snapshot'));
       if (typeof contents === 'string') {
         faults.push(`${name}: ${contents}`);
         continue;
@@ -78,6 +80,7 @@ export async function readRecoverySource(
       summary: new JournalSummaryBuilder(base.before),
     };
     const onRecord = (record: Parameters<typeof recover>[1]): void => recover(state, record);
+    const onProgress = progress.of('checking the log');
     await readRecords({ storage: disk, directory, identity, ...contents, onRecord, onProgress });
     const reader = new EntryReader(disk, directory, members, index, new Map());
     const read: RecoverySource['read'] = (first, limit = READ_BATCH) => {
@@ -131,12 +134,21 @@ async function verifySnapshot(
   directory: string,
   name: string,
   verified: Set<string>,
+  onProgress: OnProgress,
 ): Promise<Contents | string> {
   const contents = await readSnapshot(disk, directory, name);
   if (typeof contents === 'string' || contents.objects === undefined) return contents;
   const objects = (await readObjectList(disk, appPath(directory, name))) ?? [];
   const unread = objects.filter((object) => !verified.has(objectName(object)));
-  const [fault, ...more] = await new ObjectDirectory(disk, objectsPath(directory)).verify(unread);
+  const [files, total_bytes] = [new ObjectDirectory(disk, objectsPath(directory)), bytesOf(unread)];
+  const faults: ObjectFault[] = [];
+  for (let next = 0, done_bytes = 0; next < unread.length;) {
+    onProgress(done_bytes, total_bytes);
+    const [first, end_bytes] = [next, done_bytes + PROGRESS_BYTES];
+    while (next < unread.length && done_bytes < end_bytes) done_bytes += unread[next++]?.size ?? 0;
+    for (const found of await files.verify(unread.slice(first, next))) faults.push(found);
+  }
+  const [fault, ...more] = faults;
   if (fault !== undefined)
     return fault.message + (more.length > 0 ? `, and ${more.length} more are unusable` : '');
   for (const object of unread) verified.add(objectName(object));

@@ -153,10 +153,9 @@ interface ProcessPart {
   readonly onAttached?: () => void;
 }
 
-export function newProcess(
+function newProcess(
   { program, source, state, take, fail, onAttached = () => undefined }: ProcessPart,
   { timeout_ms: hang_ms, log }: Pick<RehearsalOptions, 'timeout_ms' | 'log'>,
-  timing: { readonly connect_ms?: number } = {},
 ): AppProcess {
   const { command } = program;
   if (command === undefined) throw new Error('a rehearsal needs commands');
@@ -165,7 +164,7 @@ export function newProcess(
   const process = new AppProcess({
     command,
     log,
-    timing: { ...timing, hang_ms },
+    timing: { hang_ms },
     source,
     chooseState: () => Promise.resolve(state),
     // An application with its own database must load the snapshot too.
@@ -266,7 +265,7 @@ function savingHalfway(
 }
 
 /** Runs processes until `resolve` or `fail` is called, then stops them. */
-export async function runUntilDone(
+async function runUntilDone(
   begin: (resolve: () => void, fail: (error: Error) => void) => readonly AppProcess[],
 ): Promise<void> {
   let processes: readonly AppProcess[] = [];
@@ -288,7 +287,7 @@ function describeProblem({ kind, text, entry }: AppProblem, end: string): string
 }
 
 /** Presents the log of a backup as a node presents its log to the application. */
-export function sourceOf(backup: RecoverySource, committed: () => Entry, began_ms: number): AppSource {
+function sourceOf(backup: RecoverySource, committed: () => Entry, began_ms: number): AppSource {
   const { learner } = backup.state;
   // The log may predate the cluster time. Both versions must still receive the same time.
   const time_ms = learner.time?.now_ms ?? began_ms;

@@ -12,6 +12,7 @@ import { copySnapshot, type CopyOptions } from '../cluster/snapshots/snapshot-co
 import { SnapshotTransfer } from '../cluster/snapshots/snapshot-transfer.js';
 import { entriesOfSnapshots } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
+import { NO_PROGRESS, type OnProgress, type ProgressSink } from './progress.js';
 import { readRecoverySource, startWarning } from './recovery-source.js';
 
 /** The member from which a backup is taken. */
@@ -38,6 +39,8 @@ export interface Source {
   readonly is_all: boolean;
 }
 
+const PROGRESS_POLL_MS = 250;
+
 const ignore = (): void => undefined;
 
 /**
@@ -47,7 +50,7 @@ const ignore = (): void => undefined;
 export async function takeBackup(
   source: Source,
   directory: string,
-  onProgress: (done: number, total: number) => void = ignore,
+  progress = NO_PROGRESS,
   onWarning: (text: string) => void = ignore,
 ): Promise<Entry> {
   const { address: self, agents, cluster, before = [], membership, member, is_all } = source;
@@ -58,11 +61,11 @@ export async function takeBackup(
     indexOf({ id: member }),
   );
   try {
-    if (source.committed > 0) await fill(made, source, onProgress);
+    if (source.committed > 0) await fill(made, source, progress);
     const saved = await addVersionSnapshot(made, source);
-    if (saved > made.next) await fill(made, { ...source, committed: saved }, onProgress);
+    if (saved > made.next) await fill(made, { ...source, committed: saved }, progress);
     await made.finish(round(source.round));
-    const copy = await readRecoverySource(made.part);
+    const copy = await readRecoverySource(made.part, progress);
     await copy.close();
     const found = copy.state.learner.committed;
     if (found !== made.next)
@@ -83,18 +86,22 @@ export async function takeBackup(
  * Fetches the log, reconnecting as often as needed: a connection may break, or the member may compact the
  * next entries. Rejects if a stream makes no progress.
  */
-async function fill(
-  made: NewDirectory,
-  source: Source,
-  onProgress: (done: number, total: number) => void,
-): Promise<void> {
+async function fill(made: NewDirectory, source: Source, progress: ProgressSink): Promise<void> {
   const transfer = newTransfer(made, source);
   const reached = (): string => `${made.next} ${transfer.status?.bytes ?? 0}`;
-  for (;;) {
-    const before = reached();
-    const reason = await stream(made, source, transfer, onProgress);
-    if (reason === undefined) return;
-    if (reached() === before) throw new Error(`cannot fetch the complete log: ${reason}`);
+  const timer = setInterval(() => {
+    const { bytes = 0, total_bytes } = transfer.status ?? {};
+    if (total_bytes !== undefined) progress.of('copying the snapshot')(bytes, total_bytes);
+  }, PROGRESS_POLL_MS);
+  try {
+    for (;;) {
+      const before = reached();
+      const reason = await stream(made, source, transfer, progress.of('copying the log', 'entries'));
+      if (reason === undefined) return;
+      if (reached() === before) throw new Error(`cannot fetch the complete log: ${reason}`);
+    }
+  } finally {
+    clearInterval(timer);
   }
 }
 
@@ -140,7 +147,7 @@ function stream(
   made: NewDirectory,
   { node, credentials, agents, member, committed, ...source }: Source,
   transfer: SnapshotTransfer,
-  onProgress: (done: number, total: number) => void,
+  onProgress: OnProgress,
 ): Promise<string | undefined> {
   /** The processing of the latest snapshot chunk. */
   let taking: Promise<unknown> = Promise.resolve();

@@ -259,12 +259,16 @@ export async function copySnapshotFiles(
   from: string,
   to: string,
   name: string,
+  onProgress: (bytes: number, total_bytes: number) => void = () => undefined,
 ): Promise<void> {
   const objects = await readObjectList(storage, appPath(from, name));
   if (objects !== undefined) {
     const files = new ObjectDirectory(storage, objectsPath(from));
     const allocated_bytes = bytesOf(objects) - (await files.holeBytes(objects.map(objectName)));
-    await new ObjectDirectory(storage, objectsPath(to)).fetch(objects, [files.source], { allocated_bytes });
+    await new ObjectDirectory(storage, objectsPath(to)).fetch(objects, [files.source], {
+      allocated_bytes,
+      onProgress,
+    });
   }
   await copyFile(storage, appPath(from, name), appPath(to, name));
   await copyFile(storage, nodePath(from, name), unfinishedPath(to, name));

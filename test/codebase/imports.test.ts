@@ -48,6 +48,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'cluster',
     'app',
     'server',
+    'keep',
   ],
   // Runs in browsers, so it must not depend on Node.js.
   pages: ['core'],

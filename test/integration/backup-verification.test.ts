@@ -7,7 +7,6 @@ import { Archive } from '../../src/backup/continuous/archive.js';
 import { readCatalog } from '../../src/backup/continuous/restore-point.js';
 import { getManifest } from '../../src/backup/continuous/snapshot-files.js';
 import { verify } from '../../src/backup/continuous/verify.js';
-import { replicaCommand } from '../../src/cli/arguments/keep-flags.js';
 import { describeError } from '../../src/common/errors.js';
 import { DAY_MS } from '../../src/server/backup/status.js';
 import { backupOf, installNotes, post } from '../backup/continuous/support.js';
@@ -63,7 +62,7 @@ describe('the daily verification of a backup', function () {
       const manifest = await getManifest(archive, newest!.key!);
       const chunks = manifest.chunks.map((chunk) => ({ ...chunk, sha256: '0'.repeat(64) }));
       await archive.putJson(newest!.key!, { ...manifest, chunks });
-      const options = { history, base: base!, directory: path('verify'), replica: replicaCommand() };
+      const options = { history, base: base!, directory: path('verify'), has_program: true };
       expect(await verify(archive, options).catch(describeError)).to.include('differs from the result');
     });
 });

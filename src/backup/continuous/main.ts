@@ -63,7 +63,7 @@ async function open(): Promise<Uploader> {
     source,
     settings.data_dir,
   );
-  const maintenance = new Maintenance(uploader, settings.replica);
+  const maintenance = new Maintenance(uploader);
   uploader.onProgress = () => {
     upload_error = '';
     report();

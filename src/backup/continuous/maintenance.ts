@@ -34,8 +34,6 @@ export class Maintenance {
 
   constructor(
     private readonly uploader: Uploader,
-    /** See `VerifyOptions.replica`. */
-    private readonly replica: string | undefined,
     private readonly now_ms: () => number = () => performance.now(),
   ) {}
 
@@ -112,7 +110,8 @@ export class Maintenance {
     const [base] = bases.slice((bases.at(-1)?.time_ms ?? 0) > last_ms ? -2 : -1);
     if (base === undefined) return;
     const directory = join(data_dir, VERIFICATION_DIRECTORY);
-    await verify(archive, { history, base, directory, replica: this.replica });
+    const { has_program } = await source.cluster();
+    await verify(archive, { history, base, directory, has_program });
     const { time_ms } = await source.state();
     // The next leader learns the time from this record. Only an idle cluster does not repeat it.
     if (!isVerified(base.entry) || base !== bases.at(-1)) {

@@ -1,10 +1,12 @@
+import { fork } from 'node:child_process';
 import { hash } from 'node:crypto';
+import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import { mkdir, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
+import { packageDirectory } from '../../cluster/common/version.js';
 import { spareBytes } from '../../server/backup/disk-space.js';
 import { readRecoverySource } from '../recovery-source.js';
-import { replayReplica } from '../replay-replica.js';
 import type { Archive } from './archive.js';
 import { download, logBytes } from './download.js';
 import { DamagedObject } from './envelope.js';
@@ -20,8 +22,7 @@ export interface VerifyOptions {
   readonly base: Base;
   /** A temporary directory, which is removed afterwards. */
   readonly directory: string;
-  /** The replica's command, if the cluster manages a program. */
-  readonly replica: string | undefined;
+  readonly has_program: boolean;
 }
 
 /**
@@ -31,7 +32,7 @@ export interface VerifyOptions {
  */
 export async function verify(
   archive: Archive,
-  { history, base, directory, replica }: VerifyOptions,
+  { history, base, directory, has_program }: VerifyOptions,
 ): Promise<void> {
   const next = history.bases.find(({ entry }) => entry > base.entry);
   const end = next?.entry ?? history.end;
@@ -42,30 +43,41 @@ export async function verify(
   await mkdir(directory, { mode: 0o700 });
   try {
     const bytes = (own ? bytesOfManifest(own) : 0) + 2 * logBytes(history, base.entry, end);
-    const lacking = bytes * (replica === undefined ? 1 : REPLAY_COPIES) - spareBytes(directory);
+    const lacking = bytes * (has_program ? REPLAY_COPIES : 1) - spareBytes(directory);
     if (lacking > 0)
       throw new Error(`${directory} needs ${Math.ceil(lacking / 2 ** 20)} MiB more free space`);
     const copy = join(directory, 'backup');
     await download(archive, copy, { history, end, bases: [base] });
     const backup = await readRecoverySource(copy);
-    try {
-      if (backup.state.learner.committed !== end)
-        throw new DamagedObject(base.key ?? history.name, `does not restore all entries below ${end}`);
-      const saved =
-        replica === undefined
-          ? undefined
-          : (await replayReplica(backup, replica, join(directory, 'replay'))).snapshot;
-      if (saved !== undefined && expected !== undefined && !(await isSameState(saved, expected)))
-        throw new DamagedObject(next?.key ?? '', 'differs from the result of replaying the log');
-    } finally {
-      await backup.close();
-    }
+    await backup.close();
+    if (backup.state.learner.committed !== end)
+      throw new DamagedObject(base.key ?? history.name, `does not restore all entries below ${end}`);
+    const saved = has_program ? await replay(copy, join(directory, 'replay')) : undefined;
+    if (saved !== undefined && expected !== undefined && !(await isSameState(saved, expected)))
+      throw new DamagedObject(next?.key ?? '', 'differs from the result of replaying the log');
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
   if (next === undefined) return;
   const rest = readLog(archive, history, next, history.end);
   while ((await rest.next()).done !== true);
+}
+
+/** Replays a managed program's backup in another process. Resolves to the snapshot of the result. */
+async function replay(backup: string, directory: string): Promise<string> {
+  const script = join(packageDirectory(), 'dist', 'src', 'backup', 'continuous', 'replay-main.js');
+  const snapshot = join(directory, 'snapshots', 'replayed.app');
+  await mkdir(dirname(snapshot), { recursive: true, mode: 0o700 });
+  const child = fork(script, [backup, directory, snapshot], {
+    execArgv: [],
+    stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+  });
+  let failure: string | undefined;
+  child.on('message', (text: string) => (failure = text));
+  const [code, signal] = (await once(child, 'close')) as [number | null, string | null];
+  if (code !== 0)
+    throw new Error(failure ?? `cannot replay the log: the process ended with ${signal ?? code}`);
+  return snapshot;
 }
 
 /** Compares the application's file, which contains either the data or the checksum of each object. */

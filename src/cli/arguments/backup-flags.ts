@@ -5,7 +5,7 @@ import { describeError } from '../../common/errors.js';
 import { OptionError, type AgentOptions } from '../../index.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { DAY_MS } from '../../server/backup/status.js';
-import { replicaCommand, type KeepFlags } from './keep-flags.js';
+import type { KeepFlags } from './keep-flags.js';
 import { readDuration } from './times.js';
 
 /** The flags of `start` for continuous backup. */
@@ -106,7 +106,7 @@ export function backupOptions(
       key_file: backupKey && resolve(backupKey),
       ping_url: backupPing,
       restores_if_empty: restoreIfEmpty,
-      replica: flags.keep && replicaCommand(),
+      has_program: flags.keep !== undefined,
     },
   };
 }

@@ -52,6 +52,17 @@ export function openArchive(text: string, { backupKey }: SourceFlags): Promise<A
   return Archive.open(url, backupKey, RETRIES);
 }
 
+/** Shows the progress of a long command on standard error: as a bar on a terminal, otherwise as lines. */
+function commandProgress(): ProgressWatch {
+  const lines = linesIn((_level, _code, line) => standardError.write(`paxosd: ${line}\n`));
+  return new ProgressWatch(canDraw() ? barOn(standardError, columnsOfTerminal) : lines);
+}
+
+export function withProgress<T>(work: (progress: ProgressWatch) => Promise<T>): Promise<T> {
+  const progress = commandProgress();
+  return work(progress).finally(() => progress.stop());
+}
+
 /** Calls `use` with a local copy of the backup. Temporary files are created in `parent`, and removed. */
 export async function withBackup<T>(
   text: string,
@@ -67,8 +78,7 @@ export async function withBackup<T>(
       `--at, --timeline and --backup-key need a continuous backup, but ${text} is a single copy`,
     );
   const archive = is_one_off ? undefined : await openArchive(text, flags);
-  const lines = linesIn((_level, _code, line) => standardError.write(`paxosd: ${line}\n`));
-  const progress = new ProgressWatch(canDraw() ? barOn(standardError, columnsOfTerminal) : lines);
+  const progress = commandProgress();
   await mkdir(parent, { recursive: true });
   const scratch = await mkdtemp(join(resolve(parent), SCRATCH_PREFIX));
   const cancelCleanup = removeOnSignal(scratch);
@@ -76,9 +86,7 @@ export async function withBackup<T>(
     const directory = archive === undefined ? text : join(scratch, 'backup');
     const point =
       archive && (await fetchInto(archive, directory, { at_ms, name: flags.timeline }, { report, progress }));
-    const source = await readRecoverySource(directory, (done, total) =>
-      progress.update({ what: 'checking the backup', unit: 'bytes', done, total }),
-    );
+    const source = await readRecoverySource(directory, progress);
     progress.end();
     try {
       if (source.identity.is_backup !== true)
@@ -89,7 +97,7 @@ export async function withBackup<T>(
     }
   } finally {
     progress.stop();
-    await rm(scratch, { recursive: true, force: true });
+    await rm(scratch, { recursive: true, force: true, maxRetries: 3 });
     cancelCleanup();
   }
 }
@@ -126,8 +134,7 @@ async function fetchInto(
   await download(archive, directory, {
     history,
     end,
-    onProgress: (done, total) =>
-      progress.update({ what: 'downloading the backup', unit: 'bytes', done, total }),
+    onProgress: progress.of('downloading the backup'),
     onSkipped: ({ message }) => report(`Warning: ${message}. Replaying from an earlier state instead.`),
   });
   return point;

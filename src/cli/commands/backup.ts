@@ -15,7 +15,7 @@ import { standardError } from '../../cluster/common/output.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
 import { checkBackup, listBackup } from './backup-inspect.js';
-import { isOneOffBackup, type SourceFlags } from './backup-source.js';
+import { isOneOffBackup, withProgress, type SourceFlags } from './backup-source.js';
 import { requestMembers, DEFAULT_NODE } from './members-request.js';
 
 const EXAMPLES = `
@@ -87,8 +87,8 @@ export function addBackup(program: Command): void {
         'this command makes one unencrypted copy in a directory. For a continuous backup, start the nodes with --backup-to',
       );
     const source = await sourceAt(flags, await readCredentials(flags.as));
-    const entries = await takeBackup(source, directory, undefined, (text) =>
-      standardError.write(`paxosd: ${text}\n`),
+    const entries = await withProgress((progress) =>
+      takeBackup(source, directory, progress, (text) => standardError.write(`paxosd: ${text}\n`)),
     );
     const next = commandLine([...ownCommand(), 'restore', directory]);
     print(
@@ -99,7 +99,7 @@ export function addBackup(program: Command): void {
 }
 
 async function checked(directory: string): Promise<string> {
-  const copy = await readRecoverySource(directory);
+  const copy = await withProgress((progress) => readRecoverySource(directory, progress));
   await copy.close();
   const { state, identity } = copy;
   if (identity.is_backup !== true)

@@ -1,4 +1,5 @@
 /** Creates the data directory for `restore`, `recover` and `start --restore-if-empty`. */
+import type { ProgressSink } from '../../backup/progress.js';
 import { rebuild } from '../../backup/rebuild.js';
 import type { RecoverySource } from '../../backup/recovery-source.js';
 import { needsKey } from '../../cluster/common/security.js';
@@ -24,6 +25,7 @@ export interface NewMemberFlags {
 export async function createMember(
   sources: readonly RecoverySource[],
   { listen, dataDir, key, ignoreRunningMembers, restoreIfEmpty }: NewMemberFlags,
+  progress: ProgressSink,
   readNote?: () => BackupNote | undefined | Promise<BackupNote>,
 ): ReturnType<typeof rebuild> {
   reachableMembers(listen, []);
@@ -41,7 +43,7 @@ export async function createMember(
       throw new CommandFailure(restoreIfEmpty ? stillRunning(nodes) : splitWarning(listen, nodes));
   }
   const has_key = key !== undefined || sources.some(({ directory }) => needsKey(directory));
-  return rebuild(sources, listen, dataDir, has_key, await readNote?.());
+  return rebuild(sources, listen, dataDir, has_key, await readNote?.(), progress);
 }
 
 function stillRunning(nodes: string): string {

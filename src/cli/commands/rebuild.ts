@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { noteOfRestore } from '../../backup/continuous/restore-point.js';
 import { requireEmptyTarget } from '../../backup/new-directory.js';
+import type { ProgressSink } from '../../backup/progress.js';
 import { recoverLog, type RecoveredLog } from '../../backup/rebuild.js';
 import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
 import { OptionError, type Address } from '../../index.js';
@@ -18,7 +19,13 @@ import { addressOf, wholeNumber } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
-import { isOneOffBackup, scratchParent, withBackup, type SourceFlags } from './backup-source.js';
+import {
+  isOneOffBackup,
+  scratchParent,
+  withBackup,
+  withProgress,
+  type SourceFlags,
+} from './backup-source.js';
 import { createMember } from './new-member.js';
 import { extractDatabases, extractDirectory, replayProgram, requireAbsent } from './restore-files.js';
 
@@ -82,12 +89,13 @@ export function addRebuilding(program: Command): void {
   withFlags(recover, RECOVER_EXAMPLES).action(async (directories: string[], flags: RebuildFlags) => {
     for (const directory of directories)
       requireDirectory(directory, 'not a data directory', 'pass the --data-dir of each remaining node');
-    await withSources(directories, async (sources) => {
+    const next_steps = await withSources(directories, (sources, progress) => {
       const recovered = recoverLog(sources);
       if (!recovered.is_all && flags.acceptLoss !== recovered.known)
         throw new CommandFailure(lossWarning(recovered));
-      print(await make(sources, flags));
+      return make(sources, flags, progress);
     });
+    print(next_steps);
   });
 }
 
@@ -141,10 +149,8 @@ function addRestore(program: Command): void {
       flags,
       scratchParent(dataDir),
       report,
-      ({ source, point, progress }) => {
-        progress.follow(() => ({ what: 'writing the data directory', unit: 'bytes' }));
-        return make([source], { ...flags, listen, dataDir }, point && noteOfRestore(point));
-      },
+      ({ source, point, progress }) =>
+        make([source], { ...flags, listen, dataDir }, progress, point && noteOfRestore(point)),
     );
     // The progress display has ended, so the command to run is the last line.
     print(next_steps);
@@ -165,7 +171,6 @@ async function restoreFiles(backup: string, flags: RestoreFlags): Promise<void> 
   const parent = directory === undefined ? dirname(database[0] ?? '') : scratchParent(directory);
   await withBackup(backup, flags, parent, report, async (opened) => {
     const replayed = await replayProgram(opened);
-    opened.progress.follow(() => ({ what: 'writing the files', unit: 'bytes' }));
     await (directory === undefined
       ? extractDatabases(replayed, database)
       : extractDirectory(replayed, directory));
@@ -188,28 +193,31 @@ export function requireDirectory(path: string, what: string, advice: string): vo
   throw new CommandFailure(`${why}; ${advice}`);
 }
 
-async function withSources(
+function withSources<T>(
   directories: readonly string[],
-  use: (sources: readonly RecoverySource[]) => Promise<void>,
-): Promise<void> {
-  const sources: RecoverySource[] = [];
-  try {
-    for (const directory of directories) sources.push(await readRecoverySource(directory));
-    await use(sources);
-  } finally {
-    for (const source of sources) await source.close();
-  }
+  use: (sources: readonly RecoverySource[], progress: ProgressSink) => Promise<T>,
+): Promise<T> {
+  return withProgress(async (progress) => {
+    const sources: RecoverySource[] = [];
+    try {
+      for (const directory of directories) sources.push(await readRecoverySource(directory, progress));
+      return await use(sources, progress);
+    } finally {
+      for (const source of sources) await source.close();
+    }
+  });
 }
 
 /** Creates the data directory, and returns the instructions for starting it. */
 async function make(
   sources: readonly RecoverySource[],
   flags: RebuildFlags,
+  progress: ProgressSink,
   note?: BackupNote,
 ): Promise<string> {
   const { listen, dataDir, key, insecure, config } = flags;
   const had_key = sources.some(({ directory }) => needsKey(directory));
-  const { member, entries, warning } = await createMember(sources, flags, () => note);
+  const { member, entries, warning } = await createMember(sources, flags, progress, () => note);
   if (warning !== undefined) standardError.write(`paxosd: ${warning}\n`);
   const secured = had_key || key !== undefined ? ['--key', key ?? UNKNOWN_KEY] : [];
   const settings = config === undefined ? [] : ['--config', config];

@@ -5,10 +5,10 @@ import { join, resolve } from 'node:path';
 import { integrityCheck, isSqliteFile } from '../../backup/integrity-check.js';
 import { replayReplica } from '../../backup/replay-replica.js';
 import { runSliced } from '../../keep/common/work.js';
-import { writeFlat } from '../../keep/files/extract.js';
+import { writeFlat, type ExtractOptions } from '../../keep/files/extract.js';
 import { exportReplica } from '../../keep/replica/export.js';
-import { readReplicaState, Replica, replicaPath } from '../../keep/replica/replica.js';
-import { replicaCommand } from '../arguments/keep-flags.js';
+import type { Replica } from '../../keep/replica/replica.js';
+import { databaseInode } from '../../keep/store/inode-table.js';
 import { CommandFailure } from '../terminal/failure.js';
 import type { OpenBackup } from './backup-source.js';
 
@@ -18,22 +18,25 @@ export function hasProgram({ source }: OpenBackup): boolean {
 
 /** A replica that has applied a backup. */
 interface Replayed {
-  readonly replica: string;
-  readonly snapshot: string;
+  readonly replica: Replica;
   readonly scratch: string;
+  readonly options: ExtractOptions;
 }
 
 export async function replayProgram(backup: OpenBackup): Promise<Replayed> {
-  const { source, scratch, progress } = backup;
+  const { source, point, scratch, progress } = backup;
   if (!hasProgram(backup))
     throw new CommandFailure(
       'cannot extract files: this is not the backup of a --keep cluster. Restore it with --data-dir',
     );
-  const replayed = await replayReplica(source, replicaCommand(), scratch, (done, total) =>
-    progress.update({ what: 'replaying the log', unit: 'entries', done, total }),
-  );
+  const replica = await replayReplica(source, scratch, progress.of('replaying the log', 'entries'));
   progress.end();
-  return { ...replayed, scratch };
+  const options = {
+    is_store_temporary: true,
+    is_snapshot_temporary: point !== undefined,
+    onProgress: progress.of('writing the files'),
+  };
+  return { replica, scratch, options };
 }
 
 /** SQLite would apply a leftover WAL or journal to the new file. */
@@ -47,7 +50,7 @@ export function requireAbsent(targets: readonly string[]): void {
 
 /** Writes the databases of a replica, in the order of `--keep`. */
 export async function extractDatabases({ replica }: Replayed, targets: readonly string[]): Promise<void> {
-  const { has_files = false, files = 0, has_tree } = readReplicaState(replica)?.epochs ?? {};
+  const { has_files, files, has_tree } = replica.epochs;
   if (has_tree)
     throw new CommandFailure('cannot restore a single database: the backup has a directory. Use --directory');
   if (!has_files)
@@ -57,8 +60,9 @@ export async function extractDatabases({ replica }: Replayed, targets: readonly 
       `the backup has ${files} databases. Pass --database once for each, in the order of --keep`,
     );
   for (const [number, target] of targets.entries()) {
+    await runSliced(replica.store.contents.verify(databaseInode(number)));
     await copyFile(
-      replicaPath(replica, number),
+      replica.store.contents.path(databaseInode(number)),
       target,
       constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE,
     );
@@ -68,24 +72,20 @@ export async function extractDatabases({ replica }: Replayed, targets: readonly 
 }
 
 /** Writes the directory of `--keep DIR`. The scratch directory must be on the file system of `target`. */
-export async function extractDirectory(replayed: Replayed, target: string): Promise<void> {
-  await exportReplica(await loadTree(replayed), resolve(target), join(replayed.scratch, 'tree'));
-}
-
-async function loadTree({ replica, snapshot, scratch }: Replayed): Promise<Replica> {
-  if (readReplicaState(replica)?.epochs.has_tree !== true)
+export async function extractDirectory(
+  { replica, scratch, options }: Replayed,
+  target: string,
+): Promise<void> {
+  if (!replica.epochs.has_tree)
     throw new CommandFailure(
       'cannot restore: the cluster replicated no directory at that time. Use --database, or a later time',
     );
-  const loaded = new Replica(join(scratch, 'export'));
-  await loaded.load(snapshot);
-  loaded.finish();
-  return loaded;
+  await exportReplica(replica, resolve(target), join(scratch, 'tree'), options);
 }
 
 /** Extracts all files, and returns their names for messages, by path. */
 async function extractAll(replayed: Replayed): Promise<Map<string, string>> {
-  const { has_files = false, files = 0, has_tree } = readReplicaState(replayed.replica)?.epochs ?? {};
+  const { has_files, files, has_tree } = replayed.replica.epochs;
   const target = join(replayed.scratch, 'check');
   if (!has_tree) {
     const paths = Array.from({ length: has_files ? files : 0 }, (_, number) => `${target}-${number}.db`);
@@ -93,13 +93,13 @@ async function extractAll(replayed: Replayed): Promise<Map<string, string>> {
     return new Map(paths.map((path, number) => [path, `number ${number + 1}`]));
   }
   await mkdir(target);
-  return runSliced(writeFlat((await loadTree(replayed)).store, target));
+  return runSliced(writeFlat(replayed.replica.store, target, replayed.options));
 }
 
 /** Runs SQLite's `integrity_check` on the program's databases, and returns a summary. Rejects if it fails. */
 export async function checkDatabases(replayed: Replayed): Promise<string> {
   const files = await extractAll(replayed);
-  const has_tree = readReplicaState(replayed.replica)?.epochs.has_tree === true;
+  const { has_tree } = replayed.replica.epochs;
   const paths: string[] = [];
   for (const path of files.keys()) if (!has_tree || (await isSqliteFile(path))) paths.push(path);
   let checked = 0;

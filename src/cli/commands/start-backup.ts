@@ -115,11 +115,12 @@ async function restore(
   const lock = await lockDirectory(data_dir);
   try {
     await removeInterruptedRestore(data_dir);
-    await withBackup(url, { backupKey: key_file }, data_dir, report, async ({ source, point }) => {
+    await withBackup(url, { backupKey: key_file }, data_dir, report, async ({ source, point, progress }) => {
       const member = { listen: self, dataDir: data_dir, key, restoreIfEmpty: true } as const;
       const { entries } = await createMember(
         [source],
         member,
+        progress,
         () => point && noteOfAutomaticRestore(archive, point),
       );
       report(`restored all entries below ${entries} from ${url}`);

@@ -44,6 +44,11 @@ export class ProgressWatch {
     this.display.show(this.#progress);
   }
 
+  /** Returns a callback that reports the progress of one task. */
+  of(what: string, unit: Task['unit'] = 'bytes'): (done: number, total: number) => void {
+    return (done, total) => this.update({ what, unit, done, total });
+  }
+
   /** Polls for the current task until `stop` is called. */
   follow(poll: () => Task | undefined): void {
     const again = (): void => {

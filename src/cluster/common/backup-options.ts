@@ -11,6 +11,6 @@ export interface BackupOptions {
   readonly ping_url?: string | undefined;
   /** Whether the node is started with `--restore-if-empty`. */
   readonly restores_if_empty?: boolean | undefined;
-  /** With a managed program: the replica's command without its directory, which verification replays. */
-  readonly replica?: string | undefined;
+  /** Whether the cluster manages a program, whose log verification replays. */
+  readonly has_program?: boolean | undefined;
 }

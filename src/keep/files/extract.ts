@@ -1,16 +1,29 @@
-import { closeSync, existsSync, linkSync, mkdirSync, openSync, symlinkSync } from 'node:fs';
+import { closeSync, existsSync, linkSync, mkdirSync, openSync, statSync, symlinkSync } from 'node:fs';
 import type { Work } from '../common/work.js';
 import { ROOT } from '../store/inode-table.js';
 import type { Store } from '../store/store.js';
 import { copyFromStore, setAttributes } from './file-writer.js';
 import { raw, shown } from './paths.js';
 
+export interface ExtractOptions {
+  /** Set if the store is deleted afterwards. Its files are then linked instead of copied. */
+  readonly is_store_temporary?: boolean;
+  /** Set if the snapshot from which it was loaded is deleted too. */
+  readonly is_snapshot_temporary?: boolean;
+  readonly onProgress?: (done_bytes: number, total_bytes: number) => void;
+}
+
 /**
  * Writes the committed tree into the empty directory at the byte path `top`, verifying each file. Returns the
  * modes that the directories still need, by their path below `top` and with children first. Until then the
  * tree can be moved and deleted.
  */
-export function* writeTree(store: Store, top: string): Work<[path: string, mode: number][]> {
+export function* writeTree(
+  store: Store,
+  top: string,
+  options: ExtractOptions = {},
+): Work<[path: string, mode: number][]> {
+  let done_bytes = 0;
   const directories = new Map([[ROOT, top]]);
   /** The first name of each file that has several. */
   const linked = new Map<number, string>();
@@ -25,13 +38,14 @@ export function* writeTree(store: Store, top: string): Work<[path: string, mode:
         mkdirSync(raw(path), 0o700);
         directories.set(id, path);
       } else {
-        const fd = openSync(raw(path), 'wx', 0o600);
+        const fd = yield* extractFile(store, id, raw(path), options);
         try {
-          yield* copyFromStore(store, id, fd, 0);
           setAttributes(fd, inode);
         } finally {
           closeSync(fd);
         }
+        done_bytes += inode.size;
+        options.onProgress?.(done_bytes, store.bytes);
       }
       yield;
     }
@@ -46,7 +60,11 @@ export function* writeTree(store: Store, top: string): Work<[path: string, mode:
  * accessible to this user, whatever their paths and modes in the tree, and SQLite finds their journals.
  * Returns the path in the tree of each file, by its path in `top`.
  */
-export function* writeFlat(store: Store, top: string): Work<Map<string, string>> {
+export function* writeFlat(
+  store: Store,
+  top: string,
+  options: ExtractOptions = {},
+): Work<Map<string, string>> {
   const files = new Map<string, string>();
   const directories = new Map([[ROOT, '']]);
   for (const [parent, parent_path] of directories) {
@@ -57,12 +75,7 @@ export function* writeFlat(store: Store, top: string): Work<Map<string, string>>
       files.set(path, shown(parent_path + name));
       const [, database = '', suffix] = /^(.+)(-wal|-journal)$/s.exec(name) ?? [];
       const owner = store.table.child(parent, database);
-      const fd = openSync(path, 'wx', 0o600);
-      try {
-        yield* copyFromStore(store, id, fd, 0);
-      } finally {
-        closeSync(fd);
-      }
+      closeSync(yield* extractFile(store, id, path, options));
       // A database with several names may have a journal under each.
       const journal = `${top}/${owner}${suffix}`;
       if (owner !== undefined && !existsSync(journal)) linkSync(path, journal);
@@ -70,4 +83,43 @@ export function* writeFlat(store: Store, top: string): Work<Map<string, string>>
     }
   }
   return files;
+}
+
+/** Creates `path` with the verified, committed contents of a file. Returns a descriptor of it. */
+export function* extractFile(
+  store: Store,
+  id: number,
+  path: string | Buffer,
+  options: ExtractOptions,
+): Work<number> {
+  if (mayLink(store, id, options)) {
+    yield* store.contents.verify(id);
+    if (tryLink(store.contents.path(id), path)) return openSync(path, 'r');
+  }
+  const fd = openSync(path, 'wx', 0o600);
+  try {
+    yield* copyFromStore(store, id, fd, 0);
+    return fd;
+  } catch (error) {
+    closeSync(fd);
+    throw error;
+  }
+}
+
+/** A write to the extracted file must not change a snapshot that remains. Staged bytes make a file too long. */
+function mayLink({ contents, table }: Store, id: number, options: ExtractOptions): boolean {
+  const size = contents.sizeOf(id);
+  if (options.is_store_temporary !== true || size === 0 || size !== table.get(id)?.size) return false;
+  const stats = statSync(contents.path(id));
+  return stats.size === size && (options.is_snapshot_temporary === true || stats.nlink === 1);
+}
+
+/** Some file systems have no hard links. */
+function tryLink(from: string, to: string | Buffer): boolean {
+  try {
+    linkSync(from, to);
+    return true;
+  } catch {
+    return false;
+  }
 }

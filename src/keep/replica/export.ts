@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import { hasCode } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced } from '../common/work.js';
-import { writeTree } from '../files/extract.js';
+import { writeTree, type ExtractOptions } from '../files/extract.js';
 import { list, lstat, raw, shown, toBytePath } from '../files/paths.js';
 import { flushFile, flushFileSystem } from '../store/flush.js';
 import type { Replica } from './replica.js';
@@ -13,13 +13,18 @@ import type { Replica } from './replica.js';
  * `target` may be a mount point, so it is filled instead of replaced. `staging` is a new path on the same file
  * system. The replica must not change meanwhile.
  */
-export async function exportReplica(replica: Replica, target: string, staging: string): Promise<void> {
+export async function exportReplica(
+  replica: Replica,
+  target: string,
+  staging: string,
+  options?: ExtractOptions,
+): Promise<void> {
   replica.finish();
   if (!replica.epochs.has_tree) throw new KeepError('missing', 'the cluster has not replicated a directory');
   const [from, to] = [toBytePath(staging), toBytePath(target)];
   mkdirSync(staging, { recursive: true, mode: 0o700 });
   try {
-    const modes = await runSliced(writeTree(replica.store, from));
+    const modes = await runSliced(writeTree(replica.store, from, options));
     await flushFileSystem(staging);
     const is_new = !existsSync(target);
     if (is_new) renameSync(staging, target);

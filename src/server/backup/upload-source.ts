@@ -58,7 +58,7 @@ export function uploadSource(
         membership: writeMembership(learner.membership),
         round: Math.max(state.seen, state.proposer.used, 0),
         has_key: options.key !== undefined,
-        has_program: options.backup?.replica !== undefined,
+        has_program: options.backup?.has_program === true,
       }),
     read: async (first, end) => {
       if (first < learner.first || end > learner.committed)

@@ -131,7 +131,7 @@ export class FakeNode implements UploadSource {
 
   restartUploader(): void {
     this.uploader = new Uploader(this.archive, this, this.directory);
-    this.maintenance = new Maintenance(this.uploader, undefined, () => this.store.time_ms);
+    this.maintenance = new Maintenance(this.uploader, () => this.store.time_ms);
   }
 
   /** Another node with the same log and snapshots. */

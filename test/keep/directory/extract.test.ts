@@ -2,11 +2,34 @@ import { expect } from 'chai';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { runSliced } from '../../../src/keep/common/work.js';
-import { writeFlat } from '../../../src/keep/files/extract.js';
+import { writeFlat, writeTree, type ExtractOptions } from '../../../src/keep/files/extract.js';
 import { usePair } from './support.js';
 
-describe('keep, directory: extraction for a check', () => {
+describe('keep, directory: extraction', () => {
   const newPair = usePair();
+
+  it('links the files of a temporary store, except those of a snapshot that remains', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    await pair.promote();
+    fs.writeFileSync(primary.at('saved'), 'in the snapshot');
+    await pair.replicated();
+    await replica.replica.save(join(fs.mkdtempSync(join(pair.top, 'snapshots-')), 'state.app'));
+    fs.writeFileSync(primary.at('logged'), 'in the log');
+    await pair.replicated();
+    const linked = async (options: ExtractOptions): Promise<string[]> => {
+      const top = fs.mkdtempSync(join(pair.top, 'tree-'));
+      await runSliced(writeTree(replica.replica.store, top, options));
+      const names = fs.readdirSync(top);
+      const texts = names.map((name) => fs.readFileSync(join(top, name), 'utf8'));
+      expect(texts).to.deep.equal(['in the log', 'in the snapshot']);
+      return names.filter((name) => fs.statSync(join(top, name)).nlink > 1);
+    };
+    expect(await linked({})).to.deep.equal([]);
+    expect(await linked({ is_store_temporary: true })).to.deep.equal(['logged']);
+    const both = { is_store_temporary: true, is_snapshot_temporary: true };
+    expect(await linked(both)).to.deep.equal(['logged', 'saved']);
+  });
 
   it('writes each file once, and puts each journal next to its database', async () => {
     const pair = newPair();
