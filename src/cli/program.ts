@@ -18,6 +18,7 @@ import { addInit } from './commands/init.js';
 import { addJournal } from './commands/journal.js';
 import { addKey } from './commands/key.js';
 import { addLab } from '../../tools/lab/cli.js';
+import { groupHelp } from './manual/groups.js';
 import { addPost } from './commands/post.js';
 import { deferRequiredOptions } from './required-options.js';
 import { print } from './terminal/print.js';
@@ -35,7 +36,7 @@ import { addTransferLeader } from './commands/transfer-leader.js';
 const EXAMPLES = `
 Examples:
   paxosd cluster --nodes 3 --base-port 7001 --data-dir data --app kvapp   run a local cluster
-  paxosd status 8001 8002 8003                                            show node status
+  paxosd status 8001 8002 8003                                            show its health
   paxosd init --listen 127.0.0.1:7001 --data-dir data/single              create a data directory
   paxosd start --data-dir data/single --app kvapp                         run one node
 
@@ -84,6 +85,7 @@ export function createProgram(): Command {
   addConfig(program, start);
   addCompletion(program);
   addConfigFlags(program);
+  groupHelp(program);
   for (const command of program.commands) [command, ...command.commands].forEach(deferRequiredOptions);
   addPathChecks(program);
   return program;

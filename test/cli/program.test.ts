@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { CommanderError, type Command } from 'commander';
+import { COMMAND_GROUPS, FLAG_GROUPS } from '../../src/cli/manual/groups.js';
 import { createProgram } from '../../src/cli/program.js';
 import { VERSION } from '../../src/index.js';
 
@@ -46,6 +47,20 @@ async function expectOptionError(args: readonly string[], ...parts: readonly str
 }
 
 describe('the command line', () => {
+  it('groups the commands and the flags of start by task, with the usual ones first', async () => {
+    expect((await parse('--help')).stdout).to.match(
+      /^Run nodes:\n +cluster .*^Monitor a cluster:\n +status /ms,
+    );
+    expect((await parse('start', '--help')).stdout).to.match(
+      /\n\nCommon options:\n +--data-dir .*^Unmodified program:\n +--run .*^Other options:\n/ms,
+    );
+    const { commands } = createProgram();
+    const flags = commands.flatMap(({ options }) => options);
+    const namesIn = (groups: object): string[] => Object.values(groups).join(' ').split(' ');
+    expect(commands.map((command) => command.name())).to.include.members(namesIn(COMMAND_GROUPS));
+    expect(flags.map((flag) => flag.name())).to.include.members(namesIn(FLAG_GROUPS));
+  });
+
   it('has help for every command and flag, with examples', async () => {
     const { stdout } = await parse('--help');
     const names = createProgram().commands.map((command) => command.name());

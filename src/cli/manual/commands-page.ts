@@ -1,4 +1,4 @@
-import type { Flag, Outline } from './outline.js';
+import { byGroup, type Flag, type Outline } from './outline.js';
 import type { Epilogues } from './page.js';
 
 const INTRODUCTION = `# Commands
@@ -19,6 +19,7 @@ export function commandsPage(
   const isOwn = (flag: Flag): boolean => !node_flags.some(({ help }) => help === flag.help);
   return `${[
     INTRODUCTION,
+    overviewOf(commands),
     ...commands.flatMap((command) => {
       const own = command.flags.filter(isOwn);
       const runsNodes = node_flags.every(({ help }) => command.flags.some((flag) => flag.help === help));
@@ -29,9 +30,17 @@ export function commandsPage(
     }),
     '## Flags of a node',
     'These flags apply to `paxosd start` and to `paxosd cluster`, which passes them to every node.',
-    tableOf(node_flags),
+    ...byGroup(node_flags).flatMap(([group, flags]) => [`### ${group}`, tableOf(flags)]),
     ...Object.entries(others).flatMap(([name, help]) => [`## ${name}`, codeOf(help)]),
   ].join('\n\n')}\n`;
+}
+
+function overviewOf(commands: readonly Outline[]): string {
+  const linkOf = ({ path: [name = ''] }: Outline): string => `[\`${name}\`](#paxosd-${name})`;
+  const rows = byGroup(commands).map(
+    ([group, members]) => `| ${group} | ${members.map(linkOf).join(', ')} |`,
+  );
+  return ['| Task | Commands |', '| --- | --- |', ...rows].join('\n');
 }
 
 /** Returns the flags common to `start` and `cluster`. */

@@ -13,6 +13,8 @@ export interface Flag {
   readonly kind: Kind;
   /** Includes the default, choices and environment variable. */
   readonly help: string;
+  /** The heading under which the help lists it; empty if the command's flags are not grouped. */
+  readonly group: string;
 }
 
 export interface Positional {
@@ -30,6 +32,8 @@ export interface Outline {
   readonly path: readonly string[];
   readonly usage: string;
   readonly summary: string;
+  /** As in `Flag`. */
+  readonly group: string;
   readonly description: string;
   readonly flags: readonly Flag[];
   readonly positionals: readonly Positional[];
@@ -54,6 +58,7 @@ export function outlineOf(command: Command, path: readonly string[] = []): Outli
     path,
     usage: help.commandUsage(command),
     summary: help.subcommandDescription(command),
+    group: command.helpGroup().replace(/:$/, ''),
     description: command.description(),
     flags: help
       .visibleOptions(command)
@@ -71,10 +76,16 @@ export function outlineOf(command: Command, path: readonly string[] = []): Outli
   };
 }
 
-function flagOf({ short, long, flags, argChoices }: Option): Omit<Flag, 'help'> {
+function flagOf({ short, long, flags, argChoices, helpGroupHeading = '' }: Option): Omit<Flag, 'help'> {
   const value = /<.*>$/.exec(flags)?.[0];
   const names = [short, long].filter((name) => name !== undefined);
-  return { names, term: flags, value, kind: argChoices ?? kindOf(value) };
+  return {
+    names,
+    term: flags,
+    value,
+    kind: argChoices ?? kindOf(value),
+    group: helpGroupHeading.replace(/:$/, ''),
+  };
 }
 
 function positionalOf(argument: Argument): Omit<Positional, 'help'> {
@@ -90,6 +101,12 @@ function positionalOf(argument: Argument): Omit<Positional, 'help'> {
 
 function kindOf(placeholder = ''): Kind {
   return KINDS[placeholder.replaceAll(/[<>]/g, '')] ?? 'text';
+}
+
+/** Splits commands or flags by their help group, in the order of the help. */
+export function byGroup<Item extends Flag | Outline>(items: readonly Item[]): [string, Item[]][] {
+  const groups = [...new Set(items.map(({ group }) => group))];
+  return groups.map((group) => [group, items.filter((item) => item.group === group)]);
 }
 
 /** Returns a command and all its descendants. */

@@ -1,4 +1,4 @@
-import type { Outline } from './outline.js';
+import { byGroup, type Flag, type Outline } from './outline.js';
 
 /** Looks up the examples and notes of the command at `path`. */
 export type Epilogues = (path: readonly string[]) => string;
@@ -18,8 +18,10 @@ export function manualPage(program: Outline, epilogueOf: Epilogues, version: str
     text(program.description),
     '.SH OPTIONS',
     ...itemsOf(program),
-    '.SH COMMANDS',
-    ...commandsIn(program).flatMap((each) => commandLines(each, epilogueOf)),
+    ...byGroup(commandsIn(program)).flatMap(([group, commands]) => [
+      `.SH "${escape(`COMMANDS: ${group.replace(/^[^(]+/, (words) => words.toUpperCase())}`)}"`,
+      ...commands.flatMap((each) => commandLines(each, epilogueOf)),
+    ]),
     '.SH EXAMPLES',
     ...preformatted(epilogueOf([])).slice(1),
     '.SH SEE ALSO',
@@ -46,7 +48,18 @@ function commandsIn({ commands }: Outline): Outline[] {
 
 /** Formats arguments and flags as tagged paragraphs. */
 function itemsOf({ positionals, flags }: Outline): string[] {
-  return [...positionals, ...flags].flatMap(({ term, help }) => ['.TP', `.B ${escape(term)}`, text(help)]);
+  const itemOf = ({ term, help }: Pick<Flag, 'term' | 'help'>): string[] => [
+    '.TP',
+    `.B ${escape(term)}`,
+    text(help),
+  ];
+  return [
+    ...positionals.flatMap(itemOf),
+    ...byGroup(flags).flatMap(([group, items]) => [
+      ...(group === '' ? [] : ['.PP', `.I "${escape(group)}"`]),
+      ...items.flatMap(itemOf),
+    ]),
+  ];
 }
 
 /** Formats a preformatted block, such as examples. */

@@ -1,4 +1,4 @@
-import type { Flag, Kind, Outline, Positional } from './outline.js';
+import { byGroup, type Flag, type Kind, type Outline, type Positional } from './outline.js';
 
 /** The `_arguments` action for each kind. A single space displays the placeholder and completes nothing. */
 const ACTIONS = {
@@ -24,20 +24,25 @@ fi
 
 function functionsOf(outline: Outline): string[] {
   const groups = outline.commands.filter(({ commands }) => commands.length > 0);
-  const names = outline.commands.map(({ path, summary }) => quote(`${path.at(-1) ?? ''}:${summary}`));
+  // Each help group has its own tag, so that zsh can list it under its heading.
+  const offers = byGroup(outline.commands).map(([group, commands], i) => {
+    const names = commands.map(({ path, summary }) => quote(`${path.at(-1) ?? ''}:${summary}`));
+    return `      commands=(${names.join(' ')})
+      _describe -t commands-${i} ${quote(group || 'command')} commands && result=0`;
+  });
   const cases = outline.commands.map((each) => {
     const what = groups.includes(each) ? nameOf(each) : `_arguments${list(specsOf(each), 8)}`;
     return `      ${each.path.at(-1) ?? ''}) ${what} ;;`;
   });
   const own = `${nameOf(outline)}() {
-  local curcontext=$curcontext state line
+  local curcontext=$curcontext state line result=1
   local -A opt_args
-  local -a commands=(
-    ${names.join('\n    ')}
-  )
+  local -a commands
   _arguments -C${list([...outline.flags.map(flagSpec), "'1: :->command'", "'*:: :->rest'"], 4)} && return
   case $state in
-    command) _describe -t commands command commands ;;
+    command)
+${offers.join('\n')}
+      return result ;;
     rest) case $words[1] in
 ${cases.join('\n')}
     esac ;;

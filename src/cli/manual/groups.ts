@@ -1,0 +1,71 @@
+import { Help, type Command, type Option } from 'commander';
+
+/** Names by heading, separated by spaces. The help lists headings and names in this order, so the usual ones are first. */
+type Groups = Readonly<Record<string, string>>;
+
+export const COMMAND_GROUPS: Groups = {
+  'Run nodes': 'cluster init start done config key',
+  'Monitor a cluster': 'status members',
+  'Operate a program (--run)': 'move-program exec copy',
+  'Back up and restore': 'backup restore recover',
+  'Change the members': 'add remove replace move transfer-leader',
+  'Operate an application (--app)': 'rehearse rewrite skip post',
+  'Diagnose and test': 'journal record replay bench conform lab',
+};
+
+/** The flags of `start` and `cluster`. */
+export const FLAG_GROUPS: Groups = {
+  'Common options': 'nodes base-port data-dir config join listen http http-base-port key restart',
+  'Unmodified program': 'run keep front keep-ignore keep-adopt keep-renamed',
+  'Deterministic application': 'app app-on app-version call call-once http-requests',
+  'Continuous backup':
+    'backup-to backup-key backup-every backup-retain backup-ping backup-sync restore-if-empty',
+  'Program supervision':
+    'pre-start health-url health-host health-command health-interval-ms health-timeout-ms health-failures ' +
+    'start-timeout-ms stop-timeout-ms',
+  Proxy:
+    'front-mode front-trust front-accept-proxy front-drain-ms front-wait-ms front-max-connections public-url',
+  'Membership and failover': 'address learner witness tiebreaker readmit-ms heartbeat-ms leader-timeout-ms',
+  Security:
+    'tls-cert tls-key tls-name http-name plain anonymous app-user insecure allow-remote-members allow-remote-done',
+  'Limits and storage':
+    'request-timeout-ms idle-ms http-idle-ms max-connections max-line-bytes max-buffered-bytes max-pending-bytes ' +
+    'segment-bytes snapshot-log-bytes record-bytes',
+};
+
+/** Groups the commands, and the flags of the commands that run nodes, by task. Call this after all are defined. */
+export function groupHelp(program: Command): void {
+  const standard = new Help();
+  program.configureHelp({
+    groupItems,
+    visibleCommands: (command) =>
+      arrange(standard.visibleCommands(command), COMMAND_GROUPS, 'Other commands'),
+  });
+  for (const command of program.commands.filter((one) => ['start', 'cluster'].includes(one.name())))
+    command.configureHelp({
+      groupItems,
+      visibleOptions: () => arrange(standard.visibleOptions(command), FLAG_GROUPS, 'Other options'),
+    });
+}
+
+/** Commander orders the groups by the definition of their items. This uses the order of the visible items. */
+const groupItems: Help['groupItems'] = (_defined, visible, groupOf) =>
+  new Help().groupItems(visible, visible, groupOf);
+
+/** Assigns each item its group, and sorts the items. Those that `groups` does not list are last, under `rest`. */
+function arrange<Item extends Command | Option>(
+  items: readonly Item[],
+  groups: Groups,
+  rest: string,
+): Item[] {
+  const listed = Object.entries(groups).flatMap(([heading, names]) =>
+    names
+      .split(' ')
+      .flatMap((name) => items.filter((item) => item.name() === name).map((item) => ({ item, heading }))),
+  );
+  const others = items.filter((item) => !listed.some((one) => one.item === item));
+  return [...listed, ...others.map((item) => ({ item, heading: rest }))].map(({ item, heading }) => {
+    item.helpGroup(`${heading}:`);
+    return item;
+  });
+}
