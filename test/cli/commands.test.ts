@@ -108,10 +108,10 @@ describe('paxosd', function () {
 
   it('status prints a node as a table or as JSON, and reports why other addresses fail', async () => {
     const node = await leading();
-    const text = await run('status', http);
+    const text = await run('status', http, '--verbose');
     expect(text).to.include({ code: 0, stderr: '' });
     expect(text.stdout)
-      .to.match(/^NODE +ROLE/)
+      .to.match(new RegExp(`^NODE +ADDRESS +ROLE.*\n1 +${address} +leader `, 'm'))
       .and.match(new RegExp(`${address} +leader +${address} +yes`));
     const json = await run('status', `${LOOPBACK}:${http}`, '--json');
     expect(json.code).to.equal(0);

@@ -3,8 +3,12 @@ import { createServer as createHttpServer, type RequestListener } from 'node:htt
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { expect } from 'chai';
 import { fetchStatus, type StatusResponse } from '../../src/cli/commands/http-status.js';
-import { statusText } from '../../src/cli/terminal/status-table.js';
+import { detailsText, type ShownView } from '../../src/cli/terminal/status-details.js';
+import { summaryText } from '../../src/cli/terminal/status-summary.js';
 import type { AgentStatus } from '../../src/index.js';
+import type { BackupStatus } from '../../src/server/backup/status.js';
+import type { MemberView } from '../../src/server/monitoring/cluster-view.js';
+import { run } from './support.js';
 
 const STATUS: AgentStatus = {
   address: '127.0.0.1:7001',
@@ -44,133 +48,261 @@ const STATUS: AgentStatus = {
   version: '0.1.0',
 };
 
-describe('the status tables', () => {
-  const follower: AgentStatus = {
-    ...STATUS,
-    address: '127.0.0.1:7002',
-    role: 'follower',
-    leader: null,
-    ready: false,
-    reason: 'no leader is known',
-    promised_round: -1,
-    entries: { accepted: 0, chosen: 0, applied: null, known_chosen_elsewhere: 0 },
-    peers: [
-      { address: '127.0.0.1:7001', last_message: null, last_heard_ms_ago: null, committed: 0, refused: null },
-    ],
-    app: { state: 'none' },
-  };
+const FOLLOWER: AgentStatus = {
+  ...STATUS,
+  address: '127.0.0.1:7002',
+  role: 'follower',
+  leader: null,
+  ready: false,
+  reason: 'no leader is known',
+  promised_round: -1,
+  entries: { accepted: 0, chosen: 0, applied: null, known_chosen_elsewhere: 0 },
+  peers: [
+    { address: '127.0.0.1:7001', last_message: null, last_heard_ms_ago: null, committed: 0, refused: null },
+  ],
+  app: { state: 'none' },
+};
 
-  it('list problems below the table, and omit the reason for a node of an earlier release', () => {
-    const peer = { ...STATUS.peers[0]!, refused: '127.0.0.1:7002 has a different journal' };
-    const [first, second] = statusText([{ ...STATUS, peers: [peer] }, follower])
-      .trimEnd()
-      .split('\n')
-      .slice(-2);
-    expect(first).to.equal('127.0.0.1:7001 rejects a member: 127.0.0.1:7002 has a different journal');
-    expect(second).to.equal('127.0.0.1:7002 is not ready: no leader is known');
-    const earlier = { ...follower, reason: undefined } as unknown as AgentStatus;
-    expect(statusText([earlier])).to.not.contain('not ready');
+const KEPT = {
+  ...{ program: 'notes.py', file: 'notes/data.db', bytes: 1.2 * 2 ** 20, epoch: 2, starts: 1 },
+  ...{ ports: ['8090'], problem: null, unkept: ['notes/uploads is not replicated'] },
+  ...{ since_ms: 180_000, held_back: { p50_ms: 1.1, p99_ms: 4 }, connections: 12 },
+  ...{ url: 'http://127.0.0.1:8090/', pid: 4711, health: 'healthy' },
+};
+
+const REPORT = { ready: true, connections: 0, journal_bytes: 0, disk: null, flush_ms: 0, uptime_ms: 0 };
+
+function memberOf(id: number, changes: Partial<MemberView> = {}): MemberView {
+  return {
+    ...{ id, address: `127.0.0.1:700${id}`, role: 'voter', state: 'follows', presence: 'here' },
+    ...{ keeps_up: true, leads: id === 1, behind: 0, last_heard_ms_ago: 0, release: '0.2.0', report: REPORT },
+    ...changes,
+  };
+}
+
+/** Has only the fields that release 0.2.0 reports. */
+const VIEW: ShownView = {
+  ...{ asked: 1, leader: 1, voters: 3, answering: 3, may_fail: 1, events: [], troubles: [] },
+  members: [1, 2, 3].map((id) => memberOf(id)),
+  plots: { answers: [], median_ms: [], p99_ms: [] },
+};
+
+const typed = (text: string): string => text.replaceAll('"paxosd ', '"npx paxosd ');
+const summaryOf = (changes: Partial<ShownView>, nodes = [STATUS]): string =>
+  summaryText({ ...VIEW, ...changes }, nodes, typed);
+const cellsOf = (text: string): string[][] => text.split('\n').map((line) => line.split(/ {2,}/));
+
+describe('the status summary', () => {
+  it('shows the verdict, a row per member and the application', () => {
+    expect(summaryOf({}).split('\n')).to.deep.equal([
+      'Healthy',
+      'Node 1 is the leader. 3 of 3 voters are reachable: the cluster tolerates 1 failure.',
+      '',
+      'NODE  ADDRESS         ROLE      STATE  LAG (ENTRIES)  RELEASE',
+      '1     127.0.0.1:7001  leader    ready  0              0.2.0',
+      '2     127.0.0.1:7002  follower  ready  0              0.2.0',
+      '3     127.0.0.1:7003  follower  ready  0              0.2.0',
+      '',
+      'Application: kvapp',
+      '',
+    ]);
   });
 
-  it('show the next alarm as reported by the leader', () => {
-    const next_ms = Date.now() + 60_000;
-    const alarms = { open: 1, next_ms, late_ms: 0, is_heard: true };
-    const text = statusText([
-      { ...STATUS, alarms },
-      { ...follower, alarms: { ...alarms, open: 0, next_ms: null } },
+  it('starts with the most severe outage', () => {
+    const members = [memberOf(1, { report: { ...REPORT, ready: false } })];
+    const kept = { ...KEPT, member: null };
+    const headlines = [
+      { may_fail: -1, leader: null },
+      { leader: null, kept },
+      { kept, members },
+      { members },
+    ].map((changes) => summaryOf(changes).split('\n')[0]);
+    expect(headlines).to.deep.equal([
+      'The cluster has no quorum',
+      'A leader is being elected',
+      'The program is not running',
+      'The leader cannot serve requests',
     ]);
-    const [, time = ''] = new Date(next_ms).toISOString().slice(0, -5).split('T');
-    expect(text.trimEnd().split('\n').at(-1)).to.equal(`1 alarm, next at ${time} UTC`);
+  });
+
+  it('shows the role, state and lag of every kind of member', () => {
+    const members = [
+      memberOf(1, { report: { ...REPORT, ready: false } }),
+      memberOf(2, { report: null }),
+      memberOf(3, { witness: true, presence: 'silent', last_heard_ms_ago: 12_000 }),
+      memberOf(4, { role: 'learner', keeps_up: false, behind: 5_000 }),
+      memberOf(5, { role: 'joining', presence: 'unheard', last_heard_ms_ago: null, behind: null }),
+      memberOf(6, { role: 'joining', demoted: true, presence: 'refused' }),
+    ];
+    const rows = cellsOf(summaryOf({ members, kept: { ...KEPT, member: 2 } })).slice(4, 10);
+    expect(rows.map((row) => row.slice(2, 5))).to.deep.equal([
+      ['replica, leader', 'not ready', '0'],
+      ['primary', 'reachable', '0'],
+      ['witness', 'unreachable for 12 s', '-'],
+      ['learner', 'catching up', '5,000'],
+      ['joining', 'never seen', '-'],
+      ['demoted', 'rejected', '-'],
+    ]);
+  });
+
+  it("shows the program, the alarms and the leader's state of the backup", () => {
+    const backup = {
+      ...{ url: 's3://b/notes', timeline: 'a', uploaded: 8, lag_ms: 4_000, problems: [] },
+      ...{ restorable_from_at_ms: 0, verified_at_ms: Date.now() - 3 * 3_600_000 },
+    } as unknown as BackupStatus;
+    const nodes = [
+      { ...FOLLOWER, backup: { ...backup, restorable_from_at_ms: null } },
+      { ...STATUS, backup },
+    ];
+    expect(
+      summaryOf({ kept: { ...KEPT, member: 1 }, alarms: '1 alarm' }, nodes)
+        .split('\n')
+        .slice(8),
+    ).to.deep.equal([
+      'Program:     on node 1 for 3 min (healthy, pid 4711)',
+      'URL:         http://127.0.0.1:8090/',
+      'Data:        notes/data.db (1.2 MiB)',
+      'Alarms:      1 alarm',
+      'Backup:      4 s behind, verified 3 h ago (s3://b/notes)',
+      '',
+      'Notes:',
+      '- notes/uploads is not replicated',
+      '',
+    ]);
+    expect(summaryOf({}, nodes.slice(0, 1))).to.include('Backup:      not restorable yet');
+  });
+
+  it('wraps a problem and its remedy at 100 columns, and never splits a command', () => {
+    const advice = `${'word '.repeat(17)}Run "paxosd backup --list" first:`;
+    const problems = [{ text: 'It failed.', advice, command: `paxosd remove ${'x'.repeat(100)}` }];
+    const lines = summaryOf({ troubles: problems }).split('\n');
+    expect(lines[0]).to.equal('Serving, with a problem');
+    expect(lines.slice(-6)).to.deep.equal([
+      'Problems:',
+      '- It failed.',
+      `  ${'word '.repeat(17)}Run`,
+      '  "npx paxosd backup --list" first:',
+      `    npx paxosd remove ${'x'.repeat(100)}`,
+      '',
+    ]);
+  });
+
+  it('notes why a node is not ready or not eligible, if no problem reports it', () => {
+    const note = '- 127.0.0.1:7002 is not ready: no leader is known\n';
+    expect(summaryOf({}, [FOLLOWER])).not.to.include(note);
+    expect(summaryOf({ leader: null }, [FOLLOWER])).to.include(note);
+    expect(summaryOf({ members: [memberOf(2, { report: null })] }, [FOLLOWER])).to.include(note);
+    expect(summaryOf({ members: [memberOf(2, { state: 'follows; not eligible as primary' })] })).to.include(
+      '- 127.0.0.1:7002: not eligible as primary\n',
+    );
+  });
+
+  it('escapes terminal control sequences', () => {
+    const text = '\u001b[2Jx';
+    const problems = [{ text, advice: text, command: text }];
+    const members = [memberOf(1, { address: text, state: `leads; ${text}` })];
+    expect(summaryOf({ troubles: problems, members, versions: [text], calls: text })).not.to.include(
+      '\u001b',
+    );
+    expect(detailsText([{ ...STATUS, address: text, reason: text }], typed)).not.to.include('\u001b');
+  });
+});
+
+describe('the status details', () => {
+  /** Returns the rows, without the address, of the table that has this heading. */
+  const rowsUnder = (heading: string, nodes: readonly AgentStatus[]): string[][] => {
+    const tables = detailsText(nodes, typed).trimEnd().split('\n\n').map(cellsOf);
+    const rows = tables.find(([headings]) => headings?.includes(heading)) ?? [];
+    return rows.slice(1).map((row) => row.slice(1));
+  };
+
+  it('list problems below the tables, and omit the reason for a node of an earlier release', () => {
+    const peer = { ...STATUS.peers[0]!, refused: '127.0.0.1:7002 has a different journal' };
+    const lines = detailsText([{ ...STATUS, peers: [peer] }, FOLLOWER], typed)
+      .trimEnd()
+      .split('\n');
+    expect(lines.slice(-2)).to.deep.equal([
+      '127.0.0.1:7001 rejects a member: 127.0.0.1:7002 has a different journal',
+      '127.0.0.1:7002 is not ready: no leader is known',
+    ]);
+    const earlier = { ...FOLLOWER, reason: undefined } as unknown as AgentStatus;
+    expect(detailsText([earlier], typed)).to.not.contain('not ready');
   });
 
   it('show the replicated program as reported by each node', () => {
-    const kept = {
-      ...{ program: 'notes.py', file: 'notes/data.db', bytes: 1.2 * 2 ** 20, epoch: 2, starts: 1 },
-      ...{ ports: ['8090'], problem: null, unkept: [] },
-    };
-    const here = {
-      ...kept,
-      runs_on: STATUS.address,
-      unkept: ["notes/uploads isn't kept"],
-      since_ms: 180_000,
-      held_back: { p50_ms: 1.1, p99_ms: 4 },
-      connections: 12,
-      url: 'http://127.0.0.1:8090/',
-      pid: 4711,
-      health: 'healthy',
-    };
-    const nowhere = { ...kept, runs_on: null, since_ms: null, held_back: null };
-    const text = statusText([
-      { ...STATUS, kept: here },
-      { ...follower, kept: nowhere },
+    const absent = { since_ms: null, held_back: null, connections: undefined, url: undefined };
+    const nodes = [
+      { ...STATUS, kept: { ...KEPT, runs_on: STATUS.address } },
+      { ...FOLLOWER, kept: { ...KEPT, ...absent, runs_on: null } },
+    ];
+    expect(rowsUnder('PRIMARY', nodes)).to.deep.equal([
+      ['127.0.0.1:7001', '2', '3 min', '1.2 MiB', 'notes/data.db'],
+      ['none', '2', '-', '1.2 MiB', 'notes/data.db'],
     ]);
-    const row = (start: string): string[] =>
-      text
-        .split('\n\n')[1]
-        ?.split('\n')
-        .find((line) => line.startsWith(start))
-        ?.split(/ {2,}/) ?? [];
-    expect(row('NODE')).to.include.members(['KEPT', 'RUNS ON', 'HELD BACK, P50, P99']);
-    expect(row('127.0.0.1:7001').slice(1)).to.eql([
-      ...['8090', 'notes/data.db', '1.2 MiB', '127.0.0.1:7001', '2', '3 min', '1.1 ms, 4 ms'],
-      ...['12', 'http://127.0.0.1:8090/'],
+    expect(rowsUnder('DELAY P99', nodes)).to.deep.equal([
+      ['8090', '12', '1.1 ms', '4 ms', 'http://127.0.0.1:8090/'],
+      ['8090', '-', '-', '-', '-'],
     ]);
-    expect(row('127.0.0.1:7002').slice(1)).to.eql([
-      '8090',
-      'notes/data.db',
-      '1.2 MiB',
-      'nowhere',
-      '2',
-      '-',
-      '-',
-      '-',
-      '-',
-    ]);
-    expect(text).to.include('primary: healthy, pid 4711');
-    expect(text.trimEnd().split('\n')).to.include("127.0.0.1:7001: notes/uploads isn't kept");
-    expect(statusText([STATUS])).to.not.include('KEPT');
+    expect(rowsUnder('PROGRAM', nodes)[0]).to.deep.equal(['42', 'primary: healthy, pid 4711']);
+    expect(rowsUnder('PRIMARY', [STATUS])).to.deep.equal([]);
   });
 
   it('show each node and its lag behind the highest known commit index', () => {
-    const rows = statusText([STATUS, follower]).split('\n');
-    expect(rows[0]!.split(/ {2,}/)).to.include.members(['NODE', 'ROLE', 'BEHIND', 'JOURNAL']);
-    expect(rows[1]!.split(/ {2,}/)).to.deep.equal([
-      ...[
-        '127.0.0.1:7001',
-        'leader',
-        '127.0.0.1:7001',
-        'yes',
-        '3',
-        '9',
-        '8',
-        '0',
-        '8',
-        '3 MiB in 2, 1 begun',
-      ],
-      ...['connected, pid 77, restarted 2 times, hangs at entry 5', '42'],
+    const nodes = [STATUS, FOLLOWER];
+    expect(rowsUnder('ROLE', nodes)).to.deep.equal([
+      ['leader', '127.0.0.1:7001', 'yes', '3'],
+      ['follower', '-', 'no', '-'],
     ]);
-    expect(rows[2]!.split(/ {2,}/)).to.deep.equal([
-      ...[
-        '127.0.0.1:7002',
-        'follower',
-        '-',
-        'no',
-        '-',
-        '0',
-        '0',
-        '8',
-        '-',
-        '3 MiB in 2, 1 begun',
-        'none',
-        '42',
-      ],
+    expect(rowsUnder('LAG', nodes)).to.deep.equal([
+      ['9', '8', '8', '0'],
+      ['0', '0', '-', '8'],
     ]);
-    expect(rows).to.include('127.0.0.1:7001  127.0.0.1:7002  12 ms ago  Accepted');
-    expect(rows).to.include('127.0.0.1:7002  127.0.0.1:7001  never      -');
+    expect(rowsUnder('JOURNAL SIZE', nodes)[0]).to.deep.equal(['3 MiB', '1 of 2 used', '0', '-', '-']);
+    expect(rowsUnder('APPLICATION', nodes)).to.deep.equal([
+      ['42', 'connected, pid 77, restarted 2 times, hangs at entry 5'],
+      ['42', 'none'],
+    ]);
+    expect(rowsUnder('PEER', nodes)).to.deep.equal([
+      ['127.0.0.1:7002', '12 ms ago', 'Accepted'],
+      ['127.0.0.1:7001', 'never', '-'],
+    ]);
+  });
+});
+
+describe('paxosd status', () => {
+  const servers: Server[] = [];
+  after(() => {
+    for (const server of servers) server.close();
   });
 
-  it('escape terminal control sequences', () => {
-    expect(statusText([{ ...STATUS, address: '\u001b[2Jx' }])).not.to.include('\u001b');
+  /** Serves a status and an optional view, and returns the port. */
+  async function serve(status: AgentStatus, view?: object): Promise<string> {
+    const server = createHttpServer(({ url }, response) => {
+      const body = url === '/status' ? status : view;
+      response.writeHead(body === undefined ? 404 : 200).end(JSON.stringify(body));
+    });
+    servers.push(server.listen(0, '127.0.0.1'));
+    await once(server, 'listening');
+    return String((server.address() as AddressInfo).port);
+  }
+
+  it("prints the leader's view once per cluster, and the details of a node without a valid view", async () => {
+    const elsewhere = { ...VIEW, members: [memberOf(8)], leader: null };
+    const ports = await Promise.all([
+      serve(FOLLOWER, { ...VIEW, may_fail: -1 }),
+      serve(STATUS, VIEW),
+      serve({ ...FOLLOWER, address: '127.0.0.1:7008' }, elsewhere),
+      serve({ ...STATUS, address: '127.0.0.1:7009' }),
+      serve({ ...STATUS, address: '127.0.0.1:7010' }, { ...VIEW, members: [null] }),
+    ]);
+    const { code, stdout } = await run('status', ...ports, '--timeout-ms', '20000');
+    expect(code).to.equal(0);
+    expect(stdout.match(/^(Healthy|A leader is being elected|The cluster has no quorum)$/gm)).to.deep.equal([
+      'Healthy',
+      'A leader is being elected',
+    ]);
+    expect(stdout).to.include('No cluster summary from 127.0.0.1:7009: the node is starting');
+    expect(stdout.match(/^\S+(?= +leader +\S+ +yes)/gm)).to.deep.equal(['127.0.0.1:7009', '127.0.0.1:7010']);
   });
 });
 

@@ -171,6 +171,8 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
     await all.start();
     const keys: string[] = [];
     for (const upgraded of nodes) {
+      const { stdout } = await all.command('status', upgraded.http_port);
+      expect(stdout).to.match(new RegExp(`^\\d +${upgraded.name} .* 0\\.3\\.0$`, 'm'));
       await upgrade(upgraded);
       for (const leader of nodes) {
         await eventually('a leadership transfer', async () => {

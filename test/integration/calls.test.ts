@@ -16,7 +16,7 @@ const APP = `'${process.execPath}' '${PROJECT}dist/test/support/orders-app.js'`;
 /** Expects that the status shows one pending call without a handler, and that the metrics match the reference. */
 async function expectCallReports(leader: TestNode): Promise<void> {
   const { stdout } = await runToEnd(paxosd('status', leader.http_port));
-  expect(stdout).to.match(/^1 call: bill, for which this node has no --call$/m);
+  expect(stdout).to.match(/^Calls: +1 call: bill, for which this node has no --call$/m);
   const metrics = (await scrape(leader)) ?? '';
   for (const [name, outcome] of [
     ['mail', 'refused'],

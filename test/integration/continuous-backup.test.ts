@@ -147,8 +147,8 @@ describeWithMinio('continuous backup of running nodes', function () {
     expect(problems).to.deep.equal([]);
     await pinged;
     monitor.close();
-    expect(await succeed('status', node.http_port)).to.match(
-      /Backup to s3:.*Restorable from 2.*Verified \d+ s ago/,
+    expect(await succeed('status', node.http_port, '--verbose')).to.match(
+      /^Backup: .*verified \d+ s ago.*Backup to s3:.*Restorable\sfrom\s2/ms,
     );
     expect(await succeed('backup', '--list', url)).to.match(/restorable from .*\n {2}verified 2/);
     expect(await succeed('backup', '--check', url)).to.include('1 of 1 databases passed');

@@ -80,7 +80,7 @@ describe('integration: a new application version', function () {
     );
     const status = await all.command('status', leader.http_port);
     expect(status.stdout, 'the same report as "paxosd members"').to.match(
-      /^Version \w+ of the application is active\.$/m,
+      /^ +Version \w+ of the application is active\.$/m,
     );
     expect(status.stdout).to.match(/^ +\w+ +too much$/m);
     expect(await waiting(all)).to.have.members([1, 0, 0]);

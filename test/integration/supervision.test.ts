@@ -120,10 +120,7 @@ describe('integration: supervision and administration', function () {
       return stdout;
     };
     const [status] = await Promise.all([
-      prints(
-        ['status', `${first.node.address}:${first.node.http_port}`],
-        `primary: healthy, pid ${first.pid}`,
-      ),
+      prints(['status', `${first.node.address}:${first.node.http_port}`], `(healthy, pid ${first.pid})`),
       prints(['members', replica.node.name], `healthy, pid ${first.pid}.`),
     ]);
     expect(status).to.include(`${first.url}/`);

@@ -1,13 +1,14 @@
-import type { ValidateFunction } from 'ajv/dist/2020.js';
+import type { Ajv2020 } from 'ajv/dist/2020.js';
 import type { Address, AgentStatus } from '../../index.js';
 import type { Credentials } from '../../keys/credentials.js';
+import type { ShownView } from '../terminal/status-details.js';
 import { explainHttp, fetchText, NOT_A_NODE } from './http-text.js';
 
 /** A status takes a few kilobytes. The limit guards against a server that is not a node. */
 const MAX_BODY_BYTES = 1024 * 1024;
 
-export type StatusResponse =
-  | { readonly ok: true; readonly status: AgentStatus }
+export type StatusResponse<Status = AgentStatus> =
+  | { readonly ok: true; readonly status: Status }
   | { readonly ok: false; readonly error: string };
 
 const count = { type: 'integer', minimum: 0 };
@@ -116,30 +117,77 @@ const SHOWN = object(
   ['snapshots', 'security', 'alarms', 'calls', 'backup'],
 );
 
+const text = { type: 'string' };
+const number_or_null = { type: ['number', 'null'] };
+
+/** Schema of the displayed fields of `/cluster`. */
+const SHOWN_VIEW = object(
+  {
+    leader: count_or_null,
+    voters: count,
+    answering: count,
+    may_fail: { type: 'integer' },
+    members: {
+      type: 'array',
+      items: object({
+        id: count,
+        address: text,
+        role: text,
+        state: text,
+        behind: number_or_null,
+        last_heard_ms_ago: number_or_null,
+        release: text_or_null,
+        report: { type: ['object', 'null'] },
+      }),
+    },
+    troubles: { type: 'array', items: object({ text, advice: text, command: text }, ['command']) },
+    kept: {
+      ...object({ member: count_or_null, file: text, bytes: count, unkept: texts, url: text }, ['url']),
+      type: ['object', 'null'],
+    },
+    versions: texts,
+    alarms: text,
+    calls: text,
+  },
+  ['kept', 'versions', 'alarms', 'calls'],
+);
+
+let validator: Promise<Ajv2020> | undefined;
+
 /** Imports ajv lazily: loading it takes longer than the request, and no other command needs it. */
-async function newStatusCheck(): Promise<ValidateFunction<AgentStatus>> {
-  const { Ajv2020 } = await import('ajv/dist/2020.js');
-  return new Ajv2020({ strict: true, allowUnionTypes: true }).compile<AgentStatus>(SHOWN);
+async function newValidator(): Promise<Ajv2020> {
+  const ajv = await import('ajv/dist/2020.js');
+  return new ajv.Ajv2020({ strict: true, allowUnionTypes: true });
 }
 
-let check: Promise<ValidateFunction<AgentStatus>> | undefined;
-
-/** Fetches a node's /status. Never rejects; a failure is returned with its remedy. */
-export async function fetchStatus(
-  target: Address,
-  timeout_ms: number,
-  credentials?: Credentials,
-): Promise<StatusResponse> {
-  try {
-    const { body } = await fetchText(target, '/status', {
-      timeout_ms,
-      max_bytes: MAX_BODY_BYTES,
-      credentials,
-    });
-    const status: unknown = JSON.parse(body);
-    const isStatus = await (check ??= newStatusCheck());
-    return isStatus(status) ? { ok: true, status } : { ok: false, error: NOT_A_NODE };
-  } catch (error) {
-    return { ok: false, error: explainHttp(error, timeout_ms, credentials) };
-  }
+/** Returns a function that fetches and validates a route. It never rejects; a failure is returned with its remedy. */
+function fetcherOf<Status>(path: string, schema: object, unexpected: string) {
+  return async (
+    target: Address,
+    timeout_ms: number,
+    credentials?: Credentials,
+  ): Promise<StatusResponse<Status>> => {
+    try {
+      const { code, body } = await fetchText(target, path, {
+        timeout_ms,
+        max_bytes: MAX_BODY_BYTES,
+        credentials,
+      });
+      const status: unknown = code === 200 ? JSON.parse(body) : undefined;
+      const isValid = (await (validator ??= newValidator())).compile<Status>(schema);
+      return isValid(status) ? { ok: true, status } : { ok: false, error: unexpected };
+    } catch (error) {
+      return { ok: false, error: explainHttp(error, timeout_ms, credentials) };
+    }
+  };
 }
+
+/** Fetches a node's own status. */
+export const fetchStatus = fetcherOf<AgentStatus>('/status', SHOWN, NOT_A_NODE);
+
+/** Fetches a node's view of the cluster, which is the data of its status page. */
+export const fetchView = fetcherOf<ShownView>(
+  '/cluster',
+  SHOWN_VIEW,
+  'the node is starting, or runs release 0.1.0',
+);

@@ -9,7 +9,7 @@ import { commandsVia } from '../../cluster/members/commands.js';
 import { conditionText } from '../../cluster/members/program-status.js';
 import { versionLines } from '../../cluster/members/version-lines.js';
 import { agoText } from './ago.js';
-import { table } from './status-table.js';
+import { table } from './columns.js';
 
 const HEADINGS = ['ID', 'ADDRESS', 'ROLE', 'STATE', 'BEHIND', 'HEARD', 'RELEASE'];
 

@@ -8,6 +8,7 @@ import { Plot } from './plot.js';
 import { Program } from './program.js';
 import { SignIn } from './sign-in.js';
 import { ago, duration, number } from './format.js';
+import { verdictOf } from './verdict.js';
 
 const REFRESH_MS = 1_000;
 
@@ -42,39 +43,10 @@ function useCluster(): {
   return { answer, latest, refresh };
 }
 
-/** Whether the leader is not ready, so that no request can be served. */
-function isLeaderNotReady({ members }: ClusterView): boolean {
-  return members.some(({ leads, report }) => leads && report?.ready === false);
-}
-
-/** Summarizes the cluster's health in one line. */
-function headline(view: ClusterView): string {
-  const { leader, may_fail, kept, troubles } = view;
-  if (may_fail < 0) return 'The cluster has no quorum';
-  if (leader === null) return 'A leader is being elected';
-  if (kept?.member === null) return 'The program is not running';
-  if (isLeaderNotReady(view)) return 'The leader cannot serve requests';
-  if (troubles.length === 0) return 'Healthy';
-  return troubles.length === 1 ? 'Serving, with a problem' : `Serving, with ${troubles.length} problems`;
-}
-
-/** Returns the CSS class that colours the headline. */
-function severity(view: ClusterView | undefined, problem: unknown): string {
-  if (problem !== undefined) return 'bad';
-  if (view === undefined) return '';
-  if (view.leader === null || view.may_fail < 0 || view.kept?.member === null || isLeaderNotReady(view))
-    return 'bad';
-  return view.troubles.length === 0 ? 'good' : 'fair';
-}
-
-function summary({ leader, voters, answering, may_fail, alarms, calls, backup }: ClusterView): string {
-  const leads = leader === null ? '' : `Node ${leader} is the leader. `;
-  const spare =
-    may_fail < 0
-      ? 'no quorum'
-      : `the cluster tolerates ${may_fail === 0 ? 'no' : may_fail} ${may_fail > 1 ? 'failures' : 'failure'}`;
+function summary(view: ClusterView): string {
+  const { alarms, calls, backup } = view;
   const later = [alarms, calls].map((text) => (text === '' ? '' : ` ${text}.`)).join('');
-  return `${leads}${answering} of ${voters} voters are reachable: ${spare}.${later}${backup ? ` ${backup}` : ''}`;
+  return `${verdictOf(view).summary}${later}${backup ? ` ${backup}` : ''}`;
 }
 
 function Problems({ view }: { view: ClusterView }): JSX.Element | null {
@@ -159,14 +131,15 @@ function Events({ view }: { view: ClusterView }): JSX.Element {
 export function Live(): JSX.Element {
   const { answer, latest, refresh } = useCluster();
   const problem = answer?.ok === false ? answer : undefined;
-  const title = problem?.error ?? (latest && headline(latest)) ?? 'Loading';
+  const verdict = latest && verdictOf(latest);
+  const title = problem?.error ?? verdict?.headline ?? 'Loading';
   useEffect(() => {
     document.title = `${title} · paxosd`;
   }, [title]);
   if (problem?.wants_token === true) return <SignIn error={problem.error} onToken={refresh} />;
   return (
     <>
-      <header class={severity(latest, problem)}>
+      <header class={problem === undefined ? verdict?.severity : 'bad'}>
         <div role="status">
           <h1>{title}</h1>
         </div>

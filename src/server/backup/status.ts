@@ -37,11 +37,23 @@ export function utcText(time_ms: number): string {
   return `${new Date(time_ms).toISOString().slice(0, -1).replace('T', ' ')} UTC`;
 }
 
-/** The summary for `paxosd status` and the status page. */
+function lagText({ lag_ms }: BackupStatus): string {
+  return lag_ms === 0 ? 'up to date' : `${spanText(Math.max(lag_ms, 1000))} behind`;
+}
+
+/** The summary for `paxosd status`. */
+export function backupAgeText(status: BackupStatus, now_ms: number): string {
+  const { url, restorable_from_at_ms: from_ms, verified_at_ms: verified_ms } = status;
+  const verified =
+    verified_ms === null ? 'not verified yet' : `verified ${spanText(now_ms - verified_ms)} ago`;
+  return `${from_ms === null ? 'not restorable yet' : `${lagText(status)}, ${verified}`} (${url})`;
+}
+
+/** The summary for the status page and `paxosd status --verbose`. */
 export function backupText(status: BackupStatus, now_ms: number): string {
-  const { url, lag_ms, restorable_from_at_ms: from_ms, verified_at_ms: verified_ms, requests } = status;
+  const { url, restorable_from_at_ms: from_ms, verified_at_ms: verified_ms, requests } = status;
   return [
-    `Backup to ${url}: ${lag_ms === 0 ? 'up to date' : `${spanText(Math.max(lag_ms, 1000))} behind`}.`,
+    `Backup to ${url}: ${lagText(status)}.`,
     from_ms === null ? 'Not restorable yet.' : `Restorable from ${utcText(from_ms)}.`,
     verified_ms === null ? 'Not verified yet.' : `Verified ${spanText(now_ms - verified_ms)} ago.`,
     `${requests.put.toLocaleString('en')} PUTs by this node.`,

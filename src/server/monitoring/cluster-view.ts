@@ -43,6 +43,9 @@ export interface MemberView {
   readonly id: number;
   readonly address: string;
   readonly role: Role;
+  /** As in `MemberStatus`. Releases up to 0.4.0 omit both. */
+  readonly demoted?: true | undefined;
+  readonly witness?: true | undefined;
   /** A description of its activity, for display. */
   readonly state: string;
   readonly presence: Presence;

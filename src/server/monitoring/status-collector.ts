@@ -151,12 +151,22 @@ export class StatusCollector {
   }
 }
 
-function memberView(
-  { id, address, role, presence, state, behind, last_heard_ms_ago, release }: MemberStatus,
-  report: SelfReport | undefined,
-): Omit<MemberView, 'leads'> {
+function memberView(member: MemberStatus, report: SelfReport | undefined): Omit<MemberView, 'leads'> {
+  const { id, address, role, demoted, witness, presence, state, behind, last_heard_ms_ago, release } = member;
   const keeps_up = behind !== null && behind < CAUGHT_UP_ENTRIES;
-  const place = { id, address, role, presence, state, behind, keeps_up, last_heard_ms_ago, release };
+  const place = {
+    id,
+    address,
+    role,
+    demoted,
+    witness,
+    presence,
+    state,
+    behind,
+    keeps_up,
+    last_heard_ms_ago,
+    release,
+  };
   if (report === undefined) return { ...place, report: null };
   const { ready, journal_bytes, disk, flush_ms, uptime_ms } = report;
   const connections = report.kept?.connections ?? report.connections;

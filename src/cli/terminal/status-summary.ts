@@ -1,0 +1,137 @@
+import type { AgentStatus } from '../../index.js';
+import { backupAgeText } from '../../server/backup/status.js';
+import type { KeptView, MemberView, Problem } from '../../server/monitoring/cluster-view.js';
+import { conditionText } from '../../cluster/members/program-status.js';
+import { printable } from '../../common/logging.js';
+import { number, span } from '../../pages/live/format.js';
+import { verdictOf } from '../../pages/live/verdict.js';
+import { paragraph, table } from './columns.js';
+import { backupOf, notReadyOf, warningsOf, type ShownView, type Typist } from './status-details.js';
+import { sizeText } from './task.js';
+
+const HEADINGS = ['NODE', 'ADDRESS', 'ROLE', 'STATE', 'LAG (ENTRIES)', 'RELEASE'];
+
+/** The width of the longest label in `fieldsOf`. */
+const LABEL_WIDTH = 'Application: '.length;
+
+/**
+ * Formats one screen about a cluster: the verdict and the problems of its status page, and the members. `nodes`
+ * are the members whose own status is known.
+ */
+export function summaryText(view: ShownView, nodes: readonly AgentStatus[], typed: Typist): string {
+  const { headline, summary } = verdictOf(view);
+  const fields = fieldsOf(view, nodes).map(([label, text]) =>
+    paragraph(text, `${label}:`.padEnd(LABEL_WIDTH)),
+  );
+  const versions = (view.versions ?? []).flatMap((text) => text.split('\n'));
+  return [
+    `${headline}\n${summary}\n`,
+    table([HEADINGS, ...view.members.map((member) => rowOf(member, view))]),
+    fields.join(''),
+    section(
+      'Problems',
+      view.troubles.map((problem) => problemText(problem, typed)),
+    ),
+    section(
+      'Application versions',
+      versions.map((line) => paragraph(typed(line), '  ')),
+    ),
+    section(
+      'Notes',
+      notesOf(view, nodes).map((line) => paragraph(typed(line), '- ')),
+    ),
+  ]
+    .filter((text) => text !== '')
+    .join('\n');
+}
+
+function section(heading: string, items: readonly string[]): string {
+  return items.length === 0 ? '' : `${heading}:\n${items.join('')}`;
+}
+
+function rowOf(member: MemberView, view: ShownView): string[] {
+  const { id, address, presence, behind, release } = member;
+  const lag = presence === 'here' && behind !== null ? number(behind) : '-';
+  return [String(id), address, roleOf(member, view), stateOf(member), lag, release ?? '-'];
+}
+
+/** The primary of a managed program is not always the leader, so a member can have two roles. */
+function roleOf({ id, role, leads, witness, demoted }: MemberView, { kept }: ShownView): string {
+  if (demoted) return 'demoted';
+  if (role !== 'voter') return role;
+  if (witness) return 'witness';
+  if (!kept) return leads ? 'leader' : 'follower';
+  return `${kept.member === id ? 'primary' : 'replica'}${leads ? ', leader' : ''}`;
+}
+
+function stateOf({ presence, last_heard_ms_ago, behind, keeps_up, report }: MemberView): string {
+  if (presence === 'refused') return 'rejected';
+  if (presence !== 'here')
+    return last_heard_ms_ago === null ? 'never seen' : `unreachable for ${span(last_heard_ms_ago)}`;
+  if (behind !== null && !keeps_up) return 'catching up';
+  if (report === null) return 'reachable';
+  return report.ready ? 'ready' : 'not ready';
+}
+
+type Field = readonly [label: string, text: string];
+
+function fieldsOf({ kept, alarms = '', calls = '' }: ShownView, nodes: readonly AgentStatus[]): Field[] {
+  const backup = backupOf(nodes);
+  const fields: Field[] = [
+    ...(kept ? programFields(kept) : applicationFields(nodes)),
+    ['Alarms', alarms],
+    ['Calls', calls],
+    ['Backup', backup === undefined ? '' : backupAgeText(backup, Date.now())],
+  ];
+  return fields.filter(([, text]) => text !== '');
+}
+
+function programFields(kept: KeptView): Field[] {
+  const { member, since_ms, health, primary, file, bytes, url = '' } = kept;
+  const since = since_ms === null ? '' : ` for ${span(since_ms)}`;
+  const stopped = health === undefined ? '' : ` (${conditionText(kept)}, on ${primary ?? 'the primary'})`;
+  return [
+    [
+      'Program',
+      member === null ? `not running${stopped}` : `on node ${member}${since} (${conditionText(kept)})`,
+    ],
+    ['URL', url],
+    ['Data', bytes === 0 ? file : `${file} (${sizeText(bytes)})`],
+  ];
+}
+
+function applicationFields(nodes: readonly AgentStatus[]): Field[] {
+  return nodes
+    .flatMap(({ app, deciding }): Field[] =>
+      'command' in app ? [['Application', `${app.command}${deciding ? ` (version ${deciding})` : ''}`]] : [],
+    )
+    .slice(0, 1);
+}
+
+/** The command has a line of its own, and is not wrapped. */
+function problemText({ text, advice, command }: Problem, typed: Typist): string {
+  const line =
+    command === undefined ? '' : `    ${printable(typed(`"${command}"`).slice(1, -1), Infinity)}\n`;
+  return paragraph(typed(text), '- ') + paragraph(typed(advice), '  ') + line;
+}
+
+/** Lists the findings that do not change the verdict, and that no problem already reports. */
+function notesOf(view: ShownView, nodes: readonly AgentStatus[]): string[] {
+  const { leader, members, kept } = view;
+  const reachable = members.filter(({ presence }) => presence === 'here');
+  const isReachable = (address: string): boolean => reachable.some((member) => member.address === address);
+  // The problems include a node's reason only if there is a leader, and if the node has sent its report.
+  const isExplained = ({ address }: AgentStatus): boolean =>
+    leader !== null && members.some((member) => member.address === address && member.report !== null);
+  return [
+    ...nodes.filter((node) => !isExplained(node)).flatMap(notReadyOf),
+    ...reachable.flatMap(({ id, address, state, report, witness }) => {
+      // The state continues after "; " if the member is leaving, or cannot replace the leader or the primary.
+      const [, ...details] = state.split('; ');
+      const is_shown = details.length > 0 && report?.ready === true && !witness && kept?.member !== id;
+      return is_shown ? [`${address}: ${details.join('; ')}`] : [];
+    }),
+    ...(kept?.unkept ?? []),
+    ...nodes.flatMap((node) => warningsOf(node, isReachable)),
+  ];
+}

@@ -1,0 +1,44 @@
+import type { ClusterView } from '../../server/monitoring/cluster-view.js';
+
+/** The fields of a `ClusterView` that every release reports, and `kept`, which 0.2.0 lacks. */
+type VerdictInputs = Pick<
+  ClusterView,
+  'leader' | 'voters' | 'answering' | 'may_fail' | 'members' | 'troubles'
+> &
+  Partial<Pick<ClusterView, 'kept'>>;
+
+/** The health of a cluster, as the status page and `paxosd status` show it. */
+export interface Verdict {
+  /** `bad`: no requests are served. `fair`: they are served, but there is a problem. */
+  readonly severity: 'good' | 'fair' | 'bad';
+  readonly headline: string;
+  /** The leader and the fault tolerance, in complete sentences. */
+  readonly summary: string;
+}
+
+export function verdictOf(view: VerdictInputs): Verdict {
+  const summary = summaryOf(view);
+  const outage = outageOf(view);
+  if (outage !== undefined) return { severity: 'bad', headline: outage, summary };
+  const { length } = view.troubles;
+  if (length === 0) return { severity: 'good', headline: 'Healthy', summary };
+  const headline = `Serving, with ${length === 1 ? 'a problem' : `${length} problems`}`;
+  return { severity: 'fair', headline, summary };
+}
+
+function outageOf({ leader, may_fail, kept, members }: VerdictInputs): string | undefined {
+  if (may_fail < 0) return 'The cluster has no quorum';
+  if (leader === null) return 'A leader is being elected';
+  if (kept?.member === null) return 'The program is not running';
+  const is_leader_blocked = members.some(({ leads, report }) => leads && report?.ready === false);
+  return is_leader_blocked ? 'The leader cannot serve requests' : undefined;
+}
+
+function summaryOf({ leader, voters, answering, may_fail }: VerdictInputs): string {
+  const leads = leader === null ? '' : `Node ${leader} is the leader. `;
+  const spare =
+    may_fail < 0
+      ? 'no quorum'
+      : `the cluster tolerates ${may_fail === 0 ? 'no' : may_fail} ${may_fail > 1 ? 'failures' : 'failure'}`;
+  return `${leads}${answering} of ${voters} voters ${answering === 1 ? 'is' : 'are'} reachable: ${spare}.`;
+}
