@@ -145,6 +145,7 @@ export class Driver {
       onTimer: (timer) => this.dispatch({ type: 'timer', timer }),
       drain: (done) => ports.drain(done),
       random: () => ports.random(),
+      atNextTick: ports.atNextTick,
       after,
       now_ms,
     });

@@ -87,6 +87,8 @@ export interface ClientPort {
 export interface Ports {
   readonly clock: Clock;
   readonly after: After;
+  /** Like `after`, but may expire earlier, together with other periodic work. Defaults to `after`. */
+  readonly atNextTick?: After;
   /** Runs `next` after the current callback and before any further input. */
   soon(next: () => void): void;
   /** A random number in [0, 1). */

@@ -14,9 +14,13 @@ const FAILURE_DETECTION_TIMERS: ReadonlySet<TimerName> = new Set([
   'hand-over',
 ]);
 
+/** These timers repeat at a fixed interval and only send messages, so an early expiry is harmless. */
+const PERIODIC_TIMERS: ReadonlySet<TimerName> = new Set(['heartbeat', 'accept']);
+
 export interface TimersOptions extends Pick<Ports, 'drain' | 'random'> {
   onTimer(timer: TimerName): void;
   readonly after: After;
+  readonly atNextTick?: After | undefined;
   /** A monotonic clock. */
   readonly now_ms: () => number;
 }
@@ -50,8 +54,12 @@ export class Timers {
   set(name: TimerName, min_ms: number, max_ms: number): void {
     const timer = this.#timers.get(name);
     if (timer === undefined || this.#stopped) return;
-    timer.deadline_ms = this.#options.now_ms() + min_ms + this.#options.random() * (max_ms - min_ms);
-    if (timer.cancel === undefined || timer.wakes_ms > timer.deadline_ms) this.#arm(name, timer);
+    const { now_ms, atNextTick } = this.#options;
+    timer.deadline_ms = now_ms() + min_ms + this.#options.random() * (max_ms - min_ms);
+    if (atNextTick !== undefined && PERIODIC_TIMERS.has(name)) {
+      timer.cancel?.();
+      timer.cancel = atNextTick(min_ms, () => this.expire(name));
+    } else if (timer.cancel === undefined || timer.wakes_ms > timer.deadline_ms) this.#arm(name, timer);
   }
 
   clear(name: TimerName): void {

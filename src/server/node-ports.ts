@@ -10,6 +10,7 @@ import { fetchLog, fetchTimeouts } from '../net/log/fetch-log.js';
 import { afterTimeout } from '../cluster/common/platform.js';
 import { peerAddress } from '../cluster/common/listening.js';
 import { listOf } from '../cluster/common/member-lists.js';
+import { atNextTick } from '../common/ticks.js';
 
 /** Placeholder address on which connections fail. */
 const NOWHERE: Address = { address: '127.0.0.1', port: '1' };
@@ -30,6 +31,7 @@ export function nodePorts({ state, here, clock, socket, peers }: NodePortsOption
   return {
     clock,
     after: afterTimeout,
+    atNextTick,
     soon: queueMicrotask,
     random: Math.random,
     send: (to, message, alone) => peers.send(to, message, alone),

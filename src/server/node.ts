@@ -52,6 +52,7 @@ import { openBackupSync, type BackupSync } from '../cluster/tiebreaker/backup-sy
 import { lacksApplication, missingApplication, whyNotReady } from './monitoring/conditions.js';
 import { replacementCondition } from '../app/runtime/app-summary.js';
 import type { BlockingCondition, Condition } from '../cluster/common/condition.js';
+import { atNextTick } from '../common/ticks.js';
 
 /** Notifications from a node to its `Agent`. */
 export interface NodeCallbacks {
@@ -563,6 +564,7 @@ export class Node implements StatusSource {
       log,
       randomHex,
       after: afterTimeout,
+      atNextTick,
       now_ms: () => performance.now(),
     });
   }

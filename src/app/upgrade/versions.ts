@@ -90,6 +90,8 @@ export interface VersionsOptions {
   readonly driver: { dispatch(event: Event): void };
   readonly randomHex: (bytes: number) => string;
   readonly after: After;
+  /** The timer of the periodic poll. Defaults to `after`. */
+  readonly atNextTick?: After;
   readonly now_ms: () => number;
   readonly log: Log;
 }
@@ -149,11 +151,11 @@ export class Versions {
   }
 
   start(): void {
-    const { state, application, after } = this.#options;
+    const { state, application, after, atNextTick = after } = this.#options;
     const is_soon = this.#cutover.is_in_progress || this.#next !== undefined;
     const is_steady =
       runsActiveVersion(state) && !application.is_standby && this.#crash_snapshot.entry === undefined;
-    this.#cancel = after(is_soon ? FAST_POLL_MS : is_steady ? RETRY_MS : POLL_MS, () => {
+    this.#cancel = atNextTick(is_soon ? FAST_POLL_MS : is_steady ? RETRY_MS : POLL_MS, () => {
       this.#poll();
       this.start();
     });

@@ -1,6 +1,7 @@
 import type { Log } from '../../index.js';
 import { durationText, progressLine, progressText, type Progress } from './progress-text.js';
 import type { Task } from './task.js';
+import { atNextTick } from '../../common/ticks.js';
 
 /** Shorter tasks are not displayed or logged. */
 const SHOWN_AFTER_MS = 500;
@@ -25,7 +26,7 @@ export interface Display {
 export class ProgressWatch {
   #progress: Progress | undefined;
   #began_ms = 0;
-  #timer: NodeJS.Timeout | undefined;
+  #cancelPoll: (() => void) | undefined;
   #is_over = false;
 
   constructor(
@@ -53,20 +54,17 @@ export class ProgressWatch {
   follow(poll: () => Task | undefined): void {
     const again = (): void => {
       if (this.#is_over) return;
-      this.#timer = setTimeout(
-        () => {
-          this.update(poll());
-          again();
-        },
-        this.#progress === undefined ? IDLE_POLL_MS : POLL_MS,
-      ).unref();
+      this.#cancelPoll = atNextTick(this.#progress === undefined ? IDLE_POLL_MS : POLL_MS, () => {
+        this.update(poll());
+        again();
+      });
     };
     again();
   }
 
   /** Ends the current task and ignores further updates. */
   stop(): void {
-    clearTimeout(this.#timer);
+    this.#cancelPoll?.();
     this.end();
     this.#is_over = true;
   }

@@ -43,10 +43,10 @@ import {
 import { readRollout } from './rollout.js';
 import { listOf } from '../common/member-lists.js';
 import { VERSION } from '../common/version.js';
-import { afterTimeout } from '../common/platform.js';
 import type { NotReadyReason } from '../../core/types/event.js';
 import { blocking, type BlockingCondition, type Condition } from '../common/condition.js';
 import { ineligibleFields } from '../common/peer-condition.js';
+import { atNextTick } from '../../common/ticks.js';
 
 /** Upper bound on the wait for a peer to record this incarnation. */
 const MAX_GREETING_TIMEOUT_MS = 400;
@@ -176,7 +176,7 @@ export class Peers {
         this.#poller.poll();
         void this.#checkReadiness();
       },
-      after: afterTimeout,
+      after: atNextTick,
       now_ms: clock.now_ms,
       log: limitedLog(options.log, clock.now_ms),
     });

@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import type { Log } from '../../common/logging.js';
 import type { ProgramCondition } from '../../cluster/members/program-status.js';
 import { describeProcesses, isStopped, processesWithOpen } from '../../process/processes.js';
@@ -6,6 +5,7 @@ import { isListening } from '../proxy/dial.js';
 import { HealthCheck } from './health-check.js';
 import { LOOPBACK_HOSTS, PortOwner, socketsAt, type LoopbackHost } from './port-owner.js';
 import type { Program } from './supervisor.js';
+import { atNextTick } from '../../common/ticks.js';
 
 /** The interval between checks while the program is starting, and once it listens. */
 const PROBE_MS = 20;
@@ -157,11 +157,8 @@ export class ProgramHealth {
     const { program, onChange } = this.#options;
     for (;;) {
       const is_starting = performance.now() - this.#complete_ms < WARN_MS || !this.is_listening;
-      await pause(
-        this.problem !== undefined && is_starting && this.#stopped_checks === 0 ? PROBE_MS : CHECK_MS,
-        undefined,
-        { ref: false },
-      );
+      const is_probing = this.problem !== undefined && is_starting && this.#stopped_checks === 0;
+      await new Promise<void>((resolve) => atNextTick(is_probing ? PROBE_MS : CHECK_MS, resolve));
       const { pid } = program;
       if (pid !== undefined && !program.is_pre_start && !this.#hasEnded()) await this.#check(pid);
       if (this.#hasEnded()) return;

@@ -23,7 +23,8 @@ export class DiskWatch {
   readonly #leader_timeout_ms: number;
   readonly #log: Log;
   readonly #poll_ms: number;
-  readonly #timer: NodeJS.Timeout;
+  /** Runs only while there is a flush to time or a warning to delay. */
+  #timer: NodeJS.Timeout | undefined;
   #flushing = false;
   /** Number of polls during the current flush. */
   #polls = 0;
@@ -35,15 +36,16 @@ export class DiskWatch {
     this.#leader_timeout_ms = leader_timeout_ms;
     this.#log = log;
     this.#poll_ms = leader_timeout_ms / POLLS_PER_TIMEOUT;
-    this.#timer = setInterval(() => this.poll(), this.#poll_ms).unref();
   }
 
   stop(): void {
     clearInterval(this.#timer);
+    this.#timer = undefined;
   }
 
   /** Call before a batch is written and flushed. */
   writing(): void {
+    this.#timer ??= setInterval(() => this.poll(), this.#poll_ms).unref();
     this.#flushing = true;
     this.#polls = 0;
   }
@@ -55,6 +57,7 @@ export class DiskWatch {
 
   /** Runs `POLLS_PER_TIMEOUT` times per leader timeout. */
   poll(): void {
+    if (!this.#flushing && this.#slowest_ms === 0 && this.#quiet_ms <= 0) return this.stop();
     this.#quiet_ms -= this.#poll_ms;
     if (this.#flushing) this.#polls++;
     const flush_ms = Math.round(this.#polls * this.#poll_ms);

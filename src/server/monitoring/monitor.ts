@@ -18,6 +18,7 @@ import { metricsOf } from './metrics.js';
 import { Stopwatch } from './stopwatch.js';
 import { StatusCollector } from './status-collector.js';
 import type { Condition } from '../../cluster/common/condition.js';
+import { atEveryTick } from '../../common/ticks.js';
 
 const TICK_MS = 1_000;
 
@@ -53,7 +54,7 @@ export class Monitor {
   readonly #history = new History();
   readonly #event_log: EventLog;
   readonly #collector: StatusCollector;
-  #timer: NodeJS.Timeout | undefined;
+  #stopTicks: (() => void) | undefined;
   #disk: DiskSpace | null = null;
   /** The last known leader. `#leads` is whether this node still leads. */
   #leader: AgentIndex | undefined;
@@ -80,11 +81,11 @@ export class Monitor {
   start(): void {
     this.#event_log.note({ kind: 'started' });
     void this.#measureDisk();
-    this.#timer = setInterval(() => this.#tick(), TICK_MS).unref();
+    this.#stopTicks = atEveryTick(TICK_MS, () => this.#tick());
   }
 
   stop(): void {
-    clearInterval(this.#timer);
+    this.#stopTicks?.();
     this.#collector.stop();
   }
 

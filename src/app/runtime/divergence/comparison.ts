@@ -7,6 +7,7 @@ import type { ResponseRecorder } from './response-recorder.js';
 import { differenceAt, type ResponseCheck, type Difference } from './response-check.js';
 import { digestsOf, MAX_DIGESTS, readDigests } from './digests.js';
 import { peerAddress } from '../../../cluster/common/listening.js';
+import { atNextTick } from '../../../common/ticks.js';
 
 /** A node that lags further skips entries, and returns to them if a later response differs. */
 const MAX_LAG_ENTRIES = 16 * MAX_DIGESTS;
@@ -65,7 +66,7 @@ export interface ComparisonOptions {
  */
 export class Comparison {
   readonly #options: ComparisonOptions;
-  #timer: NodeJS.Timeout | undefined;
+  #cancelWait: (() => void) | undefined;
   #stopped = false;
   #cancelRequest: (() => void) | undefined;
   /** The next entry to compare. All entries below `#agreed` have been compared or cannot be. */
@@ -100,14 +101,14 @@ export class Comparison {
   /** Resolves when all recorded digests are durable. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    clearTimeout(this.#timer);
+    this.#cancelWait?.();
     this.#cancelRequest?.();
     await this.#options.recorder.stop();
   }
 
   #wait(pause_ms: number): void {
     if (this.#stopped) return;
-    this.#timer = setTimeout(() => {
+    this.#cancelWait = atNextTick(pause_ms, () => {
       void this.poll().then((is_more) => {
         const is_waited_for = this.#suspect !== undefined || (is_more && !this.is_over);
         const { committed } = this.#options.state.learner;
@@ -117,8 +118,7 @@ export class Comparison {
         this.#paused_at = committed;
         this.#wait(is_waited_for ? SEARCH_PAUSE_MS : is_busy ? BUSY_PAUSE_MS : PAUSE_MS);
       });
-    }, pause_ms);
-    this.#timer.unref();
+    });
   }
 
   /** Compares one range of entries. Resolves to whether more remain. */

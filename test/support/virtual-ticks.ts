@@ -1,0 +1,34 @@
+import { Ticks } from '../../src/common/ticks.js';
+import type { After } from '../../src/driver/ports.js';
+import { Schedule } from '../simulator/world/schedule.js';
+
+/** Timers and ticks in virtual time. */
+export class VirtualTicks {
+  readonly #schedule = new Schedule();
+  readonly #error_ms: number;
+  /** The time of each expiry of a timer. */
+  readonly wakeups: number[] = [];
+
+  /** Every timer expires `error_ms` late. */
+  constructor(error_ms = 0) {
+    this.#error_ms = error_ms;
+  }
+
+  get now_ms(): number {
+    return this.#schedule.now_ms;
+  }
+
+  readonly after: After = (ms, done) => {
+    const event = this.#schedule.after(ms + this.#error_ms, () => {
+      this.wakeups.push(this.now_ms);
+      done();
+    });
+    return () => void (event.cancelled = true);
+  };
+
+  readonly ticks = new Ticks({ now_ms: () => this.now_ms, after: this.after });
+
+  runUntil(end_ms: number): void {
+    while (this.#schedule.step(end_ms));
+  }
+}
