@@ -9,20 +9,22 @@ export const BLOCK_BYTES = 4_096;
 
 const INDEX_BYTES = 8;
 const ZEROS = Buffer.alloc(BLOCK_BYTES);
+const sum = Buffer.alloc(8);
 const scratch = Buffer.alloc(INDEX_BYTES + BLOCK_BYTES);
 
 /** Returns the checksum of `bytes`, which start at `offset` of their file, a multiple of BLOCK_BYTES. */
 export function checksumOfBlocks(bytes: Buffer, offset: number): bigint {
-  let checksum = 0n;
+  sum.fill(0);
   for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
     const end = Math.min(at + BLOCK_BYTES, bytes.length);
-    if (bytes.compare(ZEROS, 0, end - at, at, end) === 0) continue;
+    if (bytes[at] === 0 && bytes.compare(ZEROS, 0, end - at, at, end) === 0) continue;
     scratch.writeDoubleLE(offset + at);
-    bytes.copy(scratch, INDEX_BYTES, at, end);
-    scratch.fill(0, INDEX_BYTES + end - at);
-    checksum ^= BigInt(`0x${hash('sha1', scratch).slice(0, 16)}`);
+    scratch.set(new Uint8Array(bytes.buffer, bytes.byteOffset + at, end - at), INDEX_BYTES);
+    if (end - at < BLOCK_BYTES) scratch.fill(0, INDEX_BYTES + end - at);
+    const digest = hash('sha1', scratch, 'binary');
+    for (let i = 0; i < sum.length; i++) sum[i] = (sum[i] ?? 0) ^ digest.charCodeAt(i);
   }
-  return checksum;
+  return sum.readBigUInt64BE();
 }
 
 export function formatChecksum(checksum: bigint): string {

@@ -55,6 +55,7 @@ export function changedRuns(bytes: Buffer, offset: number, present?: Buffer): [o
   let start = 0;
   for (let at = 0, end; at < bytes.length; at = end) {
     end = Math.min(bytes.length, at + BLOCK_BYTES - ((offset + at) % BLOCK_BYTES));
+    if (bytes[at] !== (present?.[at] ?? 0)) continue;
     const order = present
       ? bytes.compare(present, at, end, at, end)
       : bytes.compare(ZEROS, 0, end - at, at, end);
