@@ -6,7 +6,9 @@ import { nextRead } from '../common/holes.js';
 import { JournalError } from '../journal/journal-error.js';
 import { unreadable, type Storage, type StorageFile } from '../journal/storage.js';
 import { objectName, type SnapshotObject } from './objects.js';
-import { PART_BYTES } from './text.js';
+
+/** In base64, a chunk fits into a message. */
+const CHUNK_BYTES = 512 * 1024;
 
 /** Objects per chunk. This bounds the time between two chunks of small files. */
 const MAX_CHUNK_OBJECTS = 64;
@@ -74,13 +76,13 @@ export class ObjectReader {
     this.#hole_bytes = 0;
     const chunks: Buffer[] = [];
     let length = 0;
-    while (this.#failure === undefined && length < PART_BYTES && chunks.length < MAX_CHUNK_OBJECTS) {
+    while (this.#failure === undefined && length < CHUNK_BYTES && chunks.length < MAX_CHUNK_OBJECTS) {
       const object = this.objects[this.#index];
       if (object === undefined) break;
       const path = join(this.directory, objectName(object));
       try {
         if (performance.now() > this.#slice_end_ms) await this.#yield();
-        const capacity = PART_BYTES - length;
+        const capacity = CHUNK_BYTES - length;
         const bytes =
           this.#readSmall(object, path, capacity) ?? (await this.#readFrom(object, path, capacity));
         if (bytes.length > 0) chunks.push(bytes);
@@ -90,7 +92,7 @@ export class ObjectReader {
       }
     }
     if (length === 0 && this.#failure !== undefined) throw this.#failure;
-    return Buffer.concat(chunks);
+    return chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks);
   }
 
   async #yield(): Promise<void> {
@@ -101,7 +103,7 @@ export class ObjectReader {
   /** Reads a whole object that fits into the chunk. Returns undefined if `#readFrom` must be used. */
   #readSmall(object: SnapshotObject, path: string, max_bytes: number): Buffer | undefined {
     if (this.storage.readNow === undefined || this.offset > 0 || object.size > max_bytes) return undefined;
-    const buffer = Buffer.allocUnsafe(object.size + 1);
+    const buffer = Buffer.allocUnsafe(object.size);
     const bytes = buffer.subarray(0, this.storage.readNow(path, buffer));
     // `#readFrom` describes the damage.
     if (bytes.length !== object.size || checksumOfBlocks(bytes, 0) !== object.checksum) return undefined;
@@ -112,7 +114,7 @@ export class ObjectReader {
   async #readFrom(object: SnapshotObject, path: string, max_bytes: number): Promise<Buffer> {
     const file = (this.#file ??= await this.storage.open(path, 'read'));
     const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(max_bytes, object.size - this.offset)));
-    if (file.size !== object.size || (await file.read(bytes, this.offset)) < bytes.length)
+    if (file.size < object.size || (await file.read(bytes, this.offset)) < bytes.length)
       throw new ObjectFault(object, false, path, 'has the wrong size');
     this.#checksum.add(bytes);
     const next = nextRead(bytes, this.offset, object.size, (at) => file.nextData?.(at) ?? at);

@@ -1,7 +1,10 @@
 import { expect } from 'chai';
+import { once } from 'node:events';
 import * as fs from 'node:fs';
+import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate as turn } from 'node:timers/promises';
 import { entry } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { disk } from '../../src/journal/storage.js';
@@ -20,7 +23,7 @@ describe('net: fetching sparse snapshot objects (spec.md, "Snapshot objects")', 
   afterEach(() => fs.rmSync(top, { recursive: true }));
 
   /** Transfers objects of these sizes, and returns the bytes in the chunks. */
-  async function transfer(sizes: readonly number[], knows_sparse: boolean): Promise<number> {
+  async function transfer(sizes: readonly number[], knows_raw: boolean): Promise<number> {
     const [sender, receiver] = [new ObjectDirectory(disk, top), new ObjectDirectory(disk, join(top, 'to'))];
     const objects: SnapshotObject[] = [];
     for (const [id, size] of sizes.entries()) {
@@ -44,7 +47,7 @@ describe('net: fetching sparse snapshot objects (spec.md, "Snapshot objects")', 
           sink: connection,
           offset: 0,
           is_objects: true,
-          is_sparse: knows_sparse && message.sparse === true,
+          is_raw: knows_raw && message.raw === true,
           onSent: () => connection.close(),
           onFailed: () => connection.close(),
         });
@@ -78,7 +81,37 @@ describe('net: fetching sparse snapshot objects (spec.md, "Snapshot objects")', 
     expect(await transfer([5, 9_000, SPARSE_BYTES, MIB + 3, 1, 2 * MIB + 1], true)).to.be.below(64 * 1024);
   });
 
-  it('receives all bytes from a peer without sparse support', async () => {
+  for (const piece_bytes of [1, 7, 1_000])
+    it(`separates lines from raw bytes that arrive in pieces of ${piece_bytes}`, async () => {
+      const chunk = (offset: number, text: string): string =>
+        `{"type":12,"snapshot":"s","file":"objects","offset":${offset},"raw_bytes":${text.length}}\n${text}`;
+      const reply = chunk(0, '\n {"type":12}\n') + chunk(20, ' ') + chunk(21, '');
+      const send = async (socket: Socket): Promise<void> => {
+        socket.on('error', () => undefined).resume();
+        for (let at = 0; at < reply.length; at += piece_bytes) {
+          socket.write(reply.slice(at, at + piece_bytes));
+          await turn();
+        }
+      };
+      const server = createServer({ noDelay: true }, (socket) => void send(socket)).listen(0, LOOPBACK);
+      await once(server, 'listening');
+      const peer = { address: LOOPBACK, port: String((server.address() as AddressInfo).port) };
+      const parts: unknown[] = [];
+      const onBytes = async (bytes: Buffer, hole: number): Promise<void> => {
+        parts.push([hole, String(bytes)]);
+        await turn();
+      };
+      await objectsFromPeer(
+        { peer },
+        's',
+      )({ names: ['x'], offset: 0, onBytes }).finally(() => server.close());
+      expect(parts).to.deep.equal([
+        [0, '\n {"type":12}\n'],
+        [6, ' '],
+      ]);
+    });
+
+  it('receives all bytes from a peer that sends only base64', async () => {
     expect(await transfer([5, 2 * MIB], false)).to.equal(2 * MIB + 5);
   });
 });

@@ -127,7 +127,8 @@ class ManifestWriter {
     const object = parseObjectName(path.slice(OBJECTS.length));
     const file = await open(join(snapshotsPath(this.upload.data_dir), path));
     try {
-      const { size } = await file.stat();
+      // An object may be a prefix of its file.
+      const size = Math.min(object?.size ?? Infinity, (await file.stat()).size);
       let checksum = 0n;
       for (let at = 0; at < size;) {
         const bytes = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, size - at));

@@ -460,6 +460,8 @@ export const MESSAGES = {
     called: optional(TEXT),
     outcome: optional(TEXT),
     answer: optional(TEXT),
+    /** Extension: the chunk is not in `value`, but in this many raw bytes after the line. */
+    raw_bytes: optional(counter()),
   },
   /** App, log reader or agent → node: stream the log. Extensions: from `entry`; with `request.noset`, the raw log. */
   ClientApp: {
@@ -477,8 +479,8 @@ export const MESSAGES = {
     offset: optional(counter()),
     /** Extension: instead of the log, send these snapshot objects, whose names are separated by commas. */
     objects: optional(TEXT),
-    /** Extension: the chunks of `objects` may omit zeros, which leaves gaps between their offsets. */
-    sparse: optional(FLAG),
+    /** Extension: the chunks of `objects` may be raw bytes, and may omit zeros, which leaves gaps. */
+    raw: optional(FLAG),
     token: TOKEN,
     /** Extension: the `members` of the agent's greetings. Only a node of the same cluster serves the log. */
     members: optional(TEXT),

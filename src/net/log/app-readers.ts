@@ -260,7 +260,7 @@ export class LogReaders {
         sink: connection,
         offset: snapshot.name === wanted ? offset : 0,
         is_objects: objects !== undefined,
-        is_sparse: objects !== undefined && message.sparse === true,
+        is_raw: objects !== undefined && message.raw === true,
         pace: this.#options.newPace?.(),
         onSent: () => {
           const reader = this.#readers.get(connection.id);

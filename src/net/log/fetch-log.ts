@@ -17,7 +17,7 @@ import { dial, tokenOf } from '../common/dial.js';
 import { connectTo, onceConnected, signatureOf, type LocalEndpoint } from '../common/hosts.js';
 import { errorCode } from '../../common/errors.js';
 import { printable } from '../../common/logging.js';
-import { ANY_SNAPSHOT, NEWEST_SNAPSHOT, SNAPSHOT_FILES } from './snapshot-stream.js';
+import { ANY_SNAPSHOT, MAX_RAW_BYTES, NEWEST_SNAPSHOT, SNAPSHOT_FILES } from './snapshot-stream.js';
 
 /** A peer on the same network connects within milliseconds. After a timeout, another peer is tried. */
 const CONNECT_TIMEOUT_MS = 1_000;
@@ -100,6 +100,12 @@ export function fetchLog(options: FetchOptions): LogFetch {
   return new Fetch(options);
 }
 
+interface RawChunk {
+  readonly bytes: Buffer;
+  filled: number;
+  readonly onComplete: () => void;
+}
+
 /** The endpoint of a caller that is not an agent. */
 const WILDCARD: LocalEndpoint = { address: '::', port: '' };
 
@@ -114,6 +120,10 @@ class Fetch implements LogFetch {
   readonly #lines: RawReader<typeof MessageType.LogResponse>;
   /** General parser for all other lines, including those that span chunks. */
   readonly #input: MessageReader;
+  /** The raw chunk that is being received. */
+  #raw: RawChunk | undefined;
+  /** `#input` returns a message before its newline has arrived, but raw bytes start after it. */
+  #is_inside_line = false;
   #input_over = false;
   /** `#input` has been notified of the end of the stream. */
   #ended = false;
@@ -142,10 +152,16 @@ class Fetch implements LogFetch {
 
   #onRead(): OnReadOpts {
     const buffers = new ReadBuffer();
+    /** The rest of a raw chunk, which the next read fills in place. */
+    let direct: Buffer | undefined;
     return {
-      buffer: () => buffers.offer(),
+      buffer: () => {
+        const raw = this.#chunks.length === 0 && !this.#is_inside_line ? this.#raw : undefined;
+        direct = raw?.bytes.subarray(raw.filled);
+        return direct ?? buffers.offer();
+      },
       callback: (bytes) => {
-        this.#receiveChunk(buffers.take(bytes));
+        this.#receiveChunk(direct?.subarray(0, bytes) ?? buffers.take(bytes));
         // A socket that was paused before connecting still reads once.
         return !this.#paused;
       },
@@ -194,7 +210,7 @@ class Fetch implements LogFetch {
         ...(snapshots && {
           snapshot: snapshots.only === true ? NEWEST_SNAPSHOT : ANY_SNAPSHOT,
           ...snapshots.partial,
-          ...(snapshots.objects && { objects: snapshots.objects.join(','), sparse: true }),
+          ...(snapshots.objects && { objects: snapshots.objects.join(','), raw: true }),
         }),
         ...tokenOf(credentials),
       };
@@ -227,22 +243,37 @@ class Fetch implements LogFetch {
   #readOn(): boolean {
     const [chunk] = this.#chunks;
     if (chunk === undefined) return this.#readEnd();
-    const line = this.#input.isBetween ? this.#lines.readLine(chunk, this.#at) : undefined;
-    if (line === undefined) this.#putLine(chunk);
+    const raw = this.#is_inside_line ? undefined : this.#raw;
+    const line = !this.#raw && this.#input.isBetween ? this.#lines.readLine(chunk, this.#at) : undefined;
+    if (raw !== undefined) this.#fill(raw, chunk);
+    else if (line === undefined) this.#putLine(chunk);
     else {
       this.#at = line.value.message_end + 1;
+      this.#is_inside_line = false;
       this.#take(line.entry, decreeOf(line.request, line.value));
     }
     if (this.#at === chunk.length) {
       this.#chunks.shift();
       this.#at = 0;
     }
+    if (raw !== undefined && raw.filled === raw.bytes.length) {
+      this.#raw = undefined;
+      raw.onComplete();
+    }
     return true;
+  }
+
+  #fill(raw: RawChunk, chunk: Buffer): void {
+    const is_in_place = chunk.buffer === raw.bytes.buffer;
+    const length = is_in_place ? chunk.length : chunk.copy(raw.bytes, raw.filled, this.#at);
+    raw.filled += length;
+    this.#at += length;
   }
 
   #putLine(chunk: Buffer): void {
     const newline = chunk.indexOf(NEWLINE, this.#at);
     const end = newline < 0 ? chunk.length : newline + 1;
+    this.#is_inside_line = newline < 0;
     this.#input.put(chunk.subarray(this.#at, end));
     this.#at = end;
   }
@@ -278,14 +309,17 @@ class Fetch implements LogFetch {
       this.#end(`the peer sent ${MESSAGE_NAMES[message.type] ?? 'a message'} instead of LogResponse`);
   }
 
-  #takePart({ entry: at, value, file, offset = 0 }: LogResponse, snapshot: string): void {
+  #takePart({ entry: at, value, file, offset = 0, raw_bytes = 0 }: LogResponse, snapshot: string): void {
     const { snapshots } = this.#options;
     const known = SNAPSHOT_FILES.find((name) => name === file);
     if (snapshots === undefined || known === undefined || at < this.#options.first)
       return this.#end(`the peer sent an unexpected snapshot chunk (${snapshot})`);
-    const bytes = Buffer.from(textOf(value), 'base64');
+    if (raw_bytes > MAX_RAW_BYTES) return this.#end(`the peer announced a chunk of ${raw_bytes} bytes`);
+    const bytes = raw_bytes > 0 ? Buffer.allocUnsafeSlow(raw_bytes) : Buffer.from(textOf(value), 'base64');
     if (known === 'app' && bytes.length === 0) this.#next = at;
-    snapshots.onPart({ snapshot, entry: at, file: known, offset, bytes });
+    const onComplete = (): void => snapshots.onPart({ snapshot, entry: at, file: known, offset, bytes });
+    if (raw_bytes > 0) this.#raw = { bytes, filled: 0, onComplete };
+    else onComplete();
   }
 
   #take(at: Entry, decree: Decree): void {

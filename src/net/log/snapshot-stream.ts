@@ -57,6 +57,12 @@ const restFor = async (ms: number): Promise<void> => (ms > 0 ? setTimeout(ms) : 
 /** Converts chunk sizes to entries for the throttle. */
 const BYTES_PER_ENTRY = 256;
 
+/** The cost of a raw byte relative to one in base64. While clients wait, the limits are 100 and 14 MB/s. */
+const RAW_COST = 1 / 7;
+
+/** The longest raw chunk. */
+export const MAX_RAW_BYTES = 16 * 1024 * 1024;
+
 export interface SnapshotStreamOptions {
   readonly snapshot: OpenSnapshot;
   readonly sink: StreamSink;
@@ -64,8 +70,8 @@ export interface SnapshotStreamOptions {
   readonly offset: number;
   /** Whether `snapshot` consists of objects. */
   readonly is_objects?: boolean;
-  /** Whether zeros may be omitted. */
-  readonly is_sparse?: boolean;
+  /** Whether chunks are sent as raw bytes, and without zeros. */
+  readonly is_raw?: boolean;
   readonly pace?: CatchUpThrottle | undefined;
   /** Yields between chunks. The simulator replaces it. */
   readonly rest?: (ms: number) => Promise<void>;
@@ -106,21 +112,24 @@ export class SnapshotStream {
 
   /** Sends one file. An empty chunk marks its end. */
   async #send(file: SnapshotFile, first: number): Promise<void> {
-    const { snapshot, sink, is_sparse = false, pace, rest = restFor } = this.#options;
+    const { snapshot, sink, is_raw = false, pace, rest = restFor } = this.#options;
     const { name, entry } = snapshot;
     for (let offset = first; !this.#stopped;) {
       const bytes = await snapshot.read(file, offset);
       if (!sink.writable) await new Promise<void>((resolve) => sink.onDrain(resolve));
       if (this.#hasStopped()) return;
-      const runs = is_sparse ? changedRuns(bytes, offset) : [[offset, bytes] as const];
+      const runs = is_raw ? changedRuns(bytes, offset) : [[offset, bytes] as const];
       // One byte of a chunk of zeros is sent, so that the reader does not time out.
       for (const [at, run] of runs.length > 0 ? runs : [[offset, bytes.subarray(0, 1)] as const]) {
-        const part = { snapshot: name, file, offset: at, value: run.toString('base64') };
+        const content = is_raw ? { value: '', raw_bytes: run.length } : { value: run.toString('base64') };
+        const part = { snapshot: name, file, offset: at, ...content };
         sink.send({ type: MessageType.LogResponse, request: NO_REQUEST, entry, ...part });
+        if (is_raw && run.length > 0) sink.sendBytes(run);
       }
       if (bytes.length === 0) return;
-      offset += bytes.length + (is_sparse ? (snapshot.skipHole?.() ?? 0) : 0);
-      const read = { entries: bytes.length / BYTES_PER_ENTRY, bytes: bytes.length };
+      offset += bytes.length + (is_raw ? (snapshot.skipHole?.() ?? 0) : 0);
+      const cost = bytes.length * (is_raw ? RAW_COST : 1);
+      const read = { entries: cost / BYTES_PER_ENTRY, bytes: cost };
       const wait_ms = pace?.wait_ms(read, Infinity) ?? 0;
       // Yield to the event loop, so that the transfer does not starve other work.
       await rest(wait_ms);

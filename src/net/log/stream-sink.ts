@@ -3,7 +3,7 @@ import type { Message } from '../../core/types/message.js';
 /** The destination of a stream: a real or simulated connection. */
 export interface StreamSink {
   send(message: Message): void;
-  /** Sends encoded, newline-terminated lines. */
+  /** Sends encoded, newline-terminated lines, or the raw bytes that the last message has announced. */
   sendBytes(lines: Buffer): void;
   /** Whether the output buffer has capacity. The stream pauses while this is false. */
   readonly writable: boolean;
