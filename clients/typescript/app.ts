@@ -57,9 +57,15 @@ export interface TimedOptions extends Omit<AppOptions, 'read' | 'first'> {
   readonly read?: TimedHandler;
 }
 
+/** Returned by a `save` that has captured the state. Later values are handled while it writes the file. */
+export interface BackgroundSave {
+  readonly written: Promise<void>;
+}
+
 /** Writes the complete application state to a snapshot file and restores it from there. */
 export interface AppState {
-  save(path: string): void | Promise<void>;
+  // oxlint-disable-next-line typescript/no-invalid-void-type
+  save(path: string): void | Promise<void> | Promise<BackgroundSave | undefined>;
   /** Called at most once, before any value. The file may come from an earlier version of the application. */
   load(path: string): void | Promise<void>;
 }
@@ -137,7 +143,9 @@ async function serve(node: ServerAddress, application: Application): Promise<voi
       if (line === undefined) break;
       for (const message of readLine(line, socket.destroyed)) {
         const isAboutState = message.save !== '' || message.load !== '';
-        const applied = isAboutState ? saveOrLoad(message, application.state) : apply(message, application);
+        const applied = isAboutState
+          ? saveOrLoad(message, application.state, answers)
+          : apply(message, application);
         if (typeof applied === 'object') answers.flushSoon(); // earlier responses need not wait
         const full = answers.add(typeof applied === 'object' ? await applied : applied);
         if (full !== undefined) await full;
@@ -384,17 +392,30 @@ function answerOf(
   return isThenable(done) ? Promise.resolve(done).then(() => '') : '';
 }
 
-/** Saves or loads a snapshot and returns the line that reports success or the error. */
-async function saveOrLoad({ entry, save, load }: Received, state: AppState | undefined): Promise<string> {
+/**
+ * Saves or loads a snapshot and returns the line that reports success or the error. The line of a background
+ * save is added to `answers` later.
+ */
+async function saveOrLoad(
+  { entry, save, load }: Received,
+  state: AppState | undefined,
+  answers: ResponseBatch,
+): Promise<string | undefined> {
   const done = { type: MessageType.AppResponse, entry, save, load };
-  try {
-    if (state === undefined) throw new Error('the application has no save and load handlers');
-    if (save === '') await state.load(load);
-    else await state.save(save);
-    return encodeLine(done);
-  } catch (error) {
+  const failed = (error: unknown): string => {
     process.stderr.write(`${describe(error)}\n`);
     return encodeLine({ ...done, value: error instanceof Error ? error.message : String(error) });
+  };
+  try {
+    if (state === undefined) throw new Error('the application has no save and load handlers');
+    const result = await (save === '' ? state.load(load) : state.save(save));
+    if (save === '' || !isThenable(result?.written)) return encodeLine(done);
+    void result.written
+      .then(() => encodeLine(done), failed)
+      .then((line) => answers.add(line) ?? answers.flush());
+    return undefined;
+  } catch (error) {
+    return failed(error);
   }
 }
 

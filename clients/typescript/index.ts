@@ -33,6 +33,7 @@ export {
   type AppHandler,
   type AppOptions,
   type AppState,
+  type BackgroundSave,
   type TimedHandler,
   type TimedOptions,
 } from './app.js';

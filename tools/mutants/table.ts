@@ -641,7 +641,7 @@ export const DIRECTORY_MUTANTS = {
   ],
   snapshot_object_overwritten: [
     'D10: a write to the store also changes the snapshot object that shares the file.',
-    ['keep/store/manifest', "content.sharing = 'linked'; return true", 'if (!$on) $&'],
+    ['keep/store/contents', 'content.shared_bytes > (', '!$on && $&'],
   ],
 } satisfies Record<string, Row>;
 

@@ -64,5 +64,8 @@ const handle: AppHandler = (value, { id, entry }) => {
 await runApp(handle, {
   first: replica.first,
   read: (value) => replica.read(value),
-  state: { save: (path) => replica.save(path).catch(fail), load: (path) => replica.load(path).catch(fail) },
+  state: {
+    save: (path) => replica.beginSave(path).catch(fail),
+    load: (path) => replica.load(path).catch(fail),
+  },
 });

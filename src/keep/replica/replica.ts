@@ -13,6 +13,7 @@ import {
 } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import type { BackgroundSave } from 'paxosd/client';
 import { InitialDatabaseWriter, ChangesetError, writeChangeset, type Target } from '../sqlite/changeset.js';
 import {
   respondToEpochCheck,
@@ -162,7 +163,7 @@ export class Replica {
       const [size, checksum] = [sizeOf(replicaPath(this.#replica_dir, number)), checksums?.[number]];
       const known = { checksum: BigInt(`0x${checksum ?? 0}`), is_unverified: checksum === undefined };
       if (size > 0)
-        this.store.contents.adopt(databaseInode(number), { size, ...known, version: 0, sharing: 'private' });
+        this.store.contents.adopt(databaseInode(number), { size, ...known, version: 0, shared_bytes: 0 });
     }
   }
 
@@ -389,15 +390,21 @@ export class Replica {
     yield* this.#spares[id - databaseInode(0)]?.verify() ?? [];
   }
 
-  /** Rejects with a DamagedReplicaError instead of saving damaged databases. The node verifies objects. */
   async save(path: string): Promise<void> {
+    const saving = await this.beginSave(path);
+    await saving?.written;
+  }
+
+  /** Rejects with a DamagedReplicaError instead of saving damaged databases. The node verifies objects. */
+  async beginSave(path: string): Promise<BackgroundSave | undefined> {
     this.finish();
     const epochs = this.#epochs;
     if (epochs.is_directory) return saveManifest(path, this.store, epochs);
     await this.#verifyDatabases();
     const arrived = Array.from(this.#arriving, (one) => one?.arrived ?? null);
     const saved = { epochs, arrived: arrived.length > 0 ? arrived : undefined };
-    return saveSnapshot(path, saved, this.#files(epochs.files));
+    await saveSnapshot(path, saved, this.#files(epochs.files));
+    return undefined;
   }
 
   async #verifyDatabases(): Promise<void> {

@@ -6,7 +6,6 @@ import {
   openSync,
   readdirSync,
   readSync,
-  renameSync,
   rmSync,
 } from 'node:fs';
 import { join } from 'node:path';
@@ -15,8 +14,8 @@ import { hasCode } from '../../common/errors.js';
 import { changedRuns, nextData, nextRead } from '../../common/holes.js';
 import type { Work } from '../common/work.js';
 import { writeAt } from '../sqlite/pages.js';
-import { copyWithHolesSync } from './copy.js';
 import { databaseInode, FIRST_FREE_INODE } from './inode-table.js';
+import { LazyCopy, TruncatedSourceError } from './lazy-copy.js';
 
 /** The local copy of the replicated data differs from what the log produced. */
 export class DamagedReplicaError extends Error {
@@ -31,8 +30,8 @@ export interface Content {
   is_unverified?: boolean;
   /** The log entry of the last write. */
   version: number;
-  /** `linked`: a snapshot shares the file, so a write must copy it first. `rewritten`: that has happened. */
-  sharing: 'private' | 'linked' | 'rewritten';
+  /** How much of the file belongs to snapshots, so that a write there must replace it with a copy. */
+  shared_bytes: number;
 }
 
 /** A verification in progress: the checksum of the blocks before `offset`. Writes keep it current. */
@@ -44,6 +43,8 @@ interface Cursor {
 
 export const PIECE_BYTES = 256 * 1024;
 const MAX_OPEN_FILES = 64;
+/** Each lazy copy holds two descriptors. */
+const MAX_COPIES = 32;
 
 /** Returns the file with an inode's contents. The databases of `--keep FILE` keep the names of 0.3.0. */
 export function contentPath(directory: string, id: number): string {
@@ -64,15 +65,23 @@ export class Contents {
   readonly #descriptors = new Map<number, number>();
   readonly #cursors = new Set<Cursor>();
   readonly #piece = Buffer.allocUnsafeSlow(PIECE_BYTES + 2 * BLOCK_BYTES);
+  readonly #copies = new Map<number, LazyCopy>();
+  #copying: NodeJS.Immediate | undefined;
   /** The log entry that is being applied. */
   entry = 0;
+  /** Whether a snapshot object may be a prefix of its file, so that an append needs no copy. Needs format 5. */
+  may_extend_objects = false;
+  /** Called before a file is replaced or removed. */
+  beforeUnlink: ((id: number) => void) | undefined;
 
   constructor(directory: string) {
     this.#directory = directory;
     mkdirSync(join(directory, 'store'), { recursive: true, mode: 0o700 });
   }
 
+  /** Completes the file's lazy copy, if it has one. */
   path(id: number): string {
+    while (this.#copies.has(id)) this.#advance(id);
     return contentPath(this.#directory, id);
   }
 
@@ -88,13 +97,19 @@ export class Contents {
     return this.#contents.get(id)?.size ?? 0;
   }
 
-  /** Registers a file that is already at `path(id)`. */
-  adopt(id: number, content: Content): void {
+  /** Registers a file that is already at `path(id)`, and has `file_bytes`. */
+  adopt(id: number, content: Content, file_bytes = content.size): void {
     this.#contents.set(id, content);
+    if (file_bytes > content.size) this.unshare(id);
   }
 
   /** Returns a descriptor, creating the file if necessary. Only those of databases stay open indefinitely. */
   descriptor(id: number): number {
+    this.path(id);
+    return this.#descriptor(id);
+  }
+
+  #descriptor(id: number): number {
     const fd = this.#descriptors.get(id) ?? this.#open(id);
     this.#descriptors.delete(id);
     this.#descriptors.set(id, fd);
@@ -104,12 +119,12 @@ export class Contents {
   }
 
   #open(id: number): number {
-    const path = this.path(id);
+    const path = contentPath(this.#directory, id);
     if (!this.#contents.has(id)) {
       // A file from an earlier run may be linked to a snapshot.
       rmSync(path, { force: true });
       const fd = openSync(path, 'wx+', 0o600);
-      this.#contents.set(id, { size: 0, checksum: 0n, version: this.entry, sharing: 'private' });
+      this.#contents.set(id, { size: 0, checksum: 0n, version: this.entry, shared_bytes: 0 });
       return fd;
     }
     try {
@@ -126,26 +141,35 @@ export class Contents {
   }
 
   damaged(id: number, reason: string): DamagedReplicaError {
-    return new DamagedReplicaError(`the replica file ${this.path(id)} is damaged: ${reason}`);
+    return new DamagedReplicaError(
+      `the replica file ${contentPath(this.#directory, id)} is damaged: ${reason}`,
+    );
   }
 
   /** Fills `buffer` from `offset`, with zeros beyond the end of the file, and returns it. */
   read(id: number, buffer: Buffer, offset: number): Buffer {
     const length = Math.max(0, Math.min(buffer.length, this.sizeOf(id) - offset));
+    this.#fill(id, offset, offset + length);
     try {
-      if (length > 0 && readSync(this.descriptor(id), buffer, 0, length, offset) < length)
+      if (length > 0 && readSync(this.#descriptor(id), buffer, 0, length, offset) < length)
         throw this.damaged(id, 'it is truncated');
     } catch (error) {
-      throw hasCode(error, 'EIO') ? this.damaged(id, 'it is unreadable') : error;
+      throw this.#readError(id, error);
     }
     return buffer.fill(0, length);
+  }
+
+  #readError(id: number, error: unknown): unknown {
+    if (error instanceof TruncatedSourceError) return this.damaged(id, 'it is truncated');
+    if (hasCode(error, 'ENOENT')) return this.damaged(id, 'it is missing');
+    return hasCode(error, 'EIO') ? this.damaged(id, 'it is unreadable') : error;
   }
 
   /** Returns the first offset from `offset` on that may hold bytes other than zeros, or Infinity. */
   nextData(id: number, offset: number): number {
     if (offset >= this.sizeOf(id)) return Infinity;
-    const fd = this.descriptor(id);
-    const next = nextData(fd, offset);
+    const fd = this.#descriptor(id);
+    const next = Math.min(nextData(fd, offset), this.#copies.get(id)?.nextData(offset) ?? Infinity);
     // A missing end must not pass for a hole.
     if (next === Infinity && fstatSync(fd).size < this.sizeOf(id)) throw this.damaged(id, 'it is truncated');
     return next;
@@ -159,16 +183,20 @@ export class Contents {
   write(id: number, offset: number, bytes: Buffer): void {
     for (let done = 0; done < bytes.length; done += PIECE_BYTES) {
       const [at, piece] = [offset + done, bytes.subarray(done, done + PIECE_BYTES)];
-      const content = this.#writable(id);
       const start = at - (at % BLOCK_BYTES);
       const length = Math.ceil((at + piece.length - start) / BLOCK_BYTES) * BLOCK_BYTES;
       const blocks = this.read(id, this.#piece.subarray(0, length), start);
+      // An append may repeat the last bytes of the file, because the capture compares words.
+      const shared = piece.subarray(0, Math.max(0, (this.get(id)?.shared_bytes ?? 0) - at));
+      const is_repeated = shared.equals(blocks.subarray(at - start, at - start + shared.length));
+      const content = this.#writable(id, is_repeated ? at + shared.length : at);
+      this.#fill(id, at, at + piece.length);
       if (start < content.size) this.#toggle(id, content, blocks, start);
       const runs = changedRuns(piece, at, blocks.subarray(at - start));
       piece.copy(blocks, at - start);
       this.#toggle(id, content, blocks, start);
       for (const [from, run] of runs) {
-        writeAt(this.descriptor(id), from, run);
+        writeAt(this.#descriptor(id), from, run);
         content.size = Math.max(content.size, from + run.length);
       }
       if (content.size < at + piece.length) this.truncate(id, at + piece.length);
@@ -177,7 +205,8 @@ export class Contents {
 
   truncate(id: number, size: number): void {
     if (size === this.sizeOf(id)) return;
-    const content = this.#writable(id);
+    this.#descriptor(id);
+    const content = this.#contents.get(id) as Content;
     if (size === 0) {
       content.checksum = 0n;
       for (const cursor of this.#cursors) if (cursor.id === id) cursor.checksum = 0n;
@@ -189,7 +218,10 @@ export class Contents {
       if (at === start) this.#toggle(id, content, blocks.subarray(0, size - start), at);
       at = this.nextRead(id, blocks, at);
     }
-    ftruncateSync(this.descriptor(id), size);
+    const kept_bytes = Math.min(size, content.size);
+    this.#writable(id, kept_bytes, kept_bytes);
+    this.#copies.get(id)?.limit(size);
+    ftruncateSync(this.#descriptor(id), size);
     content.size = size;
   }
 
@@ -201,27 +233,83 @@ export class Contents {
         cursor.checksum ^= checksumOfBlocks(blocks.subarray(0, cursor.offset - offset), offset);
   }
 
-  #writable(id: number): Content {
-    this.descriptor(id);
+  /** Prepares a change from `offset` on, which needs the first `kept_bytes` of the file. */
+  #writable(id: number, offset: number, kept_bytes = this.sizeOf(id)): Content {
+    this.#descriptor(id);
     const content = this.#contents.get(id) as Content;
-    if (content.sharing === 'linked') {
-      const path = this.path(id);
-      this.#close(id);
-      copyWithHolesSync(path, `${path}.new`);
-      renameSync(`${path}.new`, path);
-      content.sharing = 'rewritten';
-    }
+    if (content.shared_bytes > (this.may_extend_objects ? offset : 0)) this.unshare(id, kept_bytes);
     content.version = this.entry;
     return content;
   }
 
+  /** Replaces a file with a lazy copy of its first `kept_bytes`. */
+  unshare(id: number, kept_bytes = this.sizeOf(id)): void {
+    const content = this.#contents.get(id) as Content;
+    this.beforeUnlink?.(id);
+    const [oldest] = this.#copies.keys();
+    if (oldest !== undefined && this.#copies.size >= MAX_COPIES) this.path(oldest);
+    this.#close(id);
+    try {
+      const copy = LazyCopy.start(this.path(id), kept_bytes);
+      content.shared_bytes = 0;
+      if (copy === undefined) return;
+      this.#copies.set(id, copy);
+    } catch (error) {
+      throw this.#readError(id, error);
+    }
+    this.#advance(id);
+    this.#copyInBackground();
+  }
+
+  #fill(id: number, start: number, end: number): void {
+    try {
+      this.#copies.get(id)?.fill(start, end);
+    } catch (error) {
+      throw this.#readError(id, error);
+    }
+  }
+
+  #advance(id: number): void {
+    try {
+      if (this.#copies.get(id)?.advance() === true) this.#endCopy(id);
+    } catch (error) {
+      throw this.#readError(id, error);
+    }
+  }
+
+  #endCopy(id: number): void {
+    this.#copies.get(id)?.close();
+    this.#copies.delete(id);
+  }
+
+  #copyInBackground(): void {
+    const [id] = this.#copies.keys();
+    if (id === undefined) return;
+    this.#copying ??= setImmediate(() => {
+      this.#copying = undefined;
+      try {
+        this.#advance(id);
+        this.#copyInBackground();
+      } catch {
+        // The next scrub or snapshot repeats the step, and reports the error.
+      }
+    });
+  }
+
+  *finishCopies(): Work {
+    for (const id of this.#copies.keys()) for (; this.#copies.has(id); yield) this.#advance(id);
+  }
+
   remove(id: number): void {
+    this.beforeUnlink?.(id);
+    this.#endCopy(id);
     this.#close(id);
     if (this.#contents.delete(id)) rmSync(this.path(id), { force: true });
   }
 
   /** Forgets all contents. The files remain until `sweep`, so that a snapshot can reuse them. */
   forget(): void {
+    for (const id of this.#copies.keys()) this.#endCopy(id);
     for (const id of this.#descriptors.keys()) this.#close(id);
     this.#contents.clear();
   }
@@ -254,7 +342,7 @@ export class Contents {
     }
     if (content.is_unverified === true)
       Object.assign(content, { checksum: cursor.checksum, is_unverified: false });
-    const { size, nlink } = fstatSync(this.descriptor(id));
+    const { size, nlink } = fstatSync(this.#descriptor(id));
     if (nlink === 0) throw this.damaged(id, 'it was deleted or replaced');
     if (size !== content.size) throw this.damaged(id, `it has ${size} bytes instead of ${content.size}`);
     if (cursor.checksum !== content.checksum) throw this.damaged(id, 'its checksum is wrong');

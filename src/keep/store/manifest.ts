@@ -4,22 +4,32 @@ import {
   existsSync,
   linkSync,
   openSync,
+  readdirSync,
   readSync,
+  rmdirSync,
   rmSync,
   statSync,
+  unlinkSync,
 } from 'node:fs';
-import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
-import { OBJECT_LIST_MAGIC, objectName, objectsDirectory, parseObjectName } from '../../snapshots/objects.js';
+import type { BackgroundSave } from 'paxosd/client';
+import {
+  OBJECT_LIST_MAGIC,
+  objectName,
+  objectsDirectory,
+  parseObjectName,
+  type SnapshotObject,
+} from '../../snapshots/objects.js';
 import { linesOf, piecesOf } from '../common/lines.js';
 import { loadEpochs, saveEpochs, type Epochs } from '../common/log-entries.js';
-import { runSliced } from '../common/work.js';
-import { DamagedReplicaError, type Content } from './contents.js';
-import { copyWithHoles } from './copy.js';
+import { runSliced, type Work } from '../common/work.js';
+import { DamagedReplicaError } from './contents.js';
+import { copyWithHoles, copyWithHolesSync } from './copy.js';
 import { flushFile, flushFiles } from './flush.js';
 import { FIRST_FREE_INODE } from './inode-table.js';
-import { decodeRecords, encodeRecords, type ChangeRecord } from './records.js';
+import { decodeRecords, encodeRecords, type Attributes, type ChangeRecord } from './records.js';
 import type { Store } from './store.js';
 
 /**
@@ -42,78 +52,136 @@ export function isManifest(path: string): boolean {
   }
 }
 
-/** The store must not change until this resolves. */
-export async function saveManifest(path: string, store: Store, epochs: Epochs): Promise<void> {
+/** The store at one log entry. */
+interface Frozen {
+  readonly objects: SnapshotObject[];
+  readonly header: readonly string[];
+  readonly ignore: readonly string[];
+  readonly inodes: readonly (readonly [id: number, Attributes, entries: [string, number][] | undefined])[];
+}
+
+/**
+ * The store must not change until this resolves. The snapshot is complete when `written` resolves, and the store
+ * may change meanwhile, so that responses wait for no flush.
+ */
+export async function saveManifest(path: string, store: Store, epochs: Epochs): Promise<BackgroundSave> {
+  const { contents, table } = store;
   const directory = objectsDirectory(path);
-  await mkdir(directory, { recursive: true, mode: 0o700 });
-  // Every replica must save the same bytes for the same state, because backup verification compares them.
-  const ids = Array.from(store.contents.all(), ([id]) => id)
-    .filter((id) => store.contents.sizeOf(id) > 0)
-    .sort((a, b) => a - b);
-  const added: number[] = [];
-  for (const [i, id] of ids.entries()) {
-    if (i % FILES_PER_TURN === 0) await turn();
-    if (store.contents.get(id)?.is_unverified === true) await runSliced(store.contents.verify(id));
-    if (!existsSync(`${directory}/${objectOf(store, id)}`)) added.push(id);
+  const work = join(dirname(store.spool_path), 'saving');
+  await rm(work, { recursive: true, force: true });
+  for (const one of [directory, work]) await mkdir(one, { recursive: true, mode: 0o700 });
+  await runSliced(contents.finishCopies());
+  if (existsSync(store.spool_path)) await copyFile(store.spool_path, `${work}/spool`);
+  const objects: SnapshotObject[] = [];
+  for (const [id, content] of contents.all()) {
+    if (content.is_unverified === true) await runSliced(contents.verify(id));
+    const { version, size, checksum } = content;
+    if (size === 0) continue;
+    objects.push({ id, version, size, checksum });
+    if (isShareable(id, store.has_tree)) content.shared_bytes = Math.max(content.shared_bytes, size);
+    else await copyWithHoles(contents.path(id), `${work}/${id}`);
   }
-  await addObjects(store, added, directory);
-  await flushFile(directory);
-  await writeFile(path, piecesOf(manifestLines(ids, store, epochs)), { mode: 0o600 });
-}
-
-function objectOf({ contents }: Store, id: number): string {
-  const { version, size, checksum } = contents.get(id) as Content;
-  return objectName({ id, version, size, checksum });
-}
-
-/** An object gets its name only when it is durable, because an existing object is never written again. */
-async function addObjects(store: Store, added: readonly number[], directory: string): Promise<void> {
-  const { contents } = store;
-  // A file that keeps changing is copied now, because copying it at its next write would block the replica.
-  const isLinkable = (id: number): boolean => contents.get(id)?.sharing !== 'rewritten';
-  await flushFiles(dirname(store.spool_path), added.filter(isLinkable), (id) => contents.path(id));
-  for (const [i, id] of added.entries()) {
-    const [from, to] = [contents.path(id), `${directory}/${objectOf(store, id)}`];
-    const content = contents.get(id) as Content;
-    if (i % FILES_PER_TURN === 0) await turn();
-    if (isLinkable(id) && share(id, content, from, to)) continue;
-    const temporary = `${to}.new`;
-    try {
-      await copyWithHoles(from, temporary);
-      await flushFile(temporary);
-      await rename(temporary, to);
-    } finally {
-      await rm(temporary, { force: true });
+  const frozen: Frozen = {
+    objects,
+    header: ['', saveEpochs(epochs), String(table.next_id)],
+    ignore: store.ignore,
+    inodes: Array.from(table.all(), ([id, inode]) => [id, inode, inode.entries && [...inode.entries]]),
+  };
+  const write = async (): Promise<void> => {
+    const added = await linkObjects(store, objects, directory, work);
+    // An object gets its name only when it is durable, because an existing object is never written again.
+    await flushFiles(work, added, ({ id }) => `${work}/${id}`);
+    for (const [i, object] of added.entries()) {
+      if (i % FILES_PER_TURN === 0) await turn();
+      const [from, to] = [`${work}/${object.id}`, `${directory}/${objectName(object)}`];
+      if (!tryLink(from, to)) await copyObject(from, to, object.size);
     }
+    await flushFile(directory);
+    await writeFile(path, piecesOf(manifestLines(frozen, `${work}/spool`)), { mode: 0o600 });
+  };
+  return { written: write().finally(() => runSliced(removeWork(work))) };
+}
+
+/** Until a directory is committed, the descriptors of the databases of `--keep FILE` must stay valid. */
+function isShareable(id: number, has_tree: boolean): boolean {
+  return has_tree || id >= FIRST_FREE_INODE;
+}
+
+/**
+ * Links the files of the objects that `directory` lacks into `work`, and returns these objects. A file that the
+ * store is about to replace or remove is linked out of turn.
+ */
+async function linkObjects(
+  { contents, has_tree }: Store,
+  objects: readonly SnapshotObject[],
+  directory: string,
+  work: string,
+): Promise<SnapshotObject[]> {
+  const pending = new Map(objects.map((object) => [object.id, object]));
+  const added: SnapshotObject[] = [];
+  const link = (id: number): void => {
+    const object = pending.get(id);
+    pending.delete(id);
+    if (object === undefined || existsSync(`${directory}/${objectName(object)}`)) return;
+    const [from, to] = [contents.path(id), `${work}/${id}`];
+    if (isShareable(id, has_tree) && !tryLink(from, to)) copyWithHolesSync(from, to);
+    added.push(object);
+  };
+  contents.beforeUnlink = link;
+  try {
+    for (const [i, { id }] of objects.entries()) {
+      if (i % FILES_PER_TURN === 0) await turn();
+      link(id);
+    }
+    return added;
+  } finally {
+    contents.beforeUnlink = undefined;
   }
 }
 
-/** Makes `to` a hard link to `from`. Returns false if the file must be copied instead. */
-function share(id: number, content: Content, from: string, to: string): boolean {
-  // The descriptors of the databases must stay valid, so their files are never replaced by a copy.
-  if (id < FIRST_FREE_INODE) return false;
+function tryLink(from: string, to: string): boolean {
   try {
     linkSync(from, to);
+    return true;
   } catch {
     return false;
   }
-  content.sharing = 'linked';
-  return true;
 }
 
-function* manifestLines(ids: readonly number[], store: Store, epochs: Epochs): Generator<string> {
+async function copyObject(from: string, to: string, size: number): Promise<void> {
+  const temporary = `${to}.new`;
+  try {
+    await copyWithHoles(from, temporary);
+    await truncate(temporary, size);
+    await flushFile(temporary);
+    await rename(temporary, to);
+  } finally {
+    await rm(temporary, { force: true });
+  }
+}
+
+function* removeWork(work: string): Work {
+  for (const name of readdirSync(work)) {
+    unlinkSync(`${work}/${name}`);
+    yield;
+  }
+  rmdirSync(work);
+}
+
+function* manifestLines(frozen: Frozen, spool_path: string): Generator<string> {
   yield OBJECT_LIST_MAGIC.trimEnd();
-  for (const id of ids) yield objectOf(store, id);
-  yield* ['', saveEpochs(epochs), String(store.table.next_id)];
-  yield* encodeRecords(recordsOf(store));
+  // Every replica must save the same bytes for the same state, because backup verification compares them.
+  for (const object of frozen.objects.sort((a, b) => a.id - b.id)) yield objectName(object);
+  yield* frozen.header;
+  yield* encodeRecords(recordsOf(frozen));
   yield '';
-  yield* linesOf(store.spool_path);
+  yield* linesOf(spool_path);
 }
 
-function* recordsOf({ table, ignore }: Store): Generator<ChangeRecord> {
+function* recordsOf({ inodes, ignore }: Frozen): Generator<ChangeRecord> {
   yield { kind: 'settings', ignore };
-  for (const [id, inode] of table.all()) yield { kind: 'inode', id, ...inode };
-  for (const [parent, { entries }] of table.all())
+  for (const [id, inode] of inodes) yield { kind: 'inode', id, ...inode };
+  for (const [parent, , entries] of inodes)
     for (const [name, id] of entries ?? []) yield { kind: 'name', parent, name, id };
 }
 
@@ -133,6 +201,7 @@ export async function loadManifest(path: string, store: Store): Promise<Epochs> 
     for (let chunk; (chunk = next()) !== '';)
       for (const record of decodeRecords(chunk)) restore(store, record);
     for (const chunk of lines) appendFileSync(store.spool_path, `${chunk}\n`, { mode: 0o600 });
+    for (const [id] of store.contents.all()) if (!isShareable(id, store.has_tree)) store.contents.unshare(id);
     store.contents.sweep();
     store.loaded();
     return epochs;
@@ -150,16 +219,21 @@ function restore(store: Store, record: ChangeRecord): void {
 async function loadObject({ contents }: Store, from: string, name: string): Promise<void> {
   const object = parseObjectName(name);
   const source = object && statSync(from, { bigint: true, throwIfNoEntry: false });
-  if (object === undefined || source?.size !== BigInt(object.size))
+  if (object === undefined || source === undefined || source.size < BigInt(object.size))
     throw new DamagedReplicaError(`the snapshot object ${from} is missing or has the wrong size`);
   const { id, size, checksum, version } = object;
-  const content: Content = { size, checksum, version, sharing: 'private' };
   const to = contents.path(id);
   const present = statSync(to, { bigint: true, throwIfNoEntry: false });
-  if (present?.ino === source.ino && present.dev === source.dev) content.sharing = 'linked';
-  else {
+  let is_linked = present?.ino === source.ino && present.dev === source.dev;
+  if (!is_linked) {
     if (present !== undefined) rmSync(to);
-    if (!share(id, content, from, to)) await copyWithHoles(from, to);
+    is_linked = tryLink(from, to);
+    if (!is_linked) await copyWithHoles(from, to);
   }
-  contents.adopt(id, content);
+  // The file may belong to a backup, so it is not extended either.
+  contents.adopt(
+    id,
+    { size, checksum, version, shared_bytes: is_linked ? Infinity : 0 },
+    Number(source.size),
+  );
 }

@@ -3,10 +3,16 @@ import fc from 'fast-check';
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate as turn } from 'node:timers/promises';
+import { disk } from '../../../src/journal/storage.js';
+import { NO_EPOCH } from '../../../src/keep/common/log-entries.js';
 import { runSliced } from '../../../src/keep/common/work.js';
 import { Contents } from '../../../src/keep/store/contents.js';
+import { loadManifest, saveManifest } from '../../../src/keep/store/manifest.js';
 import { decodeRecords, encodeRecords, type ChangeRecord } from '../../../src/keep/store/records.js';
-import { parseObjectName } from '../../../src/snapshots/objects.js';
+import { Store } from '../../../src/keep/store/store.js';
+import { ObjectDirectory } from '../../../src/snapshots/object-directory.js';
+import { parseObjectName, parseObjectNames } from '../../../src/snapshots/objects.js';
 import { describeTree, itDetecting, Pair, usePair } from './support.js';
 import { loadMutantTests } from '../../support/mutants.js';
 import { checksumOfFile } from '../../support/file-checksum.js';
@@ -167,6 +173,84 @@ describe('keep, directory: the store', function () {
     });
     await fc.assert(property, { numRuns: 40 });
   });
+
+  it('saves the state at its start, and stays correct, through any changes during and after a snapshot', async () => {
+    const change = fc.record({
+      id: fc.constantFrom(20, 21),
+      kind: fc.constantFrom('write', 'zeros', 'append', 'truncate', 'remove', 'turn', 'save', 'load'),
+      offset: fc.nat(1_500_000),
+      length: fc.integer({ min: 1, max: 300_000 }),
+    });
+    const { top } = newPair();
+    const changes = fc.array(change, { minLength: 10, maxLength: 25 });
+    const property = fc.asyncProperty(fc.boolean(), changes, async (may_extend_objects, steps) => {
+      const directory = fs.mkdtempSync(join(top, 'run-'));
+      const store = new Store(join(directory, 'kept'));
+      const contents = Object.assign(store.contents, { may_extend_objects });
+      let files = new Map<number, Buffer>();
+      const saved: { path: string; files: typeof files; written: Promise<void> }[] = [];
+      const write = (id: number, offset: number, bytes: Buffer): void => {
+        const before = files.get(id) ?? Buffer.alloc(0);
+        const after = Buffer.concat([before], Math.max(before.length, offset + bytes.length));
+        bytes.copy(after, offset);
+        files.set(id, after);
+        contents.write(id, offset, bytes);
+      };
+      const load = async ({ path, files: then, written }: (typeof saved)[number]): Promise<void> => {
+        await written;
+        store.reset();
+        await loadManifest(path, store);
+        files = new Map(then);
+      };
+      const check = async (): Promise<void> => {
+        for (const [id, bytes] of files) {
+          expect(contents.read(id, Buffer.alloc(contents.sizeOf(id)), 0).equals(bytes)).to.equal(true);
+          await runSliced(contents.verify(id));
+        }
+      };
+      for (const id of [20, 21]) write(id, 0, randomBytes(1_200_001));
+      for (const { id, kind, offset, length } of [{ ...steps[0]!, kind: 'save' }, ...steps]) {
+        const before = files.get(id) ?? Buffer.alloc(0);
+        const last = before.subarray(-3);
+        contents.entry++;
+        if (kind === 'write') write(id, offset, randomBytes(length));
+        if (kind === 'zeros') write(id, offset, Buffer.alloc(length));
+        if (kind === 'append')
+          write(id, before.length - last.length, Buffer.concat([last, randomBytes(length)]));
+        if (kind === 'truncate') files.set(id, Buffer.concat([before, Buffer.alloc(offset)], offset));
+        if (kind === 'truncate') contents.truncate(id, offset);
+        if (kind === 'remove' && files.delete(id)) contents.remove(id);
+        if (kind === 'turn') await turn();
+        if (kind === 'load') await load(saved.at(-1)!);
+        if (kind !== 'save') continue;
+        await saved.at(-1)?.written;
+        const path = join(directory, `${saved.length}.app`);
+        saved.push({ path, files: new Map(files), ...(await saveManifest(path, store, NO_EPOCH)) });
+      }
+      await check();
+      for (const snapshot of saved.toReversed()) await load(snapshot).then(check);
+      store.reset();
+      fs.rmSync(directory, { recursive: true });
+    });
+    await fc.assert(property, { numRuns: 20, seed: 1 });
+  });
+
+  for (const may_extend_objects of [true, false])
+    it(`${may_extend_objects ? 'shares' : 'does not share'} an appended file with its snapshot object ${may_extend_objects ? 'in' : 'before'} format 5`, async () => {
+      const { top } = newPair();
+      const store = new Store(join(top, 'other'));
+      const contents = Object.assign(store.contents, { may_extend_objects });
+      contents.write(20, 0, Buffer.from('first'));
+      const { written } = await saveManifest(join(top, '0.app'), store, NO_EPOCH);
+      contents.write(20, 4, Buffer.from('t, second'));
+      await written;
+      const [object = ''] = fs.readdirSync(join(top, 'objects'));
+      const expected = may_extend_objects ? 'first, second' : 'first';
+      expect(fs.readFileSync(join(top, 'objects', object), 'utf8')).to.equal(expected);
+      const reader = new ObjectDirectory(disk, join(top, 'objects')).reader(parseObjectNames([object]));
+      expect(String(await reader.read())).to.equal('first');
+      store.reset();
+    });
 
   itDetecting(
     'saves only changed files, and never changes a saved one',

@@ -1,0 +1,97 @@
+import {
+  closeSync,
+  constants,
+  copyFileSync,
+  ftruncateSync,
+  openSync,
+  readSync,
+  renameSync,
+  rmSync,
+  truncateSync,
+} from 'node:fs';
+import { changedRuns, nextData } from '../../common/holes.js';
+import { writeAt } from '../sqlite/pages.js';
+
+const PIECE_BYTES = 256 * 1024;
+const piece = Buffer.allocUnsafeSlow(PIECE_BYTES);
+
+/** The original is shorter than the bytes to copy. */
+export class TruncatedSourceError extends Error {}
+
+/**
+ * Replaces a file with a copy of its first bytes, which is filled piece by piece. The caller calls `fill` before
+ * it accesses a range, so that the time of a write does not depend on the size of the file. Holes are preserved.
+ */
+export class LazyCopy {
+  readonly #source: number;
+  readonly #target: number;
+  /** Everything before `#next` and from `#end` on needs no copying, nor do the pieces in `#copied`. */
+  #next = 0;
+  #end: number;
+  readonly #copied = new Set<number>();
+
+  private constructor(path: string, size: number) {
+    this.#source = openSync(path, 'r');
+    rmSync(path);
+    this.#target = openSync(path, 'wx', 0o600);
+    ftruncateSync(this.#target, size);
+    this.#end = size;
+  }
+
+  /** Returns undefined if a reflink has completed the copy. */
+  static start(path: string, size: number): LazyCopy | undefined {
+    if (size <= PIECE_BYTES) return new LazyCopy(path, size);
+    try {
+      copyFileSync(path, `${path}.new`, constants.COPYFILE_FICLONE_FORCE);
+    } catch {
+      return new LazyCopy(path, size);
+    }
+    truncateSync(`${path}.new`, size);
+    renameSync(`${path}.new`, path);
+    return undefined;
+  }
+
+  fill(start: number, end: number): void {
+    for (
+      let at = Math.max(this.#next, floorToPiece(start));
+      at < Math.min(end, this.#end);
+      at += PIECE_BYTES
+    ) {
+      if (this.#copied.has(at)) continue;
+      const bytes = piece.subarray(0, Math.min(PIECE_BYTES, this.#end - at));
+      if (readSync(this.#source, bytes, 0, bytes.length, at) < bytes.length) throw new TruncatedSourceError();
+      for (const run of changedRuns(bytes, at)) writeAt(this.#target, ...run);
+      this.#copied.add(at);
+    }
+  }
+
+  /** Copies the next piece. Returns whether the copy is complete. */
+  advance(): boolean {
+    this.fill(this.#next, this.#next + PIECE_BYTES);
+    this.#copied.delete(this.#next);
+    this.#next += PIECE_BYTES;
+    if (this.#next >= this.#end) return true;
+    // The last piece is always read, so that a missing end does not pass for a hole.
+    this.#next = floorToPiece(Math.min(nextData(this.#source, this.#next), this.#end - 1));
+    return false;
+  }
+
+  /** Returns the first offset from `offset` on at which the copy may still receive data, or Infinity. */
+  nextData(offset: number): number {
+    return offset < this.#end ? nextData(this.#source, offset) : Infinity;
+  }
+
+  /** The caller truncates the copy to `size`. */
+  limit(size: number): void {
+    this.#end = Math.min(this.#end, size);
+  }
+
+  close(): void {
+    closeSync(this.#source);
+    closeSync(this.#target);
+  }
+}
+
+function floorToPiece(offset: number): number {
+  return offset - (offset % PIECE_BYTES);
+}
