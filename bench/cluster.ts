@@ -158,6 +158,6 @@ export function appPid({ app }: AgentStatus): number {
 }
 
 /** Node.js flags for a CPU profile that attributes functions to their unbundled files. */
-function profilingInto(directory: string): string[] {
+export function profilingInto(directory: string): string[] {
   return ['--conditions=modules', '--cpu-prof', `--cpu-prof-dir=${directory}`];
 }

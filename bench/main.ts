@@ -12,6 +12,7 @@ interface Flags {
   readonly quick?: true;
   readonly full?: true;
   readonly rounds?: number;
+  readonly gb?: readonly number[];
   readonly peer: readonly PeerName[];
   readonly profile?: true;
   readonly dataDir: string;
@@ -41,12 +42,19 @@ function roundsOf(text: string): number {
   throw new InvalidArgumentError('Expected a positive integer.');
 }
 
+function sizesOf(text: string): number[] {
+  const sizes = text.split(',').map(Number);
+  if (sizes.every((size) => size > 0 && Number.isFinite(size))) return sizes;
+  throw new InvalidArgumentError('Expected positive numbers, separated by commas.');
+}
+
 const program = new Command('bench')
   .description('Benchmark a local cluster of real nodes, and write results.md.')
   .option('--only <names>', 'measurements, separated by commas', (text) => text.split(','), [])
   .addOption(new Option('--quick', 'a few seconds per measurement').conflicts('full'))
   .option('--full', 'more and longer rounds, 50 failovers')
   .option('--rounds <number>', 'rounds per measurement, overriding --quick and --full', roundsOf)
+  .option('--gb <sizes>', 'sizes for large-directory, separated by commas', sizesOf)
   .option(
     '--peer <names>',
     `other systems to compare with, separated by commas: ${PEER_NAMES.join(', ')}`,
@@ -72,10 +80,11 @@ for (const [signal, number] of [
 const flags = program.parse().opts<Flags>();
 
 const scale = flags.quick ? QUICK : flags.full ? FULL : USUAL;
+const directory = { ...scale.directory, large_gb: flags.gb ?? scale.directory.large_gb };
 
 try {
   const path = await runBench({
-    scale: { ...scale, rounds: flags.rounds ?? scale.rounds },
+    scale: { ...scale, directory, rounds: flags.rounds ?? scale.rounds },
     only: flags.only,
     peers: flags.peer,
     profile: flags.profile === true,

@@ -8,6 +8,7 @@ import { EchoProcess } from './echo-process.js';
 import { baselineOfOneRequest_us, measureBaseline, middleBaseline, type Baseline } from './baseline.js';
 import { Generator } from './generator.js';
 import { machineTable } from './machine.js';
+import { bulk } from './measures/bulk.js';
 import { catchUp } from './measures/catch-up.js';
 import { core } from './measures/core.js';
 import { failover } from './measures/failover.js';
@@ -16,6 +17,7 @@ import { backup } from './measures/backup.js';
 import { keptDirectory } from './measures/kept-directory.js';
 import { keptLarge } from './measures/kept-large.js';
 import { kept, keptDistance, keptHttp } from './measures/kept.js';
+import { largeDirectory } from './measures/large-directory.js';
 import { peersMeasure } from './measures/peers.js';
 import { POSTGRES_MEASURES } from './measures/postgres.js';
 import { witness } from './measures/witness.js';
@@ -39,6 +41,8 @@ const OTHERS: readonly Measure[] = [
   backupMemory,
   witness,
   keptDirectory,
+  bulk,
+  largeDirectory,
   core,
 ];
 

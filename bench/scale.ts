@@ -24,6 +24,8 @@ export interface Scale {
     readonly files: readonly number[];
     readonly mb: readonly number[];
     readonly upload_mb: number;
+    /** The sizes in the `large-directory` measurement. */
+    readonly large_gb: readonly number[];
   };
 }
 
@@ -40,7 +42,7 @@ export const TINY: Scale = {
   missed: 200,
   core_requests: 500,
   transaction_mb: 3,
-  directory: { files: [10, 100], mb: [1, 3], upload_mb: 3 },
+  directory: { files: [10, 100], mb: [1, 3], upload_mb: 3, large_gb: [0.002] },
 };
 
 /** A few seconds per measurement. */
@@ -56,7 +58,7 @@ export const QUICK: Scale = {
   missed: 10_000,
   core_requests: 50_000,
   transaction_mb: 50,
-  directory: { files: [100, 10_000], mb: [10, 100], upload_mb: 50 },
+  directory: { files: [100, 10_000], mb: [10, 100], upload_mb: 50, large_gb: [0.1] },
 };
 
 export const USUAL: Scale = {
@@ -71,7 +73,7 @@ export const USUAL: Scale = {
   missed: 200_000,
   core_requests: 200_000,
   transaction_mb: 200,
-  directory: { files: [100, 100_000], mb: [100, 1_000], upload_mb: 200 },
+  directory: { files: [100, 100_000], mb: [100, 1_000], upload_mb: 200, large_gb: [0.1, 1] },
 };
 
 export const FULL: Scale = {
@@ -86,5 +88,5 @@ export const FULL: Scale = {
   missed: 1_000_000,
   core_requests: 500_000,
   transaction_mb: 1_000,
-  directory: { files: [100, 100_000], mb: [100, 10_000], upload_mb: 200 },
+  directory: { files: [100, 100_000], mb: [100, 10_000], upload_mb: 200, large_gb: [1, 10] },
 };

@@ -33,7 +33,7 @@ export class ProgramClient {
   }
 
   /** Retries until the program responds on this port. */
-  static open(port: number): Promise<ProgramClient> {
+  static open(port: number, timeout_ms = START_TIMEOUT_MS): Promise<ProgramClient> {
     const attempt = async (): Promise<ProgramClient | undefined> => {
       const socket = connect({ host: LOOPBACK, port, noDelay: true });
       const visitor = new ProgramClient(socket);
@@ -46,7 +46,7 @@ export class ProgramClient {
         return undefined;
       }
     };
-    return until(`the program at port ${port}`, START_TIMEOUT_MS, attempt, RETRY_MS);
+    return until(`the program at port ${port}`, timeout_ms, attempt, RETRY_MS);
   }
 
   /** Resolves with the latency in milliseconds. */

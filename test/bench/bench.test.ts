@@ -175,6 +175,12 @@ describe('bench', function () {
     for (const one of caught_up ?? []) expect(Number(one.replaceAll(',', ''))).to.be.at.least(0);
   });
 
+  itSlow('takes a large file and a directory through every path, and finds them unchanged', async () => {
+    const text = await report({ only: ['bulk', 'large-directory'] });
+    expect(text.match(/^\| (upload|adoption|catch-up|restore) \| [\d,.]*[1-9]/gm), text).to.have.length(4);
+    expect(text.match(/^\| 0\.002 \| [a-z ]+ \| [\d,.]*[1-9]/gm), text).to.have.length(7);
+  });
+
   itSlow('reports the cost of a backup, which uploads nothing while idle', async () => {
     const text = await report({ only: ['backup', 'backup-memory'] });
     expect(text).to.match(/cost, % .*\n.*(\n\| [^|]+(\| -?[\d,.]+ [^|]*){3}\|){2}/);
