@@ -43,6 +43,7 @@ import { Stats } from './stats.js';
 import { StrayDatabases } from './program/stray-database.js';
 import { DirectoryCapture } from './primary/directory-capture.js';
 import { ProgramData, type DataSettings } from './program-data.js';
+import { atEveryTick, atNextTick } from '../common/ticks.js';
 
 /**
  * Polling intervals: the other members, during changes and otherwise; this machine's eligibility.
@@ -67,8 +68,8 @@ const RELAPSE_MS = 600_000;
 function isFrequent(event: ProgramEvent): boolean {
   const { type } = event;
   return type === 'timer'
-    ? event.timer === 'poll'
-    : type === 'output' || type === 'polled' || type === 'answered';
+    ? event.timer === 'poll' || event.timer === 'idle'
+    : type === 'changed' || type === 'output' || type === 'polled' || type === 'answered';
 }
 
 /** One `--front`: the proxy's address, and the program's local port. */
@@ -104,11 +105,11 @@ export class ProgramManager {
   readonly #strays: StrayDatabases;
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
   readonly #proxy: ProgramProxy;
-  readonly #timers = new Map<ProgramTimer, NodeJS.Timeout>();
+  readonly #timers = new Map<ProgramTimer, () => void>();
   readonly #poller = new Poller({
     active_ms: MEMBERS_MS,
     quiet_ms: QUIET_MEMBERS_MS,
-    after: afterTimeout,
+    after: atNextTick,
     poll: () => this.#pollMembers(),
   });
   #peers: ReplicationPeers | undefined;
@@ -128,7 +129,7 @@ export class ProgramManager {
   #replica_version = '';
   #members_text = '';
   #watcher: FSWatcher | undefined;
-  #interval: NodeJS.Timeout | undefined;
+  #stopMachinePolls: (() => void) | undefined;
   #is_stopping = false;
   #is_handed_over = false;
   #is_serving = false;
@@ -160,6 +161,7 @@ export class ProgramManager {
       state: () => this.#state,
       peers: () => this.#peers,
     }));
+    data.control.onChanged = () => this.#dispatch({ type: 'changed' });
     data.control.onBusy = (has_backlog) => {
       if (has_backlog) this.#epoch?.directory?.throttle();
       this.#dispatch({ type: 'timer', timer: 'poll' });
@@ -237,7 +239,7 @@ export class ProgramManager {
     await this.#work;
     this.#watcher = watchReplicaState(replica_dir, () => this.#pollReplica());
     this.#poller.start();
-    this.#interval = setInterval(() => void this.#pollMachine(), MACHINE_MS);
+    this.#stopMachinePolls = atEveryTick(MACHINE_MS, () => void this.#pollMachine());
     this.#client = await LogClient.open(peers, (session) => this.#dispatch({ type: 'session', session }));
   }
 
@@ -252,7 +254,7 @@ export class ProgramManager {
       await this.#proxy.drain(() => this.#moveTo(target ?? { node, session }));
     }
     await this.#proxy.finish(() => this.#has_candidate);
-    for (const timer of [this.#interval, ...this.#timers.values()]) clearTimeout(timer);
+    for (const cancel of [this.#stopMachinePolls, ...this.#timers.values()]) cancel?.();
     this.#poller.stop();
     this.#watcher?.close();
     this.#disconnect();
@@ -337,15 +339,16 @@ export class ProgramManager {
         return this.#disconnect();
       case 'set-timer': {
         const { timer, after_ms } = effect;
-        clearTimeout(this.#timers.get(timer));
+        const after = timer === 'idle' ? atNextTick : afterTimeout;
+        this.#timers.get(timer)?.();
         this.#timers.set(
           timer,
-          setTimeout(() => this.#dispatch({ type: 'timer', timer }), after_ms),
+          after(after_ms, () => this.#dispatch({ type: 'timer', timer })),
         );
         return;
       }
       case 'clear-timer':
-        clearTimeout(this.#timers.get(effect.timer));
+        this.#timers.get(effect.timer)?.();
     }
   }
 
@@ -503,7 +506,8 @@ export class ProgramManager {
     });
     const is_partial = epoch.directory?.is_partial === true;
     this.#withLatest(!is_partial, (is_latest) => {
-      this.#dispatch({ type: 'polled', request_id, parts, is_latest, is_partial });
+      const is_idle = epoch.directory?.is_idle === true;
+      this.#dispatch({ type: 'polled', request_id, parts, is_latest, is_partial, is_idle });
       if (epoch.is_serving !== this.#is_serving) this.#publish();
     });
   }

@@ -5,6 +5,7 @@ import { GROWTH_PER_CUT, type Cut } from '../files/capture.js';
 import type { Program } from '../program/supervisor.js';
 import { PACED_BYTES } from '../proxy/socket-channel.js';
 import type { ControlClient } from '../replica/control.js';
+import { IDLE_CHECK_MS } from './state-machine.js';
 
 /** D15: a blocked cut is reported after the first time, and causes a failover after the second. */
 const BLOCKED_REPORT_MS = 2_000;
@@ -19,8 +20,11 @@ const UNRESPONSIVE_MS = 30_000;
 /** D6: without output, cuts take about a tenth of the time at most, however much they must compare again. */
 const REST_MS_PER_BYTE = 3 / 2 ** 20;
 
-/** Without output or events, a cut is requested this often, for the changes that periodic checks find. */
-const IDLE_CUT_MS = 1_000;
+/**
+ * Without output or events, a cut is requested once a second, for the changes that periodic checks find. It is
+ * the first poll after this time, which allows for late timers.
+ */
+const IDLE_CUT_MS = 1_000 - IDLE_CHECK_MS / 2;
 
 export interface DirectoryCaptureOptions {
   readonly control: Pick<ControlClient, 'request' | 'has_changes'>;
@@ -89,6 +93,11 @@ export class DirectoryCapture {
   /** D6: how much of an upload the program may receive per cut. Growing with the file, it keeps the time linear. */
   get paced_bytes(): number {
     return Math.max(PACED_BYTES, GROWTH_PER_CUT * this.#recompared_bytes);
+  }
+
+  /** Whether the last cut found nothing, so that the replica process reports the next event. */
+  get is_idle(): boolean {
+    return this.#idle_ms > -Infinity && !this.#options.control.has_changes;
   }
 
   /** See `ChangeCapture.poll`. */

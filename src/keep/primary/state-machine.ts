@@ -28,6 +28,8 @@ import {
  *   next `poll`. `blocked` means that the commits cannot be determined yet: the round releases no output and
  *   at most confirms the epoch. `is_latest`: nothing has been committed since the poll. `is_partial`: the
  *   chunks only stage data. They release no output, the program does not start, and the next poll follows at once.
+ *   `is_idle`: the poll found nothing, and the caller dispatches `changed` at the next file system event.
+ * - `changed`: the program's files may have changed.
  * - `answered`, `failed`: the outcome of an `request_id`, `send` or `call`. A failed request may have taken effect,
  *   or may do so later. `is_latest` is as above.
  * - `move`: switch over to `to` with all commits, without waiting for a failover timeout. If `to` is this
@@ -53,7 +55,9 @@ export type ProgramEvent =
       readonly parts: number | 'blocked';
       readonly is_latest: boolean;
       readonly is_partial?: boolean;
+      readonly is_idle?: boolean;
     }
+  | { readonly type: 'changed' }
   | {
       readonly type: 'answered';
       readonly request_id: number;
@@ -110,13 +114,14 @@ export type ProgramEffect =
 
 /**
  * - `poll`: poll for commits that produced no output.
+ * - `idle`: poll and check the epoch. It may expire early, so that the check accompanies a heartbeat.
  * - `retry`: repeat a failed request.
  * - `freeze`: the log has not confirmed the epoch in time.
  * - `failover`: the cluster has had no eligible primary for `FAILOVER_DELAY_MS`.
  * - `steady`: reset the failure count.
  * - `prepare`: try again to obtain the files and the port.
  */
-export type ProgramTimer = 'poll' | 'retry' | 'freeze' | 'failover' | 'steady' | 'prepare';
+export type ProgramTimer = 'poll' | 'idle' | 'retry' | 'freeze' | 'failover' | 'steady' | 'prepare';
 
 export interface Member {
   readonly node: number;
@@ -279,6 +284,9 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
       return;
     case 'polled':
       return onFound(state, out, event);
+    case 'changed':
+      if (primary !== undefined) out.push({ type: 'set-timer', timer: 'poll', after_ms: POLL_INTERVAL_MS });
+      return;
     case 'move':
       if (primary !== undefined) primary.target = event.to;
       return;
@@ -334,7 +342,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
 function endEpoch(state: ProgramState, out: ProgramEffect[]): void {
   state.primary = undefined;
   out.push({ type: 'disconnect' });
-  for (const timer of ['poll', 'retry', 'freeze'] as const) out.push({ type: 'clear-timer', timer });
+  for (const timer of ['poll', 'idle', 'retry', 'freeze'] as const) out.push({ type: 'clear-timer', timer });
   if (state.program === 'none' || state.program === 'dying') return;
   state.program = 'dying';
   out.push({ type: 'kill' });
@@ -493,7 +501,8 @@ function onAccepted(
   primary: PrimaryState,
   is_latest: boolean,
 ): void {
-  out.push({ type: 'set-timer', timer: 'freeze', after_ms: state.freeze_ms });
+  const grace_ms = primary.round?.is_idle === true ? IDLE_GRACE_MS : 0;
+  out.push({ type: 'set-timer', timer: 'freeze', after_ms: state.freeze_ms + grace_ms });
   if (primary.is_frozen) {
     primary.is_frozen = false;
     if (state.program === 'frozen') state.program = 'running';
@@ -518,6 +527,11 @@ function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer)
   switch (timer) {
     case 'poll':
       if (primary !== undefined) primary.is_due = true;
+      return;
+    case 'idle':
+      if (primary === undefined) return;
+      primary.is_due = true;
+      primary.polls = POLLS_PER_EPOCH_CHECK;
       return;
     case 'retry':
       if (primary !== undefined) retry(state, out, primary);
@@ -552,6 +566,8 @@ export interface SyncRound {
   is_blocked: boolean;
   /** Whether the changeset continues in the next round. */
   is_partial: boolean;
+  /** Whether the round covers no output, and `changed` will report the next commit. */
+  is_idle: boolean;
   type: 'poll' | 'check-epoch' | 'send';
   /** The ID of the pending request; undefined between a failure and the retry. */
   request_id: number | undefined;
@@ -569,8 +585,14 @@ export interface SyncRound {
 /** Polling replicates commits that produce no output. */
 const POLL_INTERVAL_MS = 50;
 
-/** An idle primary checks its epoch after this many empty polls. */
+/** A primary checks its epoch after this many empty polls. */
 const POLLS_PER_EPOCH_CHECK = 2;
+
+/** After an idle round, the next poll and epoch check follow within this time, the default heartbeat interval. */
+export const IDLE_CHECK_MS = 200;
+
+/** The check after an idle round starts this much later than others, so it may also complete this much later. */
+export const IDLE_GRACE_MS = IDLE_CHECK_MS - POLLS_PER_EPOCH_CHECK * POLL_INTERVAL_MS;
 
 /** The delay before a failed log request is retried. */
 const RETRY_MS = 50;
@@ -606,6 +628,7 @@ function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState):
     output,
     is_blocked: false,
     is_partial: false,
+    is_idle: false,
     part: 0,
     parts: 0,
     is_last,
@@ -641,6 +664,7 @@ function onPolled(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
   const is_confirmed = ++primary.polls < POLLS_PER_EPOCH_CHECK && primary.stage !== 'confirming';
   if (!is_waiting && (is_confirmed || (round.is_last && !isStaging(polled)))) return endRound(out, primary);
   round.type = 'check-epoch';
+  round.is_idle = polled.is_idle === true && !is_blocked && !is_waiting && primary.stage === 'running';
   const early_check = has_later_bytes ? undefined : round.early_check;
   if (early_check === 'confirmed') return onAcknowledged(state, out, primary, false);
   round.request_id = early_check ?? ++state.last_request_id;
@@ -702,8 +726,10 @@ function onAcknowledged(
 }
 
 function endRound(out: ProgramEffect[], primary: PrimaryState): void {
+  if (primary.round?.is_idle === true)
+    out.push({ type: 'set-timer', timer: 'idle', after_ms: IDLE_CHECK_MS });
+  else out.push({ type: 'set-timer', timer: 'poll', after_ms: POLL_INTERVAL_MS });
   primary.round = undefined;
-  out.push({ type: 'set-timer', timer: 'poll', after_ms: POLL_INTERVAL_MS });
 }
 
 function scheduleRetry(out: ProgramEffect[], primary: PrimaryState): void {

@@ -133,6 +133,7 @@ export class ControlClient {
   #id = 0;
   /** Set by a `changed` notice. */
   has_changes = false;
+  onChanged: () => void = () => undefined;
   onBusy: (has_backlog: boolean) => void = () => undefined;
 
   constructor(directory: string, log: Log) {
@@ -163,7 +164,10 @@ export class ControlClient {
 
   #receive(line: string): void {
     const response = JSON.parse(line) as Response;
-    if (response.type === 'changed') return void (this.has_changes = true);
+    if (response.type === 'changed') {
+      this.has_changes = true;
+      return this.onChanged();
+    }
     if (response.type === 'busy') return this.onBusy(response.has_backlog);
     if (response.type === 'log') return this.#log(response.level, response.code, response.text);
     const pending = this.#pending.get(response.id);

@@ -1,6 +1,7 @@
 import { parseResponse, formatChunk } from '../../../src/keep/common/log-entries.js';
 import {
   FREEZE_MS,
+  IDLE_GRACE_MS,
   newProgramState,
   step,
   type ProgramEffect,
@@ -55,6 +56,9 @@ export class Incarnation {
   /** The latest epoch that the log has reported to this node, and the time of its last confirmation. */
   #reported_epoch = 0;
   #confirmed_at = 0;
+  /** Whether the last poll, and the last confirmed one, found the program idle. */
+  #is_idle = false;
+  #was_idle = false;
 
   constructor(
     private readonly world: World,
@@ -148,9 +152,11 @@ export class Incarnation {
       case 'set-timer': {
         const { timer, after_ms } = effect;
         this.#clear(timer);
+        if (timer === 'idle') counters.add('idle rounds');
+        const wait_ms = timer === 'idle' ? random.between(0, after_ms) : after_ms;
         this.#timers.set(
           timer,
-          this.later(after_ms, () => this.handle({ type: 'timer', timer })),
+          this.later(wait_ms, () => this.handle({ type: 'timer', timer })),
         );
         return;
       }
@@ -228,7 +234,8 @@ export class Incarnation {
   #onOutput(program: Program): void {
     const { random, schedule, checker: checker } = this.world;
     const unconfirmed_ms = schedule.now_ms - this.#confirmed_at;
-    const is_confirmed = this.#is_over || program.is_killed || unconfirmed_ms <= FREEZE_MS;
+    const limit_ms = FREEZE_MS + (this.#was_idle ? IDLE_GRACE_MS : 0);
+    const is_confirmed = this.#is_over || program.is_killed || unconfirmed_ms <= limit_ms;
     checker.expect(
       is_confirmed,
       'freeze',
@@ -274,6 +281,7 @@ export class Incarnation {
   #poll(request_id: number): void {
     const { random } = this.world;
     const { commits } = this.node.machine.file;
+    this.#is_idle = false;
     if (this.state.primary?.stage === 'running' && random.chance(0.05)) {
       this.world.counters.add('polls that were blocked');
       this.later(random.between(0, 20), () =>
@@ -294,10 +302,12 @@ export class Incarnation {
     if (random.chance(0.002)) this.later(random.between(0, 5), () => this.handle({ type: 'restart' }));
     const upto = commits.length;
     this.#polled = upto;
+    this.#is_idle = upto === this.#confirmed && this.#waiting.length === 0;
+    if (this.#is_idle) this.#watch();
     const report = (parts: number): void => {
       const isLatest = (): boolean => this.node.machine.file.commits.length === upto;
       this.later(random.between(0, 0.3), () =>
-        this.handle({ type: 'polled', request_id, parts, is_latest: isLatest() }),
+        this.handle({ type: 'polled', request_id, parts, is_latest: isLatest(), is_idle: this.#is_idle }),
       );
     };
     if (upto === this.#confirmed) return report(0);
@@ -312,13 +322,22 @@ export class Incarnation {
     report(parts.length);
   }
 
+  #watch(): void {
+    const { machine } = this.node;
+    machine.watch = () => {
+      machine.watch = undefined;
+      this.world.counters.add('commits that ended an idle period');
+      this.later(this.world.random.between(0, 1), () => this.handle({ type: 'changed' }));
+    };
+  }
+
   #request(request_id: number, text: string, is_read: boolean): void {
     this.world.log.request(this, text, is_read, (response) => {
       if (this.#is_over) return;
       if (response === undefined) return this.handle({ type: 'failed', request_id });
       const parsed = parseResponse(response);
       if (parsed?.type === 'superseded') this.#reported_epoch = Math.max(this.#reported_epoch, parsed.epoch);
-      else this.#confirmed_at = this.world.schedule.now_ms;
+      else [this.#confirmed_at, this.#was_idle] = [this.world.schedule.now_ms, this.#is_idle];
       const is_latest = this.node.machine.file.commits.length === this.#polled;
       this.handle({ type: 'answered', request_id, answer: response, is_latest });
     });

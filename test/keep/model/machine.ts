@@ -15,6 +15,8 @@ export interface Machine {
   listener: Program | undefined;
   /** The proxy's connection to that port, which is notified of output. */
   proxy: ((program: Program) => void) | undefined;
+  /** Notified once, of the next commit. */
+  watch?: (() => void) | undefined;
 }
 
 /** The state shared by all programs of a run. */
@@ -32,6 +34,9 @@ export interface Environment {
 
 /** The mean time between two actions of a program. */
 const PAUSE_MS = 14;
+
+/** The probability of a pause that is long enough for idle rounds, and its mean length. */
+const IDLE = { chance: 0.01, mean_ms: 400 };
 
 /** An unmodified program. At random times it commits, or writes output that reveals its database. */
 export class Program {
@@ -62,7 +67,7 @@ export class Program {
 
   #resume(): void {
     const { random, schedule } = this.environment;
-    schedule.after(random.interval(PAUSE_MS), () => {
+    schedule.after(random.interval(random.chance(IDLE.chance) ? IDLE.mean_ms : PAUSE_MS), () => {
       if (this.state === 'gone') return;
       if (this.state === 'runs') this.#act();
       this.#resume();
@@ -73,6 +78,7 @@ export class Program {
     const { random } = this.environment;
     const commits = random.chance(0.5) ? random.integer(1, 3) : 0;
     for (let i = 0; i < commits; i++) this.#file.commits.push(this.environment.nextCommit());
+    if (commits > 0) this.machine.watch?.();
     if (commits === 0 || random.chance(0.6)) this.#writeOutput();
   }
 

@@ -36,6 +36,8 @@ const SOMETIMES = [
   'epochs ended with buffered output',
   'programs frozen',
   'polls that were blocked',
+  'idle rounds',
+  'commits that ended an idle period',
   'switchovers completed',
   'restarts within an epoch',
   'programs overlapping an earlier one',
