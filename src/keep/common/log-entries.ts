@@ -1,4 +1,5 @@
 import { MAX_LARGE_VALUE_COST } from '../../core/types/limits.js';
+import { isAttachmentName } from '../../snapshots/attachments.js';
 
 /**
  * The state that results from applying the replication log (docs/design/replication.md). An epoch
@@ -62,7 +63,7 @@ export interface Chunk {
   readonly is_last: boolean;
   /** The index of the database (default: 0). One changeset may span several databases. */
   readonly file?: number;
-  /** Encoded as base64url, so that each character costs one byte in a log value. */
+  /** In base64url, so that each character costs one byte in a log value, or the name of an attachment. */
   readonly content: string;
 }
 
@@ -157,7 +158,7 @@ export function parseChunk(text: string): Chunk | undefined {
   const which = file === undefined ? {} : { file: Number(file) };
   const part = { epoch: Number(epoch), no: Number(no), is_last: word === 'pages', content, ...which };
   const is_exact = Number.isSafeInteger(part.epoch) && Number.isSafeInteger(part.no);
-  return is_exact && !NO_CONTENT.test(content) ? part : undefined;
+  return is_exact && (!NO_CONTENT.test(content) || isAttachmentName(content)) ? part : undefined;
 }
 
 /** Returns undefined if `text` is not a response to a replication entry. */
@@ -220,6 +221,7 @@ function applyPromotion(epochs: Epochs, promotion: Promotion): Applied {
 function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
   const { epoch, no, is_last, content, file = 0 } = part;
   if (file >= (epochs.is_directory ? 1 : epochs.files)) return unchanged(epochs, over(epochs));
+  if (!epochs.is_directory && isAttachmentName(content)) return unchanged(epochs, FOREIGN);
   if (epoch !== epochs.epoch || session !== epochs.session) return unchanged(epochs, over(epochs));
   // A retry of the last accepted chunk, whose response was lost.
   if (no === epochs.no) return unchanged(epochs, counts(epochs));

@@ -5,6 +5,7 @@ import type { Log } from '../../common/logging.js';
 import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
 import { KeepError } from '../common/errors.js';
 import { runSlice, type Work } from '../common/work.js';
+import { encodeAttached } from '../store/attached-chunks.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import { databaseInode, ROOT } from '../store/inode-table.js';
 import {
@@ -43,6 +44,8 @@ export interface CutRequest {
   readonly is_final?: boolean;
   /** The format of the log, which determines the records that all replicas can read. */
   readonly format?: number;
+  /** Enables attachments in format 5. See `TransferWindow`. */
+  readonly window_bytes?: number | undefined;
 }
 
 export interface Cut {
@@ -78,9 +81,10 @@ export interface CaptureOptions {
 
 const MIB = 2 ** 20;
 
-/** The most data per result, and the amount from which the program waits for the log (D6). */
+/** D6: the range of the window. The program waits for the log once twice the window is unsent. */
+export const WINDOW_BYTES = { min: MIB / 2, max: 6 * MIB } as const;
+/** A result has at most this much data, or twice the window. */
 const BATCH_BYTES = 4 * MIB;
-const BACKLOG_BYTES = MIB;
 /** D6: a file that is compared again at each cut may grow by this share between two cuts. */
 export const GROWTH_PER_CUT = 1 / 32;
 /** The backlog is estimated from this many changed files. */
@@ -136,6 +140,8 @@ export class Capture {
   #cut: Progress | undefined;
   /** `paused` of the last request. */
   #paused: readonly number[] | undefined;
+  /** `window_bytes` of the last request, if it allows attachments. */
+  #window_bytes: number | undefined;
   /** What this cut has compared in each file that is still open for writing. */
   readonly #recompared = new Map<Node, number>();
   /** The files that this cut has compared in full, and those of the previous cut. */
@@ -224,6 +230,10 @@ export class Capture {
     return bytes;
   }
 
+  get #backlog_bytes(): number {
+    return 2 * (this.#window_bytes ?? WINDOW_BYTES.min);
+  }
+
   /** D6: whether the files with unread changes have grown by more than the log should get at once. */
   get has_backlog(): boolean {
     const tree = this.#tree;
@@ -233,7 +243,7 @@ export class Capture {
         Number((path === undefined ? undefined : lstat(path))?.size ?? 0) -
           Number.parseInt(node?.stamp ?? '0', 10),
       );
-    const limit = Math.max(BACKLOG_BYTES, 2 * GROWTH_PER_CUT * this.costs.recompared_bytes);
+    const limit = Math.max(this.#backlog_bytes, 2 * GROWTH_PER_CUT * this.costs.recompared_bytes);
     let [bytes, remaining] = [0, MAX_BACKLOG_FILES];
     for (const node of tree.dirty_files) {
       if (remaining-- <= 0) break;
@@ -258,6 +268,7 @@ export class Capture {
   /** Rejects with a KeepError whose `endsEpoch` is true if the directory can no longer be replicated. */
   async cut(request: CutRequest): Promise<Cut> {
     const requested_ms = Date.now();
+    this.#window_bytes = (request.format ?? 0) >= ATTACHMENTS_FORMAT ? request.window_bytes : undefined;
     if (this.#cut === undefined) this.has_only_copies = this.#has_imports = false;
     const cut = await this.#attempt(request);
     if (cut.outcome === 'complete') this.#complete_ms = requested_ms;
@@ -393,7 +404,7 @@ export class Capture {
     end_ms: number,
   ): Promise<boolean | undefined> {
     const { reader } = this.#context;
-    const isFull = (): boolean => this.#patches.bytes >= BATCH_BYTES;
+    const isFull = (): boolean => this.#patches.bytes >= Math.max(BATCH_BYTES, this.#backlog_bytes);
     for (const before = reader.bytes; ;) {
       const result = runSlice(work, isFull);
       if (result.done === true) return result.value;
@@ -434,9 +445,9 @@ export class Capture {
   /** D5: staged data takes effect only with the commit. */
   #partial(): Cut {
     const cut = this.#progress;
-    const is_backlog = this.#patches.bytes >= BACKLOG_BYTES;
+    const is_backlog = this.#patches.bytes >= this.#backlog_bytes;
     if (is_backlog) this.staged_bytes += this.#patches.bytes;
-    const chunks = is_backlog ? [...encodeRecords(this.#takeData())] : [];
+    const chunks = is_backlog ? this.#encode(this.#takeData()) : [];
     cut.has_staged ||= is_backlog;
     const needs_pause =
       cut.has_staged ||
@@ -450,6 +461,12 @@ export class Capture {
       needs_pause,
       reason: `reading the changes to ${abbreviatedPath(path)}`,
     };
+  }
+
+  #encode(records: readonly ChangeRecord[]): string[] {
+    if (this.#window_bytes === undefined) return [...encodeRecords(records)];
+    // The last piece that was read may exceed the backlog, and should not need a chunk of its own.
+    return [...encodeAttached(records, this.#options.store.data_dir, this.#backlog_bytes + MIB / 2)];
   }
 
   /** Replaces the writes to each WAL by a delta. */
@@ -477,7 +494,7 @@ export class Capture {
     for (const node of scanner.unlinked)
       if (tree.relativePath(node) === undefined) tree.forget(node, (gone) => this.#forget(gone));
     const has_staged = this.#cut?.has_staged === true;
-    const needs_pause = has_staged || this.#patches.bytes >= BACKLOG_BYTES;
+    const needs_pause = has_staged || this.#patches.bytes >= this.#backlog_bytes;
     if (this.is_replacing) this.#dropOtherNames();
     const changes = [...this.#records()];
     // A delta is built from the store's bytes, which lack the spooled writes.
@@ -496,7 +513,7 @@ export class Capture {
     [this.#committed, this.#exact] = [this.#exact, new Set()];
     this.#cut = undefined;
     this.staged_bytes = 0;
-    return { outcome: 'complete', chunks: [...encodeRecords(records)], needs_pause };
+    return { outcome: 'complete', chunks: this.#encode(records), needs_pause };
   }
 
   /** Adds the store's names to the changed ones, so that those without a local file are removed. */

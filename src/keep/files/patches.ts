@@ -19,6 +19,8 @@ export class Patches {
   readonly #unsent = new Map<number, Map<number, Patch>>();
   /** The offsets of the blocks that were sent but take effect only with the commit, by inode. */
   readonly #spooled = new Map<number, Set<number>>();
+  /** The unused memory for blocks. */
+  #slab: Buffer = Buffer.alloc(0);
   /** The memory that the unsent blocks occupy. */
   bytes = 0;
   /** Counts the comparisons of a block whose result may differ from the previous one. */
@@ -55,8 +57,17 @@ export class Patches {
     if (is_stored) return;
     const ranges =
       is_spooled || stored === undefined ? [[0, block.length] as const] : differences(stored, block);
-    this.#unsent.set(id, patches.set(offset, { block: Buffer.from(block), ranges }));
+    this.#unsent.set(id, patches.set(offset, { block: this.#copy(block), ranges }));
     this.bytes += BLOCK_BYTES;
+  }
+
+  /** Consecutive blocks are adjacent in memory, so that they are joined without another copy. */
+  #copy(block: Buffer): Buffer {
+    if (this.#slab.length < block.length) this.#slab = Buffer.allocUnsafeSlow(MAX_DATA_BYTES);
+    const copy = this.#slab.subarray(0, block.length);
+    this.#slab = this.#slab.subarray(block.length);
+    copy.set(block);
+    return copy;
   }
 
   drop(id: number): void {
@@ -72,8 +83,8 @@ export class Patches {
       for (const offset of patches.keys())
         if (offset < committed)
           this.#spooled.set(id, (this.#spooled.get(id) ?? new Set<number>()).add(offset));
-      for (const { offset, pieces } of runsOf(patches))
-        records.push({ kind: 'data', id, offset, bytes: Buffer.concat(pieces) });
+      for (const { offset, memory, start, length } of runsOf(patches))
+        records.push({ kind: 'data', id, offset, bytes: Buffer.from(memory, start, length) });
     }
     this.#unsent.clear();
     this.bytes = 0;
@@ -89,24 +100,23 @@ const ZEROS = Buffer.alloc(BLOCK_BYTES);
 
 interface Run {
   readonly offset: number;
+  readonly memory: ArrayBufferLike;
+  readonly start: number;
   length: number;
-  readonly pieces: Buffer[];
 }
 
-/** Joins adjacent ranges. */
+/** Joins the ranges that are adjacent in the file and in memory. No run is longer than a slab. */
 function runsOf(patches: ReadonlyMap<number, Patch>): Run[] {
   const runs: Run[] = [];
   for (const [at, { block, ranges }] of patches) {
-    for (const [start, end] of ranges) {
-      let run = runs.at(-1);
-      if (
-        run === undefined ||
-        run.offset + run.length !== at + start ||
-        run.length + end - start > MAX_DATA_BYTES
-      )
-        runs.push((run = { offset: at + start, length: 0, pieces: [] }));
-      run.pieces.push(block.subarray(start, end));
-      run.length += end - start;
+    for (const [from, end] of ranges) {
+      const [last, offset, start] = [runs.at(-1), at + from, block.byteOffset + from];
+      const is_adjacent =
+        last?.memory === block.buffer &&
+        last.offset + last.length === offset &&
+        last.start + last.length === start;
+      if (is_adjacent) last.length += end - from;
+      else runs.push({ offset, memory: block.buffer, start, length: end - from });
     }
   }
   return runs;

@@ -86,10 +86,25 @@ export function* encodeRecords(records: Iterable<ChangeRecord>): Generator<strin
       yield toChunk(body.subarray(0, at));
       at = 0;
     }
-    at = body.writeUIntLE(payload.length, writeFields(record, at), LENGTH_BYTES);
-    at += payload.copy(body, at);
+    at = writeRecord(body, at, record, payload);
   }
   if (at > 0) yield toChunk(body.subarray(0, at));
+}
+
+/** An upper bound on the length of a record in the body of a chunk. */
+export function encodedBytes(record: ChangeRecord): number {
+  return HEADER_BYTES + payloadOf(record).length;
+}
+
+/** Adds a record to the body of a chunk, and returns the end of it. */
+export function writeRecord(
+  to: Buffer,
+  start: number,
+  record: ChangeRecord,
+  payload = payloadOf(record),
+): number {
+  const at = to.writeUIntLE(payload.length, writeFields(to, record, start), LENGTH_BYTES);
+  return at + payload.copy(to, at);
 }
 
 function payloadOf(record: ChangeRecord): Buffer {
@@ -98,15 +113,15 @@ function payloadOf(record: ChangeRecord): Buffer {
   return Buffer.from(record.kind === 'name' ? record.name : record.target, 'latin1');
 }
 
-function writeFields(record: ChangeRecord, start: number): number {
-  let at = body.writeUInt8(KINDS.indexOf(record.kind), start);
+function writeFields(to: Buffer, record: ChangeRecord, start: number): number {
+  let at = to.writeUInt8(KINDS.indexOf(record.kind), start);
   if (record.kind === 'settings') return at;
-  at = body.writeUIntLE(record.id, at, NUMBER_BYTES);
+  at = to.writeUIntLE(record.id, at, NUMBER_BYTES);
   if (record.kind === 'data' || record.kind === 'delta')
-    return body.writeUIntLE(record.offset, at, NUMBER_BYTES);
-  if (record.kind === 'name') return body.writeUIntLE(record.parent, at, NUMBER_BYTES);
-  at = body.writeUInt16LE(record.mode, body.writeUInt8(FILE_TYPES.indexOf(record.type), at));
-  return body.writeDoubleLE(record.mtime_ms, body.writeUIntLE(record.size, at, NUMBER_BYTES));
+    return to.writeUIntLE(record.offset, at, NUMBER_BYTES);
+  if (record.kind === 'name') return to.writeUIntLE(record.parent, at, NUMBER_BYTES);
+  at = to.writeUInt16LE(record.mode, to.writeUInt8(FILE_TYPES.indexOf(record.type), at));
+  return to.writeDoubleLE(record.mtime_ms, to.writeUIntLE(record.size, at, NUMBER_BYTES));
 }
 
 function toChunk(bytes: Buffer): string {
@@ -126,7 +141,12 @@ function toChunk(bytes: Buffer): string {
 
 /** Decodes one chunk. Throws a ChangesetError unless every record is well-formed. */
 export function decodeRecords(chunk: string): ChangeRecord[] {
-  const reader = new FieldReader(bodyOf(Buffer.from(chunk, 'base64url')));
+  return decodeBody(bodyOf(Buffer.from(chunk, 'base64url')));
+}
+
+/** The records refer to the memory of `bytes`. */
+export function decodeBody(bytes: Buffer): ChangeRecord[] {
+  const reader = new FieldReader(bytes);
   const records: ChangeRecord[] = [];
   while (!reader.is_done) records.push(readRecord(reader));
   return records;

@@ -1,6 +1,8 @@
 import { appendFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
+import { isAttachmentName } from '../../snapshots/attachments.js';
 import { linesOf } from '../common/lines.js';
+import { decodeChunk } from './attached-chunks.js';
 import { Contents } from './contents.js';
 import { expandDelta } from './delta.js';
 import { databaseInode, FIRST_FREE_INODE, InodeTable, ROOT, type Inode } from './inode-table.js';
@@ -32,8 +34,10 @@ export interface Commit {
 export class Store {
   readonly table = new InodeTable();
   readonly contents: Contents;
-  /** The spooled records, as one chunk per line. */
+  /** The spooled records, as one chunk per line. It is part of a snapshot, so it names no attachment. */
   readonly spool_path: string;
+  /** The node's data directory, which has the attachments. */
+  readonly data_dir: string;
   /** The ignore patterns of the primary. */
   ignore: readonly string[] = [];
   /** The total size of the files. */
@@ -45,6 +49,7 @@ export class Store {
   constructor(directory: string) {
     this.contents = new Contents(directory);
     this.spool_path = join(directory, 'spool');
+    this.data_dir = dirname(directory);
   }
 
   /** Whether the first transaction has committed. */
@@ -114,9 +119,15 @@ export class Store {
     this.#has_spool = false;
   }
 
+  #decode(chunk: string): ChangeRecord[] {
+    // Only a log of format 5 has attachments.
+    this.contents.may_extend_objects ||= isAttachmentName(chunk);
+    return decodeChunk(chunk, this.data_dir);
+  }
+
   /** Checks a chunk that is not the last of its transaction. Returns a function that applies it. */
   stage(chunk: string): () => undefined {
-    const { early, late } = this.#split(decodeRecords(chunk));
+    const { early, late } = this.#split(this.#decode(chunk));
     return () => {
       this.#write(early);
       for (const line of encodeRecords(late)) {
@@ -131,7 +142,7 @@ export class Store {
    * ChangesetError, with the store unchanged, if the transaction is invalid.
    */
   commit(chunk: string): () => Commit {
-    const { early, late } = this.#split(decodeRecords(chunk));
+    const { early, late } = this.#split(this.#decode(chunk));
     const records = new Map<number, InodeRecord>();
     const names: NameRecord[] = [];
     let ignore: readonly string[] | undefined;

@@ -2,6 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { DirectoryService } from '../../../src/keep/replica/directory-service.js';
 import type { Replica } from '../../../src/keep/replica/replica.js';
+import { isAttachmentName } from '../../../src/snapshots/attachments.js';
+import { withAttachment } from '../../support/attachments.js';
 import type { DatabaseChecker } from './database-checker.js';
 import type { Interceptor } from './interceptor.js';
 import { listDirectory, listStore, REPLICATED, type Listing } from './listing.js';
@@ -25,6 +27,7 @@ export interface Environment {
 export interface Outcome {
   readonly error: Error | undefined;
   readonly responses: number;
+  readonly attachments: number;
   readonly kinds: ReadonlySet<string>;
 }
 
@@ -50,6 +53,7 @@ export class Primary {
   /** Whether the capture has requested a pause ahead of the next cut. */
   has_backlog = false;
   responses = 0;
+  attachments = 0;
 
   private constructor(environment: Environment, plans: readonly ActorPlan[]) {
     const { subject, checker, interceptor } = (this.#environment = environment);
@@ -83,7 +87,12 @@ export class Primary {
     if (error !== undefined && environment.trace_path !== undefined)
       writeFileSync(environment.trace_path, `${primary.#trace.join('\n')}\n`);
     error = (await primary.#close()) ?? error;
-    return { error, responses: primary.responses, kinds: primary.program.kinds };
+    return {
+      error,
+      responses: primary.responses,
+      attachments: primary.attachments,
+      kinds: primary.program.kinds,
+    };
   }
 
   /** Creates the service with an empty directory, as on a new machine. */
@@ -155,7 +164,13 @@ export class Primary {
         polled_ms = performance.now();
       }
       const instant = program.now();
-      const request = { has_output, paused: program.paused, is_held: false, format: 5 };
+      const request = {
+        has_output,
+        paused: program.paused,
+        is_held: false,
+        format: 5,
+        window_bytes: 2 ** 19,
+      };
       this.#log(`cut ${JSON.stringify(request)}`);
       const { outcome, chunks, needs_pause, reason } = await this.#request((service) => service.cut(request));
       this.#log(`${outcome} with ${chunks.length} chunks ${reason ?? ''}`);
@@ -198,7 +213,9 @@ export class Primary {
       is_last,
       content,
     });
-    if (!this.#append(chunk).includes('counts')) throw new Error('the replica rejected a chunk');
+    const response = withAttachment(content, this.#scratch, [this.#scratch], () => this.#append(chunk));
+    if (isAttachmentName(content)) this.attachments++;
+    if (!response.includes('counts')) throw new Error('the replica rejected a chunk');
   }
 
   async #check(response_instant: number | undefined): Promise<void> {

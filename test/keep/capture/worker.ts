@@ -41,13 +41,14 @@ function* runs(): Generator<[title: string, run: () => Promise<Outcome>]> {
   }
 }
 
-const totals = { passed: 0, failed: 0, responses: 0 };
+const totals = { passed: 0, failed: 0, responses: 0, attachments: 0 };
 const unused = new Set(kinds ?? KINDS);
 for (const [title, run] of runs()) {
   const start_ms = performance.now();
-  const { error, responses, kinds: used } = await run();
+  const { error, responses, attachments, kinds: used } = await run();
   for (const kind of used) unused.delete(kind);
   totals.responses += responses;
+  totals.attachments += attachments;
   totals[error === undefined ? 'passed' : 'failed']++;
   const verdict = error === undefined ? 'ok' : error instanceof Violation ? 'VIOLATION' : 'ERROR';
   console.log(
@@ -61,5 +62,7 @@ for (const [title, run] of runs()) {
 environment.checker.close();
 if (first <= last && unused.size > 0)
   console.log(`kinds not chosen or not supported: ${[...unused].join(', ')}`);
-console.log(`${totals.passed} passed, ${totals.failed} failed, ${totals.responses} responses checked`);
+console.log(
+  `${totals.passed} passed, ${totals.failed} failed, ${totals.responses} responses checked, ${totals.attachments} attachments`,
+);
 process.exitCode = totals.failed === 0 ? 0 : 1;

@@ -10,13 +10,14 @@ import {
   rmSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
 import { withMutantAsync } from '../../../tools/mutants/switches.js';
 import type { DIRECTORY_MUTANTS } from '../../../tools/mutants/table.js';
+import { withAttachment } from '../../support/attachments.js';
 import { itWithMutants } from '../../support/mutants.js';
 import { runSliced } from '../../../src/keep/common/work.js';
-import type { Cut } from '../../../src/keep/files/capture.js';
+import type { Cut, CutRequest } from '../../../src/keep/files/capture.js';
 import { raw } from '../../../src/keep/files/paths.js';
 import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
 import type { DirectorySettings } from '../../../src/keep/replica/control.js';
@@ -124,6 +125,8 @@ export class Pair {
   #polled_pids = '';
   #epoch = 0;
   #no = 0;
+  /** Added to each request for a cut. */
+  request: Partial<CutRequest> = {};
   /** The characters that chunks have added to the log. */
   sent = 0;
 
@@ -146,9 +149,12 @@ export class Pair {
   /** Returns whether the log accepted the chunk. */
   submit(content: string, is_last: boolean): boolean {
     this.sent += content.length;
-    const is_accepted = this.append(
-      formatChunk({ epoch: this.#epoch, no: this.#no + 1, is_last, content }),
-    ).includes('counts');
+    const chunk = formatChunk({ epoch: this.#epoch, no: this.#no + 1, is_last, content });
+    const all = this.machines.map(({ replica_dir }) => dirname(replica_dir));
+    const response = withAttachment(content, dirname(this.primary.replica_dir), all, () =>
+      this.append(chunk),
+    );
+    const is_accepted = response.includes('counts');
     if (is_accepted) this.#no++;
     return is_accepted;
   }
@@ -166,7 +172,7 @@ export class Pair {
   async step(): Promise<Cut> {
     if (this.pids.join() !== this.#polled_pids) await this.poll();
     const paused = this.is_paused ? this.pids : undefined;
-    const cut = await this.primary.service.cut({ has_output: true, paused, is_held: false });
+    const cut = await this.primary.service.cut({ has_output: true, paused, is_held: false, ...this.request });
     for (const [i, content] of cut.chunks.entries())
       if (!this.submit(content, cut.outcome === 'complete' && i === cut.chunks.length - 1))
         throw new Error('a chunk was rejected');
