@@ -2,7 +2,7 @@ import { forget } from '../collections/acceptances.js';
 import { restoreTable, saveTable } from '../collections/sessions.js';
 import { assertInvariant } from '../state/invariants.js';
 import type { AgentState } from '../state/state.js';
-import type { Configuration } from '../types/configuration.js';
+import { DIRECTORY_FORMAT, type Configuration } from '../types/configuration.js';
 import type { Entry } from '../types/ids.js';
 import type { JournalSummary } from '../types/record.js';
 import { higher } from '../types/round.js';
@@ -44,6 +44,10 @@ export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapsho
   learner.retained_length = 0;
   learner.sessions = restoreTable(snapshot);
   learner.configuration ??= snapshot.configuration;
+  // The snapshot may replace the entry that raised the format.
+  const { format } = snapshot.configuration;
+  if (format >= DIRECTORY_FORMAT && format > learner.configuration.format)
+    learner.configuration = { ...learner.configuration, format };
   // A member that runs an older release omits the version from its snapshots.
   learner.active_version = snapshot.active_version ?? learner.active_version;
   learner.skips = snapshot.skips ?? learner.skips;
