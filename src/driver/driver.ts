@@ -4,10 +4,12 @@ import { step as stepOf } from '../core/agent.js';
 import { connectResponse } from '../core/clients/clients.js';
 import { openReads } from '../core/clients/reads.js';
 import { NO_OP, type Decree } from '../core/types/decree.js';
+import { errorText } from '../core/types/errors.js';
 import { wantsWriting } from '../core/types/durability.js';
 import type { AppRead, ClientReply, Effect } from '../core/types/effect.js';
-import type { Event } from '../core/types/event.js';
+import type { Event, TimerName } from '../core/types/event.js';
 import {
+  entry as entryOf,
   NO_ROUND,
   type AgentIndex,
   type ConnectionId,
@@ -20,12 +22,21 @@ import type { AgentState } from '../core/state/state.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import type { Journal } from '../journal/journal.js';
 import type { Log } from '../journal/log.js';
+import { AttachmentGate } from './attachment-gate.js';
 import { Staleness } from './staleness.js';
 import { BatchTimers, MAX_BATCH_DELAY_MS } from './batching.js';
 import { Gate } from './gate.js';
 import { installSnapshot } from './install-snapshot.js';
 import { LeaderProbe } from './leader-probe.js';
-import type { ClientPort, LogFetch, Ports, SnapshotReceiver, SnapshotPart, ReplyGate } from './ports.js';
+import type {
+  Attachments,
+  ClientPort,
+  LogFetch,
+  Ports,
+  SnapshotReceiver,
+  SnapshotPart,
+  ReplyGate,
+} from './ports.js';
 import { Timers } from './timers.js';
 import { traceEffect, traceEvent } from './trace.js';
 
@@ -45,6 +56,8 @@ export const MAX_UNFLUSHED_RECORDS = 8192;
  * disk recovers. Without this limit, memory would fill at the speed of the cluster.
  */
 export const MAX_WAITING_BYTES = 32 * 1024 * 1024;
+
+type FetchWait = 'disk' | 'snapshot' | 'attachment';
 
 /** Notifications from the driver to the node. The core does not know about them. */
 export interface DriverCallbacks {
@@ -93,6 +106,9 @@ export interface DriverOptions {
   readonly ports: Ports;
   readonly callbacks: DriverCallbacks;
   readonly transfer: SnapshotReceiver;
+  readonly attachments?: Attachments | undefined;
+  /** Whether the application is the replica of a program (`--keep`). */
+  readonly is_replica?: boolean;
   readonly watch?: RequestObserver;
   readonly replies?: ReplyGate | undefined;
   /** Returns a system entry to propose ahead of a client message, if any. */
@@ -112,6 +128,7 @@ export interface DriverOptions {
 export class Driver {
   readonly #options: DriverOptions;
   readonly #gate: Gate;
+  readonly #attachments: AttachmentGate | undefined;
   readonly #timers: Timers;
   readonly #staleness: Staleness;
   readonly #step: (event: Event) => Iterable<Effect>;
@@ -126,7 +143,7 @@ export class Driver {
   #stopped = false;
   #fetch: LogFetch | undefined;
   /** Why the catch-up stream is paused. */
-  readonly #fetch_waits = new Set<'disk' | 'snapshot'>();
+  readonly #fetch_waits = new Set<FetchWait>();
   /** Fetched entries that are not handled yet. */
   #fetched: (Event & { type: 'fetched'; readonly decrees: Decree[] }) | undefined;
   readonly #batch_timers: BatchTimers;
@@ -139,10 +156,19 @@ export class Driver {
     const { now_ms } = ports.clock;
     this.#step = step;
     this.#gate = new Gate(({ to, message, alone }) => ports.send(to, message, alone), now_ms);
+    this.#attachments =
+      options.attachments &&
+      new AttachmentGate({
+        state,
+        store: options.attachments,
+        is_replica: options.is_replica === true,
+        receive: (from, message) => this.receive(from, message),
+        onFailed: (text) => this.#stopped || options.limited_log('warn', 'attachment-unavailable', text),
+      });
     this.#staleness = new Staleness(state.clients.reads, now_ms);
     this.#batch_timers = new BatchTimers(after, () => this.#begin());
     this.#timers = new Timers({
-      onTimer: (timer) => this.dispatch({ type: 'timer', timer }),
+      onTimer: (timer) => this.#onTimer(timer),
       drain: (done) => ports.drain(done),
       random: () => ports.random(),
       atNextTick: ports.atNextTick,
@@ -158,6 +184,13 @@ export class Driver {
       query: (leader, onAnswer) => ports.queryPort(leader, onAnswer),
       onGone: (leader) => this.#onLeaderGone(leader),
     });
+  }
+
+  #onTimer(timer: TimerName): void {
+    const { leader_timeout_ms } = this.#options.state.config;
+    if (timer === 'progress' && this.#attachments?.prolongsProgress() === true)
+      this.#timers.set(timer, leader_timeout_ms, leader_timeout_ms);
+    else this.dispatch({ type: 'timer', timer });
   }
 
   /** The leader's process has exited, so the leader timeout expires early. */
@@ -235,6 +268,7 @@ export class Driver {
     if (this.#stopped) return;
     const { state, journal, callbacks, watch } = this.#options;
     watch?.handled(state);
+    this.#attachments?.handled();
     if (this.#committed !== undefined) {
       const committed = this.#committed;
       this.#committed = undefined;
@@ -287,6 +321,7 @@ export class Driver {
   /** Handles a peer message. Messages that need the disk are dropped while the disk is too far behind. */
   receive(from: AgentIndex, message: PeerMessage): void {
     if (wantsWriting(message) && this.disk_is_behind) return this.#options.callbacks.onNote('disk-behind');
+    if (this.#attachments?.admits(from, message) === false) return;
     this.dispatchSoon({ type: 'message', from, message });
   }
 
@@ -303,6 +338,21 @@ export class Driver {
     this.#connections.set(connection.id, connection);
     const { message } = event;
     this.#options.watch?.onRequest(connection.id, message);
+    if (this.#attachments?.holds(connection.id, message) !== true) return this.#deliver(event);
+    this.#attachments.enqueue(connection.id, {
+      message,
+      deliver: () => this.#deliver(event),
+      refuse: (text) => {
+        // The outcome is unknown, because an earlier copy of the request may have been executed.
+        const error = errorText('timeout', text);
+        const reply = { type: MessageType.Error, error, request: message.request, entry: entryOf(0) };
+        if (!this.#stopped) this.#execute({ type: 'reply', connection: connection.id, message: reply });
+      },
+    });
+  }
+
+  #deliver(event: Event & { type: 'client' }): void {
+    const { message } = event;
     const ahead = this.#options.ahead?.(message);
     if (ahead !== undefined) this.dispatchSoon({ type: 'system-entry', decree: ahead });
     const age_ms = message.type === MessageType.ClientRequest ? message.age_ms : undefined;
@@ -312,11 +362,15 @@ export class Driver {
 
   clientEnded(connection: ClientPort): void {
     this.#connections.set(connection.id, connection);
-    this.dispatch({ type: 'client-ended', connection: connection.id });
+    const deliver = (): void => this.dispatch({ type: 'client-ended', connection: connection.id });
+    if (this.#attachments?.holds(connection.id) === true)
+      this.#attachments.enqueue(connection.id, { deliver });
+    else deliver();
   }
 
   clientClosed(connection: ClientPort): void {
     if (this.#connections.delete(connection.id)) {
+      this.#attachments?.closed(connection.id);
       this.#options.watch?.closed(connection.id);
       this.dispatch({ type: 'client-closed', connection: connection.id });
     }
@@ -407,6 +461,7 @@ export class Driver {
     switch (effect.type) {
       case 'persist':
         journal.append(effect.record);
+        this.#options.attachments?.recorded(effect.record);
         return;
       case 'send':
         if (effect.message.type === MessageType.Heartbeat) this.#staleness.sending(effect.message);
@@ -488,7 +543,10 @@ export class Driver {
     const wanted = this.#options.transfer.request(peer, first);
     const fetch = this.#options.ports.fetchLog(peer, {
       first,
-      onEntry: (entry, decree) => this.#take(peer, entry, decree),
+      onEntry: (entry, decree) =>
+        this.#attachments?.concerns(decree.value) === true
+          ? this.#takeAttached(this.#attachments, peer, entry, decree)
+          : this.#take(peer, entry, decree),
       ...(wanted && { snapshots: { ...wanted, onPart: (part) => this.#takePart(fetch, peer, part) } }),
       onEnded: (reason) => {
         this.#handleFetched();
@@ -511,13 +569,39 @@ export class Driver {
         if (this.#fetch === fetch) this.#resumeFetch('snapshot');
       },
       (error: unknown) => {
-        if (this.#fetch !== fetch) return;
-        fetch.cancel();
-        this.#fetch = undefined;
-        const reason = error instanceof Error ? error.message : String(error);
-        this.dispatch({ type: 'fetch-ended', peer, reason });
+        if (this.#fetch === fetch)
+          this.#endFetch(peer, error instanceof Error ? error.message : String(error));
       },
     );
+  }
+
+  #endFetch(peer: AgentIndex, reason: string): void {
+    this.#fetch?.cancel();
+    this.#fetch = undefined;
+    this.dispatch({ type: 'fetch-ended', peer, reason });
+  }
+
+  /**
+   * A1 for a fetched entry: pauses the stream until the attachment is durable. The entry then gets a step of its
+   * own, so that A2 never has to consider `#fetched`.
+   */
+  #takeAttached(gate: AttachmentGate, peer: AgentIndex, entry: Entry, decree: Decree): void {
+    const fetch = this.#fetch;
+    // An earlier entry may raise the format, or end the stream.
+    this.#handleFetched();
+    if (this.#fetch !== fetch) return;
+    const name = gate.missingFor(entry, decree.value);
+    if (name === undefined) {
+      this.#take(peer, entry, decree);
+      this.#handleFetched();
+      return this.#resumeFetch('attachment');
+    }
+    this.#pauseFetch('attachment');
+    void gate.obtain(name, peer).then((failure) => {
+      if (this.#fetch !== fetch) return;
+      if (failure === undefined) this.#takeAttached(gate, peer, entry, decree);
+      else this.#endFetch(peer, failure);
+    });
   }
 
   /** Installs a durable snapshot in place of the entries before it. */
@@ -531,12 +615,12 @@ export class Driver {
     }
   }
 
-  #pauseFetch(until: 'disk' | 'snapshot'): void {
+  #pauseFetch(until: FetchWait): void {
     this.#fetch_waits.add(until);
     this.#fetch?.pause();
   }
 
-  #resumeFetch(since: 'disk' | 'snapshot'): void {
+  #resumeFetch(since: FetchWait): void {
     if (this.#fetch_waits.delete(since) && this.#fetch_waits.size === 0) this.#fetch?.resume();
   }
 

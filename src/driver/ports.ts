@@ -1,6 +1,8 @@
 import type { ClientReply } from '../core/types/effect.js';
 import type { AgentIndex, ConnectionId, Entry } from '../core/types/ids.js';
 import type { Decree } from '../core/types/decree.js';
+import type { JournalRecord } from '../core/types/record.js';
+import type { Value } from '../core/types/value.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import type { PeerMessage } from '../core/types/message.js';
 import type { Clock } from './clock.js';
@@ -40,6 +42,16 @@ export interface SnapshotReceiver {
   request(peer: AgentIndex, first: Entry): Omit<SnapshotSink, 'onPart'> | undefined;
   /** Resolves when the part is written; with the snapshot, if that is now complete and durable. */
   take(part: SnapshotPart): Promise<Snapshot | undefined>;
+}
+
+/** The node's attachments: see `AttachmentStore` in src/snapshots. */
+export interface Attachments {
+  nameIn(value: Value): string | undefined;
+  /** Whether the attachment is verified and durable. */
+  has(name: string): boolean;
+  obtain(name: string, from?: AgentIndex): Promise<void>;
+  recorded(record: JournalRecord): void;
+  verify(): Promise<void>;
 }
 
 /** Receives the log of a peer. */

@@ -13,6 +13,7 @@ import {
   type ClientListener,
   type ListenerLimits,
 } from '../net/clients/client-listener.js';
+import { isAttachmentRequest, type AttachmentServer } from '../net/log/attachment-server.js';
 import type { Counters } from '../common/counters.js';
 import type { Log } from '../common/logging.js';
 import type { Application } from '../app/runtime/application.js';
@@ -39,6 +40,7 @@ export interface ClientPortOptions {
   readonly sent_responses: SentResponses;
   readonly driver: Driver;
   readonly watches: Watches;
+  readonly attachments: AttachmentServer;
   readonly members: Members;
   readonly decisions: EntryDecisions;
   readonly peers: Peers;
@@ -105,7 +107,7 @@ export function newClientPort(parts: ClientPortOptions): ClientListener {
     admission: {
       openRequests: () => driver.open_requests,
       isHeldUp: () => driver.disk_is_behind,
-      isExempt: (connection) => application.reads(connection),
+      isExempt: (connection) => application.reads(connection) || parts.attachments.serves(connection),
     },
     log,
   });
@@ -171,6 +173,7 @@ class ClientRequests {
           const text = 'this node belongs to another cluster with a different log';
           return connection.refuse('not-allowed', text, message.request);
         }
+        if (isAttachmentRequest(message)) return void this.#options.attachments.handle(connection, message);
         return application.handle(connection, message);
       case MessageType.AppResponse:
         application.handle(connection, message);

@@ -12,6 +12,7 @@ import { disk } from '../journal/storage.js';
 import { hasAnswered, queryDigests, queryResponse } from '../net/agents/queries.js';
 import { newAgentSocket, type AgentSocket } from '../net/agents/agent-socket.js';
 import type { ClientListener } from '../net/clients/client-listener.js';
+import { AttachmentServer } from '../net/log/attachment-server.js';
 import { Counters } from '../common/counters.js';
 import { isLoopback } from '../net/common/hosts.js';
 import { limitedLog } from '../common/logging.js';
@@ -241,6 +242,7 @@ export class Node implements StatusSource {
     this.#driver.dispatch({ type: 'start' });
     this.#driver.dispatch({ type: 'app-version', version: this.#recovered.application.version });
     this.#recovered.application.start();
+    void this.#recovered.snapshots.attachments.verify();
     this.#comparison.start();
     this.#versions.start();
     this.#backup.start();
@@ -395,6 +397,8 @@ export class Node implements StatusSource {
       state,
       journal,
       transfer: snapshots.transfer,
+      attachments: snapshots.attachments,
+      is_replica: options.members_write === true,
       ports: nodePorts({ state, here: security.here, clock, socket: this.#socket, peers: this.#peers }),
       watch: this.#monitor.stopwatch,
       replies: this.#backup_sync,
@@ -579,6 +583,7 @@ export class Node implements StatusSource {
       driver: this.#driver,
       peers: this.#peers,
       handover: this.#members.handover,
+      attachments: this.#recovered.snapshots.attachments,
       journal: identity.journal,
       conditions: () => this.#conditions,
       servers: () => clientServers(this.#listener.address, state),
@@ -624,6 +629,7 @@ export class Node implements StatusSource {
       log,
       driver: this.#driver,
       watches: this.#watches,
+      attachments: new AttachmentServer((name) => this.#recovered.snapshots.attachments.pieces(name)),
       members: this.#members,
       decisions: this.#newDecisions(),
       peers: this.#peers,

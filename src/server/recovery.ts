@@ -115,7 +115,7 @@ export async function recover(deps: RecoveryOptions): Promise<Recovered> {
   const flight_recorder = new FlightRecorder({ ...options, log });
   cleanup.add(() => flight_recorder.saveIfFailed());
   const flushes = new Flushes();
-  const journal = await readJournal(state, identity, flushes, deps);
+  const journal = await readJournal(state, identity, flushes, snapshots, deps);
   const earlier = await note.begin(entryOf(Math.max(state.learner.committed, state.acceptor.length)));
   const { leader_timeout_ms } = state.config;
   const disk_watch = new DiskWatch({ leader_timeout_ms, log });
@@ -202,13 +202,17 @@ function readJournal(
   state: AgentState,
   { agents }: Identity,
   { mayBegin, onWriting, onDurable }: Flushes,
+  { attachments }: NodeSnapshots,
   { options, log, onFatal }: Pick<RecoveryOptions, 'options' | 'log' | 'onFatal'>,
 ): Promise<Journal> {
   const { data_dir, segment_bytes, onRecovery } = options;
   return openJournal({
     directory: data_dir,
     agents,
-    onRecord: (record) => recoverFrom(state, record),
+    onRecord: (record) => {
+      recoverFrom(state, record);
+      attachments.recorded(record);
+    },
     mayBegin,
     onWriting,
     onDurable,

@@ -54,22 +54,26 @@ export function attachmentOf(value: Value, format: number): string | undefined {
   return name !== undefined && isAttachmentName(name) ? name : undefined;
 }
 
-function prefixOf(bytes: Uint8Array): string {
-  return `${bytes.length}.${crc32(bytes).toString(16).padStart(8, '0')}.`;
+function prefixOf(size: number, checksum: number): string {
+  return `${size}.${checksum.toString(16).padStart(8, '0')}.`;
+}
+
+export function hasChecksum(name: string, checksum: number): boolean {
+  return name.startsWith(prefixOf(attachmentBytes(name), checksum));
 }
 
 export function newAttachmentName(
   bytes: Uint8Array,
   random = randomBytes(RANDOM_BYTES).toString('hex'),
 ): string {
-  const name = prefixOf(bytes) + random;
+  const name = prefixOf(bytes.length, crc32(bytes)) + random;
   if (isAttachmentName(name)) return name;
   throw new RangeError(`an attachment has 1 to ${MAX_ATTACHMENT_BYTES} bytes, not ${bytes.length}`);
 }
 
 /** Throws a `corrupt` JournalError unless `bytes` are the contents of `name`. `source` is for the message. */
 export function verifyAttachment(name: string, bytes: Uint8Array, source: string): void {
-  if (name.startsWith(prefixOf(bytes))) return;
+  if (name.startsWith(prefixOf(bytes.length, crc32(bytes)))) return;
   const text = `The attachment ${source} is damaged: its size or checksum differs from its name. ${REPAIR_ADVICE}`;
   throw new JournalError('corrupt', text, source);
 }

@@ -40,6 +40,11 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'app-version':
     "The application's version changed or cannot be derived from its files. See `--app-version`.",
   'app-zombies': "The node is process 1 and does not reap the application's orphans. Use an init process.",
+  'attachment-damaged':
+    'An attachment is corrupt or missing, and is fetched from another member. Check the disk.',
+  'attachment-missing': 'No member has supplied a damaged attachment or a later snapshot. The node retries.',
+  'attachment-unavailable':
+    'An attachment could not be fetched or stored, so the message that names it was dropped.',
   'backup-credentials': 'The `AWS_*` keys are used for the bucket, and are hidden from child processes.',
   'backup-healthy': 'The continuous backup has no problem any more.',
   'backup-incomplete': 'The node stopped before the last upload finished, and exits with 1.',

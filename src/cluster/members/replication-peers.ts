@@ -29,6 +29,7 @@ import type { Peers } from './peers.js';
 import { randomBytes } from 'node:crypto';
 import { ATTACHMENTS_FORMAT, DIRECTORY_FORMAT, FIRST_FORMAT } from '../../core/types/configuration.js';
 import type { Driver } from '../../driver/driver.js';
+import type { AttachmentStore } from '../../snapshots/attachment-store.js';
 import { nextConfiguration } from './plan.js';
 import { blocking, type BlockingCondition } from '../common/condition.js';
 
@@ -36,6 +37,7 @@ export interface ReplicationPeersOptions {
   readonly state: AgentState;
   readonly driver: InProcessDriver & Pick<Driver, 'dispatch'>;
   readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'journalOf' | 'whyNotAll'>;
+  readonly attachments: Pick<AttachmentStore, 'release' | 'releaseAll'>;
   /** The name of this node's journal. */
   readonly journal: string;
   /** The conditions of this node. */
@@ -189,6 +191,11 @@ export class ReplicationPeers {
     }
     if (this.format >= DIRECTORY_FORMAT) return undefined;
     return peers.whyNotAll(DIRECTORY_FORMAT) ?? 'the leader has not raised the format of the log yet';
+  }
+
+  /** The node retains each draft of the primary, and the attachment made from it, until it is released here. */
+  get attachments(): ReplicationPeersOptions['attachments'] {
+    return this.#options.attachments;
   }
 
   get journal(): string {

@@ -7,7 +7,8 @@ import {
   type Entry,
   type Position,
 } from '../../core/types/ids.js';
-import { nameOf } from '../../core/types/address.js';
+import { formatAddress, nameOf } from '../../core/types/address.js';
+import { FIRST_FORMAT } from '../../core/types/configuration.js';
 import { indexOf } from '../../core/types/membership.js';
 import { readBase } from '../../journal/base.js';
 import { membersOf, type Identity } from '../../journal/identity.js';
@@ -16,8 +17,11 @@ import type { Journal } from '../../journal/journal.js';
 import type { Storage } from '../../journal/storage.js';
 import type { LocalEndpoint } from '../../net/common/hosts.js';
 import type { Log } from '../../common/logging.js';
+import { AttachmentClient, type AttachmentPeer } from '../../net/log/fetch-attachment.js';
+import { fetchTimeouts } from '../../net/log/fetch-log.js';
 import { objectsFromPeer } from '../../net/log/fetch-objects.js';
 import { NEWEST_SNAPSHOT, type OpenSnapshot, type WantedObjects } from '../../net/log/snapshot-stream.js';
+import { AttachmentStore, type AttachmentSource } from '../../snapshots/attachment-store.js';
 import { ObjectFault } from '../../snapshots/object-reader.js';
 import { parseObjectNames } from '../../snapshots/objects.js';
 import type { ObjectFetch } from '../../snapshots/snapshot-objects.js';
@@ -25,6 +29,8 @@ import { savedBytes, Snapshots, stateBytes } from '../../snapshots/snapshots.js'
 import { SnapshotRepair } from './snapshot-repair.js';
 import { SnapshotSelector } from './snapshot-selector.js';
 import type { Driver } from '../../driver/driver.js';
+import type { After } from '../../driver/ports.js';
+import { afterTimeout } from '../common/platform.js';
 import { DurableWaits } from '../common/flushes.js';
 import { listOf } from '../common/member-lists.js';
 import type { CopyOptions } from './snapshot-copy.js';
@@ -36,6 +42,8 @@ import { peerAddress } from '../common/listening.js';
 const OBJECT_HOLD_MS = 60_000;
 
 type Peer = Pick<CopyOptions, 'self' | 'peer' | 'name' | 'members'>;
+
+type AttachmentConnection = Pick<AttachmentClient, 'fetch' | 'close'>;
 
 /** The state of a node's snapshots, which replace the start of its log. */
 export interface SnapshotStatus {
@@ -76,6 +84,9 @@ export interface SnapshotDeps {
   readonly needed?: () => Entry | undefined;
   /** Whether the running releases of all other members support this data directory format. */
   readonly allKnow: (format: number) => boolean;
+  /** The simulator replaces these. */
+  readonly connect?: (peer: AttachmentPeer) => AttachmentConnection;
+  readonly after?: After;
 }
 
 /** Creates, receives and serves the snapshots of a running node. */
@@ -84,6 +95,9 @@ export class NodeSnapshots {
   readonly states: SnapshotSelector;
   /** Receives a snapshot in place of entries that this node lacks. */
   readonly transfer: SnapshotTransfer;
+  readonly attachments: AttachmentStore;
+  /** The connections for attachments, by address. */
+  readonly #connections = new Map<string, AttachmentConnection>();
   readonly #flushes = new DurableWaits(() => this.#deps?.journal.durable ?? position(0));
   readonly #stopping = new AbortController();
   readonly #repair: SnapshotRepair;
@@ -95,6 +109,7 @@ export class NodeSnapshots {
     private readonly snapshots: Snapshots,
     private readonly host: Host,
   ) {
+    this.attachments = new AttachmentStore(host);
     this.#repair = new SnapshotRepair({
       ...host,
       snapshots,
@@ -115,6 +130,24 @@ export class NodeSnapshots {
       sources: (snapshot) => peers().map((peer) => objectsFromPeer(peer, snapshot)),
       signal: this.#stopping.signal,
     };
+  }
+
+  #attachmentSources(deps: SnapshotDeps, first: AgentIndex | undefined): AttachmentSource[] {
+    const { state, connect = (peer): AttachmentConnection => new AttachmentClient(peer) } = deps;
+    return this.#peers(first).map(({ index: member, ...peer }) => {
+      const address = formatAddress(peer.peer);
+      const connection =
+        this.#connections.get(address) ??
+        connect({ ...peer, ...fetchTimeouts(state.config.leader_timeout_ms) });
+      this.#connections.set(address, connection);
+      return { member, fetch: (name) => connection.fetch(name) };
+    });
+  }
+
+  /** Makes the application independent of `entry`, whose attachment is lost. */
+  async #replaceEntry({ state, app }: SnapshotDeps, entry: Entry): Promise<void> {
+    if (this.newest <= entry) await this.copy(entryOf(entry + 1));
+    if (state.clients.answers.answered <= entry) app.discardState?.();
   }
 
   /** The other members: `first` first, and the leader last because it is serving clients. */
@@ -141,6 +174,7 @@ export class NodeSnapshots {
   /** Initialises a new agent from the snapshot that covers the compacted start of its journal. */
   async restore(state: AgentState, identity: Identity): Promise<void> {
     const { storage, directory } = this.host;
+    await this.attachments.open(identity.format ?? FIRST_FORMAT);
     const { first, before } = await readBase(storage, directory, membersOf(identity));
     if (first === 0) return;
     const stored = this.snapshots.complete.find(({ entry }) => entry >= first);
@@ -173,12 +207,18 @@ export class NodeSnapshots {
       ...this.host,
       ...deps,
       snapshots: this.snapshots,
+      attachments: this.attachments,
       dispatch: (event) => driver.dispatch(event),
       copy: (least) => this.#copy(deps, least),
       durable: (known) => this.#flushes.until(known),
     });
     // The previous incarnation may have crashed between saving a snapshot and compacting the log.
     await this.#scheduler.compact(false);
+    this.attachments.attach({
+      sources: (first) => this.#attachmentSources(deps, first),
+      replace: (entry) => this.#replaceEntry(deps, entry),
+      after: deps.after ?? afterTimeout,
+    });
     // An interrupted transfer can leave any number of objects, so the start does not wait for their removal.
     if (this.snapshots.has_objects) this.#collecting = this.snapshots.collect(this.#stopping.signal);
   }
@@ -196,7 +236,8 @@ export class NodeSnapshots {
     const { newest } = this.snapshots;
     if (newest !== undefined) return savedBytes(newest);
     const { journal, state } = this.#deps ?? {};
-    return journal === undefined || state === undefined ? 0 : journal.bytesSince(state.learner.first);
+    if (journal === undefined || state === undefined) return 0;
+    return journal.bytesSince(state.learner.first) + this.attachments.bytesSince(state.learner.first);
   }
 
   /** The entry of the newest snapshot; 0 if there is none. */
@@ -331,7 +372,10 @@ export class NodeSnapshots {
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#flushes.end();
+    const stored = this.attachments.stop();
+    for (const connection of this.#connections.values()) connection.close();
     await this.#scheduler?.stop();
+    await stored;
     await this.#repair.settled();
     if (this.#collecting !== undefined) await this.#collecting;
     await this.transfer.stop();

@@ -5,8 +5,10 @@ import type { Event } from '../../core/types/event.js';
 import type { Entry, Position } from '../../core/types/ids.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
 import { describeError } from '../../common/errors.js';
+import { unjournaledValues } from '../../driver/attachment-gate.js';
 import type { Journal } from '../../journal/journal.js';
 import type { Log } from '../../common/logging.js';
+import type { AttachmentStore } from '../../snapshots/attachment-store.js';
 import { DamagedStateError } from '../../snapshots/snapshot-objects.js';
 import { savedBytes, stateBytes, type Snapshots } from '../../snapshots/snapshots.js';
 import { nextConfiguration } from '../members/plan.js';
@@ -47,7 +49,8 @@ export interface SavingApp {
 
 export interface SnapshotSchedulerOptions {
   readonly state: AgentState;
-  readonly journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact' | 'readRange'>;
+  readonly journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact' | 'first' | 'readRange'>;
+  readonly attachments?: Pick<AttachmentStore, 'bytesSince' | 'collect'>;
   readonly snapshots: Snapshots;
   readonly app: SavingApp;
   /** Minimum journal growth between snapshots. */
@@ -176,13 +179,14 @@ export class SnapshotScheduler {
     return state.learner.committed > since && this.#growth >= this.#delay;
   }
 
-  /** Journal growth since the last snapshot, relative to the threshold. */
+  /** Growth of the journal and its attachments since the last snapshot, relative to the threshold. */
   get #growth(): number {
-    const { state, journal, snapshots, log_bytes } = this.#options;
+    const { state, journal, attachments, snapshots, log_bytes } = this.#options;
     const { newest } = snapshots;
     // This keeps snapshot writes from exceeding log writes.
     const due_bytes = Math.max(log_bytes, newest === undefined ? 0 : savedBytes(newest));
-    return journal.bytesSince(newest?.entry ?? state.learner.first) / due_bytes;
+    const since = newest?.entry ?? state.learner.first;
+    return (journal.bytesSince(since) + (attachments?.bytesSince(since) ?? 0)) / due_bytes;
   }
 
   /**
@@ -190,8 +194,8 @@ export class SnapshotScheduler {
    * time. With objects, saving only links changed files, whereas fetching would store them a second time.
    */
   get #may_interrupt(): boolean {
-    const { state, snapshots } = this.#options;
-    if (snapshots.has_objects) return true;
+    const { state, snapshots, attachments } = this.#options;
+    if (snapshots.has_objects || (attachments?.bytesSince(0) ?? 0) > 0) return true;
     const answers = state.proposer.term !== undefined && state.learner.membership.members.length > 1;
     return !answers || this.#growth >= LEADER_GROWTH;
   }
@@ -246,6 +250,15 @@ export class SnapshotScheduler {
    * hold. See `Snapshots.prune` for `collects`.
    */
   async compact(collects = true): Promise<void> {
+    await this.#compactJournal(collects);
+    const { state, journal, attachments } = this.#options;
+    const { app, answered } = state.clients.answers;
+    // The application may still read entries that it received before a peer's snapshot replaced them.
+    const first = app === 'attached' ? Math.min(journal.first, answered) : journal.first;
+    await attachments?.collect(first, unjournaledValues(state));
+  }
+
+  async #compactJournal(collects: boolean): Promise<void> {
     const { state, journal, snapshots, app, dispatch, now_ms } = this.#options;
     if (this.#loaded !== undefined && app.is_loading === true) this.hold(this.#loaded);
     for (const [entry, { until_ms }] of this.#held) if (until_ms < now_ms()) this.#held.delete(entry);

@@ -167,7 +167,7 @@ function storage({ status, disk, flush_ms }: MetricSources): Metric[] {
   const { journal, snapshots } = status;
   const kept = snapshots?.kept ?? [];
   return [
-    gauge('journal_bytes', 'Size of the journal.', journal.bytes),
+    gauge('journal_bytes', 'Size of the journal and its attachments.', journal.bytes),
     gauge('journal_files', 'Number of journal segments.', journal.segments),
     gauge('journal_unflushed_records', 'Journal records that are not durable yet.', journal.unflushed),
     gauge(

@@ -66,7 +66,7 @@ export function nodeConditions(state: AgentState, sources: NodeSources): Blockin
 
 /** Returns the status served at `/status`. */
 export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus {
-  const { journal, peers, snapshots, listener, watches, replication, due, calls } = sources;
+  const { peers, snapshots, listener, watches, replication, due, calls } = sources;
   const { security, refused, started_ms } = sources;
   const { trust, is_open } = security;
   const { keys = {}, plain = [], anonymous = [] } = listener.connection_counts ?? {};
@@ -76,7 +76,7 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
     pair: list.pair,
     lastSeen: (peer) => peers.lastSeen(peer),
     refusal: (peer) => peers.refusal(peer) ?? trust?.refusalOf(peer),
-    journal: { ...journal.size(), unflushed: journal.appended - journal.durable },
+    journal: journalStatus(sources),
     snapshots: snapshots.status,
     reason: whyNotReady(nodeConditions(state, sources), kept)?.text,
     app: sources.application.summary,
@@ -100,6 +100,12 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
     uptime_ms: Math.round(performance.now() - started_ms),
     version: VERSION,
   });
+}
+
+function journalStatus({ journal, snapshots }: NodeSources): AgentStatus['journal'] {
+  const size = journal.size();
+  const bytes = size.bytes + snapshots.attachments.bytes;
+  return { ...size, bytes, unflushed: journal.appended - journal.durable };
 }
 
 /** Returns the status of a node that is still reading its journal, and so has no peers or clients yet. */

@@ -76,8 +76,8 @@ export interface AgentStatus {
 }
 
 /**
- * The journal's segment count, the number of segments with records, their size, and the number of records
- * that are not yet durable.
+ * The journal's segment count, the number of segments with records, their size including attachments,
+ * and the number of records that are not yet durable.
  */
 export type JournalStatus = JournalSize & { readonly unflushed: number };
 

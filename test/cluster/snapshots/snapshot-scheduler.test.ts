@@ -53,7 +53,8 @@ class Fixture {
   }
 
   #build(): void {
-    const journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact' | 'readRange'> = {
+    const journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact' | 'first' | 'readRange'> = {
+      first: entry(0),
       readRange: () => Promise.resolve([]),
       appended: position(0),
       bytesSince: (from) => (this.state.learner.committed - from) * ENTRY_BYTES,

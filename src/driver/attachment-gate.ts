@@ -1,0 +1,215 @@
+import type { AgentState } from '../core/state/state.js';
+import { ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
+import type { AgentIndex, ConnectionId, Entry } from '../core/types/ids.js';
+import { MAX_REQUESTS_PER_CLIENT } from '../core/types/limits.js';
+import {
+  MessageType,
+  type ClientConnectRequest,
+  type ClientRequest,
+  type PeerMessage,
+} from '../core/types/message.js';
+import type { Value } from '../core/types/value.js';
+import type { Attachments } from './ports.js';
+
+/** Peer messages that wait for attachments. Further ones count as lost. */
+export const MAX_WAITING_MESSAGES = 256;
+
+/** Client connections that wait for an attachment. Only a primary submits them. */
+export const MAX_WAITING_CONNECTIONS = 4;
+
+/** The total length of the values that wait on one connection: room for eight large values. */
+const MAX_WAITING_LENGTH = 8 * 1024 * 1024;
+
+/** Prolongs the leader's limit without progress from three leader timeouts to the twelve of large values. */
+const PROGRESS_TIMEOUT_FACTOR = 4;
+
+/** An input of a client connection: a message, or else the end of its input. */
+export interface ClientInput {
+  readonly message?: ClientRequest | ClientConnectRequest;
+  /** Passes it to the core. */
+  readonly deliver: () => void;
+  /** Responds with an error instead. */
+  readonly refuse?: (text: string) => void;
+}
+
+export interface AttachmentGateOptions {
+  readonly state: AgentState;
+  readonly store: Attachments;
+  /** Whether this node replicates a program (`--keep`). */
+  readonly is_replica: boolean;
+  /** Retries a peer message whose attachment has arrived. */
+  readonly receive: (from: AgentIndex, message: PeerMessage) => void;
+  readonly onFailed: (text: string) => void;
+}
+
+function reasonOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+/**
+ * A1: passes a value to the core only when its attachment is durable on this node (spec.md, "Attachments").
+ * It only delays and drops input. A delayed input is checked again, because A2 does not retain its attachment.
+ */
+export class AttachmentGate {
+  readonly #options: AttachmentGateOptions;
+  /** The latest copy of each waiting message. */
+  readonly #messages = new Map<string, PeerMessage>();
+  /** The waiting input of each connection, in order. */
+  readonly #clients = new Map<ConnectionId, ClientInput[]>();
+  #downloads = 0;
+  #skipped_ticks = 0;
+  #is_attached = false;
+
+  constructor(options: AttachmentGateOptions) {
+    this.#options = options;
+  }
+
+  /** Whether the applied log allows attachments. If it does not, the entry at the commit index has none. */
+  get #is_enabled(): boolean {
+    return (this.#options.state.learner.configuration?.format ?? 0) >= ATTACHMENTS_FORMAT;
+  }
+
+  /** The attachment that a value names, or would name after a format change that is not applied here yet. */
+  #nameIn(value: Value): string | undefined {
+    const { state, store, is_replica } = this.#options;
+    const { has_app, is_witness = false } = state.config;
+    const is_application = has_app && !is_witness && !is_replica && !this.#is_enabled;
+    return is_application ? undefined : store.nameIn(value);
+  }
+
+  /** Whether the core may handle a peer message now. If not, the message is retried later or dropped. */
+  admits(from: AgentIndex, message: PeerMessage): boolean {
+    if (message.type !== MessageType.AcceptRequest && message.type !== MessageType.Promise) return true;
+    const { state, store, is_replica } = this.#options;
+    const is_promise = message.type === MessageType.Promise;
+    const name = this.#nameIn(is_promise ? message.roundvalue.value : message.value);
+    if (name === undefined || store.has(name)) return true;
+    if (!this.#is_enabled) {
+      if (message.entry <= state.learner.committed) return true;
+      // The format at that entry is unknown. An acceptor catches up first, but a candidate cannot wait.
+      if (!is_promise) return false;
+      if (!is_replica) return true;
+    }
+    this.#delay(`${from} ${message.type} ${message.entry} ${name}`, name, from, message);
+    return false;
+  }
+
+  #delay(key: string, name: string, from: AgentIndex, message: PeerMessage): void {
+    const is_waiting = this.#messages.has(key);
+    if (is_waiting || this.#messages.size < MAX_WAITING_MESSAGES) this.#messages.set(key, message);
+    if (is_waiting || !this.#messages.has(key)) return;
+    void this.obtain(name, from).then((failure) => {
+      const latest = this.#messages.get(key);
+      this.#messages.delete(key);
+      if (failure === undefined && latest !== undefined) this.#options.receive(from, latest);
+    });
+  }
+
+  /** Resolves when the attachment is durable, or with the reason why it is not. */
+  async obtain(name: string, from?: AgentIndex): Promise<string | undefined> {
+    this.#downloads++;
+    try {
+      await this.#options.store.obtain(name, from);
+      return undefined;
+    } catch (error) {
+      const text = `cannot obtain the attachment ${name}: ${reasonOf(error)}`;
+      this.#options.onFailed(text);
+      return text;
+    } finally {
+      this.#downloads--;
+    }
+  }
+
+  /** Whether a fetched value must be checked with `missingFor`. */
+  concerns(value: Value): boolean {
+    return this.#nameIn(value) !== undefined;
+  }
+
+  /** The attachment that a fetched entry needs first. The core must have handled all earlier entries. */
+  missingFor(entry: Entry, value: Value): string | undefined {
+    const { state, store } = this.#options;
+    const name = this.#nameIn(value);
+    if (name === undefined || store.has(name)) return undefined;
+    return this.#is_enabled || entry > state.learner.committed ? name : undefined;
+  }
+
+  /** Whether an input of a client must go through `enqueue`. */
+  holds(connection: ConnectionId, message?: ClientInput['message']): boolean {
+    return this.#clients.has(connection) || this.#neededBy(message) !== undefined;
+  }
+
+  #neededBy(message: ClientInput['message']): string | undefined {
+    const { store, is_replica } = this.#options;
+    if (message?.type !== MessageType.ClientRequest || message.request.noset) return undefined;
+    // A request may be proposed after a format change, so a replica checks it even before one.
+    const name = is_replica || this.#is_enabled ? store.nameIn(message.value) : undefined;
+    return name === undefined || (this.#is_enabled && store.has(name)) ? undefined : name;
+  }
+
+  /** Delivers or refuses an input after the earlier ones of its connection. */
+  enqueue(connection: ConnectionId, input: ClientInput): void {
+    const waiting = this.#clients.get(connection);
+    const inputs = [...(waiting ?? []), input];
+    const length = inputs.reduce(
+      (sum, { message }) => sum + (message && 'value' in message ? message.value.length : 0),
+      0,
+    );
+    const is_full =
+      waiting === undefined
+        ? this.#clients.size >= MAX_WAITING_CONNECTIONS
+        : inputs.length > MAX_REQUESTS_PER_CLIENT || length > MAX_WAITING_LENGTH;
+    if (is_full && input.refuse !== undefined)
+      return input.refuse('too many requests are waiting for attachments');
+    if (waiting !== undefined) waiting.push(input);
+    else void this.#drain(connection, inputs);
+  }
+
+  async #drain(connection: ConnectionId, inputs: ClientInput[]): Promise<void> {
+    this.#clients.set(connection, inputs);
+    for (let [input] = inputs; input !== undefined; [input] = inputs) {
+      const name = this.#neededBy(input.message);
+      let failure: string | undefined;
+      if (name !== undefined && !this.#is_enabled)
+        failure = 'the format of the log does not allow attachments yet';
+      else if (name !== undefined) failure = await this.obtain(name);
+      // `closed` has emptied the list meanwhile.
+      if (inputs[0] !== input) break;
+      if (name !== undefined && failure === undefined) continue;
+      inputs.shift();
+      if (failure === undefined) input.deliver();
+      else input.refuse?.(failure);
+    }
+    this.#clients.delete(connection);
+  }
+
+  /** Discards the waiting input of a connection. Its download still counts towards MAX_WAITING_CONNECTIONS. */
+  closed(connection: ConnectionId): void {
+    this.#clients.get(connection)?.splice(0);
+  }
+
+  /** Whether to ignore an expiry of the `progress` timer, because an attachment may be in transfer. */
+  prolongsProgress(): boolean {
+    const proposals = this.#is_enabled ? (this.#options.state.proposer.term?.in_flight.values() ?? []) : [];
+    const is_busy = this.#downloads > 0 || [...proposals].some(({ decree }) => this.concerns(decree.value));
+    this.#skipped_ticks = is_busy ? (this.#skipped_ticks + 1) % PROGRESS_TIMEOUT_FACTOR : 0;
+    return this.#skipped_ticks > 0;
+  }
+
+  /** Call after each batch of events. The replica exits if it cannot read an attachment. */
+  handled(): void {
+    const is_attached = this.#options.state.clients.answers.app === 'attached';
+    if (this.#is_attached && !is_attached) void this.#options.store.verify();
+    this.#is_attached = is_attached;
+  }
+}
+
+/** The values in the core that may reach the journal later. A2 retains their attachments. */
+export function* unjournaledValues({ clients, proposer }: AgentState): Generator<Value> {
+  for (const { decree } of clients.queue) yield decree.value;
+  for (const { waiting } of clients.waiting_connections)
+    for (const { message } of waiting) if (message.type === MessageType.ClientRequest) yield message.value;
+  for (const { values } of proposer.candidate?.reports.values() ?? [])
+    for (const { value } of values.values()) yield value;
+  const { inherited = [], inherited_next = 0 } = proposer.term ?? {};
+  for (const { value } of inherited.slice(inherited_next)) yield value;
+}

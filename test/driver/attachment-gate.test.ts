@@ -1,0 +1,129 @@
+import { setImmediate } from 'node:timers/promises';
+import { expect } from 'chai';
+import { newAgent } from '../../src/core/agent.js';
+import { NO_REQUEST } from '../../src/core/types/decree.js';
+import { connectionId, entry } from '../../src/core/types/ids.js';
+import { MAX_REQUESTS_PER_CLIENT } from '../../src/core/types/limits.js';
+import { MessageType, type ClientRequest } from '../../src/core/types/message.js';
+import {
+  AttachmentGate,
+  MAX_WAITING_CONNECTIONS,
+  MAX_WAITING_MESSAGES,
+} from '../../src/driver/attachment-gate.js';
+import { attachmentOf, newAttachmentName } from '../../src/snapshots/attachments.js';
+import { acceptRequest, agent, config, decree } from '../support/make.js';
+
+const VALUE = `{"hold":1,"no":1,"part":"${newAttachmentName(Buffer.from('bytes'))}"}`;
+
+/** A gate whose only attachment arrives, or fails to, when the test calls `finish`. */
+class Harness {
+  readonly gate: AttachmentGate;
+  /** The entries of the retried messages, and the outcomes of the client requests. */
+  readonly events: (number | string)[] = [];
+  #is_held = false;
+  readonly #downloads: ((has_arrived: boolean) => void)[] = [];
+
+  constructor(kind: 'application' | 'witness' | 'replica', format: number) {
+    const state = newAgent({ ...config(0), has_app: kind !== 'witness' });
+    state.learner.configuration = { cluster: 'c', format };
+    this.gate = new AttachmentGate({
+      state,
+      is_replica: kind === 'replica',
+      store: {
+        nameIn: (value) => attachmentOf(value, 5),
+        has: () => this.#is_held,
+        obtain: () =>
+          new Promise((resolve, reject) => {
+            this.#downloads.push((has_arrived) => (has_arrived ? resolve() : reject(new Error('missing'))));
+          }),
+        recorded: () => undefined,
+        verify: () => Promise.resolve(),
+      },
+      receive: (_from, message) => this.events.push('entry' in message ? message.entry : -1),
+      onFailed: () => undefined,
+    });
+  }
+
+  admits(at: number): boolean {
+    return this.gate.admits(agent(1), acceptRequest(at, 1, decree(VALUE)));
+  }
+
+  request(connection: number, value: string): void {
+    const message: ClientRequest = {
+      type: MessageType.ClientRequest,
+      request: NO_REQUEST,
+      entry: entry(0),
+      value,
+    };
+    const label = value === VALUE ? 'attached' : value;
+    const deliver = (): void => void this.events.push(label);
+    if (!this.gate.holds(connectionId(connection), message)) return deliver();
+    const refuse = (): void => void this.events.push(`refused ${label}`);
+    this.gate.enqueue(connectionId(connection), { message, deliver, refuse });
+  }
+
+  async finish(has_arrived: boolean): Promise<void> {
+    this.#is_held = has_arrived;
+    for (const end of this.#downloads.splice(0)) end(has_arrived);
+    await setImmediate();
+  }
+}
+
+describe('attachment gate (spec.md, "Attachments")', () => {
+  it('does not inspect the values of an application', () => {
+    const node = new Harness('application', 4);
+    node.request(1, VALUE);
+    expect([node.admits(0), node.admits(7), node.events]).to.deep.equal([true, true, ['attached']]);
+  });
+
+  it('lets a witness vote for an imitation only where it knows the format', () => {
+    const node = new Harness('witness', 4);
+    expect([node.admits(0), node.admits(1)]).to.deep.equal([true, false]);
+  });
+
+  it('retries one copy of each message, and drops messages beyond the limit or after a failure', async () => {
+    const node = new Harness('witness', 5);
+    expect(node.admits(0)).to.equal(false);
+    await node.finish(false);
+    for (let at = 0; at < 2 * MAX_WAITING_MESSAGES; at++) node.admits(at);
+    node.admits(0);
+    await node.finish(true);
+    expect(node.events).to.deep.equal(Array.from({ length: MAX_WAITING_MESSAGES }, (_, at) => at));
+  });
+
+  it('retains the order of a connection without delaying the others', async () => {
+    const node = new Harness('replica', 5);
+    node.request(1, VALUE);
+    node.request(1, 'later');
+    node.request(2, 'other');
+    await node.finish(true);
+    expect(node.events).to.deep.equal(['other', 'attached', 'later']);
+  });
+
+  it('refuses a request whose attachment does not exist, or that precedes the format', async () => {
+    for (const node of [new Harness('replica', 5), new Harness('replica', 4)]) {
+      node.request(1, VALUE);
+      node.request(1, 'later');
+      await node.finish(false);
+      expect(node.events).to.deep.equal(['refused attached', 'later']);
+    }
+  });
+
+  it('bounds the waiting connections and requests, and forgets those of a closed connection', async () => {
+    const node = new Harness('replica', 5);
+    for (let connection = 0; connection <= MAX_WAITING_CONNECTIONS; connection++)
+      node.request(connection, VALUE);
+    for (let no = 0; no < MAX_REQUESTS_PER_CLIENT; no++) node.request(0, 'later');
+    for (let connection = 0; connection < MAX_WAITING_CONNECTIONS; connection++)
+      node.gate.closed(connectionId(connection));
+    await node.finish(true);
+    expect(node.events).to.deep.equal(['refused attached', 'refused later']);
+  });
+
+  it('prolongs the progress timeout fourfold during a transfer', () => {
+    const node = new Harness('replica', 5);
+    expect(node.gate.prolongsProgress()).to.equal(false);
+    node.admits(0);
+    expect([1, 2, 3, 4].map(() => node.gate.prolongsProgress())).to.deep.equal([true, true, true, false]);
+  });
+});
