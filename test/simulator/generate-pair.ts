@@ -47,7 +47,7 @@ export function generatePairPlan(seed: number): Plan {
   };
 }
 
-function without(plan: Plan, ...features: readonly (keyof Plan)[]): Plan {
+export function without(plan: Plan, ...features: readonly (keyof Plan)[]): Plan {
   const copy = { ...plan };
   for (const feature of features) Reflect.deleteProperty(copy, feature);
   return copy;

@@ -10,6 +10,7 @@ import { Counters, SOMETIMES, unseen } from './report/counters.js';
 import { shrink } from './shrink.js';
 import { simulate, type RunResult } from './simulation.js';
 import type { Plan } from './world/plan.js';
+import { generateAttachmentsPlan } from './generate-attachments.js';
 import { generatePairPlan } from './generate-pair.js';
 
 function parseInteger(text: string): number {
@@ -23,6 +24,7 @@ interface Options {
   readonly seeds?: number;
   readonly first: number;
   readonly pair?: boolean;
+  readonly attachments?: boolean;
   readonly trace?: boolean;
   readonly bail?: boolean;
   readonly plan?: string;
@@ -112,7 +114,8 @@ function* plansOf(options: Options, first: number, count: number): Generator<Pla
   if (options.plan !== undefined) yield JSON.parse(readFileSync(options.plan, 'utf8')) as Plan;
   else
     for (let seed = first; seed < first + count; seed++)
-      yield (options.pair === true ? generatePairPlan : generatePlan)(seed);
+      if (options.attachments === true) yield generateAttachmentsPlan(seed);
+      else yield (options.pair === true ? generatePairPlan : generatePlan)(seed);
 }
 
 /** Prints the statistics. Returns the required events that never occurred. */
@@ -120,7 +123,7 @@ function report(
   results: readonly RunResult[],
   counters: Counters,
   took_ms: number,
-  is_pair: boolean,
+  is_special: boolean,
 ): string[] {
   const virtual_ms = results.reduce((sum, { virtual_ms: each_ms }) => sum + each_ms, 0);
   const { user, system } = process.cpuUsage();
@@ -131,7 +134,7 @@ function report(
   }
   printLine('sometimes:');
   for (const name of SOMETIMES) printLine(`  ${String(counters.get(name)).padStart(10)}  ${name}`);
-  const lacking = is_pair ? [] : unseen(counters, results.length);
+  const lacking = is_special ? [] : unseen(counters, results.length);
   for (const name of lacking) printLine(`FAILED never seen: ${name}`);
   printLine(
     `${results.length} seeds, ${(virtual_ms / 3_600_000).toFixed(2)} virtual hours, ${events} events in ` +
@@ -161,7 +164,12 @@ async function main(options: Options): Promise<void> {
     if (result.failure && options.bail) break;
     if (count === 1) printLine(`hash ${result.hash}`);
   }
-  const lacking = report(results, counters, performance.now() - began_ms, options.pair === true);
+  const lacking = report(
+    results,
+    counters,
+    performance.now() - began_ms,
+    (options.pair ?? options.attachments) === true,
+  );
   const failed = results.filter(({ failure }) => failure !== undefined);
   for (const { plan, failure } of failed) printLine(`FAILED seed ${plan.seed}: ${failure?.message ?? ''}`);
   printLine(`${heading} at commit ${version}: ${failed.length} failed`);
@@ -174,6 +182,7 @@ const command = new Command('sim')
   .option('--first <seed>', 'first seed', parseInteger, 1)
   .option('--seed <seed>', 'run this seed only', parseInteger)
   .option('--pair', 'simulate two machines with a tiebreaker or a witness')
+  .option('--attachments', 'simulate a --keep cluster whose values name attachments')
   .option('--plan <file>', 'run a stored plan')
   .option('--store <file>', 'write the shrunk plan of a failing seed to a file')
   .option('--record <file>', 'write a recording of the last run for "paxosd replay"')

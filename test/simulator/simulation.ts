@@ -169,8 +169,8 @@ class Simulation {
     const { schedule } = this.#world;
     await this.#world.settle();
     while (isOver?.() !== true && schedule.step(until_ms)) {
-      // The version code uses promises throughout.
-      if (this.plan.versions !== undefined) this.#world.stir();
+      // The code for versions and attachments uses promises throughout.
+      if ((this.plan.versions ?? this.plan.attachments) !== undefined) this.#world.stir();
       if (this.#world.stirred) await this.#world.settle();
       if (schedule.events > MAX_EVENTS) throw new SimulationFailure('storm', `${MAX_EVENTS} events`);
     }
@@ -323,6 +323,10 @@ class Simulation {
         return `node ${index} has commit index ${known ?? 0} instead of ${committed ?? 0}`;
     }
     if ((leader?.proposer.term?.in_flight.size ?? 0) > 0) return 'entries are in flight';
+    const damaged = majority.find(
+      ({ index }) => this.#world.drafts?.processes.get(index)?.store.missing.length,
+    );
+    if (damaged !== undefined) return `node ${damaged.index} has not restored an attachment`;
     const problem = this.#operator.lacks(majority);
     if (problem !== undefined) return problem;
     const changing = leader?.learner.membership.members.find(

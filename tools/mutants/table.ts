@@ -645,4 +645,49 @@ export const DIRECTORY_MUTANTS = {
   ],
 } satisfies Record<string, Row>;
 
-export const TABLE = { ...PROTOCOL_MUTANTS, ...REPLICATION_MUTANTS, ...DIRECTORY_MUTANTS };
+/** Violations of the rules for attachments (spec.md, "Attachments"). */
+export const ATTACHMENT_MUTANTS = {
+  attachment_unflushed: [
+    'A1: a node votes before the attachment is flushed.',
+    [
+      'snapshots/attachment-store',
+      'if (!is_stored) await',
+      'if ($on && !is_stored && from !== undefined) void writeAttachment(storage, directory, name, bytes).catch(() => undefined); else $&',
+    ],
+  ],
+  promise_without_attachment: [
+    'A1: a Promise reaches the core without its attachment.',
+    [
+      'driver/attachment-gate',
+      'const name = this.#nameIn(is_promise',
+      'if ($on && is_promise) return true; $&',
+    ],
+  ],
+  fetched_without_attachment: [
+    'A1: a fetched entry reaches the core without its attachment.',
+    ['driver/driver', 'gate.missingFor(', '$on ? undefined : $&'],
+  ],
+  format_lag_ignored: [
+    'A1: an acceptor that has not applied the format change treats a value as plain text.',
+    ['driver/attachment-gate', 'if (!is_promise) return false;', 'if ($on) return true; $&'],
+  ],
+  snapshot_format_ignored: [
+    'A1: a node that installs a snapshot retains its earlier format.',
+    ['core/safety/installation', 'if (format >=', 'if (!$on) $&'],
+  ],
+  attachment_deleted_at_first_entry: [
+    'A2: an attachment is deleted with the first of two entries that name it.',
+    ['snapshots/attachment-store', 'this.#last_entry.set(', 'if (!$on || !this.#last_entry.has(name)) $&'],
+  ],
+  attachment_in_core_deleted: [
+    'A2: an attachment is deleted although a request that waits in the core names it.',
+    ['snapshots/attachment-store', 'for (const value of in_core)', 'if (!$on) $&'],
+  ],
+} satisfies Record<string, Row>;
+
+export const TABLE = {
+  ...PROTOCOL_MUTANTS,
+  ...ATTACHMENT_MUTANTS,
+  ...REPLICATION_MUTANTS,
+  ...DIRECTORY_MUTANTS,
+};

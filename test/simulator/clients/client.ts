@@ -372,6 +372,7 @@ export class Client {
   }
 
   #request(no: number, value: string, read = false): void {
+    this.world.drafts?.onRequest(value);
     const id = clientId(this.#random.chance(0.5) ? this.#session : 0);
     const request = { id, no: requestNumber(no), noset: false };
     const message = { type: MessageType.ClientRequest, request, entry: entryOf(0), value } as const;
@@ -407,6 +408,8 @@ export class Client {
 
   /** A forgetful client may reuse a number, so its values must be unique. */
   #drawValue(no: number): string {
+    const attached = this.world.drafts?.drawValue();
+    if (attached !== undefined) return attached;
     const forgets = this.world.plan.clients.forget !== undefined;
     if (!forgets && this.#random.chance(0.03)) return '';
     const name = `c${this.index} n${no}${forgets ? ` w${this.#wanted++}` : ''}`;

@@ -23,6 +23,7 @@ import { checkFuzzedPackets, stateText, type FuzzedPackets } from '../checkers/f
 import { mustHold, SimulationFailure } from '../report/failure.js';
 import type { StreamEnd } from '../world/network.js';
 import type { World } from '../world/world.js';
+import { ProcessAttachments } from './attachments.js';
 import { Connections } from './connections.js';
 import { readDatagram, type Received } from './inbox.js';
 import { ClusterMembers } from './cluster-members.js';
@@ -73,6 +74,7 @@ export class Incarnation implements Core {
   readonly #connections: Connections;
   readonly #large_values: LargeValueTransport;
   readonly #snapshots: ProcessSnapshots | undefined;
+  readonly #attachments: ProcessAttachments | undefined;
   readonly #app: NodeApp;
   /** `#app`, if application versions change. */
   readonly versioned: VersionedApp | undefined;
@@ -90,15 +92,21 @@ export class Incarnation implements Core {
     this.state = state;
     this.#process = new Process(machine);
     this.#records = new Records(this.#process, journal);
+    const { drafts, plan } = machine.world;
+    const store = drafts && snapshots?.attachments;
+    this.#attachments =
+      drafts && store && new ProcessAttachments(this.#process, this, journal, store, drafts);
     for (const record of records) {
       this.#records.remember(record);
+      store?.recorded(record);
+      this.#attachments?.onRecord(record);
       this.#guarded(() => recover(state, record));
     }
     this.#snapshots = snapshots && new ProcessSnapshots(this.#process, this, journal, snapshots);
     this.#connections = new Connections(this.#process, this, this.#records, this.#snapshots);
     this.#ports = new SimulatedPorts(this.#process, (end) => this.#connections.track(end));
     const log: Log = (level, code) => this.#note(level, code);
-    if (machine.world.plan.time !== undefined)
+    if (plan.time !== undefined)
       this.time = new ProcessTime(this.#process, this, this.#ports, () => this.app);
     this.driver = new Driver({
       state,
@@ -106,6 +114,8 @@ export class Incarnation implements Core {
       ports: this.#ports,
       callbacks: this.#callbacks(),
       transfer: snapshots?.transfer ?? NO_SNAPSHOTS,
+      attachments: store,
+      is_replica: plan.attachments?.raise_ms !== undefined && plan.witness !== machine.index,
       step: (event) => this.#step(event),
       ...(this.time && { ahead: this.time.timekeeper.ahead }),
       log,
@@ -114,7 +124,7 @@ export class Incarnation implements Core {
     });
     this.watches = this.#newWatches();
     this.#large_values = this.#newLargeValueTransport();
-    const { spares, versions } = machine.world.plan;
+    const { spares, versions } = plan;
     if (spares !== undefined || versions !== undefined)
       this.members = new ClusterMembers(
         this.#process,
@@ -194,7 +204,11 @@ export class Incarnation implements Core {
 
   /** Attaches the snapshots before the node takes part. */
   async attach(): Promise<void> {
-    await this.#snapshots?.attach(this.#app);
+    await this.#snapshots?.attach(this.#app, ({ peer }) => ({
+      fetch: (name) =>
+        this.#attachments?.fetch(peer, name) ?? Promise.reject(new Error('the plan has no attachments')),
+      close: () => undefined,
+    }));
     this.versioned?.attach();
   }
 
@@ -204,6 +218,7 @@ export class Incarnation implements Core {
     this.members?.tiebreaker?.start();
     this.time?.beat();
     this.#app.begin();
+    this.#attachments?.begin();
   }
 
   die(power: boolean): void {
@@ -362,6 +377,7 @@ export class Incarnation implements Core {
   *#step(event: Event): Iterable<Effect> {
     const { counters } = this.#world;
     if (event.type === 'client' && event.fresh !== undefined) counters.add('reads of an older state');
+    this.#attachments?.check(event);
     const effects = this.#guarded(() => this.#world.step(this.state, event));
     this.#wanted?.push(...effects);
     this.#world.checker.afterStep(this.machine.index, this.state);
@@ -369,6 +385,7 @@ export class Incarnation implements Core {
     this.#records.forgetBelow(this.state.learner.first);
     for (const effect of effects) {
       if (effect.type === 'cancel-fetch') counters.add('catch-up finished');
+      if (effect.type === 'persist') this.#attachments?.onRecord(effect.record);
       yield effect;
       if (this.#crashesNow()) return;
     }

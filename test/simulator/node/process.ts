@@ -4,6 +4,7 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import type { Driver } from '../../../src/driver/driver.js';
 import type { Watches } from '../../../src/driver/watches.js';
 import type { TimeSource } from '../../../src/net/log/log-time.js';
+import type { Disk } from '../world/disk.js';
 import type { World } from '../world/world.js';
 
 /** A machine as its process sees it. */
@@ -15,6 +16,7 @@ export interface Machine {
   readonly address: Address;
   /** Its network address. */
   readonly place: Address;
+  readonly disk: Disk;
   /** The id of its journal. */
   readonly journal: string;
   /** Its peer list. */

@@ -6,7 +6,7 @@ import type { Storage } from '../../../src/journal/storage.js';
 import type { LogFetch } from '../../../src/driver/ports.js';
 import type { FetchOptions } from '../../../src/net/log/fetch-log.js';
 import { NEWEST_SNAPSHOT, SnapshotStream, type OpenSnapshot } from '../../../src/net/log/snapshot-stream.js';
-import { NodeSnapshots } from '../../../src/cluster/snapshots/node-snapshots.js';
+import { NodeSnapshots, type SnapshotDeps } from '../../../src/cluster/snapshots/node-snapshots.js';
 import { copySnapshot } from '../../../src/cluster/snapshots/snapshot-copy.js';
 import type { SavingApp } from '../../../src/cluster/snapshots/snapshot-scheduler.js';
 import { encodeMessage } from '../../../src/wire/codec/codec.js';
@@ -74,7 +74,7 @@ export class ProcessSnapshots {
   }
 
   /** Also installs a snapshot that the previous incarnation received completely but did not install. */
-  async attach(app: SavingApp): Promise<void> {
+  async attach(app: SavingApp, connect: Required<SnapshotDeps>['connect']): Promise<void> {
     const { machine, world } = this.process;
     await this.snapshots.attach({
       state: this.core.state,
@@ -82,6 +82,8 @@ export class ProcessSnapshots {
       journal: this.journal,
       driver: this.core.driver,
       app,
+      connect,
+      after: (ms, done) => this.process.after(ms, done),
       log_bytes: world.plan.snapshots?.log_bytes ?? Infinity,
       allKnow: () => machine.agents.length === world.agents.length && world.older === undefined,
     });

@@ -75,6 +75,12 @@ export class Disk {
     return { segments: segments.length, snapshots: snapshots.length };
   }
 
+  /** The file at `path`, if its name and its contents survive any crash. */
+  durableFile(path: string): DiskFile | undefined {
+    const [file, durable] = [this.#names.get(path), this.#durable_names.get(path)];
+    return file?.isDurable === true && durable?.isDurable === true ? file : undefined;
+  }
+
   /** The snapshots that survive any crash, oldest first. */
   get durableSnapshots(): DurableSnapshot[] {
     const durable = (path: string): DiskFile[] => {

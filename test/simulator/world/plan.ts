@@ -195,6 +195,16 @@ export interface TimePlan {
   readonly pending_actions: boolean;
 }
 
+/** Values that name attachments. Requires `snapshots`. */
+export interface AttachmentsPlan {
+  /** Share of the values that name one. */
+  readonly share: number;
+  /** When the leader raises the format. If absent, the cluster runs an application and has no attachments. */
+  readonly raise_ms?: number;
+  /** Probability that a node's disk damages one in 100 ms. Default 0. */
+  readonly damage?: number;
+}
+
 /** Each flaw leaves one of the two guarantees that a claim can rely on. */
 export const BUCKET_FLAWS = ['ignores-condition', 'rejects-condition', 'stale-reads'] as const;
 
@@ -258,6 +268,7 @@ export interface Plan {
   readonly time?: TimePlan;
   /** If set, all nodes have a tiebreaker. Requires `spares`. */
   readonly bucket?: BucketPlan;
+  readonly attachments?: AttachmentsPlan;
   /** The node that never leads, if any. */
   readonly witness?: number;
   readonly actions: readonly TimedAction[];

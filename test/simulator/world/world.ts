@@ -11,6 +11,7 @@ import type { Network } from './network.js';
 import type { Plan } from './plan.js';
 import type { Random } from './random.js';
 import type { Schedule } from './schedule.js';
+import { Drafts } from './attachments.js';
 import { SimulatedBucket } from './bucket.js';
 
 /** Wall time at the start of a run, in milliseconds since 1970. */
@@ -31,6 +32,7 @@ export class World {
   /** Called after each step of a core. */
   onStep: (node: number, state: AgentState) => void = () => undefined;
   readonly bucket: SimulatedBucket | undefined;
+  readonly drafts: Drafts | undefined;
   #stirred = false;
   #failed: { readonly error: unknown } | undefined;
 
@@ -51,6 +53,7 @@ export class World {
     private readonly tape?: StepRecorder,
   ) {
     this.older = plan.older;
+    this.drafts = plan.attachments && new Drafts(this, plan.attachments);
     this.bucket = plan.bucket && new SimulatedBucket(this, plan.bucket);
   }
 
