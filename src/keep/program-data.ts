@@ -284,4 +284,8 @@ export class ProgramData {
     const { bytes, ...directory } = status;
     return { file, volume_problem, bytes, directory };
   }
+
+  get copy(): ProgramReport['copy'] {
+    return this.#directory?.copy;
+  }
 }

@@ -12,7 +12,6 @@ import { Poller } from './common/poller.js';
 import { admission } from './exec/admission.js';
 import { ExecServer } from './exec/server.js';
 import { Candidates } from './primary/candidates.js';
-import { ChunkSender } from './primary/chunk-sender.js';
 import { PrimaryEpoch, WAL_ADVICE } from './primary/epoch.js';
 import { LogClient } from './primary/log-client.js';
 import {
@@ -41,6 +40,7 @@ import { readReplicaState, watchReplicaState } from './replica/replica.js';
 import { sizeOf } from './replica/snapshot.js';
 import { Stats } from './stats.js';
 import { StrayDatabases } from './program/stray-database.js';
+import { formatChunk } from './common/log-entries.js';
 import { DirectoryCapture } from './primary/directory-capture.js';
 import { ProgramData, type DataSettings } from './program-data.js';
 import { atEveryTick, atNextTick } from '../common/ticks.js';
@@ -119,7 +119,6 @@ export class ProgramManager {
   #events: ProgramEvent[] = [];
   /** The current epoch, or the last one until its program has exited. */
   #epoch: PrimaryEpoch | undefined;
-  #sender: ChunkSender | undefined;
   /** Counts `prepare` effects and ended epochs. A preparation stops when this changes. */
   #generation = 0;
   /** Serializes all work on the program's files. */
@@ -500,10 +499,6 @@ export class ProgramManager {
     // Read the output that has arrived in the meantime, so that this round can cover it.
     await turn();
     if (parts === undefined || epoch === undefined || epoch !== this.#epoch) return;
-    this.#sender = new ChunkSender({
-      source: epoch.source,
-      request: (text) => this.#client?.request(text),
-    });
     const is_partial = epoch.directory?.is_partial === true;
     this.#withLatest(!is_partial, (is_latest) => {
       const is_idle = epoch.directory?.is_idle === true;
@@ -512,14 +507,19 @@ export class ProgramManager {
     });
   }
 
-  async #send(effect: Extract<ProgramEffect, { type: 'send' }>): Promise<void> {
-    const sent = this.#sender?.send(effect).catch((error: unknown) => {
-      this.#options.log('debug', 'keep-unsent', describeError(error));
-      return null;
-    });
-    const response = await sent;
-    if (response !== null) this.#onResponse(effect.request_id, response);
-    else if (this.#state.primary?.epoch === effect.epoch) this.#dispatch({ type: 'lost-track' });
+  async #send({
+    request_id,
+    epoch,
+    no,
+    part,
+    is_last,
+  }: Extract<ProgramEffect, { type: 'send' }>): Promise<void> {
+    const chunk = this.#epoch?.source.part(part);
+    const text = chunk && formatChunk({ epoch, no, is_last, ...chunk });
+    if (text !== undefined) return this.#await(request_id, this.#client?.request(text));
+    this.#options.log('debug', 'keep-unsent', `chunk ${part} is no longer available`);
+    await turn();
+    if (this.#state.primary?.epoch === epoch) this.#dispatch({ type: 'lost-track' });
   }
 
   async #await(request_id: number, response: Promise<string | undefined> | undefined): Promise<void> {
@@ -769,6 +769,6 @@ export class ProgramManager {
         this.#proxy.problem,
       holds_requests: this.#holdsRequests || undefined,
     };
-    return { ...this.#stats.report(about, replica_dir), ...data };
+    return { ...this.#stats.report(about, replica_dir), ...data, copy: this.#data.copy };
   }
 }

@@ -5,6 +5,7 @@ import { conditionText, type KeptStatus } from '../../cluster/members/program-st
 import { pairText } from '../../cluster/members/member-list.js';
 import { span } from '../../pages/live/format.js';
 import { paragraph, table } from './columns.js';
+import { durationText } from './progress-text.js';
 import { amountText, sizeText, taskOf } from './task.js';
 
 /** The fields that release 0.2.0 does not report. */
@@ -66,8 +67,9 @@ function findingsOf(node: AgentStatus): string[] {
 /** Lists a node's current task and its warnings about files and security, which `/cluster` does not report. */
 export function warningsOf(node: AgentStatus, isReachable: (peer: string) => boolean): string[] {
   const task = taskOf(node);
+  const left = task?.remaining_ms === undefined ? '' : `, ${durationText(task.remaining_ms)} left`;
   return [
-    ...(task ? [`${node.address} is ${task.what}: ${amountText(task)}`] : []),
+    ...(task ? [`${node.address} is ${task.what}: ${amountText(task)}${left}`] : []),
     ...setAsideOf(node),
     ...directoryWarningsOf(node),
     ...securityWarningsOf(node, isReachable),

@@ -10,6 +10,8 @@ export interface Task {
   /** Absent if unknown. */
   readonly done?: number | undefined;
   readonly total?: number | undefined;
+  /** The node's own estimate. */
+  readonly remaining_ms?: number | undefined;
 }
 
 /** The task of reading the journal at startup. */
@@ -19,20 +21,40 @@ export function recovery(done: number, total: number): Task {
 
 /** A smaller backlog is cleared too quickly to display. */
 const LEAST_ENTRIES = 4096;
+/** With `--keep`, an entry may have megabytes. */
+const LEAST_KEPT_ENTRIES = 64;
+
+const COPIES = {
+  adoption: { what: 'replicating the files for the first time', code: 'keep-sends' },
+  checkout: { what: 'writing the replicated files' },
+} as const;
 
 /** Returns the node's catch-up task, if any: receiving, loading or applying a snapshot or log entries. */
-export function taskOf({ snapshots, entries, app }: AgentStatus): Task | undefined {
+export function taskOf({ snapshots, entries, app, kept }: AgentStatus): Task | undefined {
   const coming = snapshots?.coming;
-  if (coming)
-    return { what: 'receiving a snapshot', unit: 'bytes', done: coming.bytes, total: coming.total_bytes };
+  if (coming) {
+    const { bytes: done, total_bytes: total, remaining_ms } = coming;
+    return {
+      what: 'receiving a snapshot',
+      unit: 'bytes',
+      done,
+      total,
+      ...(remaining_ms && { remaining_ms }),
+    };
+  }
+  if (kept?.copy) {
+    const { kind, done_bytes: done, total_bytes: total, remaining_ms } = kept.copy;
+    return { ...COPIES[kind], unit: 'bytes', done, total, remaining_ms };
+  }
+  const least = kept ? LEAST_KEPT_ENTRIES : LEAST_ENTRIES;
   const { chosen, known_chosen_elsewhere: known } = entries;
-  if (known - chosen >= LEAST_ENTRIES)
+  if (known - chosen >= least)
     return { what: 'catching up with the log', unit: 'entries', done: chosen, total: known };
   if (!('command' in app)) return undefined;
   const { busy, state_bytes, done, replay_to } = app;
   if (busy === 'loading')
     return { what: 'loading the application snapshot', unit: 'bytes', total: state_bytes };
-  if (done === null || replay_to === undefined || replay_to - done < LEAST_ENTRIES) return undefined;
+  if (done === null || replay_to === undefined || replay_to - done < least) return undefined;
   return { what: 'replaying the log to the application', unit: 'entries', done, total: replay_to };
 }
 

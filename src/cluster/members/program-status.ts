@@ -71,6 +71,16 @@ export interface ProgramReport {
   readonly set_aside?: SetAside | undefined;
   /** Absent unless a directory is replicated. */
   readonly directory?: DirectoryReport | undefined;
+  /** Absent unless this node is copying all the data. */
+  readonly copy?: CopyProgress | undefined;
+}
+
+/** `adoption`: from the first primary's files into the log. `checkout`: from a replica's store into its files. */
+export interface CopyProgress {
+  readonly kind: 'adoption' | 'checkout';
+  readonly done_bytes: number;
+  readonly total_bytes: number;
+  readonly remaining_ms?: number | undefined;
 }
 
 export interface DirectoryReport {
@@ -240,6 +250,7 @@ export function keptStatus(
     starts,
     ...(set_aside && { set_aside }),
     ...(report.directory && { directory: report.directory }),
+    ...(report.copy && { copy: report.copy }),
     ...(report.volume_problem !== undefined && { volume_problem: report.volume_problem }),
     ...(report.holds_requests && { holds_requests: true }),
     unkept: primary?.node === self ? report.unkept : [],

@@ -3,6 +3,7 @@ import type { Snapshot } from '../../core/types/snapshot.js';
 import { JournalError } from '../../journal/journal-error.js';
 import { describeError } from '../../common/errors.js';
 import { limitedLog, type Log } from '../../common/logging.js';
+import { TimeEstimate } from '../../common/time-estimate.js';
 import type { SnapshotPart, SnapshotSink } from '../../driver/ports.js';
 import type { IncomingSnapshot } from '../../snapshots/incoming-snapshot.js';
 import { IncompleteSnapshotError, type ObjectFetch } from '../../snapshots/snapshot-objects.js';
@@ -14,6 +15,15 @@ export interface TransferStatus {
   readonly bytes: number;
   /** Absent until the sender has reported the size. */
   readonly total_bytes?: number;
+  /** An estimate, while objects are received. */
+  readonly remaining_ms?: number;
+}
+
+interface Download {
+  readonly cancel: AbortController;
+  bytes: number;
+  total_bytes: number;
+  remaining_ms?: number | undefined;
 }
 
 export interface TransferOptions extends Partial<Pick<ObjectFetch, 'sources' | 'signal'>> {
@@ -39,7 +49,7 @@ export class SnapshotTransfer {
   /** The write in progress. */
   #writing: Promise<unknown> = Promise.resolve();
   /** The download of the incoming snapshot's objects. */
-  #download: { readonly cancel: AbortController; bytes: number; total_bytes: number } | undefined;
+  #download: Download | undefined;
   readonly #limited: Log;
 
   constructor(
@@ -61,7 +71,13 @@ export class SnapshotTransfer {
     const { entry, app_bytes, total_bytes } = this.#incoming;
     const objects = this.#download ?? { bytes: 0, total_bytes: 0 };
     const total = total_bytes !== undefined && { total_bytes: total_bytes + objects.total_bytes };
-    return { entry, bytes: app_bytes + objects.bytes, ...total };
+    const { remaining_ms } = this.#download ?? {};
+    return {
+      entry,
+      bytes: app_bytes + objects.bytes,
+      ...total,
+      ...(remaining_ms !== undefined && { remaining_ms }),
+    };
   }
 
   /** Resumes a transfer that an earlier incarnation started. */
@@ -129,8 +145,13 @@ export class SnapshotTransfer {
     const cancel = (): void => download.cancel.abort();
     if (signal?.aborted === true) cancel();
     signal?.addEventListener('abort', cancel);
+    const estimate = new TimeEstimate();
     const onProgress = (bytes: number, total_bytes: number): void =>
-      void Object.assign(download, { bytes, total_bytes });
+      void Object.assign(download, {
+        bytes,
+        total_bytes,
+        remaining_ms: estimate.remaining_ms(bytes, total_bytes),
+      });
     try {
       return await this.snapshots.adopt(incoming, { sources, signal: download.cancel.signal, onProgress });
     } catch (error) {

@@ -291,5 +291,5 @@ function notSaved(text: string): RangeError {
   return new RangeError(`cannot parse the saved epoch state: ${JSON.stringify(text.slice(0, 80))}`);
 }
 
-/** The maximum number of chunks of a changeset that are submitted concurrently. */
+/** The maximum number of chunks of a changeset that release 0.4.0 submits concurrently. */
 export const MAX_CHUNKS_IN_FLIGHT = 8;

@@ -2,7 +2,12 @@ import { accessSync, closeSync, constants, existsSync, statSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import type { DirectoryReport, ReplicationReport } from '../../cluster/members/program-status.js';
+import { TimeEstimate } from '../../common/time-estimate.js';
+import type {
+  CopyProgress,
+  DirectoryReport,
+  ReplicationReport,
+} from '../../cluster/members/program-status.js';
 import type { Epochs } from '../common/log-entries.js';
 import { setAsideDirectories } from '../files/displaced.js';
 import { IgnoreRules, journalPatterns, loggedPattern, plainPattern } from '../files/ignore.js';
@@ -49,6 +54,8 @@ export interface KeptDirectoryOptions {
 
 const MIB = 2 ** 20;
 const PROGRESS_MS = 5_000;
+/** Less is copied too quickly to report its progress. */
+const MIN_REPORTED_BYTES = 16 * MIB;
 /** A directory with this many subdirectories counts as having files. */
 const MAX_SEARCHED = 1_000;
 /** A migration is abandoned after this many interrupted copies, because each pauses the service. */
@@ -70,6 +77,8 @@ export class KeptDirectory {
   #problem: string | undefined;
   #logged: string | undefined;
   #progress_ms = 0;
+  #copy: CopyProgress | undefined;
+  #estimate = new TimeEstimate();
   #has_warned = false;
   /** The epochs in which this node has begun a migration from `--keep FILE`, and whether it has given up. */
   readonly #migrations = new Set<number>();
@@ -292,19 +301,22 @@ export class KeptDirectory {
     this.#logged = ineligible;
   }
 
-  #logStatus({ staged_bytes, adopted_bytes, watches, max_watches }: DirectoryStatus): void {
+  #logStatus({ staged_bytes, copy, watches, max_watches }: DirectoryStatus): void {
     const { log, path } = this.#options;
     const now_ms = performance.now();
-    if (staged_bytes === 0) this.#progress_ms = now_ms;
+    if (copy?.kind !== this.#copy?.kind) this.#estimate = new TimeEstimate();
+    this.#copy = copy && {
+      ...copy,
+      remaining_ms: this.#estimate.remaining_ms(copy.done_bytes, copy.total_bytes),
+    };
+    if (staged_bytes === 0 || copy !== undefined) this.#progress_ms = now_ms;
     if (now_ms - this.#progress_ms >= PROGRESS_MS) {
       this.#progress_ms = now_ms;
-      const sent = `${Math.round(staged_bytes / MIB)} MiB`;
-      const percent = Math.min(99, Math.floor((100 * staged_bytes) / (adopted_bytes ?? 1)));
-      const text =
-        adopted_bytes === undefined
-          ? `replicating a large change to ${path}: ${sent} so far`
-          : `replicating ${path} for the first time: ${percent}% (${sent} of ${Math.ceil(adopted_bytes / MIB)} MiB)`;
-      log('info', 'keep-sends', text);
+      log(
+        'info',
+        'keep-sends',
+        `replicating a large change to ${path}: ${Math.round(staged_bytes / MIB)} MiB so far`,
+      );
     }
     if (this.#has_warned || max_watches === null || watches < MAX_WATCH_SHARE * max_watches) return;
     this.#has_warned = true;
@@ -334,6 +346,10 @@ export class KeptDirectory {
   get checkout_wait(): string | undefined {
     if (this.#options.is_shared || (this.#has_tree && this.#status?.is_ready === true)) return undefined;
     return `it is still writing the replicated files to ${this.#options.path}`;
+  }
+
+  get copy(): CopyProgress | undefined {
+    return this.#status && (this.#copy?.total_bytes ?? 0) >= MIN_REPORTED_BYTES ? this.#copy : undefined;
   }
 
   /** Undefined until the log has a directory. */

@@ -1,6 +1,7 @@
 import { closeSync, mkdirSync, openSync, rmSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
+import type { CopyProgress } from '../../cluster/members/program-status.js';
 import { describeError } from '../../common/errors.js';
 import type { Log, LogLevel } from '../../common/logging.js';
 import type { Cut, CutRequest } from '../files/capture.js';
@@ -41,7 +42,7 @@ export interface DirectoryStatus {
   /** On the primary: the files that are expensive to compare, and the progress of a large cut. */
   readonly costly: readonly string[];
   readonly staged_bytes: number;
-  readonly adopted_bytes?: number | undefined;
+  readonly copy?: CopyProgress | undefined;
 }
 
 export interface Methods {

@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { CopyProgress } from '../../cluster/members/program-status.js';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
@@ -8,6 +9,7 @@ import { runSliced, type Work } from '../common/work.js';
 import { Capture, type Cut, type CutRequest } from '../files/capture.js';
 import { Displaced } from '../files/displaced.js';
 import { NO_ABILITIES, testFileSystem, type Abilities } from '../files/file-system.js';
+import { MIXED } from '../files/file-writer.js';
 import { Follower } from '../files/follower.js';
 import { IgnoreRules } from '../files/ignore.js';
 import { shown, toBytePath } from '../files/paths.js';
@@ -27,7 +29,7 @@ import {
 import { Tree, type Node } from '../files/tree.js';
 import { whyNotIntact } from '../files/upgrade.js';
 import { DamagedReplicaError } from '../store/contents.js';
-import type { Commit } from '../store/store.js';
+import type { Commit, Store } from '../store/store.js';
 import type { DirectorySettings, DirectoryStatus, Methods, Notice } from './control.js';
 import type { Replica, ReplicaListener } from './replica.js';
 import { sparePath } from './spare-copy.js';
@@ -399,7 +401,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       problem: follower?.problem,
       costly: primary?.capture.costs.warnings ?? [],
       staged_bytes: primary?.capture.staged_bytes ?? 0,
-      adopted_bytes: store.has_tree ? undefined : primary?.capture.local_bytes,
+      copy: session && copyProgress(session, store),
     };
   }
 
@@ -454,6 +456,18 @@ export class DirectoryService implements Methods, ReplicaListener {
     if (primary !== undefined && this.#options.replica.store.has_tree) marker.touch();
     for (const pin of primary?.pins ?? []) pin.close();
   }
+}
+
+function copyProgress({ tree, primary, follower }: Session, store: Store): CopyProgress | undefined {
+  if (primary !== undefined && !store.has_tree) {
+    const { staged_bytes: done_bytes, local_bytes: total_bytes } = primary.capture;
+    return { kind: 'adoption', done_bytes, total_bytes };
+  }
+  if (follower?.is_ready !== false) return undefined;
+  let done_bytes = 0;
+  for (const { id, content } of tree.nodes)
+    if (content !== undefined && content !== MIXED) done_bytes += store.table.get(id)?.size ?? 0;
+  return { kind: 'checkout', done_bytes, total_bytes: store.bytes };
 }
 
 function provenIn({ primary }: Session): (node: Node) => boolean {
