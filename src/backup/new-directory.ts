@@ -1,14 +1,15 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { readdir, rename, rm, rmdir } from 'node:fs/promises';
+import { readdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { configurationOf } from '../core/types/configuration.js';
+import { configurationOf, FIRST_FORMAT, formatFor } from '../core/types/configuration.js';
 import type { Decree } from '../core/types/decree.js';
 import { entry as entryOf, type AgentIndex, type Entry, type Round } from '../core/types/ids.js';
 import {
   HARMLESS_NAMES,
   membersOf,
   initialise,
+  raiseFormat,
   readIdentity,
   type InitialiseOptions,
 } from '../journal/identity.js';
@@ -19,6 +20,12 @@ import { identityPath, journalPath } from '../journal/segment.js';
 import { disk, unreadable } from '../journal/storage.js';
 import { KEY_MARKER } from '../cluster/common/security.js';
 import { NOTE_FILE } from '../server/backup/note.js';
+import {
+  attachmentOf,
+  attachmentsPath,
+  makeAttachmentsDirectory,
+  writeAttachment,
+} from '../snapshots/attachments.js';
 import { snapshotsPath } from '../snapshots/files.js';
 import { Snapshots } from '../snapshots/snapshots.js';
 import { removeOnSignal } from './cleanup-on-signal.js';
@@ -43,6 +50,9 @@ export class NewDirectory {
   #next = entryOf(0);
   /** Where the last application version in the appended entries starts; 0 if it needs no snapshot. */
   version_from = entryOf(0);
+  /** The directory format that the log has reached, which decides whether values name attachments. */
+  format = FIRST_FORMAT;
+  readonly #attachments = new Set<string>();
   #onDrain: (() => void)[] = [];
   readonly #cancelCleanup: () => void;
 
@@ -123,10 +133,31 @@ export class NewDirectory {
     await this.#log.compact(first, format);
     this.#next = first;
     this.version_from = entryOf(0);
+    this.format = Math.max(this.format, format);
+    this.#attachments.clear();
+    await rm(attachmentsPath(this.part), { recursive: true, force: true });
   }
 
+  /** The attachment that must be added before `decree` can be appended, if any. */
+  missingAttachment(decree: Decree): string | undefined {
+    const name = attachmentOf(decree.value, this.format);
+    return name === undefined || this.#attachments.has(name) ? undefined : name;
+  }
+
+  /** Verifies and flushes the contents, unless the caller has verified them and the directory `is_temporary`. */
+  async addAttachment(name: string, bytes: Buffer, { is_temporary = false } = {}): Promise<void> {
+    if (this.#attachments.size === 0) await makeAttachmentsDirectory(disk, this.part);
+    if (is_temporary) await writeFile(join(attachmentsPath(this.part), name), bytes, { mode: 0o640 });
+    else await writeAttachment(disk, this.part, name, bytes);
+    this.#attachments.add(name);
+  }
+
+  /** Throws if the entry's attachment has not been added (spec.md, "Attachments"). */
   append(decree: Decree): void {
-    const entry = this.#next;
+    const [entry, missing] = [this.#next, this.missingAttachment(decree)];
+    if (missing !== undefined)
+      throw new Error(`cannot copy entry ${entry} without its attachment ${missing}`);
+    this.format = Math.max(this.format, formatFor(decree));
     this.#log.append({ verdict: 'learnt', entry, peer: this.source, decree });
     this.#next = entryOf(entry + 1);
     this.version_from = configurationOf(decree)?.app?.from ?? this.version_from;
@@ -141,6 +172,8 @@ export class NewDirectory {
     if (used !== undefined) log.append({ verdict: 'used', round: used, entry: this.#next });
     await log.close();
     if (this.#failure !== undefined) throw this.#failure;
+    if (this.#attachments.size > 0 && log.format < this.format)
+      await raiseFormat(disk, this.part, this.format);
   }
 
   /** Renames the staging directory, or moves its contents if the target already existed. */
@@ -181,6 +214,7 @@ export async function removeInterruptedRestore(directory: string): Promise<void>
   const moved = [
     journalPath(directory),
     snapshotsPath(directory),
+    attachmentsPath(directory),
     join(directory, NOTE_FILE),
     join(directory, KEY_MARKER),
   ];

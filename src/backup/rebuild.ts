@@ -1,7 +1,13 @@
 import { randomBytes, randomInt } from 'node:crypto';
+import { describeError } from '../common/errors.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { mayBegin } from '../core/types/app-version.js';
-import { CLUSTER_NAME_BYTES, configurationOf, formatAfterSnapshot } from '../core/types/configuration.js';
+import {
+  CLUSTER_NAME_BYTES,
+  configurationOf,
+  FIRST_FORMAT,
+  formatAfterSnapshot,
+} from '../core/types/configuration.js';
 import { NO_OP, type Decree } from '../core/types/decree.js';
 import {
   entry as entryOf,
@@ -18,6 +24,7 @@ import { JournalError } from '../journal/journal-error.js';
 import { disk } from '../journal/storage.js';
 import { needsKey, writeKeyMarker } from '../cluster/common/security.js';
 import { writeBackupNote, type BackupNote } from '../server/backup/note.js';
+import { readAttachment } from '../snapshots/attachments.js';
 import { copySnapshotFiles, entryOfName } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
 import { NO_PROGRESS } from './progress.js';
@@ -144,6 +151,8 @@ export async function rebuild(
   const before = predecessorsOf(best, known + accepted.length);
   const made = await NewDirectory.make(directory, { self, agents, cluster, before, joined });
   try {
+    // An accepted value may name an attachment although the entry that raised the format is lost.
+    made.format = Math.max(...sources.map(({ identity }) => identity.format ?? FIRST_FORMAT));
     const [oldest] = best.snapshots;
     const snapshots = snapshotsToCopy(best, sources);
     for (const [from, name] of snapshots) {
@@ -160,12 +169,14 @@ export async function rebuild(
     if (first > 0 && oldest !== undefined) await made.startAfterSnapshot(entryOfName(oldest), format);
     const [start, onProgress] = [made.next, progress.of('copying the log', 'entries')];
     for await (const batch of best.entries(start)) {
-      onProgress(made.next - start, known - start);
-      for (const { decree } of batch) made.append(decree);
+      for (const { decree } of batch) {
+        onProgress(made.next - start, known - start);
+        await copyEntry(made, decree, [best, ...sources]);
+      }
       await made.drained();
     }
     if (made.next < known) throw new Error(`entry ${made.next} is missing in ${best.directory}`);
-    for (const decree of accepted) made.append(decree);
+    for (const decree of accepted) await copyEntry(made, decree, sources);
     await made.finish(freshRound(sources));
     if (has_key) await writeKeyMarker(made.part);
     if (note !== undefined) await writeBackupNote(made.part, note);
@@ -176,6 +187,32 @@ export async function rebuild(
     await made.discard();
     throw error;
   }
+}
+
+/** Appends an entry after its attachment, which any source may supply. An entry is never dropped for lack of it. */
+async function copyEntry(
+  made: NewDirectory,
+  decree: Decree,
+  sources: readonly RecoverySource[],
+): Promise<void> {
+  const name = made.missingAttachment(decree);
+  if (name !== undefined) await made.addAttachment(name, await readIntact(name, made.next, new Set(sources)));
+  made.append(decree);
+}
+
+async function readIntact(name: string, entry: Entry, sources: Iterable<RecoverySource>): Promise<Buffer> {
+  const faults: string[] = [];
+  for (const { directory } of sources) {
+    try {
+      return await readAttachment(disk, directory, name);
+    } catch (error) {
+      if (!(error instanceof JournalError) || !['missing', 'corrupt'].includes(error.code))
+        faults.push(describeError(error));
+      else faults.push(`${error.file} is ${error.code === 'missing' ? 'missing' : 'damaged'}`);
+    }
+  }
+  const text = `cannot copy the attachment of entry ${entry}: ${faults.join('; ')}. Add the data directory of another member to "paxosd recover", or restore another backup`;
+  throw new JournalError('missing', text);
 }
 
 /** Adds another source's snapshot if the active application version cannot start from those of `best`. */

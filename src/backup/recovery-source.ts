@@ -3,7 +3,7 @@ import { DEFAULT_TIMES, type AgentState } from '../core/state/state.js';
 import { mayBegin, missingSnapshotText } from '../core/types/app-version.js';
 import { JournalSummaryBuilder } from '../core/types/journal-summary.js';
 import type { Entry } from '../core/types/ids.js';
-import type { StoredEntry } from '../core/types/record.js';
+import type { JournalRecord, StoredEntry } from '../core/types/record.js';
 import { readBase } from '../journal/base.js';
 import { EntryIndex } from '../journal/entry-index.js';
 import { EntryReader, type ReadLimit } from '../journal/entry-reader.js';
@@ -18,6 +18,7 @@ import { ObjectDirectory } from '../snapshots/object-directory.js';
 import type { ObjectFault } from '../snapshots/object-reader.js';
 import { bytesOf, objectName, readObjectList } from '../snapshots/objects.js';
 import type { Contents } from '../snapshots/text.js';
+import { AttachmentCheck } from './attachment-check.js';
 import { NO_PROGRESS, type OnProgress } from './progress.js';
 
 /** Progress is reported after objects of this total size. */
@@ -33,6 +34,8 @@ export interface RecoverySource {
   readonly state: AgentState;
   /** The valid snapshots from its first entry on, oldest first. */
   readonly snapshots: readonly string[];
+  /** Verifies the attachments, which are otherwise checked only when they are read. */
+  readonly attachments: Pick<AttachmentCheck, 'run'>;
   /** Reads one batch of committed entries. */
   read(first: Entry, limit?: ReadLimit): Promise<readonly StoredEntry[]>;
   /** Reads all committed entries from `first` on. */
@@ -40,7 +43,7 @@ export interface RecoverySource {
   close(): Promise<void>;
 }
 
-/** Reads and verifies a whole directory. Rejects if its node is running. */
+/** Reads and verifies a directory's snapshots and journal. Rejects if its node is running. */
 export async function readRecoverySource(directory: string, progress = NO_PROGRESS): Promise<RecoverySource> {
   const identity = await readIdentity(directory);
   // No node uses a backup, and it may be on a read-only file system.
@@ -79,7 +82,11 @@ export async function readRecoverySource(directory: string, progress = NO_PROGRE
       segments: new SegmentIndex(),
       summary: new JournalSummaryBuilder(base.before),
     };
-    const onRecord = (record: Parameters<typeof recover>[1]): void => recover(state, record);
+    const attachments = new AttachmentCheck(directory, identity);
+    const onRecord = (record: JournalRecord): void => {
+      recover(state, record);
+      attachments.add(record);
+    };
     const onProgress = progress.of('checking the log');
     await readRecords({ storage: disk, directory, identity, ...contents, onRecord, onProgress });
     const reader = new EntryReader(disk, directory, members, index, new Map());
@@ -92,6 +99,7 @@ export async function readRecoverySource(directory: string, progress = NO_PROGRE
       identity,
       state,
       snapshots,
+      attachments,
       read,
       entries: (first) => entries(read, first, state.learner.committed),
       close: async () => {

@@ -1,3 +1,4 @@
+import { mkdir, symlink } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { describeError } from '../common/errors.js';
@@ -7,6 +8,7 @@ import { textOf } from '../core/types/value.js';
 import { linesOf } from '../keep/common/lines.js';
 import { SLICE_MS } from '../keep/common/work.js';
 import { Replica, REPLICA_FILES } from '../keep/replica/replica.js';
+import { attachmentsPath } from '../snapshots/attachments.js';
 import type { OnProgress } from './progress.js';
 import type { RecoverySource } from './recovery-source.js';
 import { stateIn } from './rehearsal.js';
@@ -21,6 +23,9 @@ export async function replayReplica(
   onProgress?: OnProgress,
 ): Promise<Replica> {
   const replica_dir = resolve(directory, 'kept');
+  await mkdir(directory, { recursive: true, mode: 0o700 });
+  // A replica reads the attachments of the data directory that contains it.
+  await symlink(resolve(attachmentsPath(backup.directory)), attachmentsPath(directory));
   const countRejected = (): number => [...linesOf(resolve(replica_dir, REPLICA_FILES.ineligible))].length;
   // A replica throws at a changeset that fails its check, and its successor skips it, as on a node.
   for (;;) {

@@ -51,13 +51,14 @@ export interface Fault {
 export async function* printJournal(
   directory: string,
   storage: Storage = disk,
+  onRecord: (record: JournalRecord) => void = () => undefined,
 ): AsyncGenerator<string, Verification> {
   const identity = await readIdentity(directory, storage);
   yield `journal of ${formatAddress(identity.self)} in ${directory}`;
   const members = membersOf(identity);
   let base = await readBase(storage, directory, members);
   if (base.first > 0) yield describeBase(base);
-  const tally = new Tally(members, base);
+  const tally = new Tally(members, base, onRecord);
   let groups = scanJournal(storage, directory, stampOf(identity), base);
   let result: ScanResult | undefined;
   let damage: Fault | undefined;
@@ -105,6 +106,7 @@ class Tally {
   constructor(
     private readonly members: Members,
     { before }: Base,
+    private readonly onRecord: (record: JournalRecord) => void,
   ) {
     const { round, owner } = before.promised;
     if (owner !== undefined) this.promised = { round, owner: this.address(owner) };
@@ -126,6 +128,7 @@ class Tally {
       if (!parsed.ok) throw corruption(group.file, body + start, parsed.reason);
       const { record } = parsed;
       this.count(record);
+      this.onRecord(record);
       const source = text.slice(record.verdict.length + 1);
       yield escapeControls(
         `${place(body + start)}   ${record.verdict.padEnd(9)} ${this.describe(record)}  ${source}`,

@@ -45,6 +45,7 @@ function source(self: number, cluster?: string): RecoverySource {
     snapshots: [],
     read,
     entries: nothing,
+    attachments: { run: () => Promise.resolve() },
     close: async () => {},
   };
 }

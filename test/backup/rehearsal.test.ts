@@ -90,7 +90,16 @@ async function backup(values: readonly (string | Decree)[], first = 0, counted =
   const entries = async function* () {
     yield await read(entry(first));
   };
-  return { directory, identity, state, snapshots, read, entries, close: async () => {} };
+  return {
+    attachments: { run: () => Promise.resolve() },
+    directory,
+    identity,
+    state,
+    snapshots,
+    read,
+    entries,
+    close: async () => {},
+  };
 }
 
 async function rehearsed(source: RecoverySource, app: string, against: string): Promise<Rehearsal> {

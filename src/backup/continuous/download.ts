@@ -10,6 +10,7 @@ import { readSnapshot, snapshotsPath } from '../../snapshots/files.js';
 import type { ClusterDescription } from '../../server/backup/protocol.js';
 import { NewDirectory } from '../new-directory.js';
 import type { Archive } from './archive.js';
+import { attachmentsIn, getAttachments } from './attachments.js';
 import { DamagedObject } from './envelope.js';
 import { readLog, segmentAt, type History } from './history.js';
 import { infoKey, type Base } from './layout.js';
@@ -28,12 +29,17 @@ export interface DownloadOptions {
   readonly onSkipped?: (error: DamagedObject) => void;
 }
 
-/** The uncompressed size of the segments that a restore reads. */
-export function logBytes({ path }: History, first: number, end: number): number {
+/** The uncompressed size of the segments and attachments that a restore reads. */
+export function logBytes(history: History, first: number, end: number): number {
+  const attachments = history.timeline.attachments.filter(({ entry }) => entry >= first && entry < end);
+  return attachments.reduce((sum, { bytes }) => sum + bytes, segmentBytes(history, first, end));
+}
+
+export function segmentBytes({ path }: History, first: number, end: number): number {
   return path.reduce((sum, one) => sum + (one.end > first && one.first < end ? one.bytes : 0), 0);
 }
 
-/** Builds a directory like that of `paxosd backup`. On failure it leaves no files behind. */
+/** Builds a directory like that of `paxosd backup`, but only partly flushed. On failure it leaves no files behind. */
 export async function download(archive: Archive, directory: string, options: DownloadOptions): Promise<void> {
   const { history, end, onProgress = () => undefined } = options;
   const info = await clusterAt(archive, history, end);
@@ -56,14 +62,23 @@ export async function download(archive: Archive, directory: string, options: Dow
     const loaded = await loadBase(archive, made, options);
     let { session, done } = loaded;
     const total = done + logBytes(history, loaded.base.entry, end);
-    for await (const { lines, segment } of readLog(archive, history, loaded.base, end)) {
-      for (const line of lines) {
+    const report = (bytes: number): void => onProgress(Math.min((done += bytes), total), total);
+    for await (const batch of readLog(archive, history, loaded.base, end)) {
+      for await (const { name, bytes } of getAttachments(
+        archive,
+        history.timeline.id,
+        attachmentsIn(batch),
+      )) {
+        await made.addAttachment(name, bytes, { is_temporary: true });
+        report(bytes.length);
+      }
+      for (const line of batch.lines) {
         const decree = decreeOfLine(line);
         session = Math.max(session, decree.id);
         made.append(decree);
       }
       await made.drained();
-      onProgress(Math.min((done += segment.bytes), total), total);
+      report(batch.segment.bytes);
     }
     // Session ids derive from rounds, so the restored cluster must start above every round that issued one.
     await made.finish(roundOf(Math.max(info.round, Math.floor(session / CLIENT_IDS_PER_ROUND))));

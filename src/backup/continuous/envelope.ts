@@ -25,6 +25,8 @@ export interface BackupKey {
 /** An object is missing, or does not have the contents that its name requires. */
 export class DamagedObject extends Error {
   override readonly name = 'DamagedObject';
+  /** For an attachment: the log entry that names it. */
+  entry: number | undefined;
 
   constructor(
     readonly key: string,

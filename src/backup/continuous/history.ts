@@ -3,6 +3,7 @@
  * a deposed leader leaves a short branch that repeats entries. Every path is a part of one cluster's log.
  */
 import { prefetch, type Archive } from './archive.js';
+import type { LoggedLines } from './attachments.js';
 import { DamagedObject } from './envelope.js';
 import { abbreviate, type Base, type Segment, type Timeline } from './layout.js';
 import { getSegment, hashAt, type SegmentContents } from './segment.js';
@@ -118,7 +119,7 @@ export async function* readLog(
   history: History,
   base: Pick<Base, 'entry' | 'hash'>,
   end: number,
-): AsyncGenerator<Pick<SegmentContents, 'lines' | 'segment' | 'cluster'>, void> {
+): AsyncGenerator<LoggedLines & Pick<SegmentContents, 'segment'>, void> {
   const { id } = history.timeline;
   const unusable = new Set<string>();
   let { entry, hash } = base;
@@ -130,7 +131,12 @@ export async function* readLog(
         const { segment, lines, cluster } = contents;
         if (segment.first > entry || !hashAt(contents, entry).startsWith(hash))
           throw new DamagedObject(segment.key, `does not continue the log at entry ${entry}`);
-        yield { lines: lines.slice(entry - segment.first, end - segment.first), segment, cluster };
+        yield {
+          first: entry,
+          lines: lines.slice(entry - segment.first, end - segment.first),
+          segment,
+          cluster,
+        };
         [entry, hash] = [segment.end, contents.after];
       }
       if (entry < end) throw new DamagedObject(`${id}/log`, `has no segment with entry ${entry}`);

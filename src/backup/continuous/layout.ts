@@ -2,8 +2,9 @@
  * The names of a backup's objects (docs/backup.md). They contain everything needed to plan a
  * restore, so planning costs one listing.
  */
-import { randomBytes } from 'node:crypto';
+import { hash as hashOf, randomBytes } from 'node:crypto';
 import type { ClusterDescription, TimelineReason } from '../../server/backup/protocol.js';
+import { attachmentBytes } from '../../snapshots/attachments.js';
 import type { StoredObject } from '../store/object-store.js';
 
 /** Consecutive log entries. */
@@ -23,6 +24,12 @@ export interface Segment {
   readonly after: string;
 }
 
+/** An attachment, and a log entry that names it. */
+export interface LoggedAttachment {
+  readonly entry: number;
+  readonly name: string;
+}
+
 /** A state from which a restore can start: a snapshot's manifest, or the empty state before entry 0. */
 export interface Base {
   /** Undefined for the empty state. */
@@ -36,7 +43,7 @@ export interface Base {
 
 /** The contents of `timeline.json`. The facts are those of the cluster that started the timeline. */
 export interface TimelineInfo extends ClusterDescription {
-  /** Format 1 lacks the optional fields. Only the cluster that started it continues such a timeline. */
+  /** Format 1 lacks the optional fields and attachments. Only the cluster that started it continues such a timeline. */
   readonly format: 1 | 2;
   readonly reason: TimelineReason;
   /** The timelines that this one continues or was restored from, oldest first. */
@@ -59,6 +66,8 @@ export interface Timeline {
   readonly snapshots: Base[];
   /** `entry` is that of the snapshot that uploaded the chunk. */
   readonly chunks: { readonly key: string; readonly entry: number }[];
+  /** `bytes` is the uncompressed size. */
+  readonly attachments: { readonly key: string; readonly entry: number; readonly bytes: number }[];
   /** `entry` is that of the base that was verified. */
   readonly verified: { readonly key: string; readonly entry: number; readonly time_ms: number }[];
   /** The stored size, as of the listing. */
@@ -87,6 +96,11 @@ export function chunkKey(id: string, entry: number): string {
   return `${id}/data/${pad(entry)}-${randomBytes(12).toString('hex')}`;
 }
 
+/** The attachment's name is hashed, because its checksum would reveal something about encrypted contents. */
+export function attachmentKey(id: string, { entry, name }: LoggedAttachment): string {
+  return `${id}/attachments/${pad(entry)}-${attachmentBytes(name)}-${hashOf('sha256', name).slice(0, 24)}`;
+}
+
 export function verifiedKey(id: string, entry: number, time_ms: number): string {
   return `${id}/verified/${pad(entry)}-${time_ms}`;
 }
@@ -100,7 +114,7 @@ const TIMELINE_ID = /^(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d\.\d{3}Z)-[0-9a-f]{6}$/
 
 export function emptyTimeline(id: string): Timeline {
   const started_ms = Date.parse(id.replace(TIMELINE_ID, '$1-$2-$3:$4:$5'));
-  return { id, started_ms, segments: [], snapshots: [], chunks: [], verified: [], bytes: 0 };
+  return { id, started_ms, segments: [], snapshots: [], chunks: [], attachments: [], verified: [], bytes: 0 };
 }
 
 /** Groups a listing into timelines, oldest first. Other objects are ignored, and so never deleted. */
@@ -127,5 +141,7 @@ export function addKey(timeline: Timeline, key: string): void {
   } else if (/^snapshots\/(\d{1,15}-){2}[0-9a-f]{16}$/.test(name))
     timeline.snapshots.push({ key, entry, time_ms: second, hash: fields[2] ?? '' });
   else if (/^data\/\d{15}-[0-9a-f]{24}$/.test(name)) timeline.chunks.push({ key, entry });
+  else if (/^attachments\/\d{15}-\d{1,15}-[0-9a-f]{24}$/.test(name))
+    timeline.attachments.push({ key, entry, bytes: second });
   else if (/^verified\/\d{15}-\d{1,15}$/.test(name)) timeline.verified.push({ key, entry, time_ms: second });
 }

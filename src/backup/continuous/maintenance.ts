@@ -131,7 +131,10 @@ export class Maintenance {
     const { time_ms, retain_ms } = await source.state();
     const now_ms = Math.min(time_ms, date_ms ?? -Infinity);
     if (current !== undefined) await expire(archive, { ...current, catalog, now_ms, retain_ms });
-    const objects = timelines.reduce((sum, { segments, chunks }) => sum + segments.length + chunks.length, 0);
+    const objects = timelines.reduce(
+      (sum, { segments, chunks, attachments }) => sum + segments.length + chunks.length + attachments.length,
+      0,
+    );
     // An operator who resolves a conflict should not wait an hour for the problem to end.
     const pause_ms = Math.max(conflict === '' ? HOUR_MS : 0, objects * LISTING_MS_PER_OBJECT);
     this.#paused.set('retention', this.now_ms() + pause_ms);

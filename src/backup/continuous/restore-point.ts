@@ -172,13 +172,15 @@ function hasDeletedSuccessor({ timelines }: Catalog, { id, info }: Timeline): bo
     .some((replaced) => replaced.includes(id) && replaced.some((other) => other > id && !known.has(other)));
 }
 
-/** Adds the nearest restorable times to the error about a damaged segment. */
+/** Adds the nearest restorable times to the error about a damaged segment or attachment. */
 export function explainDamage(error: unknown, { path, bases }: History): unknown {
-  const index = path.findIndex(({ key }) => error instanceof DamagedObject && key === error.key);
+  if (!(error instanceof DamagedObject)) return error;
+  const { entry = -1 } = error;
+  const index = path.findIndex(({ key, first, end }) => key === error.key || (first <= entry && entry < end));
   const segment = path[index];
-  if (segment === undefined || !(error instanceof DamagedObject)) return error;
+  if (segment === undefined) return error;
   const before_ms = path[index - 1]?.time_ms;
-  const after = bases.find(({ entry }) => entry >= segment.end);
+  const after = bases.find((base) => base.entry >= segment.end);
   // The restore point must lie within an intact segment.
   const offers = [
     ...(before_ms !== undefined && before_ms > (bases[0]?.time_ms ?? Infinity)
@@ -186,6 +188,9 @@ export function explainDamage(error: unknown, { path, bases }: History): unknown
       : []),
     ...(after === undefined ? [] : [`from --at "${utcText(after.time_ms)}"`]),
   ];
-  if (offers.length > 0) error.message += `. The backup can be restored ${offers.join(', and ')}`;
+  error.message +=
+    offers.length > 0
+      ? `. The backup can be restored ${offers.join(', and ')}`
+      : '. Recover that object, or choose another timeline from "paxosd backup --list"';
   return error;
 }

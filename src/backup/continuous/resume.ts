@@ -6,9 +6,10 @@ import type {
   UploadSource,
 } from '../../server/backup/protocol.js';
 import type { Archive } from './archive.js';
+import { attachmentsIn, checkAttachments } from './attachments.js';
 import { DamagedObject } from './envelope.js';
 import { isFork, type History } from './history.js';
-import type { Timeline } from './layout.js';
+import { attachmentKey, type Timeline } from './layout.js';
 import { hasBackup, type Catalog } from './restore-point.js';
 import { getSegment, readLocal, timeOfLine, type Position } from './segment.js';
 import { isComplete, replaces, writerOf } from './succession.js';
@@ -149,17 +150,24 @@ async function compare(
   if (history.end > (await source.state()).committed) await source.barrier();
   const { first, committed, head } = await source.state();
   if (history.end > committed) return 'diverged';
+  const { id, attachments } = history.timeline;
+  const listed = new Set(attachments.map(({ key }) => key));
   let next: Position | undefined;
   try {
     for (const segment of history.path.toReversed()) {
       // A restore can start the log at the end of the backup, and leave no entry to compare.
       const is_restored = next === undefined && segment.end === first && segment.after === head;
       if (segment.end <= first && !is_restored) break;
-      const { lines, after } = await getSegment(archive, segment);
+      const { lines, after, cluster } = await getSegment(archive, segment);
       next ??= { entry: segment.end, hash: after, time_ms: segment.time_ms };
       const from = Math.max(first, segment.first);
       const own = await readLocal(source, from, segment.end);
       if (own.some((line, i) => line !== lines[from - segment.first + i])) return 'diverged';
+      // A listing is not atomic, so only a download proves that an attachment is missing.
+      const unlisted = attachmentsIn({ first: segment.first, lines, cluster }).filter(
+        (one) => !listed.has(attachmentKey(id, one)),
+      );
+      await checkAttachments(archive, id, unlisted);
       // Other entries can repeat after a rollback, but a timestamp cannot.
       if (own.some((line) => timeOfLine(line) !== undefined)) break;
     }

@@ -46,6 +46,13 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
     timeline.segments,
     timeline.segments.filter(({ end }) => end < oldest.entry),
   );
+  // Attachments follow their segments. A remaining segment keeps all of its own, also those before the snapshot.
+  const first = timeline.segments.reduce((least, segment) => Math.min(least, segment.first), oldest.entry);
+  await remove(
+    archive,
+    timeline.attachments,
+    timeline.attachments.filter(({ entry }) => entry < first),
+  );
   await remove(archive, timeline.verified, timeline.verified.filter(isOlder));
   const unused = new Map(timeline.chunks.filter(isOlder).map((chunk) => [chunk.key, chunk]));
   for (const { key } of timeline.snapshots)
@@ -60,7 +67,7 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
     const is_complete = catalog.histories.some((one) => one.timeline === other && isComplete(one));
     const is_aborted = !is_complete && other.info?.origin === timeline.info?.origin;
     if (!is_aborted && !areRelated(timeline, other)) continue;
-    for (const list of [other.snapshots, other.segments, other.chunks, other.verified])
+    for (const list of [other.snapshots, other.segments, other.attachments, other.chunks, other.verified])
       await remove(archive, list, [...list]);
     await archive.delete(infoKey(other.id));
   }

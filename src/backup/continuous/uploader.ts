@@ -1,13 +1,19 @@
 import { randomBytes } from 'node:crypto';
+import { disk } from '../../journal/storage.js';
 import type { BackupProgress, LocalSnapshot, UploadSource } from '../../server/backup/protocol.js';
+import { attachmentBytes, readAttachment } from '../../snapshots/attachments.js';
 import { StoreError } from '../store/object-store.js';
-import type { Archive, Listed } from './archive.js';
+import { prefetch, type Archive, type Listed } from './archive.js';
+import { ATTACHMENT_WINDOW, attachmentsIn, type LoggedLines } from './attachments.js';
 import { historyOf, pathsOf, type History } from './history.js';
 import {
   abbreviate,
+  addKey,
+  attachmentKey,
   emptyTimeline,
   infoKey,
   newTimelineId,
+  type LoggedAttachment,
   type Timeline,
   type TimelineInfo,
 } from './layout.js';
@@ -20,10 +26,15 @@ import { isComplete } from './succession.js';
 /** Bounds the size of `timeline.json`. */
 const MAX_ANCESTORS = 10_000;
 
+/** A segment ends with the attachment that reaches this total, so that a long upload is restorable in steps. */
+const SEGMENT_ATTACHMENT_BYTES = 32 << 20;
+
 /** The timeline being written. `timeline` is the last listing plus this process's uploads. */
 interface Cursor {
   readonly timeline: Timeline;
   readonly rivals: readonly string[];
+  /** For a timeline of format 1: its description in format 2. */
+  raised?: TimelineInfo | undefined;
   next: Position;
   /** The first entry of the last segment; undefined until the timeline is complete. */
   needed: number | undefined;
@@ -168,13 +179,17 @@ export class Uploader {
   async #resume({ history, next, rivals }: Resumption, { timelines }: Catalog): Promise<Cursor> {
     const { timeline, path } = history;
     const { id, info } = timeline;
+    const cursor: Cursor = {
+      timeline,
+      rivals,
+      next,
+      needed: isComplete(history) ? path.at(-1)?.first : undefined,
+    };
+    if (info?.format !== 1) return cursor;
+    cursor.raised = { ...info, format: 2, replaces: endsOf(timelines, [id, ...rivals]), rivals };
     // Release 0.4.0 would restore this cluster's entries with the description of the first cluster.
-    if (info?.format === 1 && info.origin !== (await this.source.cluster()).origin) {
-      const raised: TimelineInfo = { ...info, format: 2, replaces: endsOf(timelines, [id]), rivals };
-      await this.archive.putJson(infoKey(id), raised);
-      timeline.info = raised;
-    }
-    return { timeline, rivals, next, needed: isComplete(history) ? path.at(-1)?.first : undefined };
+    if (info.origin !== (await this.source.cluster()).origin) await this.#raiseFormat(cursor);
+    return cursor;
   }
 
   async #create({ reason, parent, rivals }: NewTimeline, { timelines }: Catalog): Promise<Cursor> {
@@ -220,8 +235,11 @@ export class Uploader {
     cursor.initial = undefined;
     const { committed } = await this.source.state();
     while (cursor.next.entry < committed) {
-      const lines = await readLocal(this.source, cursor.next.entry, committed, SEGMENT_BYTES);
+      const first = cursor.next.entry;
+      const batch = await readLocal(this.source, first, committed, SEGMENT_BYTES);
       const cluster = await this.source.cluster();
+      const { lines, attachments } = limitAttachments({ first, lines: batch, cluster });
+      await this.#putAttachments(cursor, attachments);
       const { segment, next } = await putSegment(this.archive, timeline.id, cursor.next, lines, cluster);
       timeline.segments.push(segment);
       cursor.next = next;
@@ -229,6 +247,45 @@ export class Uploader {
       this.onProgress();
     }
   }
+
+  /** Resolves when the store has all of them. Those of an interrupted attempt are not uploaded again. */
+  async #putAttachments(cursor: Cursor, attachments: readonly LoggedAttachment[]): Promise<void> {
+    const [{ timeline }, [first]] = [cursor, attachments];
+    if (first === undefined) return;
+    // Release 0.4.0 would restore the entries without their attachments.
+    await this.#raiseFormat(cursor);
+    const stored = new Set(
+      timeline.attachments.flatMap(({ key, entry }) => (entry < first.entry ? [] : key)),
+    );
+    const put = async (attachment: LoggedAttachment): Promise<void> => {
+      const key = attachmentKey(timeline.id, attachment);
+      if (stored.has(key)) return;
+      await this.archive.put(key, await readAttachment(disk, this.data_dir, attachment.name));
+      addKey(timeline, key);
+    };
+    const puts = prefetch(attachments, ATTACHMENT_WINDOW, put);
+    while ((await puts.next()).done !== true);
+  }
+
+  async #raiseFormat(cursor: Cursor): Promise<void> {
+    const { timeline, raised } = cursor;
+    if (raised === undefined) return;
+    await this.archive.putJson(infoKey(timeline.id), raised);
+    [timeline.info, cursor.raised] = [raised, undefined];
+  }
+}
+
+/** Returns the lines that fit into one segment, with their attachments. */
+function limitAttachments(batch: LoggedLines): { lines: readonly string[]; attachments: LoggedAttachment[] } {
+  const attachments: LoggedAttachment[] = [];
+  let bytes = 0;
+  for (const attachment of attachmentsIn(batch)) {
+    attachments.push(attachment);
+    bytes += attachmentBytes(attachment.name);
+    if (bytes >= SEGMENT_ATTACHMENT_BYTES)
+      return { lines: batch.lines.slice(0, attachment.entry + 1 - batch.first), attachments };
+  }
+  return { lines: batch.lines, attachments };
 }
 
 /** The value of `TimelineInfo.replaces`. */

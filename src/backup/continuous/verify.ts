@@ -8,14 +8,15 @@ import { packageDirectory } from '../../cluster/common/version.js';
 import { spareBytes } from '../../server/backup/disk-space.js';
 import { readRecoverySource } from '../recovery-source.js';
 import type { Archive } from './archive.js';
-import { download, logBytes } from './download.js';
+import { attachmentsIn, checkAttachments } from './attachments.js';
+import { download, logBytes, segmentBytes } from './download.js';
 import { DamagedObject } from './envelope.js';
 import { readLog, type History } from './history.js';
 import type { Base } from './layout.js';
 import { bytesOfManifest, CHUNK_BYTES, getManifest, type Manifest } from './snapshot-files.js';
 
 /** Verification needs space for the download, the replica and the replica's snapshot. */
-const REPLAY_COPIES = 4;
+const REPLAY_COPIES = 3;
 
 export interface VerifyOptions {
   readonly history: History;
@@ -26,7 +27,7 @@ export interface VerifyOptions {
 }
 
 /**
- * Restores from `base` using only the store, and checks every later segment. A managed program's log is also
+ * Restores from `base` using only the store, and checks every later segment and attachment. A managed program's log is also
  * replayed up to the next snapshot, whose contents the result must equal. Rejects with a DamagedObject if the
  * backup is at fault.
  */
@@ -42,7 +43,11 @@ export async function verify(
   await rm(directory, { recursive: true, force: true });
   await mkdir(directory, { mode: 0o700 });
   try {
-    const bytes = (own ? bytesOfManifest(own) : 0) + 2 * logBytes(history, base.entry, end);
+    // Journal records are longer than the lines of a segment.
+    const bytes =
+      (own ? bytesOfManifest(own) : 0) +
+      logBytes(history, base.entry, end) +
+      segmentBytes(history, base.entry, end);
     const lacking = bytes * (has_program ? REPLAY_COPIES : 1) - spareBytes(directory);
     if (lacking > 0)
       throw new Error(`${directory} needs ${Math.ceil(lacking / 2 ** 20)} MiB more free space`);
@@ -59,8 +64,8 @@ export async function verify(
     await rm(directory, { recursive: true, force: true });
   }
   if (next === undefined) return;
-  const rest = readLog(archive, history, next, history.end);
-  while ((await rest.next()).done !== true);
+  for await (const batch of readLog(archive, history, next, history.end))
+    await checkAttachments(archive, history.timeline.id, attachmentsIn(batch));
 }
 
 /** Replays a managed program's backup in another process. Resolves to the snapshot of the result. */

@@ -99,8 +99,11 @@ export function addBackup(program: Command): void {
 }
 
 async function checked(directory: string): Promise<string> {
-  const copy = await withProgress((progress) => readRecoverySource(directory, progress));
-  await copy.close();
+  const copy = await withProgress(async (progress) => {
+    const source = await readRecoverySource(directory, progress);
+    await source.attachments.run(progress).finally(() => source.close());
+    return source;
+  });
   const { state, identity } = copy;
   if (identity.is_backup !== true)
     throw new CommandFailure(`${directory} is a valid data directory, but not a backup`);

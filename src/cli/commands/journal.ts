@@ -1,5 +1,8 @@
 import type { Command } from 'commander';
+import { AttachmentCheck } from '../../backup/attachment-check.js';
+import { describeError } from '../../common/errors.js';
 import { formatAddress } from '../../index.js';
+import { readIdentity } from '../../journal/identity.js';
 import { printJournal, type Verification } from '../../journal/print.js';
 import { disk } from '../../journal/storage.js';
 import { entriesOfSnapshots } from '../../snapshots/files.js';
@@ -27,7 +30,14 @@ export function addJournal(program: Command): void {
     .option('--verify', 'print only the summary')
     .addHelpText('after', EXAMPLES)
     .action(async (directory: string, { verify }: { readonly verify?: true }) => {
-      const found = await read(directory, verify === true ? async () => {} : handOver);
+      const attachments = new AttachmentCheck(directory, await readIdentity(directory));
+      const found = await read(directory, verify === true ? async () => {} : handOver, attachments);
+      const fault = found.ok ? await attachments.run().then(() => undefined, describeError) : undefined;
+      if (fault !== undefined) {
+        print(`DAMAGED: ${fault}\n`);
+        process.exitCode = Exit.Failed;
+        return;
+      }
       const snapshots = await describeSnapshots(directory);
       if (verify) print(`${describe(found)}${snapshots === '' ? '' : `; ${snapshots}`}\n`);
       else if (snapshots !== '') print(`${snapshots}\n`);
@@ -36,8 +46,12 @@ export function addJournal(program: Command): void {
 }
 
 /** Passes the formatted journal to `write` in chunks and resolves with the verification result. */
-async function read(directory: string, write: (text: string) => Promise<void>): Promise<Verification> {
-  const lines = printJournal(directory);
+async function read(
+  directory: string,
+  write: (text: string) => Promise<void>,
+  attachments: AttachmentCheck,
+): Promise<Verification> {
+  const lines = printJournal(directory, disk, (record) => attachments.add(record));
   let part = '';
   for (;;) {
     const next = await lines.next();

@@ -19,6 +19,8 @@ export interface ClusterDescription {
   readonly round: number;
   readonly has_key: boolean;
   readonly has_program: boolean;
+  /** The directory format that the log has reached, which decides whether values name attachments. */
+  readonly log_format?: number | undefined;
 }
 
 export interface LogState extends BackupNote {

@@ -59,6 +59,7 @@ export function uploadSource(
         round: Math.max(state.seen, state.proposer.used, 0),
         has_key: options.key !== undefined,
         has_program: options.backup?.has_program === true,
+        log_format: learner.configuration?.format,
       }),
     read: async (first, end) => {
       if (first < learner.first || end > learner.committed)

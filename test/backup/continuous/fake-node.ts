@@ -22,6 +22,7 @@ import {
   type Operation,
 } from '../../../src/backup/store/object-store.js';
 import { checksumOfBlocks } from '../../../src/common/block-checksum.js';
+import { ATTACHMENTS_FORMAT, decreeOfConfiguration } from '../../../src/core/types/configuration.js';
 import { decreeOf, type Decree } from '../../../src/core/types/decree.js';
 import { clientId, entry as entryOf, requestNumber } from '../../../src/core/types/ids.js';
 import { firstMembers, writeMembership } from '../../../src/core/types/membership.js';
@@ -31,6 +32,7 @@ import type { Predecessor } from '../../../src/journal/identity.js';
 import { disk } from '../../../src/journal/storage.js';
 import type { LocalSnapshot, UploadSource } from '../../../src/server/backup/protocol.js';
 import { timestampEntry } from '../../../src/server/backup/timestamp.js';
+import { attachmentsPath, newAttachmentName } from '../../../src/snapshots/attachments.js';
 import { appPath } from '../../../src/snapshots/files.js';
 import { objectName, objectsDirectory, readObjectList } from '../../../src/snapshots/objects.js';
 import { Snapshots } from '../../../src/snapshots/snapshots.js';
@@ -96,6 +98,7 @@ export class FakeNode implements UploadSource {
   name: string | undefined;
   before: Predecessor[] = [];
   has_key = false;
+  log_format: number | undefined;
   timeline: string | undefined;
   head: string | undefined;
   is_latest = false;
@@ -138,8 +141,8 @@ export class FakeNode implements UploadSource {
   clone(): FakeNode {
     const other = new FakeNode(this.store, this.directory, this.key);
     other.#newest = this.#newest;
-    const { first, timeline, name, is_stored } = this;
-    return Object.assign(other, { log: [...this.log], first, timeline, name, is_stored });
+    const { first, timeline, name, is_stored, log_format } = this;
+    return Object.assign(other, { log: [...this.log], first, timeline, name, is_stored, log_format });
   }
 
   /** A new cluster, restored by an operator or by `--restore-if-empty` from a history that this node's log contains. */
@@ -169,6 +172,17 @@ export class FakeNode implements UploadSource {
       this.log.push(timestampEntry(this.store.time_ms + this.skew_ms), decreeOf(request, value));
     }
     return this.store.time_ms;
+  }
+
+  /** Stores an attachment, after raising the log's format if necessary. Returns a value that names it. */
+  async attach(bytes: Buffer): Promise<string> {
+    if (this.log_format === undefined)
+      this.log.push(decreeOfConfiguration({ no: 1, cluster: 'c'.repeat(32), format: ATTACHMENTS_FORMAT }));
+    this.log_format = ATTACHMENTS_FORMAT;
+    const name = newAttachmentName(bytes);
+    await mkdir(attachmentsPath(this.directory), { recursive: true });
+    await writeFile(join(attachmentsPath(this.directory), name), bytes);
+    return JSON.stringify({ hold: 1, no: 1, part: name });
   }
 
   /** Writes the values, and uploads them as one segment. */
@@ -206,7 +220,7 @@ export class FakeNode implements UploadSource {
       await writeFile(join(objectsDirectory(draft.app_file), names.at(-1)!), bytes);
     }
     await writeFile(draft.app_file, formatObjectList(names) + JSON.stringify(this.values));
-    const configuration = { cluster: 'c'.repeat(32), format: 2 };
+    const configuration = { cluster: 'c'.repeat(32), format: this.log_format ?? 2 };
     await snapshots.finish(draft, {
       entry,
       configuration,
@@ -228,6 +242,7 @@ export class FakeNode implements UploadSource {
     const directory = join(scratch, 'backup');
     await download(archive, directory, point);
     const source = await readRecoverySource(directory);
+    await source.attachments.run();
     const values: string[] = [];
     const files = new Map<number, Buffer>();
     for (const path of source.snapshots.map((name) => appPath(directory, name))) {
@@ -269,6 +284,7 @@ export class FakeNode implements UploadSource {
       round: 1,
       has_key: this.has_key,
       has_program: false,
+      log_format: this.log_format,
     });
 
   readonly read: UploadSource['read'] = (first, end) => {

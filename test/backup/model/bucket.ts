@@ -36,6 +36,7 @@ export class Bucket {
   /** The number of PUTs and DELETEs that have taken effect. */
   changes = 0;
   onStored: (key: string, sender: Process) => void = () => undefined;
+  onDeleted: (key: string) => void = () => undefined;
   readonly #server = new Process('store');
 
   constructor(
@@ -89,6 +90,7 @@ export class Bucket {
         this.changes++;
         this.trace(`${title}${fault === 'late' ? ' arrives' : ''}`);
         if (method === 'PUT') this.onStored(key, sender);
+        else this.onDeleted(key);
       }
       if (fault === 'response lost') return;
       const headers = { etag: '"0"', date: new Date(scheduler.now_ms).toUTCString() };

@@ -23,7 +23,7 @@ function isPrefix(writes: readonly Write[], of: readonly Write[]): boolean {
   return writes.every(({ value }, i) => value === of[i]?.value);
 }
 
-/** Compares the results of restores with the writes of the clusters. It does not interpret the stored objects. */
+/** Compares the results of restores with the writes of the clusters. It reads only the names of stored objects. */
 export class Checker {
   /** In the order of their creation. */
   readonly clusters: Cluster[] = [];
@@ -34,6 +34,7 @@ export class Checker {
   /** The result of the last restore without `--at`. */
   #latest: { readonly cluster: Cluster; readonly writes: readonly Write[] } | undefined;
   #checked = '';
+  #premature_deletion: Violation | undefined;
   /** The number of clusters at the last call of `recordRival`. */
   #rival_at: number | undefined;
 
@@ -58,8 +59,24 @@ export class Checker {
     this.#rival_at = this.clusters.length;
   }
 
+  /** An attachment must outlive every segment with its entry, even one that the retention period no longer needs. */
+  recordDeletion(key: string): void {
+    const [timeline, kind, name = ''] = key.split('/');
+    const hasEntry = (other: string): boolean => {
+      const [, first, end] = /\/log\/(\d+)-(\d+)/.exec(other) ?? [];
+      return (
+        other.startsWith(`${timeline}/`) && Number(first) <= parseInt(name) && parseInt(name) < Number(end)
+      );
+    };
+    const segment =
+      kind === 'attachments' ? [...this.simulation.bucket.objects.keys()].find(hasEntry) : undefined;
+    if (segment !== undefined)
+      this.#premature_deletion ??= new Violation('attachments', `${key} is deleted before ${segment}`);
+  }
+
   /** Restores the latest state from a copy of the store. */
   async checkLatest(): Promise<void> {
+    if (this.#premature_deletion !== undefined) throw this.#premature_deletion;
     const { bucket, trace } = this.simulation;
     const version = [bucket.changes, ...this.clusters.map(({ uploaded }) => uploaded)].join();
     if (version === this.#checked) return;

@@ -33,6 +33,7 @@ export type Origin = 'first' | 'restored' | 'rewound' | 'unrelated';
 export class Cluster {
   readonly log: Decree[];
   readonly writes: Write[];
+  readonly attachments: Map<string, Buffer>;
   /** The number of writes with which the cluster started. */
   readonly inherited: number;
   membership: Membership;
@@ -46,16 +47,21 @@ export class Cluster {
   constructor(
     readonly name: string,
     readonly origin: Origin,
-    contents: Pick<Contents, 'log' | 'writes' | 'membership' | 'configuration' | 'has_key'>,
+    contents: Pick<Contents, 'log' | 'attachments' | 'writes' | 'membership' | 'configuration' | 'has_key'>,
   ) {
     this.log = contents.log.slice();
     this.writes = [...contents.writes];
+    this.attachments = new Map(contents.attachments);
     this.inherited = this.writes.length;
     ({ membership: this.membership, configuration: this.configuration, has_key: this.has_key } = contents);
   }
 
   get nodes(): Node[] {
     return this.replicas.flatMap(({ node }) => (node?.is_running ? [node] : []));
+  }
+
+  get format(): number {
+    return this.configuration?.format ?? FORMAT;
   }
 
   get has_quorum(): boolean {
@@ -65,6 +71,11 @@ export class Cluster {
   /** The number of writes that have been reported as uploaded. */
   get acknowledged(): number {
     return this.writes.filter(({ entry }) => entry < this.uploaded).length;
+  }
+
+  raiseFormat(format: number): void {
+    this.configuration = { ...this.configuration!, format };
+    this.configure();
   }
 
   /** Logs a configuration entry, which changes the members if they are given. */

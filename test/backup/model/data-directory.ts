@@ -2,13 +2,14 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checksumOfBlocks } from '../../../src/common/block-checksum.js';
-import type { Configuration } from '../../../src/core/types/configuration.js';
+import { FIRST_FORMAT, type Configuration } from '../../../src/core/types/configuration.js';
 import type { Decree } from '../../../src/core/types/decree.js';
 import type { Entry } from '../../../src/core/types/ids.js';
 import type { Membership } from '../../../src/core/types/membership.js';
 import { textOf } from '../../../src/core/types/value.js';
 import type { Identity } from '../../../src/journal/identity.js';
 import type { LocalSnapshot } from '../../../src/server/backup/protocol.js';
+import { attachmentOf, readAttachmentSync } from '../../../src/snapshots/attachments.js';
 import { appPath, entryOfName } from '../../../src/snapshots/files.js';
 import { objectName, objectsDirectory } from '../../../src/snapshots/objects.js';
 import { formatObjectList } from '../../support/object-list.js';
@@ -34,6 +35,8 @@ export interface Contents {
   readonly first: Entry;
   /** Indexed by entry, and empty below `first`. */
   readonly log: readonly Decree[];
+  /** The contents of the attachments that `log` names. */
+  readonly attachments: ReadonlyMap<string, Buffer>;
   readonly snapshots: readonly LocalSnapshot[];
   readonly writes: readonly Write[];
 }
@@ -46,10 +49,26 @@ export async function readContents(subject: Subject, directory: string): Promise
   const writes = JSON.parse(saved.split('\n').at(-1)!) as Write[];
   const log = new Array<Decree>(first);
   for await (const batch of source.entries(first)) log.push(...batch.map(({ decree }) => decree));
-  for (const { id, value } of log.slice(first)) if (id !== 0) writes.push(JSON.parse(textOf(value)) as Write);
+  const attachments = new Map<string, Buffer>();
+  for (const { value } of log.slice(first).filter(({ id }) => id !== 0)) {
+    const name = attachmentOf(value, source.identity.format ?? FIRST_FORMAT);
+    const bytes = name === undefined ? Buffer.from(textOf(value)) : readAttachmentSync(directory, name);
+    if (name !== undefined) attachments.set(name, bytes);
+    writes.push(JSON.parse(bytes.toString()) as Write);
+  }
   await source.close();
   const has_key = subject.needsKey(directory);
-  return { identity: source.identity, membership, configuration, has_key, first, log, snapshots, writes };
+  return {
+    identity: source.identity,
+    membership,
+    configuration,
+    has_key,
+    first,
+    log,
+    attachments,
+    snapshots,
+    writes,
+  };
 }
 
 export async function saveSnapshot(

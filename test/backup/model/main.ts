@@ -1,6 +1,7 @@
 /** `npm run test:backup`: runs a range of seeds of the backup model. */
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { parseSeedRange } from '../../support/seed-range.js';
+import { MUTANTS, type Mutant } from './mutants.js';
 import { report, runSeed } from './run-seed.js';
 import { STEPS } from './steps.js';
 import { loadSubject } from './subject.js';
@@ -10,6 +11,7 @@ interface Options {
   readonly steps?: readonly string[];
   readonly release?: '0.4.0';
   readonly upgradeFrom?: '0.4.0';
+  readonly mutant?: Mutant;
   readonly trace?: boolean;
 }
 
@@ -27,12 +29,13 @@ const options = new Command('npm run test:backup --')
   .addOption(
     new Option('--upgrade-from <version>', 'release that writes the backup first').choices(['0.4.0']),
   )
+  .addOption(new Option('--mutant <name>', 'deliberate bug to insert').choices(Object.keys(MUTANTS)))
   .option('--trace', 'print every event of every seed')
   .parse()
   .opts<Options>();
 
-const { seeds, steps, release, upgradeFrom, trace } = options;
-const subject = await loadSubject(release);
+const { seeds, steps, release, upgradeFrom, mutant, trace } = options;
+const subject = await loadSubject(release, mutant);
 const upgrade = upgradeFrom && (await loadSubject(upgradeFrom));
 const failures = new Map<string, number[]>();
 for (let seed = seeds[0]; seed <= seeds[1]; seed++) {

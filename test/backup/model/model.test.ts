@@ -1,9 +1,15 @@
 import { expect } from 'chai';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { deep, itSlow } from '../../faults/support/mode.js';
+import { SeededRandom } from '../../support/random.js';
 import { describeWithReleases } from '../../support/releases.js';
 import { report, runSeed } from './run-seed.js';
-import { STEPS } from './steps.js';
+import { STEPS, writeAndUpload } from './steps.js';
 import { loadSubject, type Subject } from './subject.js';
+import { closeAllFiles } from './synchronous-io.js';
+import { HOUR_MS, World } from './world.js';
 
 /** A run is deterministic, and needs about a minute of CPU time for 100 seeds. */
 const TIMEOUT_MS = 1_800_000;
@@ -28,6 +34,39 @@ const FAULTS_OF_0_4_0 = [
     property: 'no-second-cluster',
   },
 ];
+
+const DETECTED_MUTANTS = [
+  { mutant: 'segment_before_attachment', steps: ['raise-format', 'restart'], property: 'restorable' },
+  {
+    mutant: 'attachment_expires_before_segment',
+    steps: ['raise-format', 'compact', 'idle'],
+    property: 'attachments',
+  },
+  { mutant: 'attachment_never_expires', steps: ['raise-format', 'outlive-retention'], property: 'retention' },
+] as const;
+
+/** Empties the bucket of a running node between two hourly listings. Returns the restored writes, or the error. */
+async function restoreAfterEmptying(subject: Subject): Promise<string[] | string> {
+  const directory = mkdtempSync(join(tmpdir(), 'paxosd-backup-model-'));
+  try {
+    const world = new World(subject, new SeededRandom(1), () => undefined, directory);
+    const machine = world.newMachine(0);
+    await world.prepare(machine, { restoreIfEmpty: true });
+    await world.adopt('first', [machine]);
+    await world.start();
+    await writeAndUpload(world);
+    await world.run(HOUR_MS / 30);
+    world.bucket.objects.clear();
+    await writeAndUpload(world);
+    await world.run(HOUR_MS / 30);
+    await world.stop(world.nodes, 'SIGKILL');
+    const result = await world.restore(world.newMachine(0), []);
+    return result instanceof Error ? result.message : result.writes.map(({ value }) => value);
+  } finally {
+    closeAllFiles();
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
 
 describe('the continuous backup against a simulated store', function () {
   this.timeout(TIMEOUT_MS);
@@ -59,6 +98,23 @@ describe('the continuous backup against a simulated store', function () {
       expect([...(await expectPass(first, last))]).to.have.members(STEPS.map(({ name }) => name));
     });
   }
+
+  for (const { mutant, steps, property } of DETECTED_MUTANTS)
+    itSlow(`detects the mutant ${mutant}`, async () => {
+      const mutated = await loadSubject(undefined, mutant);
+      for (let seed = 1; seed <= SEARCH_SEEDS; seed++)
+        if ((await runSeed(mutated, seed, { steps })).failure?.property === property) return;
+      expect.fail(`none of ${SEARCH_SEEDS} seeds violates ${property}`);
+    });
+
+  it('uploads all data again within two minutes of a write to a bucket that was emptied', async () => {
+    expect(await restoreAfterEmptying(subject)).to.deep.equal(['w1', 'w2']);
+  });
+
+  itSlow('needs the periodic check to notice an emptied bucket', async () => {
+    const mutated = await loadSubject(undefined, 'timeline_never_confirmed');
+    expect(await restoreAfterEmptying(mutated)).to.include('cannot restore');
+  });
 
   describeWithReleases('with release 0.4.0', () => {
     let loading: Promise<Subject> | undefined;

@@ -1,3 +1,5 @@
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import type { ClusterClock } from '../../../src/app/time/cluster-clock.js';
 import type { BackupOptions } from '../../../src/cluster/common/backup-options.js';
 import type { Log } from '../../../src/common/logging.js';
@@ -9,6 +11,7 @@ import { indexOf } from '../../../src/core/types/membership.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import type { NodeBackup, NodeBackupOptions } from '../../../src/server/backup/node-backup.js';
 import type { LocalSnapshot } from '../../../src/server/backup/protocol.js';
+import { attachmentOf, attachmentsPath, newAttachmentName } from '../../../src/snapshots/attachments.js';
 import { encodeMessage } from '../../../src/wire/codec/encode.js';
 import type { Cluster, Replica } from './cluster.js';
 import { saveSnapshot, type Write } from './data-directory.js';
@@ -111,7 +114,7 @@ export class Node {
   }
 
   /** Returns undefined if the write is not acknowledged. */
-  write(value: string): Write | undefined {
+  write(value: string, is_attached: boolean): Write | undefined {
     if (!this.can_commit) return undefined;
     const { log, writes, has_key } = this.cluster;
     const request = { id: CLIENT, no: requestNumber(log.length), noset: false };
@@ -122,7 +125,8 @@ export class Node {
     if (timestamp !== undefined) this.#propose(timestamp);
     const write = { value, entry: log.length, has_key };
     writes.push(write);
-    this.#propose(decreeOf(request, JSON.stringify(write)));
+    const text = JSON.stringify(write);
+    this.#propose(decreeOf(request, is_attached ? this.#attach(Buffer.from(text)) : text));
     return write;
   }
 
@@ -140,7 +144,23 @@ export class Node {
   compact(is_disk_full: boolean): void {
     const limit = (is_disk_full ? undefined : this.backup.needed) ?? Infinity;
     const { entry = 0 } = this.replica.snapshots.findLast((snapshot) => snapshot.entry <= limit) ?? {};
+    for (const [path] of this.#attachments(this.replica.first, entry)) rmSync(path);
     this.#state.learner.first = this.replica.first = entryOf(Math.max(entry, this.replica.first));
+  }
+
+  /** Returns a value that names a new attachment. */
+  #attach(bytes: Buffer): string {
+    const name = newAttachmentName(bytes, '0'.repeat(24));
+    this.cluster.attachments.set(name, bytes);
+    return JSON.stringify({ hold: 1, no: 1, part: name });
+  }
+
+  /** The local paths and the contents of the attachments of a range of entries. */
+  #attachments(first: number, end?: number): [path: string, bytes: Buffer][] {
+    const { log, format, attachments } = this.cluster;
+    const directory = attachmentsPath(this.replica.machine.data_dir);
+    const names = log.slice(first, end).flatMap(({ value }) => attachmentOf(value, format) ?? []);
+    return names.map((name) => [join(directory, name), attachments.get(name)!]);
   }
 
   #propose(decree: Decree): void {
@@ -153,6 +173,12 @@ export class Node {
 
   #copyLog(): void {
     const { log, membership, configuration } = this.cluster;
+    for (const [path, bytes] of this.#attachments(
+      Math.max(this.#state.learner.committed, this.replica.first),
+    )) {
+      mkdirSync(dirname(path), { recursive: true });
+      writeFileSync(path, bytes);
+    }
     Object.assign(this.#state.learner, { committed: log.length, membership, configuration });
   }
 

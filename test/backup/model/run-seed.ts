@@ -77,6 +77,7 @@ export async function runSeed(
   const fault_rate = random.pick([0, 0.2, 0.5, 0.5]);
   const enabled = STEPS.filter(({ name }) => {
     const is_drawn = random.chance(0.7);
+    if (name === 'raise-format' && subject.release !== undefined) return false;
     return name === 'write' || (names?.includes(name) ?? (is_drawn || name === FALLBACK.name));
   });
   try {

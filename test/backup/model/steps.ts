@@ -1,5 +1,6 @@
 import { cpSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { ATTACHMENTS_FORMAT } from '../../../src/core/types/configuration.js';
 import { entry as entryOf } from '../../../src/core/types/ids.js';
 import { identityPath } from '../../../src/journal/segment.js';
 import { VERIFICATION_DIRECTORY } from '../../../src/server/backup/protocol.js';
@@ -53,7 +54,7 @@ async function writeSome(world: World): Promise<void> {
 }
 
 /** Makes a write and waits until the leader reports its upload. */
-async function writeAndUpload(world: World): Promise<Write> {
+export async function writeAndUpload(world: World): Promise<Write> {
   const write = (await world.write())!;
   const { leader } = world.cluster!;
   if (await world.run(UPLOAD_LIMIT_MS, () => leader!.backup.uploaded > write.entry)) return write;
@@ -99,6 +100,18 @@ async function restoreLatest(world: World, machine: Machine, is_automatic: boole
 }
 
 const write: Step = { name: 'write', weight: 6, precondition: isRunning, run: writeSome };
+
+/** From then on, half of the writes are attachments. */
+const raiseFormat: Step = {
+  name: 'raise-format',
+  weight: 8,
+  precondition: (world) => isRunning(world) && world.cluster!.format < ATTACHMENTS_FORMAT,
+  async run(world) {
+    await world.leader();
+    world.cluster!.raiseFormat(ATTACHMENTS_FORMAT);
+    await writeSome(world);
+  },
+};
 
 /** Lets hours pass, after which the uploader merges segments, and may verify and expire the backup. */
 const idle: Step = {
@@ -358,7 +371,9 @@ const measureRestore: Step = {
     if (!(await restoreLatest(world, machine, world.random.chance(0.5)))) return;
     const { value } = await writeAndUpload(world);
     // The description of a timeline of release 0.4.0 is rewritten once.
-    const puts = world.stored.slice(start).filter((key) => !key.startsWith('write-test/') && !known.has(key));
+    const puts = world.stored
+      .slice(start)
+      .filter((key) => !/^write-test\/|\/attachments\//.test(key) && !known.has(key));
     if (puts.length > 1 && !world.checker.has_rival)
       throw new Violation('one-put', `${value}, the first write after a restore, costs ${puts.length} PUTs`);
   },
@@ -373,7 +388,7 @@ const outliveRetention: Step = {
   async run(world) {
     const { random, checker, scheduler, bucket } = world;
     const { value, entry } = await writeAndUpload(world);
-    const prefix = `${world.cluster!.leader!.backup.status!.timeline}/log/`;
+    const { timeline } = world.cluster!.leader!.backup.status!;
     const replacement_rate = random.pick([0, 0.5, 1, 1]);
     const days = RETENTION_DAYS + (checker.has_wrong_clock ? CLOCK_RECOVERY_DAYS : 0);
     for (let day = 0; day < days; day++) {
@@ -384,7 +399,9 @@ const outliveRetention: Step = {
       await world.run(MAINTENANCE_MS);
     }
     const isOld = (key: string): boolean =>
-      key.startsWith(prefix) && parseInt(key.slice(prefix.length)) <= entry;
+      [`${timeline}/log/`, `${timeline}/attachments/`].some(
+        (prefix) => key.startsWith(prefix) && parseInt(key.slice(prefix.length)) <= entry,
+      );
     const old = [...bucket.objects.keys()].find(isOld);
     // A late upload of a lost cluster causes a conflict, whose timelines must not be deleted.
     if (old !== undefined && !checker.has_rival)
@@ -424,6 +441,7 @@ export function upgradeFrom(release: Subject): Step {
 
 export const STEPS: readonly Step[] = [
   write,
+  raiseFormat,
   idle,
   compact,
   restart,

@@ -15,11 +15,14 @@ import type { NodeBackup } from '../../../src/server/backup/node-backup.js';
 import type { Snapshots } from '../../../src/snapshots/snapshots.js';
 import { PROJECT } from '../../support/project.js';
 import { releaseDirectory } from '../../support/releases.js';
+import { MUTANTS, type Change, type Mutant } from './mutants.js';
 import { Sandbox } from './sandbox.js';
 
 /** The code under test. */
 export interface Subject {
   readonly sandbox: Sandbox;
+  /** Undefined for this checkout. */
+  readonly release: string | undefined;
   readonly NodeBackup: typeof NodeBackup;
   readonly ClusterClock: typeof ClusterClock;
   readonly prepareBackup: typeof prepareBackup;
@@ -31,7 +34,7 @@ export interface Subject {
   readonly disk: typeof disk;
 }
 
-interface Exports extends Omit<Subject, 'sandbox'> {
+interface Exports extends Omit<Subject, 'sandbox' | 'release'> {
   readonly runUploader: (process: EventEmitter) => void;
   readonly standardOutput: typeof standardOutput;
   readonly standardError: typeof standardError;
@@ -53,7 +56,7 @@ const MODULES = [
 ];
 
 /** All changes to the sources. None affects a decision of the backup. */
-const CHANGES: readonly (readonly [file: string, pattern: RegExp, replacement: string])[] = [
+const CHANGES: readonly Change[] = [
   // The main module becomes a function, so that it can run once for each simulated process.
   ['continuous/main.ts', /^(.*\nimport [^;]*;)(.*)$/s, '$1 export function runUploader(process) {$2}'],
   // Small sizes, so that a few writes fill several segments and no restore preallocates megabytes.
@@ -73,7 +76,7 @@ const RENAMES: readonly (readonly [old: string, current: string])[] = [
 ];
 
 /** Bundles the sources of this checkout or of a release, and evaluates them in a sandbox. */
-export async function loadSubject(release?: '0.4.0'): Promise<Subject> {
+export async function loadSubject(release?: '0.4.0', mutant?: Mutant): Promise<Subject> {
   const checkout = release === undefined ? PROJECT : await releaseDirectory(release);
   const sources = readdirSync(join(checkout, 'src'), { recursive: true, encoding: 'utf8' });
   const pathOf = (file: string): string => {
@@ -82,9 +85,10 @@ export async function loadSubject(release?: '0.4.0'): Promise<Subject> {
     return join(checkout, 'src', path);
   };
   const changed = new Map(
-    CHANGES.map(([file, pattern, replacement]) => {
+    [...CHANGES, ...(mutant === undefined ? [] : [MUTANTS[mutant]])].map(([file, pattern, replacement]) => {
       const text = readFileSync(pathOf(file), 'utf8');
-      if (!pattern.test(text)) throw new Error(`${file} no longer matches ${pattern}; update CHANGES`);
+      if (!pattern.test(text))
+        throw new Error(`${file} no longer matches ${pattern}; update CHANGES or MUTANTS`);
       return [pathOf(file), text.replace(pattern, replacement)];
     }),
   );
@@ -118,5 +122,5 @@ export async function loadSubject(release?: '0.4.0'): Promise<Subject> {
   sandbox.runUploader = exports.runUploader;
   for (const output of [exports.standardOutput, exports.standardError])
     output.write = (text) => sandbox.host.trace(text.split('\n', 1)[0]!);
-  return { ...exports, sandbox };
+  return { ...exports, sandbox, release };
 }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { BackupOptions } from '../../../src/cluster/common/backup-options.js';
 import type { Log } from '../../../src/common/logging.js';
 import { formatAddress, sameAddress, type Address } from '../../../src/core/types/address.js';
+import { ATTACHMENTS_FORMAT } from '../../../src/core/types/configuration.js';
 import type { SeededRandom } from '../../support/random.js';
 import { BUCKET_URL } from './bucket.js';
 import { Checker, summarize, type Point } from './checker.js';
@@ -50,6 +51,7 @@ export class World extends Simulation implements NodeEnvironment {
       this.nodes.some(({ replica }) => sameAddress(replica.machine.address, address))
         ? this.cluster?.membership.members
         : undefined;
+    this.bucket.onDeleted = (key) => this.checker.recordDeletion(key);
     this.bucket.onStored = (key, sender) => {
       this.stored.push(key);
       const is_current =
@@ -175,7 +177,10 @@ export class World extends Simulation implements NodeEnvironment {
   /** Returns undefined if the write is not acknowledged. */
   async write(): Promise<Write | undefined> {
     const leader = await this.leader();
-    const write = leader && (await this.must(leader.process, () => leader.write(`w${++this.#writes}`)));
+    const is_attached =
+      leader !== undefined && this.cluster!.format >= ATTACHMENTS_FORMAT && this.random.chance(0.5);
+    const write =
+      leader && (await this.must(leader.process, () => leader.write(`w${++this.#writes}`, is_attached)));
     if (write === undefined) return undefined;
     const cluster = this.cluster!;
     this.trace(`${leader!.process.name} acknowledges ${write.value} at entry ${write.entry}`);

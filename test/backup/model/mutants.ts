@@ -1,0 +1,20 @@
+/** Deliberate bugs in the continuous backup, which `loadSubject` inserts. */
+
+export type Change = readonly [file: string, pattern: RegExp, replacement: string];
+
+export const MUTANTS = {
+  segment_before_attachment: [
+    'continuous/uploader.ts',
+    /(await this\.#putAttachments\(cursor, attachments\);)(\s*const \{ segment, next \}[^;]*;)/,
+    '$2 $1',
+  ],
+  attachment_expires_before_segment: [
+    'continuous/retention.ts',
+    /Math\.min\(least, segment\.first\)/,
+    'least',
+  ],
+  attachment_never_expires: ['continuous/retention.ts', /entry < first\)/, 'false)'],
+  timeline_never_confirmed: ['backup/node-backup.ts', /CONFIRM_MS = .*/, 'CONFIRM_MS = Infinity;'],
+} as const satisfies Record<string, Change>;
+
+export type Mutant = keyof typeof MUTANTS;
