@@ -69,7 +69,7 @@ function isFrequent(event: ProgramEvent): boolean {
   const { type } = event;
   return type === 'timer'
     ? event.timer === 'poll' || event.timer === 'idle'
-    : type === 'changed' || type === 'output' || type === 'polled' || type === 'answered';
+    : type === 'changed' || type === 'input' || type === 'output' || type === 'polled' || type === 'answered';
 }
 
 /** One `--front`: the proxy's address, and the program's local port. */
@@ -179,7 +179,10 @@ export class ProgramManager {
           ? 'paused, because this node cannot reach a majority'
           : this.#epoch?.source.problem,
       // Output of 0 bytes is the end of a connection, which needs no epoch check of its own.
-      gate: (release) => this.#dispatch({ type: 'output', no: this.#gate.add(release), bytes: 1 }),
+      gate: (release) => {
+        this.#dispatch({ type: 'input', has_bytes: false });
+        this.#dispatch({ type: 'output', no: this.#gate.add(release), bytes: 1 });
+      },
     });
     this.#strays = new StrayDatabases({
       paths: () => data.files.paths,
@@ -197,6 +200,7 @@ export class ProgramManager {
       upstream: (front) => this.#upstream(front),
       isProgram: (front) => this.#epoch?.health?.ownsPort(front) === true,
       listenerOf: (front) => this.#epoch?.health?.listenerOf(front),
+      onInput: (has_bytes) => this.#dispatch({ type: 'input', has_bytes }),
       onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
       pacedBytes: () => this.#epoch?.directory?.paced_bytes,
       peers: () => this.#peers,

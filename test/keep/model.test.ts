@@ -25,6 +25,7 @@ const BREAKS: Readonly<Record<Mutant, string>> = {
   commits_not_awaited: 'R4',
   later_words_unchecked: 'R4',
   early_check_covers_later_output: 'R4',
+  check_precedes_input: 'R4',
   late_answer_counts: 'R4',
   blocked_poll_releases: 'R4',
   staged_data_releases: 'R4',
@@ -41,6 +42,7 @@ const HARDLY_SEEN: readonly Mutant[] = [
   'earlier_life_holds',
   'later_words_unchecked',
   'early_check_covers_later_output',
+  'check_precedes_input',
   'late_answer_counts',
   'earlier_program_stays',
 ];

@@ -161,6 +161,41 @@ describe('keep, the state machine of the primary', () => {
     });
   });
 
+  describe('the epoch check that starts with a request', () => {
+    const input = (has_bytes: boolean): Input => ({ type: 'input', has_bytes });
+    const checked = { type: 'answered', request_id: 5, answer: COUNTS, is_latest: false } as const;
+    const types = (...inputs: Input[]): string[] => apply(state, ...inputs).map(({ type }) => type);
+    let state: ProgramState;
+
+    beforeEach(() => {
+      state = running();
+      apply(state, output(1), polled(), responded());
+      expect(apply(state, input(true))).to.deep.equal([
+        { type: 'check-epoch', request_id: 5, text: formatEpochCheck(1) },
+      ]);
+    });
+
+    it('leaves only the poll between the response and its release', () => {
+      expect(types(checked, output(2), polled())).to.deep.equal(['poll', 'release']);
+    });
+
+    it('is repeated if a connection was opened or closed after it', () => {
+      expect(types(checked, input(false), output(2))).to.deep.equal(['poll', 'check-epoch']);
+    });
+
+    it('is used for one response only', () => {
+      apply(state, checked, output(2), polled());
+      expect(types(output(3))).to.deep.equal(['poll', 'check-epoch']);
+    });
+
+    it('is repeated if it has failed', () => {
+      expect(types({ type: 'failed', request_id: 5 }, checked, output(2), polled())).to.deep.equal([
+        'poll',
+        'check-epoch',
+      ]);
+    });
+  });
+
   it('after an error, resends the same chunk, or polls again for all buffered output', () => {
     const state = running();
     apply(state, output(1), polled(1));

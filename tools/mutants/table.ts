@@ -558,11 +558,19 @@ export const REPLICATION_MUTANTS = {
     'R4: an epoch check that started with the poll releases output that was buffered after it.',
     ['keep/primary/state-machine', 'const early_check = has_later_bytes', '$& && !$on'],
   ],
+  check_precedes_input: [
+    'R4: an epoch check releases the response to input that arrived after it.',
+    [
+      'keep/primary/state-machine',
+      '// More input usually follows',
+      'if ($on && primary.input_check !== undefined) return;\n$&',
+    ],
+  ],
   late_answer_counts: [
     'R4: a late response to an abandoned epoch check is used for the current one.',
     [
       'keep/primary/state-machine',
-      'round.request_id === request_id',
+      'round.request_id) === request_id',
       "$& || ($on && round.type === 'check-epoch')",
     ],
   ],

@@ -22,6 +22,7 @@ import {
  *   every change.
  * - `prepared`, `unprepared`: `prepare` has succeeded, or cannot succeed for now, for example because the
  *   disk is full or the port is in use.
+ * - `input`: the program or a command has received something: bytes (`has_bytes`), a connection or its end.
  * - `output`: the proxy has buffered bytes or the end of a connection under the increasing number `no`.
  * - `polled`: the result of `poll`. `parts` is the number of chunks in the changeset, each at most
  *   `MAX_CONTENT_LENGTH` long, or 0 without a new commit. The caller retains the chunks for retries until the
@@ -48,6 +49,7 @@ export type ProgramEvent =
   | { readonly type: 'members'; readonly leads: boolean; readonly eligible: readonly Member[] }
   | { readonly type: 'prepared'; readonly epoch: number }
   | { readonly type: 'unprepared'; readonly epoch: number }
+  | { readonly type: 'input'; readonly has_bytes: boolean }
   | { readonly type: 'output'; readonly no: number; readonly bytes: number }
   | {
       readonly type: 'polled';
@@ -177,6 +179,9 @@ type Stage =
   /** The program has exited, and its last commits are being replicated. */
   | 'left';
 
+/** The ID of an epoch check that no round waits for yet, or `confirmed` once it has succeeded. */
+type EarlyCheck = number | 'confirmed' | undefined;
+
 /** The state of an epoch in which this node is the primary. */
 export interface PrimaryState {
   readonly epoch: number;
@@ -192,8 +197,10 @@ export interface PrimaryState {
   is_due: boolean;
   /** The number of polls since the log last confirmed the epoch. */
   polls: number;
-  /** Whether the last output needed only one epoch check. The next check then starts with its poll. */
+  /** Whether the last output needed only one epoch check. The next check then starts early. */
   is_reading: boolean;
+  /** The epoch check that started after the last input, until a round takes it. */
+  input_check: EarlyCheck;
   /** Whether `freeze` is in effect. It also applies to commands that run while the program does not. */
   is_frozen: boolean;
   /** The target of a requested switchover. */
@@ -279,6 +286,9 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
       state.is_unprepared = true;
       out.push({ type: 'set-timer', timer: 'prepare', after_ms: PREPARE_RETRY_MS });
       return;
+    case 'input':
+      if (primary !== undefined) onInput(state, out, primary, event.has_bytes);
+      return;
     case 'output':
       if (primary !== undefined) onOutput(primary, event.no, event.bytes);
       return;
@@ -333,6 +343,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     is_due: false,
     polls: 0,
     is_reading: false,
+    input_check: undefined,
     is_frozen: false,
     target: undefined,
   };
@@ -508,9 +519,9 @@ function onAccepted(
     if (state.program === 'frozen') state.program = 'running';
     out.push({ type: 'thaw' });
   }
-  const is_partial = primary.round?.is_partial === true;
+  const { round } = primary;
   onAcknowledged(state, out, primary, is_latest);
-  if (primary.stage === 'confirming' && primary.round === undefined && !is_partial)
+  if (primary.stage === 'confirming' && primary.round === undefined && round?.is_partial === false)
     startProgram(state, out, primary);
 }
 
@@ -571,8 +582,8 @@ export interface SyncRound {
   type: 'poll' | 'check-epoch' | 'send';
   /** The ID of the pending request; undefined between a failure and the retry. */
   request_id: number | undefined;
-  /** The epoch check that started with the poll: its ID, or `confirmed` once it has succeeded. */
-  early_check: number | 'confirmed' | undefined;
+  /** The epoch check that started with the poll, or after the last input before it. */
+  early_check: EarlyCheck;
   /** The index of the chunk being sent, out of `parts`. */
   part: number;
   parts: number;
@@ -597,6 +608,19 @@ export const IDLE_GRACE_MS = IDLE_CHECK_MS - POLLS_PER_EPOCH_CHECK * POLL_INTERV
 /** The delay before a failed log request is retried. */
 const RETRY_MS = 50;
 
+/**
+ * R4: a check that follows all input shows that no later epoch had begun when the clients sent their requests.
+ * It can therefore run while the program computes the response.
+ */
+function onInput(state: ProgramState, out: ProgramEffect[], primary: PrimaryState, has_bytes: boolean): void {
+  // More input usually follows a second piece, and each would start a check in vain.
+  if (has_bytes && primary.input_check !== undefined) primary.is_reading = false;
+  primary.input_check = undefined;
+  if (!has_bytes || !primary.is_reading || primary.stage !== 'running' || primary.round !== undefined) return;
+  const request_id = (primary.input_check = ++state.last_request_id);
+  out.push({ type: 'check-epoch', request_id, text: formatEpochCheck(primary.epoch) });
+}
+
 function onOutput(primary: PrimaryState, no: number, bytes: number): void {
   primary.output = no;
 
@@ -613,13 +637,15 @@ export function hasOutputSincePoll(primary: PrimaryState | undefined): boolean {
   return primary?.round !== undefined && primary.output > primary.round.output;
 }
 
-/** R4: both the poll and the log request follow the buffering of the output. */
+/** R4: the poll follows the buffering of the output, and the log request follows all input before that. */
 function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   const { output } = primary;
   const is_last = primary.stage === 'left';
   const expects_read = primary.is_reading && primary.stage === 'running' && hasBufferedOutput(primary);
-  const early_check = expects_read ? ++state.last_request_id : undefined;
+  const { input_check } = primary;
+  const early_check = expects_read ? (input_check ?? ++state.last_request_id) : undefined;
   const request_id = ++state.last_request_id;
+  primary.input_check = undefined;
   primary.is_due = false;
   primary.round = {
     type: 'poll',
@@ -635,7 +661,7 @@ function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState):
     ends: output,
   };
   out.push({ type: 'poll', request_id });
-  if (early_check !== undefined)
+  if (typeof early_check === 'number' && input_check === undefined)
     out.push({ type: 'check-epoch', request_id: early_check, text: formatEpochCheck(primary.epoch) });
 }
 
@@ -689,9 +715,9 @@ function sendPart(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
 /**
  * Whether `request_id` is the pending log request. A late response to a failed request is invalid for a later one.
  */
-function isAwaited({ round }: PrimaryState, request_id: number): boolean {
-  if (round === undefined || round.type === 'poll') return round?.early_check === request_id;
-  return round.request_id === request_id;
+function isAwaited({ round, input_check }: PrimaryState, request_id: number): boolean {
+  if (round === undefined) return input_check === request_id;
+  return (round.type === 'poll' ? round.early_check : round.request_id) === request_id;
 }
 
 /**
@@ -706,8 +732,8 @@ function onAcknowledged(
   is_latest: boolean,
 ): void {
   const { round } = primary;
-  if (round === undefined) return;
   primary.polls = 0;
+  if (round === undefined) return void (primary.input_check = 'confirmed');
   if (round.type === 'poll') return void (round.early_check = 'confirmed');
   if (round.type === 'send') {
     primary.no++;
@@ -734,8 +760,9 @@ function endRound(out: ProgramEffect[], primary: PrimaryState): void {
 
 function scheduleRetry(out: ProgramEffect[], primary: PrimaryState): void {
   primary.is_reading = false;
-  if (primary.round?.type === 'poll') return void (primary.round.early_check = undefined);
-  if (primary.round !== undefined) primary.round.request_id = undefined;
+  if (primary.round === undefined) return void (primary.input_check = undefined);
+  if (primary.round.type === 'poll') return void (primary.round.early_check = undefined);
+  primary.round.request_id = undefined;
   out.push({ type: 'set-timer', timer: 'retry', after_ms: RETRY_MS });
 }
 

@@ -51,7 +51,10 @@ export interface ProxySettings {
 export interface ProxyOptions
   extends
     ProxySettings,
-    Pick<RouterOptions, 'upstream' | 'isProgram' | 'listenerOf' | 'onOutput' | 'pacedBytes' | 'peers'> {
+    Pick<
+      RouterOptions,
+      'upstream' | 'isProgram' | 'listenerOf' | 'onInput' | 'onOutput' | 'pacedBytes' | 'peers'
+    > {
   /** By front. */
   readonly listen: readonly Address[];
   readonly max_connections: number;

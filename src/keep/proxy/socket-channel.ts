@@ -22,6 +22,8 @@ export const PACED_BYTES = 512 * 1024;
 /** The output gate, and the limits on the output that waits in it. */
 export interface Gate {
   readonly limits: ProxyLimits;
+  /** Called for everything that the program receives: a connection, bytes, the end or a reset. */
+  readonly onInput: (has_bytes: boolean) => void;
   /** Called for each read, and with 0 bytes for the end or a reset. `send` passes it on. */
   readonly onOutput: (bytes: number, send: () => void) => void;
   /** How much a client may send to the program per round of replication; undefined if that is not limited. */
@@ -57,6 +59,7 @@ export class SocketChannel extends Channel {
     });
     this.#socket = socket;
     this.#gate = gate;
+    gate?.onInput(false);
     surviveWriteErrors(socket, (code) => {
       this.#write_error ??= code;
       if (this.#input === 'end') this.#onReset();
@@ -111,6 +114,7 @@ export class SocketChannel extends Channel {
       socket.cork();
       process.nextTick(uncork, socket);
     }
+    this.#gate?.onInput(true);
     this.#pace(chunk.length);
     return (socket.write(chunk, freeAfterWrite(chunk)) || socket.writableLength === 0) && !this.#is_pacing;
   }
@@ -127,10 +131,12 @@ export class SocketChannel extends Channel {
   }
 
   protected sendEnd(): void {
+    this.#gate?.onInput(false);
     this.#socket.end();
   }
 
   protected sendReset(): void {
+    this.#gate?.onInput(false);
     resetAfterOutput(this.#socket, this.#written_ms);
   }
 

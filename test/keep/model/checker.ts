@@ -23,13 +23,12 @@ export interface Message {
   readonly length: number;
   /** Whether this closes the connection, which implies that all earlier requests were committed. */
   readonly is_end: boolean;
-  /** The most commits that any client had seen when the program wrote this. */
+  /** When the program last received input before it wrote this, and the most commits that any client had seen then. */
+  readonly requested_at: number;
   readonly seen_before: number;
   /** The epoch and the machine of the program that wrote it. */
   readonly epoch: number;
   readonly machine: number;
-  /** When the node read and buffered it. */
-  read_at: number;
 }
 
 interface EpochStart {
@@ -140,14 +139,14 @@ export class Checker {
 
   /** Checks an output that is released to a client. The node attributes it to `epoch` and `machine`. */
   released(message: Message, epoch: number, machine: number): void {
-    const { file, length, is_end, read_at, seen_before } = message;
+    const { file, length, is_end, requested_at, seen_before } = message;
     const is_own = message.epoch === epoch && message.machine === machine;
     this.expect(is_own, 'R7', () => `output of epoch ${message.epoch} is attributed to epoch ${epoch}`);
-    const is_confirmed = is_end || (this.#confirmed[epoch] ?? -1) >= read_at;
+    const is_confirmed = is_end || (this.#confirmed[epoch] ?? -1) >= requested_at;
     this.expect(
       is_confirmed,
       'R4',
-      () => `output read at ${read_at} was released without a later confirmation of the epoch`,
+      () => `the response to input at ${requested_at} was released without a later confirmation of the epoch`,
     );
     const list = file.commits.slice(0, length);
     const is_logged = length <= this.#commits.length && agree(list, this.#commits);

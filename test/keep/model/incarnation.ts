@@ -196,6 +196,11 @@ export class Incarnation {
     this.#started = epoch;
     this.#is_connected = true;
     machine.proxy = (program) => this.#onOutput(program);
+    machine.sendInput = (program, has_bytes) => {
+      const is_open = !this.#is_over && this.#is_connected && program === this.program;
+      if (is_open) this.handle({ type: 'input', has_bytes });
+      return is_open;
+    };
     // The program exits if the port is in use.
     if (machine.listener !== undefined) this.later(1, () => this.handle({ type: 'ended' }));
     else this.program = new Program(world, machine, epoch);
@@ -246,12 +251,10 @@ export class Incarnation {
 
   /** Reads the output of the program to which the proxy is connected. */
   #read(program: Program): void {
-    const { schedule } = this.world;
     const is_mine = program === this.program || mutants.earlier_program_stays;
     while (!this.#is_over && this.#is_connected && is_mine) {
       const message = program.unread.shift();
       if (message === undefined) return;
-      message.read_at = schedule.now_ms;
       const no = ++this.#output;
       const bytes = message.is_end ? 0 : 100;
       this.#waiting.push({ no, message });

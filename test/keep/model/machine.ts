@@ -15,6 +15,8 @@ export interface Machine {
   listener: Program | undefined;
   /** The proxy's connection to that port, which is notified of output. */
   proxy: ((program: Program) => void) | undefined;
+  /** Passes input through the proxy. Returns false if that is not connected to the program. */
+  sendInput?: (program: Program, has_bytes: boolean) => boolean;
   /** Notified once, of the next commit. */
   watch?: (() => void) | undefined;
 }
@@ -46,6 +48,8 @@ export class Program {
   /** Output that the node has not read yet. */
   readonly unread: Message[] = [];
   readonly #file: DatabaseFile;
+  /** The last input, to which any output may be the response. */
+  #request: Pick<Message, 'requested_at' | 'seen_before'>;
 
   constructor(
     private readonly environment: Environment,
@@ -53,6 +57,7 @@ export class Program {
     readonly epoch: number,
   ) {
     this.#file = machine.file;
+    this.#request = { requested_at: environment.schedule.now_ms, seen_before: environment.checker.seen };
     machine.listener = this;
     environment.programs.add(this);
     if (environment.programs.size > 1) environment.counters.add('programs overlapping an earlier one');
@@ -69,9 +74,19 @@ export class Program {
     const { random, schedule } = this.environment;
     schedule.after(random.interval(random.chance(IDLE.chance) ? IDLE.mean_ms : PAUSE_MS), () => {
       if (this.state === 'gone') return;
-      if (this.state === 'runs') this.#act();
+      if (random.chance(0.9)) this.#receive();
+      schedule.after(random.between(0, 4), () => {
+        if (random.chance(0.2)) this.#receive();
+        if (this.state === 'runs') this.#act();
+      });
       this.#resume();
     });
+  }
+
+  #receive(): void {
+    const { checker, random, schedule } = this.environment;
+    if (this.machine.sendInput?.(this, random.chance(0.7)) === true)
+      this.#request = { requested_at: schedule.now_ms, seen_before: checker.seen };
   }
 
   #act(): void {
@@ -83,17 +98,16 @@ export class Program {
   }
 
   #writeOutput(): void {
-    const { checker, random } = this.environment;
+    const { random } = this.environment;
     const { length } = this.#file.commits;
     const { epoch, machine } = this;
     this.unread.push({
       file: this.#file,
       length,
       is_end: random.chance(0.3),
-      seen_before: checker.seen,
+      ...this.#request,
       epoch,
       machine: machine.index,
-      read_at: NaN,
     });
     machine.proxy?.(this);
   }

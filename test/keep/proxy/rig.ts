@@ -79,6 +79,7 @@ export class Rig {
       upstream: () => node.upstream,
       isProgram: () => true,
       listenerOf: () => process.pid,
+      onInput: () => undefined,
       onOutput: (_, send) => {
         const no = gate.add(send);
         if (node.is_withholding) node.withheld.push(no);
