@@ -9,7 +9,6 @@ import {
   HARMLESS_NAMES,
   membersOf,
   initialise,
-  raiseFormat,
   readIdentity,
   type InitialiseOptions,
 } from '../journal/identity.js';
@@ -51,7 +50,7 @@ export class NewDirectory {
   /** Where the last application version in the appended entries starts; 0 if it needs no snapshot. */
   version_from = entryOf(0);
   /** The directory format that the log has reached, which decides whether values name attachments. */
-  format = FIRST_FORMAT;
+  #format = FIRST_FORMAT;
   readonly #attachments = new Set<string>();
   #onDrain: (() => void)[] = [];
   readonly #cancelCleanup: () => void;
@@ -133,14 +132,14 @@ export class NewDirectory {
     await this.#log.compact(first, format);
     this.#next = first;
     this.version_from = entryOf(0);
-    this.format = Math.max(this.format, format);
+    this.#format = Math.max(this.#format, format);
     this.#attachments.clear();
     await rm(attachmentsPath(this.part), { recursive: true, force: true });
   }
 
   /** The attachment that must be added before `decree` can be appended, if any. */
   missingAttachment(decree: Decree): string | undefined {
-    const name = attachmentOf(decree.value, this.format);
+    const name = attachmentOf(decree.value, this.#format);
     return name === undefined || this.#attachments.has(name) ? undefined : name;
   }
 
@@ -157,7 +156,7 @@ export class NewDirectory {
     const [entry, missing] = [this.#next, this.missingAttachment(decree)];
     if (missing !== undefined)
       throw new Error(`cannot copy entry ${entry} without its attachment ${missing}`);
-    this.format = Math.max(this.format, formatFor(decree));
+    this.#format = Math.max(this.#format, formatFor(decree));
     this.#log.append({ verdict: 'learnt', entry, peer: this.source, decree });
     this.#next = entryOf(entry + 1);
     this.version_from = configurationOf(decree)?.app?.from ?? this.version_from;
@@ -172,8 +171,6 @@ export class NewDirectory {
     if (used !== undefined) log.append({ verdict: 'used', round: used, entry: this.#next });
     await log.close();
     if (this.#failure !== undefined) throw this.#failure;
-    if (this.#attachments.size > 0 && log.format < this.format)
-      await raiseFormat(disk, this.part, this.format);
   }
 
   /** Renames the staging directory, or moves its contents if the target already existed. */

@@ -2,12 +2,7 @@ import { randomBytes, randomInt } from 'node:crypto';
 import { describeError } from '../common/errors.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { mayBegin } from '../core/types/app-version.js';
-import {
-  CLUSTER_NAME_BYTES,
-  configurationOf,
-  FIRST_FORMAT,
-  formatAfterSnapshot,
-} from '../core/types/configuration.js';
+import { CLUSTER_NAME_BYTES, configurationOf, formatAfterSnapshot } from '../core/types/configuration.js';
 import { NO_OP, type Decree } from '../core/types/decree.js';
 import {
   entry as entryOf,
@@ -27,7 +22,7 @@ import { writeBackupNote, type BackupNote } from '../server/backup/note.js';
 import { readAttachment } from '../snapshots/attachments.js';
 import { copySnapshotFiles, entryOfName } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
-import { NO_PROGRESS } from './progress.js';
+import { NO_PROGRESS, type OnProgress } from './progress.js';
 import { startWarning, type RecoverySource } from './recovery-source.js';
 
 /** Bounds `identity.json` and the description in each backup segment, however often a machine is replaced. */
@@ -151,8 +146,6 @@ export async function rebuild(
   const before = predecessorsOf(best, known + accepted.length);
   const made = await NewDirectory.make(directory, { self, agents, cluster, before, joined });
   try {
-    // An accepted value may name an attachment although the entry that raised the format is lost.
-    made.format = Math.max(...sources.map(({ identity }) => identity.format ?? FIRST_FORMAT));
     const [oldest] = best.snapshots;
     const snapshots = snapshotsToCopy(best, sources);
     for (const [from, name] of snapshots) {
@@ -167,14 +160,7 @@ export async function rebuild(
       ...(time && { time_ms: time.now_ms }),
     });
     if (first > 0 && oldest !== undefined) await made.startAfterSnapshot(entryOfName(oldest), format);
-    const [start, onProgress] = [made.next, progress.of('copying the log', 'entries')];
-    for await (const batch of best.entries(start)) {
-      for (const { decree } of batch) {
-        onProgress(made.next - start, known - start);
-        await copyEntry(made, decree, [best, ...sources]);
-      }
-      await made.drained();
-    }
+    await copyLog(made, [best, ...sources], format, progress.of('copying the log', 'entries'));
     if (made.next < known) throw new Error(`entry ${made.next} is missing in ${best.directory}`);
     for (const decree of accepted) await copyEntry(made, decree, sources);
     await made.finish(freshRound(sources));
@@ -186,6 +172,34 @@ export async function rebuild(
   } catch (error) {
     await made.discard();
     throw error;
+  }
+}
+
+/** No source has an intact copy of an attachment. */
+class LostAttachment extends Error {}
+
+/** Copies the committed entries of the first source. Continues at its next snapshot if an attachment is lost. */
+async function copyLog(
+  made: NewDirectory,
+  sources: readonly [RecoverySource, ...RecoverySource[]],
+  format: number,
+  onProgress: OnProgress,
+): Promise<void> {
+  const [best] = sources;
+  const [start, end] = [made.next, best.state.learner.committed];
+  try {
+    for await (const batch of best.entries(start)) {
+      for (const { decree } of batch) {
+        onProgress(made.next - start, end - start);
+        await copyEntry(made, decree, sources);
+      }
+      await made.drained();
+    }
+  } catch (error) {
+    const later = best.snapshots.map(entryOfName).find((entry) => entry > made.next && entry <= end);
+    if (!(error instanceof LostAttachment) || later === undefined) throw error;
+    await made.startAfterSnapshot(later, format);
+    await copyLog(made, sources, format, onProgress);
   }
 }
 
@@ -212,7 +226,7 @@ async function readIntact(name: string, entry: Entry, sources: Iterable<Recovery
     }
   }
   const text = `cannot copy the attachment of entry ${entry}: ${faults.join('; ')}. Add the data directory of another member to "paxosd recover", or restore another backup`;
-  throw new JournalError('missing', text);
+  throw new LostAttachment(text);
 }
 
 /** Adds another source's snapshot if the active application version cannot start from those of `best`. */

@@ -1,15 +1,19 @@
-import { nameOf, type Address } from '../core/types/address.js';
+import { describeError } from '../common/errors.js';
+import { formatAddress, nameOf, type Address } from '../core/types/address.js';
 import { formatAfterSnapshot } from '../core/types/configuration.js';
+import type { Decree } from '../core/types/decree.js';
 import { entry as entryOf, round, type Entry, type Round } from '../core/types/ids.js';
 import { indexOf, type Membership } from '../core/types/membership.js';
 import type { Predecessor } from '../journal/identity.js';
 import { disk } from '../journal/storage.js';
+import { fetchAttachment } from '../net/log/fetch-attachment.js';
 import { fetchLog, type FetchOptions } from '../net/log/fetch-log.js';
 import { objectsFromPeer } from '../net/log/fetch-objects.js';
 import { listOf } from '../cluster/common/member-lists.js';
 import { writeKeyMarker } from '../cluster/common/security.js';
 import { copySnapshot, type CopyOptions } from '../cluster/snapshots/snapshot-copy.js';
 import { SnapshotTransfer } from '../cluster/snapshots/snapshot-transfer.js';
+import { verifyAttachment } from '../snapshots/attachments.js';
 import { entriesOfSnapshots } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
 import { NO_PROGRESS, type OnProgress, type ProgressSink } from './progress.js';
@@ -67,6 +71,7 @@ export async function takeBackup(
     await made.finish(round(source.round));
     const copy = await readRecoverySource(made.part, progress);
     await copy.close();
+    await copy.attachments.run(progress);
     const found = copy.state.learner.committed;
     if (found !== made.next)
       throw new Error(`backup verification failed: only ${found} of ${made.next} entries are readable`);
@@ -84,7 +89,7 @@ export async function takeBackup(
 
 /**
  * Fetches the log, reconnecting as often as needed: a connection may break, or the member may compact the
- * next entries. Rejects if a stream makes no progress.
+ * next entries. Rejects if two streams make no progress.
  */
 async function fill(made: NewDirectory, source: Source, progress: ProgressSink): Promise<void> {
   const transfer = newTransfer(made, source);
@@ -94,11 +99,13 @@ async function fill(made: NewDirectory, source: Source, progress: ProgressSink):
     if (total_bytes !== undefined) progress.of('copying the snapshot')(bytes, total_bytes);
   }, PROGRESS_POLL_MS);
   try {
-    for (;;) {
+    for (let idle = 0; ;) {
       const before = reached();
       const reason = await stream(made, source, transfer, progress.of('copying the log', 'entries'));
       if (reason === undefined) return;
-      if (reached() === before) throw new Error(`cannot fetch the complete log: ${reason}`);
+      // The first failure may be that of an attachment whose entry the member has just compacted.
+      idle = reached() === before ? idle + 1 : 0;
+      if (idle > 1) throw new Error(`cannot fetch the complete log: ${reason}`);
     }
   } finally {
     clearInterval(timer);
@@ -142,42 +149,75 @@ function peersOf(source: Source): Pick<CopyOptions, 'peer' | 'name' | 'members'>
   });
 }
 
+/** Copies an attachment from the first member that has it intact. Resolves to the reason if none has. */
+async function copyAttachment(made: NewDirectory, source: Source, name: string): Promise<string | undefined> {
+  const faults: string[] = [];
+  for (const peer of peersOf(source)) {
+    let bytes: Buffer;
+    try {
+      bytes = await fetchAttachment({ ...peer, credentials: source.credentials }, name);
+      verifyAttachment(name, bytes, `from ${formatAddress(peer.peer)}`);
+    } catch (error) {
+      faults.push(describeError(error));
+      continue;
+    }
+    await made.addAttachment(name, bytes);
+    return undefined;
+  }
+  return `no member has an intact attachment ${name} for entry ${made.next} (${faults.join('; ')}). Retry when all members are running`;
+}
+
 /** Resolves to the reason why the stream ended early, or to undefined if the log is complete. */
 function stream(
   made: NewDirectory,
-  { node, credentials, agents, member, committed, ...source }: Source,
+  source: Source,
   transfer: SnapshotTransfer,
   onProgress: OnProgress,
 ): Promise<string | undefined> {
-  /** The processing of the latest snapshot chunk. */
+  const { node, credentials, agents, member, committed } = source;
+  /** The processing of the latest snapshot chunk or attachment. */
   let taking: Promise<unknown> = Promise.resolve();
   return new Promise((resolve, reject) => {
     const fail = (error: unknown): void => {
       fetch.cancel();
       reject(error instanceof Error ? error : new Error(String(error)));
     };
+    const end = (reason?: string): void => {
+      fetch.cancel();
+      resolve(reason);
+    };
     const isOver = (): boolean => {
       onProgress(made.next, Math.max(made.next, committed));
-      if (made.next < committed) return false;
-      fetch.cancel();
-      resolve(undefined);
-      return true;
+      if (made.next >= committed) end();
+      return made.next >= committed;
+    };
+    /** Returns whether the stream may continue at once. */
+    const append = (decree: Decree): boolean => {
+      try {
+        made.append(decree);
+      } catch (error) {
+        fail(error);
+        return false;
+      }
+      if (isOver()) return false;
+      if (!made.isFull) return true;
+      fetch.pause();
+      made.drained().then(() => fetch.resume(), fail);
+      return false;
     };
     const fetch = fetchLog({
       peer: node,
       credentials,
       name: nameOf(agents, indexOf({ id: member })),
       first: made.next,
-      members: listOf({ agents, ...source }),
+      members: listOf(source),
       onEntry: (_entry, decree) => {
-        try {
-          made.append(decree);
-        } catch (error) {
-          return fail(error);
-        }
-        if (isOver() || !made.isFull) return;
+        const name = made.missingAttachment(decree);
+        if (name === undefined) return void append(decree);
         fetch.pause();
-        made.drained().then(() => fetch.resume(), fail);
+        taking = copyAttachment(made, source, name)
+          .then((reason) => (reason === undefined ? append(decree) && fetch.resume() : end(reason)))
+          .catch(fail);
       },
       onEnded: (reason) => void taking.then(() => resolve(reason)),
       snapshots: {

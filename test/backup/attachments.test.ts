@@ -11,7 +11,9 @@ import { ATTACHMENTS_FORMAT, decreeOfConfiguration } from '../../src/core/types/
 import { agentIndex, entry, round } from '../../src/core/types/ids.js';
 import { initialise, readIdentity } from '../../src/journal/identity.js';
 import { openJournal } from '../../src/journal/journal.js';
+import { disk } from '../../src/journal/storage.js';
 import { attachmentsPath, newAttachmentName } from '../../src/snapshots/attachments.js';
+import { Snapshots } from '../../src/snapshots/snapshots.js';
 import { decree } from '../journal/support.js';
 import { addresses } from '../support/make.js';
 import { paxosd, runToEnd } from '../support/process.js';
@@ -80,6 +82,23 @@ describe('attachments in copies of a data directory', () => {
       );
       expect(await readdir(top)).to.deep.equal(['member-0']);
     });
+
+  it('recovers from a snapshot that covers the entry of a lost one', async () => {
+    const directory = await member(0);
+    const snapshots = await Snapshots.open({
+      storage: disk,
+      directory,
+      randomSuffix: () => '0badcafe',
+      log: ignore,
+    });
+    await snapshots.makeDirectory();
+    const draft = snapshots.begin(entry(2));
+    await writeFile(draft.app_file, 'state');
+    const configuration = { cluster: 'c'.repeat(32), format: ATTACHMENTS_FORMAT };
+    await snapshots.finish(draft, { entry: entry(2), configuration, floor: 0, sessions: [], answers: [] });
+    await rm(join(attachmentsPath(directory), NAMES[0]));
+    expect(await recover(directory)).to.deep.equal([NAMES[1]]);
+  });
 
   it('reports a damaged one in "paxosd journal --verify"', async () => {
     const directory = await member(0);

@@ -41,6 +41,7 @@ const source: UploadSource = {
   barrier: remote('barrier'),
   snapshot: remote('snapshot'),
   hold: remote('hold'),
+  repair: remote('repair'),
 };
 
 const started = once(process, 'message') as Promise<[NodeMessage & { type: 'start' }]>;

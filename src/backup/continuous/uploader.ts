@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { JournalError } from '../../journal/journal-error.js';
 import { disk } from '../../journal/storage.js';
 import type { BackupProgress, LocalSnapshot, UploadSource } from '../../server/backup/protocol.js';
 import { attachmentBytes, readAttachment } from '../../snapshots/attachments.js';
@@ -260,11 +261,26 @@ export class Uploader {
     const put = async (attachment: LoggedAttachment): Promise<void> => {
       const key = attachmentKey(timeline.id, attachment);
       if (stored.has(key)) return;
-      await this.archive.put(key, await readAttachment(disk, this.data_dir, attachment.name));
+      await this.archive.put(key, await this.#readAttachment(attachment));
       addKey(timeline, key);
     };
     const puts = prefetch(attachments, ATTACHMENT_WINDOW, put);
     while ((await puts.next()).done !== true);
+  }
+
+  /** If no member has it intact, the next attempt starts a timeline from a snapshot that covers its entry. */
+  async #readAttachment({ entry, name }: LoggedAttachment): Promise<Buffer> {
+    const { source, data_dir } = this;
+    const read = (): Promise<Buffer> => readAttachment(disk, data_dir, name);
+    try {
+      return await read().catch(() => source.repair().then(read));
+    } catch (error) {
+      const is_lost =
+        error instanceof JournalError && error.code !== 'unreadable' && entry >= (await source.state()).first;
+      if (is_lost && (await source.snapshot(entry, true)))
+        [this.#cursor, this.#is_damaged] = [undefined, true];
+      throw error;
+    }
   }
 
   async #raiseFormat(cursor: Cursor): Promise<void> {

@@ -209,10 +209,10 @@ export class NodeBackup {
   /** The first entry that compaction must retain; undefined if there is none or it costs too much space. */
   get needed(): Entry | undefined {
     if (this.#settings === undefined) return undefined;
-    const { state, journal, options } = this.#node;
+    const { state, journal, snapshots, options } = this.#node;
     const needed = entryOf(Math.max(this.#progress.needed, state.learner.first));
-    const is_affordable =
-      journal.bytesSince(needed) <= MAX_RETAINED_BYTES && spareBytes(options.data_dir) > 0;
+    const bytes = journal.bytesSince(needed) + snapshots.attachments.bytesSince(needed);
+    const is_affordable = bytes <= MAX_RETAINED_BYTES && spareBytes(options.data_dir) > 0;
     return is_affordable ? needed : undefined;
   }
 

@@ -52,6 +52,8 @@ export interface UploadSource {
   snapshot(after: number, may_save: boolean): Promise<LocalSnapshot | undefined>;
   /** Protects a snapshot from deletion for some minutes, unless the disk is nearly full. */
   hold(entry: number): Promise<void>;
+  /** Replaces missing and damaged attachments with those of other members, as far as possible. */
+  repair(): Promise<void>;
 }
 
 /** The reason why a timeline was started. */

@@ -11,6 +11,7 @@ import { listOf } from '../../cluster/common/member-lists.js';
 import type { AgentOptions } from '../../cluster/common/options.js';
 import { randomHex } from '../../cluster/common/platform.js';
 import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
+import type { AttachmentStore } from '../../snapshots/attachment-store.js';
 import { spareBytes } from './disk-space.js';
 import type { BackupNote } from './note.js';
 import type { UploadSource } from './protocol.js';
@@ -28,7 +29,9 @@ export interface UploadSourceOptions {
   readonly state: AgentState;
   readonly identity: Identity;
   readonly entries: Pick<AppSource, 'readLines'>;
-  readonly snapshots: Pick<NodeSnapshots, 'forBackup' | 'hold'>;
+  readonly snapshots: Pick<NodeSnapshots, 'forBackup' | 'hold'> & {
+    readonly attachments: Pick<AttachmentStore, 'verify' | 'bytesSince'>;
+  };
   readonly dispatch: (event: Event) => void;
   readonly time_ms: () => number;
 }
@@ -69,6 +72,7 @@ export function uploadSource(
     },
     barrier: () => logAndAwait(node, timestampEntry(node.time_ms(), randomHex(8))),
     snapshot: (after, may_save) => snapshots.forBackup(entryOf(after), may_save),
+    repair: () => snapshots.attachments.verify(),
     hold: (entry) => {
       if (spareBytes(options.data_dir) > 0) snapshots.hold(entryOf(entry));
       return Promise.resolve();

@@ -44,12 +44,25 @@ describe('attachments in a continuous backup', () => {
     expect((await node.restore()).values).to.deep.equal(values);
   });
 
-  it('uploads no entry whose local attachment is damaged', async () => {
+  const localPath = (value: string): string =>
+    join(attachmentsPath(directory), (JSON.parse(value) as { part: string }).part);
+
+  it('has the node repair a damaged local one', async () => {
     const value = await attach('one');
-    const path = join(attachmentsPath(directory), (JSON.parse(value) as { part: string }).part);
-    await writeFile(path, 'two');
-    expect(await failure(node.upload(value))).to.include(`${path} is damaged`);
+    await writeFile(localPath(value), 'two');
+    node.repair = () => writeFile(localPath(value), 'one');
+    await node.upload(value);
+    expect((await node.restore()).values).to.deep.equal([value]);
+  });
+
+  it('starts a timeline from a later snapshot if no member has a local one intact', async () => {
+    const value = await attach('one');
+    await writeFile(localPath(value), 'two');
+    expect(await failure(node.upload(value))).to.include(`${localPath(value)} is damaged`);
     expect((await node.restore()).values).to.deep.equal([]);
+    await node.upload('a');
+    expect(node.uploader.progress?.reason).to.equal('damaged');
+    expect((await node.restore()).values).to.deep.equal([value, 'a']);
   });
 
   it('divides a large upload into segments', async () => {

@@ -308,6 +308,8 @@ export class FakeNode implements UploadSource {
   };
 
   readonly hold: UploadSource['hold'] = () => Promise.resolve();
+
+  repair: UploadSource['repair'] = () => Promise.resolve();
 }
 
 function valuesOf(decrees: readonly Decree[]): string[] {
