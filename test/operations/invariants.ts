@@ -31,7 +31,7 @@ export async function awaitRecovery(deployment: Deployment): Promise<void> {
   }
   for (const machine of model.healthy)
     await within('recovery', `${machine.name} is configured correctly but does not become ready`, () => {
-      if (!machine.is_running) throw new Violation('recovery', `${machine.name} exited unexpectedly`);
+      if (!machine.running) throw new Violation('recovery', `${machine.name} exited unexpectedly`);
       return machine.isReady();
     });
 }

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { SeededRandom } from '../support/random.js';
 import { Deployment } from './harness/deployment.js';
-import { http } from './harness/http.js';
 import { Violation } from './harness/violation.js';
 import { checkInvariants } from './invariants.js';
 import type { SeedJob } from './launch.js';
@@ -87,12 +86,12 @@ async function failureReport(error: unknown): Promise<string> {
   const cause = error instanceof Violation ? error.message : `test error: ${String((error as Error).stack)}`;
   const lines = [`${title} FAILED at ${steps.join(',')}: ${cause}`, '', ...trace_lines];
   for (const machine of deployment.machines) {
-    const log = machine.processes.map(({ pid, stderr }) => `--- process ${pid}\n${stderr}`).join('');
+    const log = machine.output;
     writeFileSync(join(job.directory, `${machine.name}.log`), log);
-    const readiness = machine.is_running ? await http(machine.ports.http, '/readyz') : undefined;
-    const state = machine.is_running ? `/readyz: ${JSON.stringify(readiness)}` : 'not running';
+    const readiness = machine.running ? await machine.request('/readyz') : undefined;
+    const state = machine.running ? `/readyz: ${JSON.stringify(readiness)}` : 'not running';
     lines.push('', `${machine.name} at ${machine.address}, ${state}`);
-    if (machine.is_running)
+    if (machine.running)
       lines.push(`last write: ${JSON.stringify(machine.last_write ?? null).slice(0, 500)}`);
     lines.push(...log.trimEnd().split('\n').slice(-REPORTED_LOG_LINES));
   }

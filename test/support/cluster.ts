@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { Client, type ClientOptions } from '../../clients/typescript/index.js';
 import { initialise } from '../../src/index.js';
 import type { AgentStatus } from '../../src/server/monitoring/status.js';
-import { freePorts, LOOPBACK } from './cluster-ports.js';
+import { freePorts } from './cluster-ports.js';
+import { LOCAL_HOST, NodeHost, type Host } from './node-host.js';
 import {
   eventually,
   paxosd,
@@ -15,7 +16,7 @@ import {
   runToEnd,
   type End,
 } from './process.js';
-import { plainFlags, authorizationHeader } from './keyed.js';
+import { plainFlags, testToken } from './keyed.js';
 import { RawClient, type Place, type Raw } from './process-wire.js';
 
 /**
@@ -30,21 +31,11 @@ export const STABLE_PRIMARY_FLAGS = ['--leader-timeout-ms', '2000'];
 /** Small, so that a segment is created quickly and tests can fill several. */
 const SEGMENT_BYTES = 1024 * 1024;
 
-/** The timeout of an HTTP request to a node. A running node meets it even on a busy machine. */
-const HTTP_TIMEOUT_MS = 5_000;
-
 /** The interval for polling the status of all nodes. Each poll costs a node several milliseconds. */
 const ALL_POLL_MS = 60;
 
 /** The number of attempts to create a cluster when another process takes one of its ports. */
 const MAX_PORT_TRIES = 3;
-
-/** The network location of a node that does not run on loopback. */
-export interface Host {
-  readonly address: string;
-  /** The command prefix that runs a program on this host. */
-  readonly within: readonly string[];
-}
 
 export interface ClusterOptions {
   readonly nodes: number;
@@ -72,11 +63,10 @@ export interface LogEntry {
   readonly value: string;
 }
 
-/** A node of a test cluster: its address, its data directory and its current process. */
-export class TestNode implements Place {
+/** A node of a test cluster. Its name is `HOST:PORT`. */
+export class TestNode extends NodeHost implements Place {
   readonly address: string;
   readonly port: string;
-  readonly http_port: string;
   readonly directory: string;
   /** The command prefix that runs a program on the node's host. */
   readonly within: readonly string[];
@@ -85,7 +75,6 @@ export class TestNode implements Place {
   readonly #flags: readonly string[];
   readonly #env: NodeJS.ProcessEnv;
   readonly #cwd: string;
-  readonly #incarnations: Program[] = [];
 
   constructor(options: {
     host: Host;
@@ -96,42 +85,14 @@ export class TestNode implements Place {
     env: NodeJS.ProcessEnv;
     cwd: string;
   }) {
+    super(`${options.host.address}:${options.port}`, options.host, String(options.http_port));
     this.address = options.host.address;
     this.within = options.host.within;
     this.port = String(options.port);
-    this.http_port = String(options.http_port);
     this.directory = options.directory;
     this.#flags = options.flags;
     this.#env = options.env;
     this.#cwd = options.cwd;
-  }
-
-  /** `HOST:PORT`. */
-  get name(): string {
-    return `${this.address}:${this.port}`;
-  }
-
-  /** The process of each incarnation, oldest first. */
-  get incarnations(): readonly Program[] {
-    return this.#incarnations;
-  }
-
-  /** The process of the latest incarnation. */
-  get process(): Program {
-    const latest = this.#incarnations.at(-1);
-    if (latest === undefined) throw new Error(`${this.name} was never started`);
-    return latest;
-  }
-
-  get running(): boolean {
-    return this.#incarnations.at(-1)?.running === true;
-  }
-
-  /** The output of all incarnations, for a failure report. */
-  get output(): string {
-    return this.#incarnations
-      .map(({ pid, stderr, stdout }) => `--- ${this.name}, pid ${pid}\n${stdout}${stderr}`)
-      .join('');
   }
 
   /** Spawns the node without waiting. */
@@ -152,10 +113,7 @@ export class TestNode implements Place {
       ...this.#flags,
       ...flags,
     ];
-    const command = [...this.within, ...prefix, ...start];
-    const program = new Program(this.name, command, { env: this.#env, cwd: this.#cwd });
-    this.#incarnations.push(program);
-    return program;
+    return this.spawn([...prefix, ...start], { env: this.#env, cwd: this.#cwd });
   }
 
   /** Starts the node and waits until it listens. */
@@ -182,14 +140,9 @@ export class TestNode implements Place {
 
   /** Sends an HTTP GET request. The status is 0 without a response. */
   async get(path: string): Promise<{ status: number; body: Record<string, unknown> }> {
+    const { status, body } = await this.request(path, { token: testToken() });
     try {
-      const url = `http://${this.address}:${this.http_port}${path}`;
-      const signal = AbortSignal.timeout(HTTP_TIMEOUT_MS);
-      const response = await fetch(url, {
-        signal,
-        headers: { connection: 'close', ...authorizationHeader() },
-      });
-      return { status: response.status, body: (await response.json()) as Record<string, unknown> };
+      return { status, body: JSON.parse(body) as Record<string, unknown> };
     } catch {
       return { status: 0, body: {} };
     }
@@ -231,7 +184,7 @@ export class Cluster {
       ...(options.app === undefined ? [] : ['--app', options.app]),
       ...(options.flags ?? []),
     ];
-    this.#make = (port, http_port, host = { address: LOOPBACK, within: [] }) => {
+    this.#make = (port, http_port, host = LOCAL_HOST) => {
       const data_dir = join(directory, String(this.nodes.length));
       const node = new TestNode({
         host,

@@ -36,8 +36,8 @@ async function runExample({ machines }: Site, { config, names, argsOf }: Example
   const primary = await primaryOf(machines);
   const clients = new Clients(machines.find((machine) => machine !== primary)!.host.address, 8090);
   await clients.more();
-  primary.node.signal('SIGTERM');
-  expect((await primary.node.over('the stop')).code).to.equal(0);
+  primary.process.signal('SIGTERM');
+  expect((await primary.process.over('the stop')).code).to.equal(0);
   await clients.more();
   await clients.finish();
   expect(clients.failures).to.eql([]);

@@ -87,8 +87,8 @@ export const rows: Rows = {
       // The primary goes first, so that the program moves at least twice.
       for (const machine of new Set([primary, ...machines])) {
         await clients.more();
-        machine.node.signal('SIGTERM');
-        expect((await machine.node.over('the stop')).code).to.equal(0);
+        machine.process.signal('SIGTERM');
+        expect((await machine.process.over('the stop')).code).to.equal(0);
         await network.plug(machines.indexOf(machine), 'down');
         await seenAs(haproxy, site, machine, 'DOWN');
         await clients.more();
@@ -108,7 +108,7 @@ export const rows: Rows = {
       const clients = new Clients(BALANCER, 80);
       await clients.more();
       const primary = await primaryOf(site.machines);
-      await primary.node.end('SIGKILL');
+      await primary.process.end('SIGKILL');
       await seenAs(haproxy, site, primary, 'DOWN');
       await clients.more();
       primary.start();

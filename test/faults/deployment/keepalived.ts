@@ -46,7 +46,7 @@ export const rows: Rows = {
       await second.ready();
       const third = await expectAddressAtPrimary(machines, 'healed');
 
-      await third.node.end('SIGKILL');
+      await third.process.end('SIGKILL');
       expect(await expectAddressAtPrimary(machines, 'crashed')).not.to.equal(third);
       const { body } = await send(VIRTUAL, 8090);
       for (const note of ['started', 'switched', 'partitioned', 'healed', 'crashed'])

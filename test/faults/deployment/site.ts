@@ -1,13 +1,11 @@
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { text as readAll } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect } from 'chai';
 import { split } from 'shlex';
-import type { Host } from '../../support/cluster.js';
-import { eventually, paxosd, Program, PROJECT, runToEnd } from '../../support/process.js';
+import { http, NodeHost, type Host, type HttpResponse } from '../../support/node-host.js';
+import { eventually, paxosd, PROJECT, runToEnd, type Program } from '../../support/process.js';
 import { Network } from '../support/namespaces.js';
 
 /** The addresses of the deployment files, and those of the test network that replace them. */
@@ -41,18 +39,13 @@ export function deployFile(name: string): string {
 }
 
 /** A network namespace and a directory that replaces the absolute paths of the deployment files. */
-export class Machine {
+export class Machine extends NodeHost {
   readonly root = mkdtempSync(join(tmpdir(), 'machine-'));
-  /** Every node process that has run here. */
-  readonly nodes: Program[] = [];
 
-  constructor(readonly host: Host) {
+  constructor(host: Host) {
+    super(host.address, host, '8001', 2_000);
     this.write('/srv/notes/notes.py', readFileSync(`${PROJECT}examples/notes/notes.py`, 'utf8'));
     mkdirSync(this.local('/data'));
-  }
-
-  get node(): Program {
-    return this.nodes.at(-1)!;
   }
 
   /** Moves the absolute paths in `text` below `root`. */
@@ -71,7 +64,9 @@ export class Machine {
 
   /** Runs a command, which must succeed, and resolves to its output. */
   async run(...words: readonly string[]): Promise<string> {
-    const { code, stdout, stderr } = await runToEnd(this.#command(words), { cwd: this.root });
+    const { code, stdout, stderr } = await runToEnd([...this.host.within, ...this.#command(words)], {
+      cwd: this.root,
+    });
     expect(code, `${words.join(' ')}: ${stderr}`).to.equal(0);
     return stdout;
   }
@@ -83,24 +78,18 @@ export class Machine {
 
   /** Starts the node, by default with the command of the systemd template. */
   start(words = unitCommand()): Program {
-    const command = this.#command([...words, ...STABLE_LEADER_FLAGS]);
-    this.nodes.push(new Program(this.host.address, command, { cwd: this.local('/srv/notes') }));
-    return this.node;
-  }
-
-  /** The status code of a health check; 0 without a response. */
-  async check(path: string): Promise<number> {
-    return (await send(this.host.address, 8001, { path, timeout_ms: 2_000 })).status;
+    return this.spawn(this.#command([...words, ...STABLE_LEADER_FLAGS]), { cwd: this.local('/srv/notes') });
   }
 
   async ready(): Promise<void> {
-    const isReady = async (): Promise<true | undefined> => (await this.check('/readyz')) === 200 || undefined;
-    await eventually(`/readyz of ${this.host.address}`, isReady, { poll_ms: 100 });
+    await eventually(`/readyz of ${this.name}`, async () => (await this.passes('/readyz')) || undefined, {
+      poll_ms: 100,
+    });
   }
 
   #command([program = '', ...words]: readonly string[]): string[] {
     const local = words.map((word) => this.local(word));
-    return [...this.host.within, ...(program === 'paxosd' ? paxosd(...local) : [program, ...local])];
+    return program === 'paxosd' ? paxosd(...local) : [program, ...local];
   }
 }
 
@@ -121,7 +110,7 @@ export async function withSite(test: (site: Site) => Promise<void>): Promise<voi
   const machines = network.hosts.map((host) => new Machine(host)) as [Machine, Machine, Machine];
   const daemons: Program[] = [];
   await test({ network, machines, daemons }).catch((error: unknown) => {
-    for (const { name, stderr } of [...machines.flatMap(({ nodes }) => nodes), ...daemons])
+    for (const { name, stderr } of [...machines.flatMap(({ incarnations }) => incarnations), ...daemons])
       process.stderr.write(`\nThe log of ${name}:\n${stderr}`);
     throw error;
   });
@@ -153,37 +142,24 @@ export function primaryOf(machines: readonly Machine[]): Promise<Machine> {
   return eventually(
     'one primary',
     async () => {
-      const codes = await Promise.all(machines.map((machine) => machine.check('/primary')));
-      const primaries = machines.filter((_, i) => codes[i] === 200);
+      const passed = await Promise.all(machines.map((machine) => machine.passes('/primary')));
+      const primaries = machines.filter((_, i) => passed[i]);
       return primaries.length === 1 ? primaries[0] : undefined;
     },
     { poll_ms: 100 },
   );
 }
 
-/** Sends one request on a new connection: a POST if `note` is given. The status is 0 without a response. */
+/** Sends a request to the notes program: a POST if `note` is given. */
 export function send(
   host: string,
   port: number,
   { path = '/', note = '', headers = {}, timeout_ms = REQUEST_TIMEOUT_MS } = {},
-): Promise<{ readonly status: number; readonly body: string }> {
-  return new Promise((resolve) => {
-    const failed = (error: unknown): void => resolve({ status: 0, body: String(error) });
-    const method = note === '' ? 'GET' : 'POST';
-    const options = {
-      host,
-      port,
-      path,
-      method,
-      headers,
-      agent: false,
-      signal: AbortSignal.timeout(timeout_ms),
-    };
-    request(options, (response) => {
-      readAll(response).then((body) => resolve({ status: response.statusCode ?? 0, body }), failed);
-    })
-      .on('error', failed)
-      .end(note === '' ? undefined : `text=${note}`);
+): Promise<HttpResponse> {
+  return http(`http://${host}:${port}${path}`, {
+    body: note === '' ? undefined : `text=${note}`,
+    headers,
+    timeout_ms,
   });
 }
 

@@ -1,6 +1,6 @@
 import { execFile, spawnSync } from 'node:child_process';
 import { promisify } from 'node:util';
-import type { Host } from '../../support/cluster.js';
+import type { Host } from '../../support/node-host.js';
 import { isOnPath, Program, PROJECT } from '../../support/process.js';
 import { fragmentProgram, lossProgram, type Loss } from './link-filter.js';
 

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { LOOPBACK } from '../../support/cluster-ports.js';
 import { Program } from '../../support/process.js';
 import { BUILD_UNDER_TEST, type Build } from './builds.js';
-import { http } from './http.js';
 import { Machine, names, type Flags } from './machine.js';
 import { Model } from './model.js';
 import { KeyValueService, SqliteService, type Service } from './services.js';
@@ -84,7 +83,7 @@ export class Deployment {
   }
 
   get running(): Machine[] {
-    return this.model.members.filter(({ is_running }) => is_running);
+    return this.model.members.filter(({ running }) => running);
   }
 
   /** Returns an unused path outside all machines. */
@@ -185,7 +184,7 @@ export class Deployment {
 
   /** Starts the nodes that are not running. `extra` flags apply to this start only. */
   async start(machines: readonly Machine[], extra: Flags = {}): Promise<void> {
-    const stopped = machines.filter(({ is_running }) => !is_running);
+    const stopped = machines.filter(({ running }) => !running);
     if (stopped.length > 0) this.trace(`start ${names(stopped)}`);
     await Promise.all(stopped.map((machine) => machine.launch({ ...this.#flags(machine), ...extra })));
   }
@@ -201,8 +200,8 @@ export class Deployment {
   }
 
   async status(machine: Machine): Promise<NodeStatus | undefined> {
-    const response = await http(machine.ports.http, '/status', { token: this.token });
-    return response?.status === 200 ? (JSON.parse(response.body) as NodeStatus) : undefined;
+    const response = await machine.request('/status', { token: this.token });
+    return response.status === 200 ? (JSON.parse(response.body) as NodeStatus) : undefined;
   }
 
   /** Returns the member that reports itself as the primary (`--keep`) or the leader (`--app`). */
@@ -243,7 +242,7 @@ export class Deployment {
       // An interrupted step can start another process at any time, so this comes last and each round
       // lists them again.
       await poll(() => {
-        const all = [...this.#processes, ...this.machines.flatMap(({ processes }) => processes)];
+        const all = [...this.#processes, ...this.machines.flatMap(({ incarnations }) => incarnations)];
         for (const child of all) child.signal('SIGKILL');
         return all.every(({ running }) => !running);
       }, TRANSITION_TIMEOUT_MS);

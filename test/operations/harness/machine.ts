@@ -1,9 +1,8 @@
 import { join } from 'node:path';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
-import { Program } from '../../support/process.js';
+import { LOCAL_HOST, NodeHost, type HttpResponse } from '../../support/node-host.js';
 import type { Build } from './builds.js';
-import { http, type HttpResponse } from './http.js';
-import { TRANSITION_TIMEOUT_MS } from './timeouts.js';
+import { REQUEST_TIMEOUT_MS, TRANSITION_TIMEOUT_MS } from './timeouts.js';
 import { poll, Violation, within } from './violation.js';
 import { Volume } from './volume.js';
 
@@ -18,7 +17,7 @@ interface Ports {
 }
 
 /** A simulated machine: two volumes, four loopback ports and at most one running node. */
-export class Machine {
+export class Machine extends NodeHost {
   /** Holds the data directory. */
   readonly node_volume: Volume;
   /** Holds the program's database. */
@@ -26,18 +25,17 @@ export class Machine {
   data_dir: string;
   /** Replaces flags of the deployment at every start. */
   overrides: Flags = {};
-  /** Every node process that has run here, oldest first. */
-  readonly processes: Program[] = [];
   /** The response to the last HTTP write, for the failure report. */
   last_write: HttpResponse | undefined;
 
   private constructor(
-    readonly name: string,
+    name: string,
     readonly directory: string,
     readonly ports: Ports,
     public build: Build,
     can_mount: boolean,
   ) {
+    super(name, LOCAL_HOST, String(ports.http), REQUEST_TIMEOUT_MS);
     this.node_volume = new Volume(join(directory, 'node'), can_mount);
     this.program_volume = new Volume(join(directory, 'program'), can_mount);
     this.data_dir = join(this.node_volume.path, 'data');
@@ -60,10 +58,6 @@ export class Machine {
     return join(this.directory, 'cluster.key');
   }
 
-  get is_running(): boolean {
-    return this.processes.at(-1)?.running ?? false;
-  }
-
   /** Selects an unused data directory, as after the replacement of a disk. */
   useNewDataDirectory(): void {
     this.data_dir += '-new';
@@ -74,26 +68,24 @@ export class Machine {
     const args = Object.entries({ ...flags, ...this.overrides }).flatMap(([flag, value]) =>
       value === undefined ? [] : value === true ? [flag] : [value].flat().flatMap((one) => [flag, one]),
     );
-    const node = new Program(this.name, this.build.paxosd('start', ...args), { cwd: this.directory });
-    this.processes.push(node);
+    const node = this.spawn(this.build.paxosd('start', ...args), { cwd: this.directory });
     await within(
       'procedure',
       `${this.name} neither serves HTTP nor exits`,
-      async () => !node.running || (await http(this.ports.http, '/healthz')) !== undefined,
+      async () => !node.running || (await this.request('/healthz')).status !== 0,
     );
     if (!node.running && (await node.ended).code === 0)
       throw new Violation('procedure', `${this.name} refused to start, but with exit code 0`);
   }
 
   async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    const node = this.processes.at(-1);
-    node?.signal(signal);
-    if ((await poll(() => !this.is_running, TRANSITION_TIMEOUT_MS)) === undefined)
+    if (this.running) this.process.signal(signal);
+    if ((await poll(() => !this.running, TRANSITION_TIMEOUT_MS)) === undefined)
       throw new Violation('procedure', `${this.name} does not exit on ${signal}`);
   }
 
   async isReady(): Promise<boolean> {
-    return this.is_running && (await http(this.ports.http, '/readyz'))?.status === 200;
+    return this.running && (await this.passes('/readyz'));
   }
 }
 

@@ -6,7 +6,6 @@ import { runToEnd } from '../../support/process.js';
 import { PROJECT } from '../../support/project.js';
 import { installApp, type AppRelease } from './app-release.js';
 import type { Build } from './builds.js';
-import { http } from './http.js';
 import type { Flags, Machine } from './machine.js';
 import { REQUEST_TIMEOUT_MS, START_TIMEOUT_MS } from './timeouts.js';
 
@@ -51,13 +50,13 @@ export class SqliteService implements Service {
   }
 
   async write(machine: Machine, id: string): Promise<boolean> {
-    machine.last_write = await http(machine.ports.proxy, `/${id}`, { method: 'POST' });
-    return machine.last_write?.status === 200;
+    machine.last_write = await machine.request(`/${id}`, { port: machine.ports.proxy, method: 'POST' });
+    return machine.last_write.status === 200;
   }
 
   async read(machine: Machine, ids: readonly string[]): Promise<ReadonlySet<string> | undefined> {
-    const response = await http(machine.ports.proxy, '/');
-    if (response?.status !== 200) return undefined;
+    const response = await machine.request('/', { port: machine.ports.proxy });
+    if (response.status !== 200) return undefined;
     const rows = new Set(JSON.parse(response.body) as string[]);
     return new Set(ids.filter((id) => rows.has(id)));
   }
@@ -93,8 +92,8 @@ export class KeyValueService implements Service {
     if (!machine.build.hasFlag('--http-requests'))
       return (await this.#kvclient(machine, 'put', id, PADDING)) === 0;
     const options = { method: 'PUT', body: PADDING, token: this.token() };
-    machine.last_write = await http(machine.ports.http, `/kv/${id}`, options);
-    return machine.last_write?.status === 200;
+    machine.last_write = await machine.request(`/kv/${id}`, options);
+    return machine.last_write.status === 200;
   }
 
   async read(machine: Machine, ids: readonly string[]): Promise<ReadonlySet<string> | undefined> {
@@ -113,9 +112,9 @@ export class KeyValueService implements Service {
       const code = await this.#kvclient(machine, 'get', id);
       return code === 0 || (code === 1 ? false : undefined);
     }
-    const response = await http(machine.ports.http, `/kv/${id}`, { token: this.token() });
-    if (response?.status === 200) return response.body.includes(PADDING);
-    return response?.status === 404 ? false : undefined;
+    const response = await machine.request(`/kv/${id}`, { token: this.token() });
+    if (response.status === 200) return response.body.includes(PADDING);
+    return response.status === 404 ? false : undefined;
   }
 
   async #kvclient({ build, address }: Machine, ...args: readonly string[]): Promise<number | null> {

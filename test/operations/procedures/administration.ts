@@ -1,6 +1,5 @@
 import { join as shellJoin } from 'shlex';
 import type { Deployment } from '../harness/deployment.js';
-import { http } from '../harness/http.js';
 import type { Machine } from '../harness/machine.js';
 import { programCommand } from '../harness/services.js';
 import { Violation, within } from '../harness/violation.js';
@@ -84,7 +83,7 @@ const hangProgram: Procedure = {
     });
     const primary = await deployment.primary();
     await within('recovery', 'the program acknowledges no write', () => deployment.write(primary));
-    await http(primary.ports.proxy, '/hang', { method: 'POST' });
+    await primary.request('/hang', { port: primary.ports.proxy, method: 'POST' });
     await within('recovery', 'a program that hangs is not replaced', () => deployment.write(primary));
   },
 };

@@ -141,9 +141,9 @@ const restoreBesideCluster: Procedure = {
     await deployment.stop([machine], pickSignal(random));
     const flags = { ...restoreIfEmptyFlags(machine), '--data-dir': deployment.newPath('empty') };
     await deployment.start([machine], flags);
-    if (machine.is_running)
+    if (machine.running)
       throw new Violation('procedure', `${machine.name} restores the backup although its cluster is running`);
-    const { stderr } = machine.processes.at(-1)!;
+    const { stderr } = machine.process;
     // A failover can add entries to the backup during the restore, which is detected first.
     const evidence = ['still uploading', ...deployment.running.map(({ address }) => address)];
     if (!evidence.some((text) => stderr.includes(text)))

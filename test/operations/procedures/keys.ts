@@ -1,5 +1,4 @@
 import type { Deployment } from '../harness/deployment.js';
-import { http } from '../harness/http.js';
 import type { Flags } from '../harness/machine.js';
 import { within } from '../harness/violation.js';
 import { awaitRecovery, checkInvariants } from '../invariants.js';
@@ -30,7 +29,7 @@ const rotateKey: Procedure = {
     await checkInvariants(deployment, random);
     for (const machine of members)
       await within('procedure', `${machine.name} still accepts a token of the old key`, async () => {
-        return (await http(machine.ports.http, '/status', { token: old_token }))?.status === 401;
+        return (await machine.request('/status', { token: old_token })).status === 401;
       });
   },
 };

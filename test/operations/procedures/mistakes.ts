@@ -4,7 +4,6 @@ import { readDirectoryMarker, statePathOf, TICK_MS } from '../../../src/keep/fil
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 import type { SeededRandom } from '../../support/random.js';
 import type { Deployment } from '../harness/deployment.js';
-import { http } from '../harness/http.js';
 import { names, type Flags, type Machine } from '../harness/machine.js';
 import { programCommand } from '../harness/services.js';
 import { DETECTION_TIMEOUT_MS } from '../harness/timeouts.js';
@@ -21,8 +20,8 @@ async function trySwitchover(deployment: Deployment, target: Machine): Promise<v
   const [via] = deployment.model.healthy;
   if (via === undefined || deployment.model.tolerance < 0) return;
   await awaitRecovery(deployment);
-  await poll(async () => !target.is_running || target.isReady(), DETECTION_TIMEOUT_MS / 2);
-  if (target.is_running) await deployment.attempt(...switchoverCommand(deployment, target, via));
+  await poll(async () => !target.running || target.isReady(), DETECTION_TIMEOUT_MS / 2);
+  if (target.running) await deployment.attempt(...switchoverCommand(deployment, target, via));
 }
 
 /** One replica, or all of them, as when a deployment script has the mistake. */
@@ -161,7 +160,7 @@ function recordEditedDatabase(
 ): void {
   deployment.model.recordMistake([machine], async () => {
     await cleanUp?.();
-    if (machine.is_running) return;
+    if (machine.running) return;
     const destination = `${machine.database}.edited-${deployment.model.user_files.length}`;
     for (const suffix of ['', '-wal', '-shm'])
       if (existsSync(machine.database + suffix)) renameSync(machine.database + suffix, destination + suffix);
@@ -204,7 +203,10 @@ const editWhileStopped: Procedure = {
     const primary = await deployment.primary();
     const stopped = random.chance(0.5) ? [primary] : deployment.model.members;
     await deployment.stop(stopped, pickSignal(random));
-    await poll(async () => (await http(primary.ports.program, '/')) === undefined, DETECTION_TIMEOUT_MS);
+    await poll(
+      async () => (await primary.request('/', { port: primary.ports.program })).status === 0,
+      DETECTION_TIMEOUT_MS,
+    );
     // With --keep DIR, a change within seconds after a crash is documented to count as the program's own.
     const marker = readDirectoryMarker(statePathOf(dirname(primary.database)));
     const until_ms = marker?.periods.at(-1)?.[1] ?? 0;
@@ -235,7 +237,7 @@ const runByHand: Procedure = {
         });
     });
     const marker = deployment.model.addUserFile(machine.database);
-    if ((await http(machine.ports.program, `/${marker}`, { method: 'POST' }))?.status !== 200)
+    if ((await machine.request(`/${marker}`, { port: machine.ports.program, method: 'POST' })).status !== 200)
       throw new Error(`the program on ${machine.name} did not accept a write: ${program.stderr}`);
     recordEditedDatabase(deployment, machine, () => program.end());
     if (random.chance(0.5)) await trySwitchover(deployment, machine);
