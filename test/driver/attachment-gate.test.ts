@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect } from 'chai';
-import { newAgent } from '../../src/core/agent.js';
+import { newAgent, step } from '../../src/core/agent.js';
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { connectionId, entry } from '../../src/core/types/ids.js';
 import { MAX_REQUESTS_PER_CLIENT } from '../../src/core/types/limits.js';
@@ -9,9 +9,10 @@ import {
   AttachmentGate,
   MAX_WAITING_CONNECTIONS,
   MAX_WAITING_MESSAGES,
+  unjournaledValues,
 } from '../../src/driver/attachment-gate.js';
 import { attachmentOf, newAttachmentName } from '../../src/snapshots/attachments.js';
-import { acceptRequest, agent, config, decree } from '../support/make.js';
+import { accepted_at, acceptRequest, agent, ask, config, decree, hello, promise } from '../support/make.js';
 
 const VALUE = `{"hold":1,"no":1,"part":"${newAttachmentName(Buffer.from('bytes'))}"}`;
 
@@ -118,6 +119,18 @@ describe('attachment gate (spec.md, "Attachments")', () => {
       node.gate.closed(connectionId(connection));
     await node.finish(true);
     expect(node.events).to.deep.equal(['refused attached', 'refused later']);
+  });
+
+  it('reports the values that wait in the core, whose attachments are retained', () => {
+    const state = newAgent(config(0));
+    step(state, { type: 'client', connection: connectionId(1), message: hello() });
+    step(state, { type: 'client', connection: connectionId(1), message: ask(1, 'waiting') });
+    state.clients.queue.push({ connection: connectionId(2), decree: decree('queued'), ticks: 0 });
+    step(state, { type: 'timer', timer: 'election' });
+    const roundvalue = accepted_at(0, decree('reported'));
+    const message = promise(0, state.proposer.used, { roundvalue, length: 2 });
+    step(state, { type: 'message', from: agent(1), message });
+    expect([...unjournaledValues(state)]).to.have.members(['waiting', 'queued', 'reported']);
   });
 
   it('prolongs the progress timeout fourfold during a transfer', () => {

@@ -687,10 +687,6 @@ export const ATTACHMENT_MUTANTS = {
     'A2: an attachment is deleted with the first of two entries that name it.',
     ['snapshots/attachment-store', 'this.#last_entry.set(', 'if (!$on || !this.#last_entry.has(name)) $&'],
   ],
-  attachment_in_core_deleted: [
-    'A2: an attachment is deleted although a request that waits in the core names it.',
-    ['snapshots/attachment-store', 'for (const value of in_core)', 'if (!$on) $&'],
-  ],
 } satisfies Record<string, Row>;
 
 export const TABLE = {
