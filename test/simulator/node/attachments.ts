@@ -103,7 +103,7 @@ export class ProcessAttachments {
       });
     return new Promise((resolve, reject) => {
       process.after(TIMEOUT_MS, () => reject(new Error('no data')));
-      const fail = (error: unknown): void => carry(() => process.arrive(() => reject(error)));
+      const fail = (error: Error): void => carry(() => process.arrive(() => reject(error)));
       const respond = (bytes: Buffer): void => {
         counters.add('attachments transferred');
         if (!calm && drafts.random.chance(GARBLED)) bytes[0] = 0;
@@ -111,7 +111,10 @@ export class ProcessAttachments {
       };
       carry(() => {
         const peer = drafts.processes.get(there);
-        if (peer?.is_running === true) peer.process.arrive(() => void peer.#read(name).then(respond, fail));
+        if (peer?.is_running === true)
+          peer.process.arrive(
+            () => void peer.#read(name).then(respond, (error: unknown) => fail(new Error(String(error)))),
+          );
         else fail(new Error('the connection was refused'));
       });
     });
