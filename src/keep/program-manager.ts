@@ -1,5 +1,5 @@
 import type { FSWatcher } from 'node:fs';
-import { resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../common/errors.js';
 import { formatAddress, type Address } from '../core/types/address.js';
@@ -418,6 +418,8 @@ export class ProgramManager {
       whyHeld,
       isReplicated: () => this.#state.epochs.has_tree === true,
       format: () => peers.format,
+      attachments: peers.attachments,
+      data_dir: dirname(replica_dir),
       onLost,
       log,
     };

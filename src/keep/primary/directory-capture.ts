@@ -1,11 +1,19 @@
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
+import { disk } from '../../journal/storage.js';
+import type { AttachmentStore } from '../../snapshots/attachment-store.js';
+import {
+  attachmentBytes,
+  DRAFT_SUFFIX,
+  isAttachmentName,
+  readAttachment,
+} from '../../snapshots/attachments.js';
 import type { FileChunk } from '../common/log-entries.js';
 import { GROWTH_PER_CUT, type Cut } from '../files/capture.js';
 import type { Program } from '../program/supervisor.js';
-import { PACED_BYTES } from '../proxy/socket-channel.js';
 import type { ControlClient } from '../replica/control.js';
 import { IDLE_CHECK_MS } from './state-machine.js';
+import { TransferWindow } from './transfer-window.js';
 
 /** D15: a blocked cut is reported after the first time, and causes a failover after the second. */
 const BLOCKED_REPORT_MS = 2_000;
@@ -39,6 +47,8 @@ export interface DirectoryCaptureOptions {
   readonly isReplicated: () => boolean;
   /** The format of the log. */
   readonly format: () => number;
+  readonly attachments: Pick<AttachmentStore, 'release' | 'releaseAll'>;
+  readonly data_dir: string;
   readonly onLost: () => void;
   readonly log: Log;
 }
@@ -47,6 +57,14 @@ export interface DirectoryCaptureOptions {
 export class DirectoryCapture {
   readonly #options: DirectoryCaptureOptions;
   #chunks: readonly string[] = [];
+  /** When the chunks arrived, and those of them that name a draft that the node retains. */
+  #received_ms = 0;
+  #drafts: readonly string[] = [];
+  /** The removal of the drafts that a failed capture has left. */
+  #sweep: Promise<void> | undefined;
+  /** The chunk that was submitted last. */
+  #submitted: string | undefined;
+  readonly #window = new TransferWindow();
   #paused: readonly number[] | undefined;
   /** When the cut in progress began, and when its pending request was sent. */
   #began_ms: number | undefined;
@@ -92,7 +110,7 @@ export class DirectoryCapture {
 
   /** D6: how much of an upload the program may receive per cut. Growing with the file, it keeps the time linear. */
   get paced_bytes(): number {
-    return Math.max(PACED_BYTES, GROWTH_PER_CUT * this.#recompared_bytes);
+    return Math.max(this.#window.bytes, GROWTH_PER_CUT * this.#recompared_bytes);
   }
 
   /** Whether the last cut found nothing, so that the replica process reports the next event. */
@@ -104,6 +122,7 @@ export class DirectoryCapture {
   async poll(): Promise<number | 'blocked' | undefined> {
     const { control, hasOutput, hasLeft, whyHeld, onLost, log } = this.#options;
     try {
+      await (this.#sweep ??= this.#options.attachments.releaseAll());
       const held = await whyHeld();
       const now_ms = performance.now();
       const is_quiet = held === undefined && this.#paused === undefined && !hasOutput();
@@ -118,12 +137,17 @@ export class DirectoryCapture {
         is_held: held !== undefined,
         is_final: hasLeft(),
         format: this.#options.format(),
+        window_bytes: this.#window.bytes,
       };
       const cut = await control.request('cut', request);
       const { outcome, chunks, needs_pause } = cut;
       this.#requested_ms = undefined;
-      if (this.#is_stopped) return undefined;
-      this.#chunks = chunks;
+      this.#drafts = [...this.#drafts, ...chunks.filter(isAttachmentName)];
+      if (this.#is_stopped) {
+        this.#releaseDrafts();
+        return undefined;
+      }
+      [this.#chunks, this.#received_ms] = [chunks, performance.now()];
       this.#idle_ms = is_quiet && outcome === 'complete' && chunks.length === 0 ? now_ms : -Infinity;
       this.is_partial = outcome !== 'complete';
       this.#pause(needs_pause && (this.is_partial || chunks.length > 0));
@@ -198,16 +222,43 @@ export class DirectoryCapture {
 
   part(number: number): FileChunk | undefined {
     const content = this.#chunks[number];
+    if (content !== undefined && content === this.#submitted) void this.#checkDraft(content);
+    this.#submitted = content;
     return content === undefined ? undefined : { file: 0, content };
+  }
+
+  /** Ends the epoch if a chunk that is submitted again has lost its attachment, because no retry could succeed. */
+  async #checkDraft(name: string): Promise<void> {
+    const { data_dir, log, onLost } = this.#options;
+    if (!this.#drafts.includes(name)) return;
+    try {
+      await readAttachment(disk, data_dir, name, DRAFT_SUFFIX).catch(() =>
+        readAttachment(disk, data_dir, name),
+      );
+    } catch {
+      if (!this.#drafts.includes(name)) return;
+      const text = `cannot replicate a change: its attachment ${name} in ${data_dir} is missing or damaged. Restarting the program from the replicated state; check the disk`;
+      log('error', 'keep-lost', text);
+      onLost();
+    }
   }
 
   /** The log has accepted the chunks of the last poll. */
   confirm(): void {
+    const bytes = this.#drafts.reduce((sum, name) => sum + attachmentBytes(name), 0);
+    this.#window.note(bytes, performance.now() - this.#received_ms);
+    this.#releaseDrafts();
     if (!this.is_partial) this.#pause(false);
+  }
+
+  #releaseDrafts(): void {
+    for (const name of this.#drafts) void this.#options.attachments.release(name);
+    this.#drafts = [];
   }
 
   stop(): void {
     this.#is_stopped = true;
+    this.#releaseDrafts();
     this.#pause(false);
   }
 }

@@ -1,11 +1,13 @@
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { JournalError } from '../../../src/journal/journal-error.js';
 import { formatChunk } from '../../../src/keep/common/log-entries.js';
-import { WINDOW_BYTES } from '../../../src/keep/files/capture.js';
+import { WINDOW_BYTES, type CutRequest } from '../../../src/keep/files/capture.js';
+import { DirectoryCapture } from '../../../src/keep/primary/directory-capture.js';
 import { TransferWindow } from '../../../src/keep/primary/transfer-window.js';
+import type { ControlClient } from '../../../src/keep/replica/control.js';
 import { attachmentsPath, DRAFT_SUFFIX, isAttachmentName } from '../../../src/snapshots/attachments.js';
 import { describeTree, usePair, type Pair } from './support.js';
 
@@ -51,6 +53,56 @@ describe('--keep DIR with attachments', () => {
     await replica.save(path);
     await replica.load(path);
     expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+  });
+
+  describe('in the node', () => {
+    /** Polls until a cut has a draft. */
+    async function withDraft(): Promise<{
+      capture: DirectoryCapture;
+      path: string;
+      released: string[];
+      lost: Promise<void>;
+    }> {
+      const { primary } = await promoted();
+      const [data_dir, released] = [dirname(primary.replica_dir), [] as string[]];
+      let onLost = (): void => undefined;
+      const lost = new Promise<void>((resolve) => (onLost = resolve));
+      const request = (_: string, cut: CutRequest): Promise<unknown> => primary.service.cut(cut);
+      const capture = new DirectoryCapture({
+        control: Object.assign(primary.control, { request: request as ControlClient['request'] }),
+        program: { freeze: () => undefined, thaw: () => undefined, pids: () => [] },
+        hasOutput: () => true,
+        hasLeft: () => false,
+        whyHeld: () => Promise.resolve(undefined),
+        isReplicated: () => true,
+        format: () => 5,
+        attachments: {
+          release: (name) => Promise.resolve(void released.push(name)),
+          releaseAll: () => Promise.resolve(),
+        },
+        data_dir,
+        onLost,
+        log: () => undefined,
+      });
+      fs.writeFileSync(primary.at('file'), randomBytes(MIB / 4));
+      while ((await capture.poll()) === 0);
+      return { capture, path: join(attachmentsPath(data_dir), capture.part(0)!.content), released, lost };
+    }
+
+    for (const end of ['confirm', 'stop'] as const)
+      it(`releases a draft at ${end}, and not before`, async () => {
+        const { capture, path, released } = await withDraft();
+        expect(released).to.deep.equal([]);
+        capture[end]();
+        expect(released).to.deep.equal([basename(path)]);
+      });
+
+    it('ends the epoch if a chunk is submitted again and its draft is gone', async () => {
+      const { capture, path, lost } = await withDraft();
+      fs.rmSync(path + DRAFT_SUFFIX);
+      capture.part(0);
+      await lost;
+    });
   });
 
   for (const code of ['missing', 'corrupt'])

@@ -97,6 +97,8 @@ describe('keep, directory: the node', () => {
       whyHeld: () => Promise.resolve(undefined),
       isReplicated: () => true,
       format: () => 5,
+      data_dir: '',
+      attachments: { release: () => Promise.resolve(), releaseAll: () => Promise.resolve() },
       onLost: () => undefined,
       log: () => undefined,
     });
