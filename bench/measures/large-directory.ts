@@ -34,7 +34,7 @@ const MAX_WRITES = 2_000;
 const DESCRIBE_DATABASE = `
 import hashlib, sqlite3, sys
 db, digest = sqlite3.connect(sys.argv[1]), hashlib.sha1()
-for (row,) in db.execute("select bytes from files order by id"): digest.update(row)
+for (row,) in db.execute("select cast(bytes as blob) from files order by id"): digest.update(row)
 print(db.execute("select count(*) from notes").fetchone()[0], digest.hexdigest(), *db.execute("pragma quick_check"))`;
 
 type Stage =
@@ -110,7 +110,8 @@ class SizeRun {
     if ((await cluster.serving()) !== first)
       throw new BenchError('the primary has changed during the adoption');
     await until('a complete replica', LONG_TIMEOUT_MS, () => isComplete(second.home, bytes) || undefined);
-    await this.#stage('failover', () => first.node.end('SIGKILL').then(() => cluster.serving(second)));
+    await first.node.end('SIGKILL');
+    await this.#stage('failover', () => cluster.serving(second));
     await this.#writeTo('writes after failover', second);
     await cluster.discard(first);
     await cluster.join();
