@@ -19,6 +19,7 @@ if (process.pid === 1) {
 
 const problem = checkPlatform();
 if (problem === undefined) {
+  if (process.argv[2] === 'start') (await import('../common/allocator.js')).shareArena();
   const { main } = await import('#main');
   await main();
 } else {

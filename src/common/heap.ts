@@ -59,13 +59,15 @@ function optimizeEarly(): void {
  */
 export function limitYoungSpace(max_bytes: number): void {
   let set = 0;
-  const observer = new PerformanceObserver(() => {
+  const adjust = (): void => {
     const factor = youngGrowth(youngSpace_bytes(), max_bytes);
     if (factor === set) return;
     set = factor;
     setFlagsFromString(`--semi-space-growth-factor=${factor}`);
-  });
-  observer.observe({ entryTypes: ['gc'] });
+  };
+  // The observer is notified only after a collection, which may already have doubled the size.
+  adjust();
+  new PerformanceObserver(adjust).observe({ entryTypes: ['gc'] });
 }
 
 /** Returns the largest growth factor that keeps the young generation within `max_bytes`. */

@@ -73,6 +73,8 @@ export const libc = {
   mmap: bind<[address: 0, bytes: number, protection: number, flags: number, fd: number, offset: number]>(
     'intptr_t mmap(intptr_t, size_t, int, int, int, int64_t)',
   ),
+  mallopt: bind<[parameter: number, value: number]>('int mallopt(int, int)'),
+  mallocTrim: bind<[padding_bytes: number]>('int malloc_trim(size_t)'),
   munmap: bind<[address: number, bytes: number]>('int munmap(intptr_t, size_t)'),
   strnlen: bind<[address: number, bytes: number]>('size_t strnlen(intptr_t, size_t)'),
   memset: bind<[address: number, value: number, bytes: number]>('intptr_t memset(intptr_t, int, size_t)'),

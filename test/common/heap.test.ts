@@ -92,6 +92,17 @@ describe('heap configuration', () => {
     if (Number.parseInt(process.versions.node, 10) > 20) expect(quiet).to.be.below(16);
   });
 
+  it('limits the young generation before the first collection is reported', async () => {
+    const script = `
+      const { limitYoungSpace, youngSpace_bytes } = await import(${HEAP});
+      const before = youngSpace_bytes();
+      limitYoungSpace(before);
+      const kept = Array.from({ length: 300_000 }, (_, i) => [i]);
+      console.log(youngSpace_bytes() / before);
+    `;
+    expect(await resultOf(script)).to.equal(1);
+  });
+
   it('lets the young generation exceed 16 MiB without the limit', async () => {
     const [first] = await youngSizes_mib('');
     expect(first).to.be.above(16);

@@ -4,8 +4,10 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { runApp, type AppHandler } from 'paxosd/client';
+import { releaseFreeMemory, shareArena } from '../../common/allocator.js';
 import { STATE_DAMAGED_EXIT_CODE } from '../../common/exit-codes.js';
 import { configureHeap } from '../../common/heap.js';
+import { atEveryTick } from '../../common/ticks.js';
 import { runSliced } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import { serveControl } from './control.js';
@@ -17,7 +19,12 @@ const SCRUB_REST_MS = 200;
 const SCRUB_INTERVAL_MS = 600_000;
 const FIRST_SCRUB_MS = 10_000;
 
+/** Buffers for changes leave about 4 MiB of free memory in the allocator. */
+const RELEASE_INTERVAL_MS = 10_000;
+
+shareArena();
 configureHeap('program');
+atEveryTick(RELEASE_INTERVAL_MS, releaseFreeMemory);
 
 const [replica_dir = ''] = process.argv.slice(2);
 const replica = new Replica(replica_dir);
