@@ -52,6 +52,9 @@ const MEMBERS_MS = 50;
 const QUIET_MEMBERS_MS = 500;
 const MACHINE_MS = 1_000;
 
+/** An eligible replica checks only its volumes in this many consecutive polls while the log is idle. */
+const SKIPPED_MACHINE_POLLS = 4;
+
 /** The interval between checks while waiting for a local condition. */
 const WAIT_MS = 10;
 
@@ -124,6 +127,8 @@ export class ProgramManager {
   /** Serializes all work on the program's files. */
   #work: Promise<void> = Promise.resolve();
   #is_checking = false;
+  /** The commit index at the last full poll of this machine, and the polls skipped since. */
+  #machine_poll = { committed: -1, skipped: 0 };
   #is_migrating = false;
   #replica_version = '';
   #members_text = '';
@@ -228,6 +233,7 @@ export class ProgramManager {
     this.#peers = peers;
     peers.attach({
       report: () => this.#report,
+      copy: () => this.#data.copy,
       onChange: () => this.#poller.wake(),
       moveTo: (target) => this.#proxy.drain(() => this.#moveTo(target)),
       stop: () => this.#stop(),
@@ -675,10 +681,19 @@ export class ProgramManager {
     void this.#proxy.drain(() => this.#moveTo(to)).finally(() => (this.#is_migrating = false));
   }
 
+  get #is_idle_replica(): boolean {
+    const { own, primary, committed, self } = this.#peers ?? {};
+    const is_eligible = own !== undefined && !own.is_failing && own.problem === undefined;
+    return is_eligible && (primary?.node ?? self) !== self && committed === this.#machine_poll.committed;
+  }
+
   #pollMachine(): Promise<void> {
     // A rotated key must be in the credentials before a failover needs them.
     void this.#peers?.credentials().catch(() => undefined);
     this.#data.pollVolumes();
+    if (this.#is_idle_replica && this.#machine_poll.skipped++ < SKIPPED_MACHINE_POLLS)
+      return Promise.resolve();
+    this.#machine_poll = { committed: this.#peers?.committed ?? -1, skipped: 0 };
     if (!this.#is_checking)
       this.#enqueue(() => this.#data.pollDatabases().finally(() => (this.#is_checking = false)));
     this.#is_checking = true;

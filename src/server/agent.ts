@@ -7,7 +7,7 @@ import { Node } from './node.js';
 import type { AgentOptions } from '../cluster/common/options.js';
 import { CleanupStack } from '../cluster/common/cleanup-stack.js';
 import { recover, type StatusSource } from './recovery.js';
-import type { AgentStatus } from './monitoring/status.js';
+import type { AgentStatus, CatchUpStatus } from './monitoring/status.js';
 
 /** Events emitted by an `Agent`. */
 export interface AgentEvents {
@@ -59,6 +59,11 @@ export class Agent extends EventEmitter<AgentEvents> {
   /** The agent's state, as served at `/status`. */
   get status(): AgentStatus {
     return this.#description.status;
+  }
+
+  /** A part of `status` that is cheap enough to poll. */
+  get catch_up(): CatchUpStatus {
+    return this.#node?.catch_up ?? this.status;
   }
 
   /** The state that members exchange about a managed program (`--keep`); undefined before `start`. */

@@ -43,7 +43,7 @@ import { nodePorts } from './node-ports.js';
 import type { StatusSource, Recovered } from './recovery.js';
 import { SNAPSHOT_LOG_BYTES } from '../cluster/snapshots/snapshot-scheduler.js';
 import { nodeStatus, nodeConditions, type NodeSources } from './monitoring/node-status.js';
-import type { AgentStatus } from './monitoring/status.js';
+import type { AgentStatus, CatchUpStatus } from './monitoring/status.js';
 import { Monitor } from './monitoring/monitor.js';
 import { openTiebreakerStore } from '../cluster/tiebreaker/open-store.js';
 import { backupCopyText } from '../cluster/tiebreaker/pair-status.js';
@@ -135,6 +135,17 @@ export class Node implements StatusSource {
 
   get status(): AgentStatus {
     return nodeStatus(this.#recovered.state, this.#sources);
+  }
+
+  get catch_up(): CatchUpStatus {
+    const { state, snapshots, application } = this.#recovered;
+    const entries = { chosen: state.learner.committed, known_chosen_elsewhere: target(state) };
+    return {
+      snapshots: snapshots.status,
+      entries,
+      app: application.summary,
+      kept: this.replication.copy_status,
+    };
   }
 
   /** After the node has stopped: the error if the backup lacks entries that it was to upload. */
@@ -347,10 +358,10 @@ export class Node implements StatusSource {
         application.divergence_condition ??
         missingApplication(state, application.summary, (peer) => this.#peers.peerState(peer)),
       application: () => ({
+        keeps: this.replication.own,
         ...this.#versions.appReport,
         ...this.#scheduler.time.greeting,
         ...this.#backup.greeting,
-        keeps: this.replication.own,
         ...(state.config.is_witness === true && { witness: true }),
         ...(this.#tiebreaker && { tiebreaker: this.#tiebreaker.report }),
       }),

@@ -53,6 +53,22 @@ describe('keep, the owner of a port', () => {
     ]);
   });
 
+  it('is confirmed without a scan of the processes while it has the socket, and lost when it exits', async () => {
+    const { pid, port } = await start('itself', '127.0.0.1');
+    let scans = 0;
+    const listProcesses = (): number[] => {
+      scans++;
+      return [pid];
+    };
+    const owner = new PortOwner(port, listProcesses, 0);
+    const found = [owner.isProgram(), owner.isProgram()];
+    expect([...found, scans]).to.deep.equal([true, true, 1]);
+    const program = programs.pop() as ChildProcess;
+    program.kill('SIGKILL');
+    await once(program, 'exit');
+    expect(owner.isProgram()).to.equal(false);
+  });
+
   it('is found without reading the connection entries of the socket table', () => {
     function* table(): Generator<string> {
       yield '  sl  local_address rem_address   st tx_queue rx_queue';

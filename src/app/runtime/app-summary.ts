@@ -75,7 +75,7 @@ export const REPLICA_CRASH_ADVICE = 'Check the free space in the data directory'
 function versionOf({ version, standby }: CommonInputs): Pick<AppSummary, 'version' | 'standby'> {
   const { compared = 0, different = 0, first } = standby ?? {};
   const comparisons = standby && { standby: { compared, different, ...(first && { first }) } };
-  return { ...(version !== undefined && { version }), ...comparisons };
+  return version === undefined ? { ...comparisons } : { version, ...comparisons };
 }
 
 /** Summarizes the process started by `--app`. */
@@ -89,8 +89,8 @@ export function summaryOfProcess(
   const { next = null, done = null, busy = null, failing_entry = null, hanging_entry = null } = status;
   const { replay_to, state_bytes, differs_at } = about;
   const reason = about.condition?.text ?? null;
-  return {
-    ...status,
+  // On Node.js 20, a literal that starts with a spread and adds properties gets a new hidden class each time.
+  return Object.assign({}, status, {
     next,
     done,
     busy,
@@ -101,7 +101,7 @@ export function summaryOfProcess(
     ...(done !== null && done < replay_to && { replay_to }),
     ...(differs_at !== undefined && { differs_at }),
     ...versionOf(about),
-  };
+  });
 }
 
 /** Summarizes an application that connected on its own. `app` is undefined if none is connected. */

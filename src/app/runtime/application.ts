@@ -497,7 +497,7 @@ export class Application {
       return (
         this.divergence_condition ??
         no_time ??
-        progressCondition({ ...this.#process.status, ...common, is_other })
+        progressCondition({ is_other, ...this.#process.status, ...common })
       );
     }
     const app = this.#readers?.app;
@@ -524,7 +524,7 @@ export class Application {
     const about = { version, standby: standby.run, replay_to: this.#replay_to, condition };
     if (this.#process === undefined) return summaryOfConnection(this.#readers?.app, about);
     const differs_at = this.answers.difference?.entry;
-    return summaryOfProcess(this.#process.status, { ...about, differs_at, state_bytes: this.#state_bytes });
+    return summaryOfProcess(this.#process.status, { differs_at, state_bytes: this.#state_bytes, ...about });
   }
 
   /** Call when the node joins the cluster. */

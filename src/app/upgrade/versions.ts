@@ -268,8 +268,9 @@ export class Versions {
   get rollout(): RolloutState | undefined {
     const { state, application, now_ms } = this.#options;
     const { active_version } = state.learner;
-    const { version, summary, standby, is_fresh } = application;
+    const { version } = application;
     if (active_version === undefined || version === undefined || runsActiveVersion(state)) return undefined;
+    const { summary, standby, is_fresh } = application;
     const leads = state.proposer.term !== undefined;
     const is_current = leads ? knowsVersion(state) : !isBehind(state);
     const startup = 'obstacle' in summary ? summary.obstacle : 'no application is connected';
@@ -459,12 +460,13 @@ export class Versions {
 
   get #standbyReport(): AppReport['standby'] {
     const { state, application } = this.#options;
-    const { version, standby, summary, is_fresh } = application;
+    const { version, standby, is_fresh } = application;
     const { run } = standby;
     if (is_fresh)
       return { state: entryOf(0), agreed: entryOf(0), is_alike: true, loads: true, is_fresh, about: '' };
-    if (run === undefined || !('saves' in summary) || summary.busy === 'loading' || summary.done === null)
-      return undefined;
+    if (run === undefined) return undefined;
+    const { summary } = application;
+    if (!('saves' in summary) || summary.busy === 'loading' || summary.done === null) return undefined;
     return {
       state: run.state,
       agreed: standby.agreed(entryOf(summary.done)),

@@ -217,7 +217,7 @@ async function start(
   if (agent.keepers !== undefined) await program?.begin(agent.keepers);
   stop.started();
   manager?.started();
-  progress.follow(() => taskOf(agent.status));
+  progress.follow(() => taskOf(agent.catch_up));
   if (flags.supervised) reportToCluster({ report: 'started' });
   return ended;
 }

@@ -1,4 +1,4 @@
-import type { AgentStatus } from '../../index.js';
+import type { CatchUpStatus } from '../../server/monitoring/status.js';
 
 /** A long-running activity of a node. */
 export interface Task {
@@ -30,7 +30,7 @@ const COPIES = {
 } as const;
 
 /** Returns the node's catch-up task, if any: receiving, loading or applying a snapshot or log entries. */
-export function taskOf({ snapshots, entries, app, kept }: AgentStatus): Task | undefined {
+export function taskOf({ snapshots, entries, app, kept }: CatchUpStatus): Task | undefined {
   const coming = snapshots?.coming;
   if (coming) {
     const { bytes: done, total_bytes: total, remaining_ms } = coming;

@@ -58,7 +58,7 @@ export class InProcessClient {
     const message = { type: MessageType.ClientRequest, request, entry: entry(0), value: rawValue(text) };
     return new Promise((resolve) => {
       this.#waiting.set(request.no, resolve);
-      this.#send(read ? { ...message, read } : message);
+      this.#send(read ? { read, ...message } : message);
     });
   }
 

@@ -103,6 +103,7 @@ interface Peer {
 export class Greetings {
   readonly #options: GreetingsOptions;
   readonly #notes: Map<AgentIndex, MemberMetadata>;
+  readonly #context: GreetingContext;
   #peers: readonly Peer[];
   readonly #foreign: ForeignNodes;
   readonly #members: string;
@@ -121,6 +122,7 @@ export class Greetings {
   constructor(options: GreetingsOptions) {
     this.#options = options;
     this.#notes = new Map(options.notes);
+    this.#context = { ...options, notes: this.#notes };
     this.#members = listOf(options);
     this.#foreign = new ForeignNodes({
       ...options,
@@ -295,10 +297,6 @@ export class Greetings {
     return this.#peers.find((peer) => peer.index === index);
   }
 
-  get #context(): GreetingContext {
-    return { ...this.#options, notes: this.#notes };
-  }
-
   #greet(peer: Peer, common = this.#commonFields()): void {
     this.#options.greet(peer.index, this.#greeting(peer, common));
   }
@@ -323,7 +321,7 @@ export class Greetings {
     common = this.#commonFields(),
   ): Greeting {
     this.#count++;
-    return { ...common, known: stored_incarnation, noted: kept_reached, count: this.#count, heard: count };
+    return { known: stored_incarnation, noted: kept_reached, count: this.#count, heard: count, ...common };
   }
 
   /** Returns the greeting with which this node identifies itself over TCP. */

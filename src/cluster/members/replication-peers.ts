@@ -58,6 +58,7 @@ export interface ReplicationPeersOptions {
 /** The component of this node that runs the program. */
 export interface LocalProgram {
   readonly report: () => ProgramReport;
+  readonly copy: () => ProgramReport['copy'];
   /** Called when the leader or the report of another member has changed. */
   readonly onChange: () => void;
   /** Switches over to `target`. Resolves when the program has stopped here, or on a timeout. */
@@ -121,6 +122,11 @@ export class ReplicationPeers {
   /** The local report; undefined if this node has no managed program. */
   get report(): ProgramReport | undefined {
     return this.#manager?.report();
+  }
+
+  /** A part of `status` that reads no files. */
+  get copy_status(): Pick<KeptStatus, 'copy'> | undefined {
+    return this.#manager && { copy: this.#manager.copy() };
   }
 
   /** The `kept` section of `/status`; undefined if this node has no managed program. */

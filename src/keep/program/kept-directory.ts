@@ -73,6 +73,8 @@ export class KeptDirectory {
   /** Held while the node runs, so that two nodes never maintain one directory. */
   #owner: { readonly path: string; readonly fd: number } | undefined;
   #is_claimed = false;
+  /** The state directory as of the last request to the replica process. Finding it reads the mount table. */
+  #state_path: string | undefined;
   #may_be_legacy = true;
   #problem: string | undefined;
   #logged: string | undefined;
@@ -225,7 +227,7 @@ export class KeptDirectory {
   /** Throws if the directory cannot be used. */
   get #settings(): DirectorySettings {
     const { cluster, isOwn } = this.#options;
-    const state_path = this.#stateDirectory();
+    const state_path = (this.#state_path = this.#stateDirectory());
     const fault = this.check();
     if (fault !== undefined) throw new Error(fault);
     const marker = readDirectoryMarker(state_path);
@@ -326,7 +328,7 @@ export class KeptDirectory {
 
   /** The state directory is on the same file system, and is not replicated. */
   get volume(): Volume {
-    return { name: this.#options.path, directory: statePathOf(this.path) };
+    return { name: this.#options.path, directory: this.#state_path ?? statePathOf(this.path) };
   }
 
   /** Why this node's directory cannot be brought up to date. */
@@ -356,7 +358,7 @@ export class KeptDirectory {
   get status(): (DirectoryReport & { readonly bytes: number }) | undefined {
     if (!this.#has_tree || this.#status === undefined) return undefined;
     const { files, bytes, watches, max_watches, costly } = this.#status;
-    const set_aside = setAsideDirectories(statePathOf(this.path));
+    const set_aside = setAsideDirectories(this.volume.directory);
     return { path: this.#options.path, files, bytes, watches, max_watches, costly, set_aside };
   }
 }

@@ -35,13 +35,17 @@ const CACHE_MS = 500;
 /** Checks whether the program, or a process that it started, listens on a local port (R7). */
 export class PortOwner {
   readonly #port: number;
+  readonly #cache_ms: number;
   readonly #pids: () => readonly number[];
   /** The oldest process of the program that was last seen to have the listening socket. */
   pid: number | undefined;
+  /** The listening sockets at the last check. */
+  #sockets = '';
   #cached: { readonly host: LoopbackHost; readonly is_own: boolean; readonly until_ms: number } | undefined;
 
   /** `pids` returns the program's processes. */
-  constructor(port: number, pids: () => readonly number[]) {
+  constructor(port: number, pids: () => readonly number[], cache_ms = CACHE_MS) {
+    this.#cache_ms = cache_ms;
     this.#port = port;
     this.#pids = pids;
   }
@@ -49,16 +53,25 @@ export class PortOwner {
   /** Returns undefined if the node is out of file descriptors. */
   isProgram(host: LoopbackHost = '127.0.0.1'): boolean | undefined {
     const now_ms = performance.now();
-    if (this.#cached?.host === host && this.#cached.until_ms >= now_ms) return this.#cached.is_own;
+    if (this.#cached?.host === host && this.#cached.until_ms > now_ms) return this.#cached.is_own;
     try {
       const sockets = socketsAt(this.#port, host);
-      this.pid = sockets.length === 0 ? undefined : ownerOf(sockets, this.#pids());
+      if (!this.#isUnchanged(sockets))
+        this.pid = sockets.length === 0 ? undefined : ownerOf(sockets, this.#pids());
+      this.#sockets = sockets.join();
       const is_own = this.pid !== undefined;
-      this.#cached = { host, is_own, until_ms: now_ms + CACHE_MS };
+      this.#cached = { host, is_own, until_ms: now_ms + this.#cache_ms };
       return is_own;
     } catch {
       return undefined;
     }
+  }
+
+  /** Whether the last owner still has the same sockets. This saves a scan of all processes. */
+  #isUnchanged(sockets: readonly string[]): boolean {
+    if (this.pid === undefined || sockets.join() !== this.#sockets) return false;
+    const files = openFilesOf(this.pid);
+    return sockets.every((socket) => files?.includes(socket) === true);
   }
 }
 

@@ -212,3 +212,10 @@ function peerStatus(
     refused: sources.refusal(index) ?? null,
   };
 }
+
+/** The part of the status that shows whether a node is catching up. */
+export interface CatchUpStatus extends Pick<AgentStatus, 'app'> {
+  readonly snapshots?: Pick<NonNullable<AgentStatus['snapshots']>, 'coming'> | undefined;
+  readonly kept?: Pick<KeptStatus, 'copy'> | undefined;
+  readonly entries: Pick<AgentStatus['entries'], 'chosen' | 'known_chosen_elsewhere'>;
+}

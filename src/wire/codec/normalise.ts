@@ -116,10 +116,13 @@ function requestOf(raw: WireObject | undefined): Request {
 function objectOf(fields: Fields, raw: WireObject): object {
   // Use one canonical object for round −1, so that no caller can read a value from it.
   if ('round' in fields && raw.round === NO_ROUND) return NOTHING;
-  const there = Object.entries(fields).filter(
-    ([name, field]) => isPresent(raw[name]) || !('optional' in field),
-  );
-  return Object.fromEntries(there.map(([name, field]) => [name, held(field, raw[name])]));
+  const object: Record<string, unknown> = {};
+  for (const name in fields) {
+    const field = fields[name] as Field;
+    const value = raw[name];
+    if (isPresent(value) || !('optional' in field)) object[name] = held(field, value);
+  }
+  return object;
 }
 
 /** Returns the sender, if the message has both its address and its port. */
