@@ -9,7 +9,7 @@ import { filesBelow, read, ROOT } from './source-files.js';
 /** The text that precedes each occurrence of the version. */
 const BEFORE = [
   // Files and modules, as in: npm install paxosd-1.2.3.tgz.
-  String.raw`\bpaxosd(?:-client)?(?:@v|-|:)`,
+  String.raw`\bpaxosd(?:-client)?(?:@v|[-_:])`,
   // The column RELEASE of "paxosd members".
   String.raw`\bvoter {2}.+ `,
   String.raw`"release":"`,

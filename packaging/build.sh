@@ -1,0 +1,162 @@
+#!/usr/bin/env bash
+# npm run package -- [ARCHIVE...]
+#
+# Builds a .deb and a .tar.gz in build/ for each architecture that has a runtime. An ARCHIVE is an official Node.js
+# release, such as node-v24.16.0-linux-arm64.tar.xz. Without one, an architecture gets the conda-forge packages that
+# packaging/runtime-ARCH.txt pins.
+set -euo pipefail
+shopt -s nullglob
+umask 022
+caller=${INIT_CWD:-$PWD}
+cd "$(dirname "$0")/.."
+
+readonly NODE_MAJOR=24
+readonly OUTPUT=${PACKAGE_DIR:-build}
+declare -rA DEBIAN_ARCH=([x64]=amd64 [arm64]=arm64) CONDA_PLATFORM=([x64]=linux-64 [arm64]=linux-aarch64)
+
+fail() {
+  echo "cannot build the packages: $*" >&2
+  exit 1
+}
+
+require() {
+  command -v "$1" >/dev/null || fail "$1 is not installed. $2"
+}
+
+# Appends the text of a licence to the file that `licenses` names.
+add_license() {
+  printf '\n======== %s ========\n\n' "$1"
+  cat "${@:2}" </dev/null
+} >>"$licenses"
+
+# Unpacks an official archive as the runtime of its architecture.
+unpack_runtime() {
+  local archive=$1 unpacked arch major
+  [[ $archive == /* ]] || archive=$caller/$archive
+  local remedy="Pass the file node-v$NODE_MAJOR.*-linux-x64.tar.xz or node-v$NODE_MAJOR.*-linux-arm64.tar.xz of a Node.js release."
+  unpacked=$(mktemp -d -p "$work")
+  tar --extract --file "$archive" --directory "$unpacked" --strip-components=1 --no-same-owner --wildcards \
+    --no-wildcards-match-slash '*/bin/node' '*/LICENSE' '*/include/node/node_version.h' ||
+    fail "$1 is not a Node.js archive. $remedy"
+  case $(LC_ALL=C readelf --program-headers "$unpacked/bin/node" 2>&1) in
+    */ld-linux-x86-64.so*) arch=x64 ;;
+    */ld-linux-aarch64.so*) arch=arm64 ;;
+    *) fail "$1 is not for Linux with glibc on x64 or arm64. $remedy" ;;
+  esac
+  major=$(sed -n 's/^#define NODE_MAJOR_VERSION //p' "$unpacked/include/node/node_version.h")
+  [ "$major" = "$NODE_MAJOR" ] || fail "$1 contains Node.js $major. $remedy"
+  [ ! -e "$work/$arch" ] || fail "$1 is the second archive for $arch. Pass one for each architecture."
+  install -D "$unpacked/bin/node" "$work/$arch/runtime/bin/node"
+  licenses=$work/$arch/licenses add_license "Node.js, from ${archive##*/}" "$unpacked/LICENSE"
+}
+
+# copy_libraries BINARY FROM TO: copies the libraries in FROM that BINARY loads, directly or indirectly.
+copy_libraries() {
+  local name
+  for name in $(LC_ALL=C readelf --dynamic "$1" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p'); do
+    if [ -e "$2/$name" ] && [ ! -e "$3/$name" ]; then
+      install -D --mode=644 "$2/$name" "$3/$name"
+      copy_libraries "$2/$name" "$2" "$3"
+    fi
+  done
+}
+
+# Installs the pinned packages as the runtime of an architecture. micromamba verifies their checksums.
+install_runtime() {
+  local arch=$1 prefix=$work/conda-$1 title directory
+  require micromamba "Install it, or pass an official Node.js archive for $arch."
+  # OpenSSL reads its configuration below the prefix, which therefore must not be a temporary directory.
+  micromamba create --quiet --yes --no-deps --override-channels --channel conda-forge --platform "${CONDA_PLATFORM[$arch]}" \
+    --prefix "$prefix" --relocate-prefix /usr/lib/paxosd/runtime --file "packaging/runtime-$arch.txt" ||
+    fail "micromamba could not install packaging/runtime-$arch.txt. Retry, or pass an official Node.js archive for $arch."
+  install -D "$prefix/bin/node" "$work/$arch/runtime/bin/node"
+  copy_libraries "$prefix/bin/node" "$prefix/lib" "$work/$arch/runtime/lib"
+  local licenses=$work/$arch/licenses record
+  for record in "$prefix"/conda-meta/*.json; do
+    title=$(node -p 'const p = require(process.argv[1]); p.name + " " + p.version + ", from conda-forge: " + p.license' "$record")
+    directory=$(node -p 'require(process.argv[1]).extracted_package_dir' "$record")
+    add_license "$title" "$directory"/info/licenses/* "$directory"/share/licenses/*/*
+  done
+  # The packages of GCC's libraries contain only the exception to this licence.
+  add_license GPL-3.0 /usr/share/common-licenses/GPL-3
+}
+
+# Makes a script run with the bundled runtime, wherever the package is unpacked. The second line is a command for the
+# shell and a comment for Node.js. PATH is unchanged, so a replicated program never sees this runtime.
+link_command() {
+  local name=$1 script=$2 root=$3
+  {
+    echo '#!/bin/sh'
+    # shellcheck disable=SC2016 # expanded when the command runs
+    echo '":" //; self=$(readlink -f "$0"); exec "${self%/dist/*}/runtime/bin/node" -- "$0" "$@"'
+    tail --lines=+2 "$script"
+  } | install -D /dev/stdin "$root/lib/paxosd/$script"
+  ln -s "../lib/paxosd/$script" "$root/bin/$name"
+}
+
+# Lays out the files that both packages share, relative to /usr or /usr/local.
+lay_out() {
+  local arch=$1 root=$2 lib=$2/lib/paxosd name script file
+  mkdir -p "$lib" "$root"/{bin,share/doc/paxosd,share/man/man1}
+  tar --extract --file "$work/paxosd-$version.tgz" --directory "$lib" --strip-components=1 --no-same-owner
+  mv "$work/$arch/runtime" "$lib"
+  find "$lib/dist/native" -name '*.node' ! -name "linux_$arch.node" -delete
+  find "$lib/node_modules" -path '*/prebuilds/*' -prune ! -name "linux-$arch" -exec rm -r {} +
+  while read -r name script; do
+    link_command "$name" "$script" "$root"
+  done < <(node -p 'Object.entries(require("./package.json").bin).map((pair) => pair.join(" ")).join("\n")')
+
+  install -D --mode=644 --target-directory="$root/lib/systemd/system" docs/deploy/*.service
+  gzip --best --no-name <dist/paxosd.1 >"$root/share/man/man1/paxosd.1.gz"
+  for file in bash:bash-completion/completions/paxosd zsh:zsh/site-functions/_paxosd fish:fish/vendor_completions.d/paxosd.fish; do
+    node dist/src/cli/paxosd.js completion "${file%:*}" | install -D --mode=644 /dev/stdin "$root/share/${file#*:}"
+  done
+  ln -s ../../../lib/paxosd/docs "$root/share/doc/paxosd/manual"
+
+  local licenses=$root/share/doc/paxosd/copyright
+  add_license paxosd LICENSE
+  add_license koffi dist/native/LICENSE.txt
+  add_license preact node_modules/preact/LICENSE
+  while read -r file; do
+    add_license "$(dirname "${file##*/node_modules/}")" "$file"
+  done < <(find "$lib/node_modules" -type f \( -iname 'licen[cs]e*' -o -name 'NOTICE*' \) | sort)
+  cat "$work/$arch/licenses" >>"$licenses"
+}
+
+build() {
+  local arch=$1 name=paxosd-$version-linux-$1 deb=$work/$1/deb
+  lay_out "$arch" "$work/$name"
+  tar --create --gzip --file "$OUTPUT/$name.tar.gz" --directory "$work" --sort=name --owner=0 --group=0 "$name"
+  echo "$OUTPUT/$name.tar.gz"
+
+  mkdir -p "$deb/DEBIAN"
+  mv "$work/$name" "$deb/usr"
+  mv "$deb"/usr/share/zsh/{site-functions,vendor-completions}
+  sed "s/@VERSION@/$version/; s/@ARCH@/${DEBIAN_ARCH[$arch]}/; s/@SIZE@/$(du -sk "$deb/usr" | cut -f1)/" \
+    packaging/control >"$deb/DEBIAN/control"
+  (cd "$deb" && find usr -type f -exec md5sum {} +) >"$deb/DEBIAN/md5sums"
+  install packaging/prerm.sh "$deb/DEBIAN/prerm"
+  install packaging/reload-units.sh "$deb/DEBIAN/postinst"
+  install packaging/reload-units.sh "$deb/DEBIAN/postrm"
+  name=paxosd_${version}_${DEBIAN_ARCH[$arch]}.deb
+  dpkg-deb --root-owner-group -Zgzip -z6 --build "$deb" "$OUTPUT/$name" >/dev/null
+  echo "$OUTPUT/$name"
+}
+
+require dpkg-deb 'Build on Debian or Ubuntu.'
+require readelf 'Install binutils.'
+version=$(node -p 'require("./package.json").version')
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+for archive in "$@"; do unpack_runtime "$archive"; done
+npm pack --silent --ignore-scripts --pack-destination "$work" >/dev/null
+mkdir -p "$OUTPUT"
+for arch in x64 arm64; do
+  if [ ! -e "$work/$arch" ] && [ -e "packaging/runtime-$arch.txt" ]; then install_runtime "$arch"; fi
+  if [ -e "$work/$arch" ]; then
+    build "$arch"
+  else
+    echo "skipped $arch, which has no pinned runtime. Run: npm run package -- node-v$NODE_MAJOR.*-linux-$arch.tar.xz" >&2
+  fi
+done
