@@ -1,7 +1,7 @@
 # Builds a node image from a checkout: podman build --format docker --tag paxosd .
 # or: docker build --file Containerfile --tag paxosd .
 
-FROM docker.io/library/node:22-alpine AS build
+FROM docker.io/library/node:24-bookworm-slim AS build
 WORKDIR /paxosd
 # Install dependencies first, so that this layer is cached until they change.
 COPY package.json package-lock.json ./
@@ -9,7 +9,7 @@ RUN npm ci --no-audit --no-fund
 COPY . .
 RUN npm run --silent build && npm pack --ignore-scripts --pack-destination /tmp
 
-FROM docker.io/library/node:22-alpine
+FROM docker.io/library/node:24-bookworm-slim
 COPY --from=build /tmp/paxosd-*.tgz /tmp/
 RUN npm install --global --no-audit --no-fund /tmp/paxosd-*.tgz \
   && npm cache clean --force \
@@ -19,8 +19,8 @@ USER node
 WORKDIR /data
 VOLUME /data
 EXPOSE 7001/tcp 7001/udp 8001/tcp
-HEALTHCHECK --interval=10s --timeout=3s --start-period=60s \
-  CMD ["wget", "-q", "-O", "/dev/null", "http://127.0.0.1:8001/readyz"]
+HEALTHCHECK --interval=10s --timeout=5s --start-period=60s \
+  CMD ["node", "-e", "http.get('http://127.0.0.1:8001/readyz', (reply) => process.exit(reply.statusCode === 200 ? 0 : 1))"]
 # The node is process 1 and transfers leadership on SIGTERM.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["paxosd"]

@@ -43,15 +43,6 @@ async function runExample({ machines }: Site, { config, names, argsOf }: Example
   expect(clients.failures).to.eql([]);
 }
 
-function composeExample(): Example {
-  const { services, configs } = parse(deployFile('compose.yaml'), { merge: true }) as {
-    services: object;
-    configs: { notes: { content: string } };
-  };
-  const args = JSON.parse(/^CMD (.*)$/m.exec(deployFile('notes.Containerfile'))![1]!) as string[];
-  return { config: configs.notes.content, names: Object.keys(services), argsOf: () => args };
-}
-
 function kubernetesExample(): Example {
   const documents = parseAllDocuments(deployFile('kubernetes-notes.yaml'));
   const ofKind = (kind: string): unknown => documents.find((one) => one.get('kind') === kind)!.toJS();
@@ -69,7 +60,6 @@ function kubernetesExample(): Example {
 }
 
 export const rows: Rows = {
-  'the settings of compose.yaml form a cluster': () => withSite((site) => runExample(site, composeExample())),
   'the settings of kubernetes-notes.yaml form a cluster': () =>
     withSite((site) => runExample(site, kubernetesExample())),
 };

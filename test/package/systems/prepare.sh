@@ -1,0 +1,100 @@
+#!/usr/bin/env bash
+# prepare.sh CACHE PART...: builds the missing parts of the disposable Debian systems in CACHE. It runs from the root of
+# the checkout and downloads from the package registries; the systems themselves have no route to them.
+set -euo pipefail
+project=$PWD
+mkdir -p "$1"
+cache=$(realpath "$1")
+shift
+
+# Builds a part under a temporary name, so that an interrupted build is never used.
+need() {
+  [ ! -e "$cache/$1" ] || return 0
+  rm -rf "$cache/$1.new"
+  "make_${1//[-.]/_}" "$cache/$1.new"
+  mv "$cache/$1.new" "$cache/$1"
+}
+
+# apt_in ROOT ARGUMENT...: installs packages without starting their services.
+apt_in() {
+  printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$1/usr/sbin/policy-rc.d"
+  chroot "$1" apt-get update
+  DEBIAN_FRONTEND=noninteractive chroot "$1" apt-get install --yes --no-install-recommends \
+    --option Dpkg::Options::=--force-unsafe-io "${@:2}"
+  rm "$1/usr/sbin/policy-rc.d"
+}
+
+make_minimal() {
+  debootstrap --variant=minbase bookworm "$1"
+  chroot "$1" apt-get clean
+}
+
+# make_disk FILE PACKAGE...: the root file system of a machine with systemd and without Node.js.
+make_disk() {
+  need minimal
+  local root=$cache/root
+  rm -rf "$root"
+  cp -a "$cache/minimal" "$root"
+  apt_in "$root" systemd systemd-sysv dbus curl "${@:2}"
+  chroot "$root" apt-get clean
+  chroot "$root" systemctl enable systemd-networkd
+  rm -f "$root/etc/hostname" "$root/etc/resolv.conf"
+  : >"$root/etc/machine-id"
+  # The machines copy files from each other as root.
+  mkdir -p "$root/root/.ssh"
+  ssh-keygen -q -t ed25519 -N '' -f "$root/root/.ssh/id_ed25519"
+  cp "$root/root/.ssh/id_ed25519.pub" "$root/root/.ssh/authorized_keys"
+  echo 'StrictHostKeyChecking accept-new' >"$root/root/.ssh/config"
+  mkfs.ext4 -q -d "$root" "$1" 8G
+  rm -rf "$root"
+}
+
+make_server_img() {
+  make_disk "$1" openssh-server
+}
+
+make_docker_img() {
+  make_disk "$1" docker.io
+}
+
+# Node.js with npm, for /opt/node.
+make_node() {
+  micromamba create --quiet --yes --no-deps --override-channels --channel conda-forge --always-copy \
+    --prefix "$1" --relocate-prefix /opt/node --file "$project/packaging/runtime-x64.txt"
+}
+
+# Debian's Compose is too old for `content` in `configs`.
+make_compose() {
+  micromamba create --quiet --yes --no-deps --override-channels --channel conda-forge --always-copy \
+    --prefix "$1" docker-compose
+}
+
+# A substitute for the base image of the Containerfile: Debian, Node.js, the user "node", and a local apt source for Python.
+make_base_image() {
+  need minimal
+  need node
+  cp -a "$cache/minimal" "$1"
+  cp -a "$cache/node" "$1/opt/node"
+  ln -s /opt/node/bin/{node,npm} "$1/usr/local/bin/"
+  chroot "$1" useradd --uid 1000 --create-home node
+  apt_in "$1" --download-only python3
+  mkdir "$1/opt/debs"
+  mv "$1"/var/cache/apt/archives/*.deb "$1/opt/debs"
+  (cd "$1/opt/debs" && dpkg-scanpackages . >Packages)
+  echo 'deb [trusted=yes] file:/opt/debs ./' >"$1/etc/apt/sources.list"
+  rm -rf "$1"/var/lib/apt/lists/* "$1"/var/cache/apt/*.bin
+}
+
+make_pocketbase() {
+  "$project/test/keep/programs/known/get.sh" "$1" pocketbase
+}
+
+# The release file and the units of 0.4.0.
+make_release_0_4_0() {
+  mkdir "$1"
+  git archive 99065b87 | tar --extract --directory "$1"
+  (cd "$1" && npm ci && npm pack --ignore-scripts)
+  find "$1" -mindepth 1 -maxdepth 1 ! -name '*.tgz' -exec rm -rf {} +
+}
+
+for part in "$@"; do need "$part"; done
