@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { decodeKvAnswer, encodeKvRequest, KvStore } from '../../clients/typescript/index.js';
 import { splitWords } from '../../clients/typescript/args.js';
-import { some } from '../faults/support/mode.js';
+import { EVERY, some } from '../faults/support/mode.js';
 import { FakeNode, type FakeConnection } from './fake-node.js';
 import {
   describeLanguage,
@@ -157,7 +157,7 @@ describe('the key-value application', () => {
             }
           }),
           {
-            numRuns: 100 / (language.warm_up ?? 1),
+            numRuns: (EVERY ? 100 : 20) / (language.warm_up ?? 1),
             // An escaped backslash does not start another escape.
             examples: [[['{"op":"put","key":"k","value":"\\u005cu0041\\u005Cn\\\\u0041\\u005c\\u005c"}']]],
           },

@@ -3,6 +3,7 @@ import { readdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { expect } from 'chai';
 
+import { EVERY } from '../faults/support/mode.js';
 import { isOnPath } from '../support/process.js';
 import { filesBelow, ROOT } from './source-files.js';
 
@@ -10,6 +11,9 @@ import { filesBelow, ROOT } from './source-files.js';
 
 const TIMEOUT_MS = 180_000;
 const CACHE = `${ROOT}/node_modules/.cache`;
+
+/** The shellcheck rules that need the sourced library: an unread source, and unused or unassigned variables. */
+const LIBRARY_CHECKS = 'SC1091,SC2034,SC2154';
 
 /** Directories that contain only generated files. Hidden directories are skipped as well. */
 const GENERATED = new Set(['node_modules', 'dist', 'data']);
@@ -57,6 +61,9 @@ describe('linters', () => {
     const scripts = allFiles('.sh').filter((file) => !file.startsWith('clients/shell/lib/'));
     expect(scripts).to.include('clients/shell/paxosd.sh');
     const follow = ['--external-sources', '--check-sourced', '--source-path=SCRIPTDIR'];
-    lint('shellcheck', [...follow, '.ci/run', ...scripts]);
+    // Each program of the shell client would analyze the library again, so only the deeper run checks them with it.
+    const isProgram = (file: string): boolean => /^clients\/shell\/(?!paxosd\.sh$)/.test(file);
+    lint('shellcheck', [...follow, '.ci/run', ...scripts.filter((file) => EVERY || !isProgram(file))]);
+    if (!EVERY) lint('shellcheck', [`--exclude=${LIBRARY_CHECKS}`, ...scripts.filter(isProgram)]);
   });
 });

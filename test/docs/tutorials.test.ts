@@ -7,6 +7,7 @@ import { itSlow, some } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { registryEnvironment } from '../support/environment.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
+import { packedFile } from '../support/packed.js';
 import { isOnPath, runToEnd } from '../support/process.js';
 import { readText, section } from './markdown.js';
 import { PageReader, type Substitutions } from './page-reader.js';
@@ -142,12 +143,10 @@ describe('the tutorials', function () {
  * would otherwise spend minutes rebuilding it.
  */
 async function makeRepository(directory: string): Promise<void> {
-  const packed =
-    'npm pack --silent --ignore-scripts --pack-destination "$0" && tar -C "$0" -xzf "$0"/paxosd-*.tgz';
-  await succeed(['sh', '-c', packed, directory]);
+  await succeed(['tar', '-C', directory, '-xzf', await packedFile(directory)]);
   const manifest = join(directory, 'package', 'package.json');
   await writeFile(manifest, JSON.stringify({ ...JSON.parse(await readFile(manifest, 'utf8')), scripts: {} }));
-  const git = 'git -c user.name=test -c user.email=test@localhost';
+  const git = 'git -c core.compression=0 -c user.name=test -c user.email=test@localhost';
   const commit = `cd "$0" && ${git} init --quiet && ${git} add --all --force && ${git} commit --quiet --message all`;
   await succeed(['sh', '-c', commit, join(directory, 'package')]);
 }

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { readdirSync, readFileSync } from 'node:fs';
 import { mutants, namesOf, withMutant, withMutantAsync, type Mutant } from '../../tools/mutants/switches.js';
 import { PROTOCOL_MUTANTS } from '../../tools/mutants/table.js';
+import { EVERY } from '../faults/support/mode.js';
 import type { Plan } from '../simulator/world/plan.js';
 import { simulate } from '../simulator/simulation.js';
 import { RandomNetwork, DEFAULT_ODDS } from '../support/random-network.js';
@@ -270,7 +271,8 @@ describe('mutants', function () {
     itWithMutants(`${mutant} is detected by the simulator`, async () => {
       const plan = await detectingPlan(mutant, breaks);
       if (plan === undefined) expect.fail(`survives ${CANDIDATES} seeds of its plan`);
-      expect((await simulate(plan)).failure?.message).to.equal(undefined);
+      // The control run takes longer than the run that fails, and test/simulator covers the clean code.
+      if (EVERY) expect((await simulate(plan)).failure?.message).to.equal(undefined);
     });
   }
 

@@ -10,13 +10,11 @@ import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
 import { itSlow } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
+import { PACK_TIMEOUT_MS, packedFile } from '../support/packed.js';
 
 /** Tests the package as users install it: packed, then unpacked into an empty project. */
 
 const run = promisify(execFile);
-
-/** Generous for busy machines. */
-const PACK_TIMEOUT_MS = 180_000;
 
 /** The compiler reads the declarations of Node and of the package. */
 const COMPILE_TIMEOUT_MS = 60_000;
@@ -59,15 +57,7 @@ describe('the package', () => {
   before(async function () {
     this.timeout(PACK_TIMEOUT_MS);
     directory = await mkdtemp(join(tmpdir(), 'paxosd-package-'));
-    // The scripts would rebuild `dist` while other tests are using it.
-    const packed = await run('npm', [
-      'pack',
-      '--silent',
-      '--ignore-scripts',
-      '--pack-destination',
-      directory,
-    ]);
-    tarball = join(directory, packed.stdout.trim().split('\n').at(-1) ?? '');
+    tarball = await packedFile(directory);
     const listing = await run('tar', ['-tzf', tarball]);
     files = listing.stdout
       .trim()

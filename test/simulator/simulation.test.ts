@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { EVERY } from '../faults/support/mode.js';
+import { EVERY, some } from '../faults/support/mode.js';
 import { generatePlan } from './generate-plan.js';
 import { Counters, ENOUGH_SEEDS, SOMETIMES, unseen } from './report/counters.js';
 import { shrink } from './shrink.js';
@@ -14,7 +14,7 @@ import { urlOf } from '../support/project.js';
 const LONGEST_MS = 8_000;
 
 /** Coverage is checked from ENOUGH_SEEDS runs on, so only with FAULTS=every. */
-const SEEDS = EVERY ? 120 : 15;
+const SEEDS = EVERY ? 120 : 6;
 
 const REGRESSIONS = urlOf('test/simulator/regressions/');
 
@@ -150,17 +150,13 @@ describe('simulated clusters', function () {
   it(`satisfy every invariant and recover after the faults, over ${SEEDS} seeds`, async () => {
     const counters = new Counters();
     const plans = Array.from({ length: SEEDS }, (_, i) => generatePlan(i + 1, LONGEST_MS));
-    const holes = [holesPlan(1), holesPlan(2), holesPlan(3)];
     const others = [
-      ...holes,
+      ...some(1, [1, 2, 3]).map(holesPlan),
       stalledDiskPlan(1),
-      awayPlan(4),
-      awayPlan(5),
-      dyingPlan(4),
-      dyingPlan(6),
+      ...some(1, [4, 5]).map(awayPlan),
+      ...some(1, [4, 6]).map(dyingPlan),
       membersPlan(1),
-      versionsPlan(1),
-      versionsPlan(2),
+      ...some(1, [1, 2]).map(versionsPlan),
       deadlyPlan(3),
     ];
     for (const plan of [...plans, ...others]) {

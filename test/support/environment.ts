@@ -3,17 +3,28 @@
  * protects the run from signals to unrelated processes.
  */
 import { ChildProcess, execFileSync } from 'node:child_process';
-import { basename, dirname } from 'node:path';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
 import { suggestConfig } from '../../src/cli/terminal/shell.js';
 import { setDefaultCredentials } from '../../src/keys/credentials.js';
 import { findOnPath } from './process.js';
 
 const SAVED_CA_CERTS = 'TEST_EXTRA_CA_CERTS';
+const RUN_DIRECTORY = 'TEST_RUN_DIRECTORY';
 
 /** Mocha calls this once, before it starts its workers, if the module is loaded with `--require`. */
 export function mochaGlobalSetup(): void {
   unsetExtraCaCerts();
   resolvePythonShim();
+  const directory = mkdtempSync(join(tmpdir(), 'paxosd-run-'));
+  process.env[RUN_DIRECTORY] = directory;
+  process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
+}
+
+/** A temporary directory that all workers of the run share; undefined without `mochaGlobalSetup`. */
+export function runDirectory(): string | undefined {
+  return process.env[RUN_DIRECTORY];
 }
 
 export function mochaHooks(): Mocha.RootHookObject {

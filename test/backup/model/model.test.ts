@@ -13,7 +13,7 @@ import { HOUR_MS, World } from './world.js';
 
 /** A run is deterministic, and needs about a minute of CPU time for 100 seeds. */
 const TIMEOUT_MS = 1_800_000;
-const SHORT_SEEDS = 6;
+const SHORT_SEEDS = 2;
 const SEEDS_PER_TEST = 100;
 const SEEDS = deep(1000, 5000);
 

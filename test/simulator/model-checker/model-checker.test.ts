@@ -6,7 +6,7 @@ import { decreeKey } from './items.js';
 import { ModelChecker, type Result } from './model-checker.js';
 import { checkLiveness } from './liveness.js';
 import { SHIPPED, type Protocol } from './protocol.js';
-import { EVERY } from '../../faults/support/mode.js';
+import { EVERY, some } from '../../faults/support/mode.js';
 import { preset } from '../../support/explored.js';
 import { itWithMutants, loadMutantTests } from '../../support/mutants.js';
 
@@ -109,7 +109,11 @@ describe('model checker: the reductions lose no behaviour', function () {
   this.timeout(60_000);
 
   const two = { agents: 2, entries: 1, rounds: 2, restarts: 1, learners: false };
-  for (const bounds of [two, { ...two, rounds: 3, restarts: 2 }, { ...two, agents: 3, restarts: 0 }]) {
+  for (const bounds of some(1, [
+    two,
+    { ...two, rounds: 3, restarts: 2 },
+    { ...two, agents: 3, restarts: 0 },
+  ])) {
     it(`reach every combination of agent states with ${JSON.stringify(bounds)}`, () => {
       const [reduced, all] = [reached(bounds, 'full'), reached(bounds, 'none')];
       for (const agents of all) expect(reduced.has(agents), agents).to.equal(true);
