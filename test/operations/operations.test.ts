@@ -23,7 +23,17 @@ const SLOW_SEEDS: typeof SEEDS = [
   { seed: 2, steps: ['install-with-symlink', 'correct-mistake', 'wrong-database-path'] },
   { seed: 6, steps: ['install', 'restore'] },
   { seed: 3, steps: ['install', 'replace', 'missing-service-flags'] },
-  { seed: 2, steps: ['install-directory', 'edit-on-replica', 'correct-mistake', 'replace', 'restore'] },
+  {
+    seed: 2,
+    steps: [
+      'install-directory',
+      'upload-large-files',
+      'edit-on-replica',
+      'correct-mistake',
+      'replace',
+      'restore',
+    ],
+  },
   { seed: 1, steps: ['install', 'migrate-to-directory', 'edit-while-stopped', 'correct-mistake'] },
   { seed: 2, steps: ['install', 'enable-backup', 'restore-to-time', 'check-backup'] },
   { seed: 3, steps: ['install', 'enable-backup', 'restore-chain', 'store-disappears'] },
@@ -34,6 +44,10 @@ const SLOW_SEEDS: typeof SEEDS = [
 
 /** Two machines, in both modes. Only `FAULTS=every` runs these. */
 const WITNESS_SEEDS = [
+  {
+    seed: 2,
+    steps: ['install-directory-witness', 'upload-large-files', 'restart-witness', 'replace-in-pair'],
+  },
   { seed: 4, steps: ['install-witness', 'restart-pair', 'replace-in-pair'] },
   { seed: 3, steps: ['install-witness', 'upgrade-pair-application', 'restart-witness', 'grow-to-three'] },
 ];

@@ -1,11 +1,15 @@
-import { lstatSync } from 'node:fs';
+import { existsSync, lstatSync, readdirSync } from 'node:fs';
+import { attachmentsPath, isAttachmentName } from '../../../src/snapshots/attachments.js';
+import { releaseDirectory } from '../../support/releases.js';
+import { Build } from '../harness/builds.js';
 import type { Deployment } from '../harness/deployment.js';
 import type { Machine } from '../harness/machine.js';
 import { programCommand, type SqliteService } from '../harness/services.js';
 import { within } from '../harness/violation.js';
 import { awaitRecovery } from '../invariants.js';
 import { initialize } from './installation.js';
-import { isHealthyDatabase, isInstalled, type Procedure } from './procedure.js';
+import { installWitness } from './pairs.js';
+import { isHealthyDatabase, isHealthySqlite, isInstalled, type Procedure } from './procedure.js';
 
 const ADOPT = { '--keep-adopt': true } as const;
 
@@ -36,6 +40,42 @@ const installDirectory: Procedure = {
   },
 };
 
+const installDirectoryRelease: Procedure = {
+  name: 'install-directory-0.4.0',
+  precondition: (deployment) => installDirectory.precondition(deployment) && deployment.options.has_releases,
+  async run(deployment, random) {
+    deployment.installFrom(new Build(await releaseDirectory('0.4.0')));
+    await installDirectory.run(deployment, random);
+  },
+};
+
+const installDirectoryWithWitness: Procedure = {
+  name: 'install-directory-witness',
+  precondition: (deployment) => installDirectory.precondition(deployment),
+  async run(deployment, random) {
+    (deployment.service as SqliteService).kept = 'directory';
+    await installWitness.run(deployment, random);
+    await enableUploads(deployment, await deployment.primary());
+  },
+};
+
+/** The client's large writes must reach every node as attachments, including a witness. */
+const uploadLargeFiles: Procedure = {
+  name: 'upload-large-files',
+  suits_pair: true,
+  precondition: (deployment) => isHealthySqlite(deployment) && !isHealthyDatabase(deployment),
+  async run({ model }) {
+    for (const { name, data_dir } of model.members.concat(model.pair?.witness ?? [])) {
+      const path = attachmentsPath(data_dir);
+      await within(
+        'procedure',
+        `${name} stores no attachment`,
+        () => existsSync(path) && readdirSync(path).some(isAttachmentName),
+      );
+    }
+  },
+};
+
 const migrateToDirectory: Procedure = {
   name: 'migrate-to-directory',
   precondition: (deployment) =>
@@ -56,4 +96,10 @@ const migrateToDirectory: Procedure = {
   },
 };
 
-export const DIRECTORIES: readonly Procedure[] = [installDirectory, migrateToDirectory];
+export const DIRECTORIES: readonly Procedure[] = [
+  installDirectory,
+  installDirectoryRelease,
+  installDirectoryWithWitness,
+  uploadLargeFiles,
+  migrateToDirectory,
+];

@@ -56,7 +56,7 @@ const installTiebreaker: Procedure = {
   },
 };
 
-const installWitness: Procedure = {
+export const installWitness: Procedure = {
   name: 'install-witness',
   precondition: (deployment) => !isInstalled(deployment),
   async run(deployment) {
