@@ -1,5 +1,5 @@
 import { PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 /**
  * For each kind of process: the heap growth between full collections, in percent of live data, and the
@@ -32,13 +32,39 @@ const HEAPS = {
 export function configureHeap(kind: keyof typeof HEAPS = 'app'): void {
   const { growth_percent, young_mib } = HEAPS[kind];
   setFlagsFromString('--no-allocation-site-pretenuring');
-  setFlagsFromString(`--heap-growing-percent=${growth_percent}`);
+  setGrowth((usual_percent = growth_percent));
   // Waking the helper threads takes longer than collecting a small young generation.
   if (kind !== 'app') setFlagsFromString('--no-parallel-scavenge');
   // The optimizing compiler's code and working memory are a tenth of a witness's total.
   if (kind === 'witness') for (const flag of ['--optimize-for-size', '--no-opt']) setFlagsFromString(flag);
   else setTimeout(optimizeEarly, STARTUP_MS).unref();
   limitYoungSpace(young_mib * 1024 * 1024);
+}
+
+/** Undefined in a process that has not configured its heap. */
+let usual_percent: number | undefined;
+let bulk_timer: NodeJS.Timeout | undefined;
+
+/** While large buffers are allocated, the heap may grow by this much between full collections. */
+const BULK = { min_buffer_bytes: 128 * 1024, growth_bytes: 48 * 1024 * 1024, ms: 2_000 };
+
+function setGrowth(percent: number): void {
+  setFlagsFromString(`--heap-growing-percent=${percent}`);
+}
+
+/**
+ * Call for a buffer of bulk data. Buffers count towards the growth of the heap, so with the usual limit a small
+ * heap is collected in full every few megabytes, which costs more than the transfer.
+ */
+export function noteBulkBuffer(bytes: number): void {
+  const usual = usual_percent;
+  if (usual === undefined || bytes < BULK.min_buffer_bytes) return;
+  if (bulk_timer !== undefined) return void bulk_timer.refresh();
+  setGrowth(Math.max(usual, Math.round((100 * BULK.growth_bytes) / getHeapStatistics().used_heap_size)));
+  bulk_timer = setTimeout(() => {
+    bulk_timer = undefined;
+    setGrowth(usual);
+  }, BULK.ms).unref();
 }
 
 /** Code that runs only during startup is not worth optimizing. */

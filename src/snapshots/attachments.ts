@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { describeError, hasCode } from '../common/errors.js';
+import { noteBulkBuffer } from '../common/heap.js';
 import { ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
 import { textOf, type Value } from '../core/types/value.js';
 import { JournalError } from '../journal/journal-error.js';
@@ -73,6 +74,7 @@ export function newAttachmentName(
 
 /** Throws a `corrupt` JournalError unless `bytes` are the contents of `name`. `source` is for the message. */
 export function verifyAttachment(name: string, bytes: Uint8Array, source: string): void {
+  noteBulkBuffer(bytes.length);
   if (name.startsWith(prefixOf(bytes.length, crc32(bytes)))) return;
   const text = `The attachment ${source} is damaged: its size or checksum differs from its name. ${REPAIR_ADVICE}`;
   throw new JournalError('corrupt', text, source);

@@ -1,4 +1,5 @@
 import { describeError } from '../common/errors.js';
+import { noteBulkBuffer } from '../common/heap.js';
 import { JournalError } from '../journal/journal-error.js';
 import { unwritable, type Storage, type StorageFile } from '../journal/storage.js';
 import { ObjectWriter, PARTIAL_SUFFIX } from './object-writer.js';
@@ -162,6 +163,7 @@ export class ObjectDownload {
 
   /** Distributes a hole and a chunk among the objects in `queue`, and removes those that it completes. */
   async #take(queue: SnapshotObject[], chunk: Buffer, hole_bytes: number): Promise<void> {
+    noteBulkBuffer(chunk.length);
     if ((this.#unchecked_bytes += chunk.length) > SPACE_CHECK_INTERVAL_BYTES) {
       this.#unchecked_bytes = 0;
       await this.#requireSpace(0).catch((error: unknown) => this.#fail(error));

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { checksumOfBlocks, RunningChecksum } from '../common/block-checksum.js';
 import { hasCode } from '../common/errors.js';
+import { noteBulkBuffer } from '../common/heap.js';
 import { nextRead } from '../common/holes.js';
 import { JournalError } from '../journal/journal-error.js';
 import { unreadable, type Storage, type StorageFile } from '../journal/storage.js';
@@ -92,6 +93,7 @@ export class ObjectReader {
       }
     }
     if (length === 0 && this.#failure !== undefined) throw this.#failure;
+    noteBulkBuffer(length);
     return chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks);
   }
 

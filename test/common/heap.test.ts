@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { youngGrowth } from '../../src/common/heap.js';
 import { urlOf } from '../support/project.js';
+import { itSlow } from '../faults/support/mode.js';
 
 const run = promisify(execFile);
 
@@ -112,6 +113,31 @@ describe('heap configuration', () => {
     expect([1, 4, 32, 33, 63, 64, 100].map((mib) => youngGrowth(mib, 64))).to.deep.equal([
       64, 16, 2, 1, 1, 1, 1,
     ]);
+  });
+
+  itSlow('collects the whole heap less often while large buffers are allocated (Node.js 20)', async function () {
+    if (!process.versions.node.startsWith('20.')) return this.skip();
+    const collections = (is_noted: boolean): Promise<unknown> =>
+      resultOf(`
+        import { constants, PerformanceObserver } from 'node:perf_hooks';
+        import { setImmediate } from 'node:timers/promises';
+        const { configureHeap, noteBulkBuffer } = await import(${HEAP});
+        configureHeap('program');
+        const live = Array.from({ length: 200_000 }, (_, i) => ({ i }));
+        let count = 0;
+        new PerformanceObserver((list) => {
+          count += list.getEntries().filter(({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR).length;
+        }).observe({ entryTypes: ['gc'] });
+        for (let i = 0; i < 1_000; i++) {
+          const { length } = Buffer.allocUnsafeSlow(2 ** 20);
+          if (${is_noted}) noteBulkBuffer(length);
+          if (i === 0) gc();
+          for (let k = 0; k < 4; k++) await setImmediate(live[i].last = Array.from({ length: 300 }, () => ({})) && 0);
+        }
+        console.log(count);
+      `);
+    const [noted, usual] = [Number(await collections(true)), Number(await collections(false))];
+    expect(noted, `${usual} collections without it`).to.be.below(usual / 2);
   });
 
   it('keeps short-lived objects out of the old generation', async () => {
