@@ -115,10 +115,12 @@ describe('heap configuration', () => {
     ]);
   });
 
-  itSlow('collects the whole heap less often while large buffers are allocated (Node.js 20)', async function () {
-    if (!process.versions.node.startsWith('20.')) return this.skip();
-    const collections = (is_noted: boolean): Promise<unknown> =>
-      resultOf(`
+  itSlow(
+    'collects the whole heap less often while large buffers are allocated (Node.js 20)',
+    async function () {
+      if (!process.versions.node.startsWith('20.')) return this.skip();
+      const collections = (is_noted: boolean): Promise<unknown> =>
+        resultOf(`
         import { constants, PerformanceObserver } from 'node:perf_hooks';
         import { setImmediate } from 'node:timers/promises';
         const { configureHeap, noteBulkBuffer } = await import(${HEAP});
@@ -136,9 +138,10 @@ describe('heap configuration', () => {
         }
         console.log(count);
       `);
-    const [noted, usual] = [Number(await collections(true)), Number(await collections(false))];
-    expect(noted, `${usual} collections without it`).to.be.below(usual / 2);
-  });
+      const [noted, usual] = [Number(await collections(true)), Number(await collections(false))];
+      expect(noted, `${usual} collections without it`).to.be.below(usual / 2);
+    },
+  );
 
   it('keeps short-lived objects out of the old generation', async () => {
     expect(await growthPerObject_bytes('configureHeap()')).to.be.below(10);

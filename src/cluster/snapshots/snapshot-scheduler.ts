@@ -10,7 +10,7 @@ import type { Journal } from '../../journal/journal.js';
 import type { Log } from '../../common/logging.js';
 import type { AttachmentStore } from '../../snapshots/attachment-store.js';
 import { DamagedStateError } from '../../snapshots/snapshot-objects.js';
-import { savedBytes, stateBytes, type Snapshots } from '../../snapshots/snapshots.js';
+import { stateBytes, type Snapshots, type StoredSnapshot } from '../../snapshots/snapshots.js';
 import { nextConfiguration } from '../members/plan.js';
 import { learnerBefore } from './past-learner.js';
 
@@ -33,6 +33,23 @@ const COPY_RETRY_GROWTH = 0.25;
 const FAILURE_RETRY_GROWTH = 2;
 
 const HOLD_MS = 10 * 60_000;
+
+/** Listing an object in a snapshot costs about as much as saving this many bytes. */
+const LISTED_OBJECT_BYTES = 4_096;
+
+/**
+ * The cost of a snapshot that a longer interval would spread. Added data is saved once, whatever the interval,
+ * so it does not count. Otherwise the log of a large import would remain until as much was written again.
+ */
+export function overheadBytes(
+  { app_bytes, objects }: Pick<StoredSnapshot, 'app_bytes' | 'objects'>,
+  previous: Pick<StoredSnapshot, 'objects'> | undefined,
+): number {
+  if (objects === undefined) return app_bytes;
+  const { bytes, new_bytes, count } = objects;
+  const added_bytes = Math.max(0, bytes - (previous?.objects?.bytes ?? bytes));
+  return app_bytes + Math.min(new_bytes, Math.max(new_bytes - added_bytes, count * LISTED_OBJECT_BYTES));
+}
 
 export interface SavingApp {
   /** Whether the application is connected, supports snapshots and can save one now. */
@@ -183,8 +200,9 @@ export class SnapshotScheduler {
   get #growth(): number {
     const { state, journal, attachments, snapshots, log_bytes } = this.#options;
     const { newest } = snapshots;
+    const previous = newest && snapshots.complete.findLast(({ entry }) => entry < newest.entry);
     // This keeps snapshot writes from exceeding log writes.
-    const due_bytes = Math.max(log_bytes, newest === undefined ? 0 : savedBytes(newest));
+    const due_bytes = Math.max(log_bytes, newest === undefined ? 0 : overheadBytes(newest, previous));
     const since = newest?.entry ?? state.learner.first;
     return (journal.bytesSince(since) + (attachments?.bytesSince(since) ?? 0)) / due_bytes;
   }

@@ -6,7 +6,7 @@ import type { Event } from '../../../src/core/types/event.js';
 import { entry, position, type Entry } from '../../../src/core/types/ids.js';
 import type { PendingAction } from '../../../src/core/types/pending-action.js';
 import type { Journal } from '../../../src/journal/journal.js';
-import { SnapshotScheduler } from '../../../src/cluster/snapshots/snapshot-scheduler.js';
+import { overheadBytes, SnapshotScheduler } from '../../../src/cluster/snapshots/snapshot-scheduler.js';
 import { Snapshots } from '../../../src/snapshots/snapshots.js';
 import { MemoryStorage } from '../../journal/memory-storage.js';
 import { DIRECTORY, newDisk } from '../../journal/support.js';
@@ -239,4 +239,18 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
     await fixture.grow(10);
     expect(fixture.saves, 'no follower could take it').to.deep.equal([10]);
   });
+});
+
+describe('the overhead of a snapshot with objects', () => {
+  const GB = 1e9;
+  const before = { objects: { count: 10, bytes: 5 * GB, new_bytes: 0 } };
+  const overhead = (count: number, bytes: number, new_bytes: number): number =>
+    overheadBytes({ app_bytes: 0, objects: { count, bytes, new_bytes } }, before);
+
+  it('has the files that were saved again', () => expect(overhead(10, 6 * GB, 3 * GB)).to.equal(2 * GB));
+
+  it('lacks added files', () => expect(overhead(11, 6 * GB, GB)).to.be.below(1e6));
+
+  it('grows with the number of files, up to the saved bytes', () =>
+    expect([overhead(1e5, 6 * GB, GB), overhead(1e5, 5 * GB, 7)]).to.deep.equal([409_600_000, 7]));
 });
