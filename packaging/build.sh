@@ -150,7 +150,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 for archive in "$@"; do unpack_runtime "$archive"; done
-npm pack --silent --ignore-scripts --pack-destination "$work" >/dev/null
+npm pack --loglevel=error --ignore-scripts --pack-destination "$work" >/dev/null
 mkdir -p "$OUTPUT"
 for arch in x64 arm64; do
   if [ ! -e "$work/$arch" ] && [ -e "packaging/runtime-$arch.txt" ]; then install_runtime "$arch"; fi

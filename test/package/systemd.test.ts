@@ -42,7 +42,7 @@ let built: Promise<string> | undefined;
 
 /** Builds the packages once per run. */
 function buildPackages(): Promise<string> {
-  const script = 'rm -rf "$PACKAGE_DIR" && packaging/build.sh';
+  const script = 'rm -rf "$PACKAGE_DIR" && npm run --silent package';
   return (built ??= succeed(['sh', '-c', script], { PACKAGE_DIR: `${CACHE}/packages` }));
 }
 
@@ -195,6 +195,21 @@ describeSystems('the deployment guide under systemd', () => {
     // The new cluster has the members 4 to 6.
     await deployment.notes.writeDuring(() => first.until(guide('move-program 2').replace('2', '5')));
     expect(await deployment.notes.verify()).to.not.include(later[0]);
+  });
+
+  it('serves a port below 1024 with the documented settings', async () => {
+    const [first] = deployment.systems;
+    const directory = '/etc/systemd/system/paxosd@notes.service.d';
+    const capabilities = ['CapabilityBoundingSet', 'AmbientCapabilities'].map(
+      (name) => `${name}=CAP_NET_BIND_SERVICE`,
+    );
+    await first.run(`mkdir ${directory}; sed -i s/:8090=/:80=/ ${CONFIG}`);
+    await first.write(
+      `${directory}/override.conf`,
+      ['[Service]', 'PrivateUsers=no', ...capabilities].join('\n'),
+    );
+    await first.run('systemctl daemon-reload; systemctl restart paxosd@notes');
+    await first.until('curl --fail 127.0.0.1/api/collections/notes/records', 'note-1-');
   });
 });
 
