@@ -1,4 +1,7 @@
 import { randomBytes, randomInt } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { readdir, rename } from 'node:fs/promises';
+import { join } from 'node:path';
 import { describeError } from '../common/errors.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { mayBegin } from '../core/types/app-version.js';
@@ -17,10 +20,11 @@ import { quorumSize } from '../core/types/quorum.js';
 import type { Predecessor } from '../journal/identity.js';
 import { JournalError } from '../journal/journal-error.js';
 import { disk } from '../journal/storage.js';
+import { flushFiles } from '../keep/store/flush.js';
 import { needsKey, writeKeyMarker } from '../cluster/common/security.js';
 import { writeBackupNote, type BackupNote } from '../server/backup/note.js';
 import { readAttachment } from '../snapshots/attachments.js';
-import { copySnapshotFiles, entryOfName } from '../snapshots/files.js';
+import { copySnapshotFiles, entryOfName, objectsPath } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
 import { NO_PROGRESS, type OnProgress } from './progress.js';
 import { startWarning, type RecoverySource } from './recovery-source.js';
@@ -148,6 +152,7 @@ export async function rebuild(
   try {
     const [oldest] = best.snapshots;
     const snapshots = snapshotsToCopy(best, sources);
+    if (best.is_temporary === true) await moveObjects(best.directory, made);
     for (const [from, name] of snapshots) {
       await made.snapshots.makeDirectory();
       await copySnapshotFiles(disk, from, made.part, name, progress.of('copying the snapshot'));
@@ -173,6 +178,15 @@ export async function rebuild(
     await made.discard();
     throw error;
   }
+}
+
+/** Takes over the verified objects of a download, so that `copySnapshotFiles` finds none missing. */
+async function moveObjects(directory: string, made: NewDirectory): Promise<void> {
+  const [from, to] = [objectsPath(directory), objectsPath(made.part)];
+  if (!existsSync(from)) return;
+  await made.snapshots.makeDirectory();
+  await rename(from, to);
+  await flushFiles(to, await readdir(to), (name) => join(to, name));
 }
 
 /** No source has an intact copy of an attachment. */

@@ -30,6 +30,8 @@ const READ_BATCH = { entries: 1024, bytes: 1024 * 1024 };
 export interface RecoverySource {
   readonly directory: string;
   readonly identity: Identity;
+  /** Set for a download that is deleted afterwards, so that its files may be moved or linked. */
+  readonly is_temporary?: boolean;
   /** The state with which its node would start. */
   readonly state: AgentState;
   /** The valid snapshots from its first entry on, oldest first. */
@@ -43,30 +45,31 @@ export interface RecoverySource {
   close(): Promise<void>;
 }
 
+export interface SourceOptions extends Pick<RecoverySource, 'is_temporary'> {
+  /** Set if the caller verifies the contents of snapshot objects when it uses them. */
+  readonly skips_objects?: boolean;
+}
+
 /** Reads and verifies a directory's snapshots and journal. Rejects if its node is running. */
-export async function readRecoverySource(directory: string, progress = NO_PROGRESS): Promise<RecoverySource> {
+export async function readRecoverySource(
+  directory: string,
+  progress = NO_PROGRESS,
+  { is_temporary = false, skips_objects = false }: SourceOptions = {},
+): Promise<RecoverySource> {
   const identity = await readIdentity(directory);
   // No node uses a backup, and it may be on a read-only file system.
   const lock = identity.is_backup ? undefined : await lockDirectory(directory);
   try {
     const members = membersOf(identity);
-    const { agents, joined, cluster } = identity;
-    const membership = joined && { joined: joined.membership };
-    const state = newAgent({
-      ...DEFAULT_TIMES,
-      ...membership,
-      self: members.self,
-      agents,
-      cluster,
-      has_app: false,
-      first_read_index_request: 0,
-    });
+    const state = initialState(identity);
     const base = await readBase(disk, directory, members);
     const snapshots: string[] = [];
     const faults: string[] = [];
     const verified = new Set<string>();
     for (const name of await namesOfSnapshots(disk, directory, base.first)) {
-      const contents = await verifySnapshot(directory, name, verified, progress.of('checking the snapshot'));
+      const contents = await (skips_objects
+        ? readSnapshot(disk, directory, name)
+        : verifySnapshot(directory, name, verified, progress.of('checking the snapshot')));
       if (typeof contents === 'string') {
         faults.push(`${name}: ${contents}`);
         continue;
@@ -97,6 +100,7 @@ export async function readRecoverySource(directory: string, progress = NO_PROGRE
     return {
       directory,
       identity,
+      is_temporary,
       state,
       snapshots,
       attachments,
@@ -111,6 +115,19 @@ export async function readRecoverySource(directory: string, progress = NO_PROGRE
     await lock?.release();
     throw error;
   }
+}
+
+function initialState(identity: Identity): AgentState {
+  const { agents, joined, cluster } = identity;
+  return newAgent({
+    ...DEFAULT_TIMES,
+    ...(joined && { joined: joined.membership }),
+    self: membersOf(identity).self,
+    agents,
+    cluster,
+    has_app: false,
+    first_read_index_request: 0,
+  });
 }
 
 /** Returns a warning if the application could not start on a node that is rebuilt from this source alone. */

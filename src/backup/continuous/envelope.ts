@@ -2,7 +2,7 @@
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync, randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { gunzip, gzip } from 'node:zlib';
+import { constants, gunzip, gzip } from 'node:zlib';
 import { isCompressible } from '../../common/compressible.js';
 import { describeError } from '../../common/errors.js';
 import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
@@ -16,6 +16,7 @@ const TAG_BYTES = 16;
 /** Each derived key encrypts one object, so the nonce can be constant. */
 const NONCE = Buffer.alloc(12);
 const MIN_KEY_LENGTH = 32;
+const CHUNK_BYTES = 256 * 1024;
 
 export interface BackupKey {
   readonly secret: Buffer;
@@ -63,7 +64,10 @@ function objectKey({ secret }: BackupKey, salt: Buffer): Buffer {
 /** The name is authenticated, so that encrypted objects cannot be swapped. */
 export async function seal(name: string, contents: Buffer, key: BackupKey | undefined): Promise<Buffer> {
   const level = isCompressible(contents) ? 1 : 0;
-  const compressed = await promisify(gzip)(contents, { level, chunkSize: 256 * 1024 });
+  const compressed = await promisify(gzip)(contents, {
+    level,
+    chunkSize: level === 0 ? contents.length + CHUNK_BYTES : CHUNK_BYTES,
+  });
   if (key === undefined) return compressed;
   const salt = randomBytes(SALT_BYTES);
   const cipher = createCipheriv('aes-256-gcm', objectKey(key, salt), NONCE).setAAD(Buffer.from(name));
@@ -80,10 +84,16 @@ export async function unseal(name: string, stored: Buffer, key: BackupKey | unde
     throw new WrongKey(name, 'is not encrypted. Omit --backup-key, or use a new URL for an encrypted backup');
   try {
     const compressed = key === undefined ? stored : decrypt(name, stored, key);
-    return await promisify(gunzip)(compressed, { chunkSize: 256 * 1024 });
+    return await promisify(gunzip)(compressed, { chunkSize: outputBytes(compressed) });
   } catch (error) {
     throw new DamagedObject(name, `is damaged (${describeError(error)})`);
   }
+}
+
+/** One output buffer saves a copy. The size in the gzip trailer is unverified, so it is bounded. */
+function outputBytes(compressed: Buffer): number {
+  const size = compressed.length < 4 ? 0 : compressed.readUInt32LE(compressed.length - 4);
+  return Math.min(size, 4 * compressed.length) + constants.Z_DEFAULT_CHUNK;
 }
 
 function decrypt(name: string, stored: Buffer, key: BackupKey): Buffer {

@@ -66,7 +66,7 @@ export function withProgress<T>(work: (progress: ProgressWatch) => Promise<T>): 
 /** Calls `use` with a local copy of the backup. Temporary files are created in `parent`, and removed. */
 export async function withBackup<T>(
   text: string,
-  flags: SourceFlags,
+  flags: SourceFlags & { readonly is_extraction?: true },
   parent: string,
   report: (line: string) => void,
   use: (backup: OpenBackup) => Promise<T>,
@@ -86,7 +86,9 @@ export async function withBackup<T>(
     const directory = archive === undefined ? text : join(scratch, 'backup');
     const point =
       archive && (await fetchInto(archive, directory, { at_ms, name: flags.timeline }, { report, progress }));
-    const source = await readRecoverySource(directory, progress);
+    // Extraction verifies each file. Only a one-off backup can have a second snapshot to replace a damaged one.
+    const options = { is_temporary: !is_one_off, skips_objects: !is_one_off && flags.is_extraction === true };
+    const source = await readRecoverySource(directory, progress, options);
     progress.end();
     try {
       if (source.identity.is_backup !== true)

@@ -169,7 +169,7 @@ async function restoreFiles(backup: string, flags: RestoreFlags): Promise<void> 
   if (directory === undefined) requireAbsent(database);
   else await requireEmptyTarget(directory);
   const parent = directory === undefined ? dirname(database[0] ?? '') : scratchParent(directory);
-  await withBackup(backup, flags, parent, report, async (opened) => {
+  await withBackup(backup, { ...flags, is_extraction: true }, parent, report, async (opened) => {
     const replayed = await replayProgram(opened);
     await (directory === undefined
       ? extractDatabases(replayed, database)

@@ -24,7 +24,7 @@ interface Replayed {
 }
 
 export async function replayProgram(backup: OpenBackup): Promise<Replayed> {
-  const { source, point, scratch, progress } = backup;
+  const { source, scratch, progress } = backup;
   if (!hasProgram(backup))
     throw new CommandFailure(
       'cannot extract files: this is not the backup of a --keep cluster. Restore it with --data-dir',
@@ -33,7 +33,7 @@ export async function replayProgram(backup: OpenBackup): Promise<Replayed> {
   progress.end();
   const options = {
     is_store_temporary: true,
-    is_snapshot_temporary: point !== undefined,
+    is_snapshot_temporary: source.is_temporary === true,
     onProgress: progress.of('writing the files'),
   };
   return { replica, scratch, options };
