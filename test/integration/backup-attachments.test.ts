@@ -81,6 +81,7 @@ describe('integration: backups of a directory with large files', function () {
       [store, key] = [join(all.directory, 'store'), join(all.directory, 'key')];
       fs.writeFileSync(key, 'a-made-up-key-for-the-backup-tests');
       const [machine] = await FilesMachine.on(all);
+      fs.mkdirSync(machine.path);
       await machine.start('--backup-to', store, '--backup-key', key, '--backup-sync');
       await uploadAttached(machine, earlier);
       at = await separator();
@@ -164,7 +165,9 @@ describe('integration: backups of a directory with large files', function () {
     itSlow('takes a damaged attachment from another member, in a backup and in a recovery', async () => {
       const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
       const [machines, store] = [await FilesMachine.on(all), join(all.directory, 'store')];
-      await startAll(machines, '--backup-to', store, '--backup-every', '100ms');
+      for (const { path } of machines) fs.mkdirSync(path);
+      // With --backup-sync, verification does not run at a low priority.
+      await startAll(machines, '--backup-to', store, '--backup-every', '100ms', '--backup-sync');
       const [primary, one, other] = await byRole(machines);
       const uploads: Uploads = {};
       await uploadAttached(primary, uploads);

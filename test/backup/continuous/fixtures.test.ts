@@ -24,6 +24,7 @@ describe('continuous backups of each release (make-fixture.ts)', () => {
       const expected = JSON.parse(await readFile(join(directory, 'expected.json'), 'utf8')) as {
         at: string;
         notes: string[];
+        large?: { text: string; count: number };
       };
       const is_directory = name.includes('directory');
       const target = join(directory, 'restored');
@@ -39,6 +40,10 @@ describe('continuous backups of each release (make-fixture.ts)', () => {
       ];
       await succeed(...words);
       expect(await notesIn(is_directory ? join(target, 'data.db') : target)).to.deep.equal(expected.notes);
+      if (expected.large !== undefined)
+        expect(await readFile(join(target, 'large'), 'utf8')).to.equal(
+          expected.large.text.repeat(expected.large.count),
+        );
       expect((await runToEnd(paxosd(...words))).stderr).to.include(
         `${target} ${is_directory ? 'is not empty' : 'exists'}`,
       );

@@ -25,6 +25,10 @@ try {
   await node.process.end('SIGTERM');
   await writeFile(join(cluster.directory, 'key'), 'a-made-up-key-for-the-backup-fixtures\n');
   await node.start(...flags, '--backup-to', 'store', '--backup-key', 'key');
+  // Large enough for an attachment, and small after compression.
+  const large = kind === 'directory' ? { text: 'a line of a large file\n', count: 20_000 } : undefined;
+  await caughtUp(node);
+  if (large) await writeFile(join(cluster.directory, 'notes', 'large'), large.text.repeat(large.count));
   await eventually('a write', () => post(url, 'before'));
   await caughtUp(node);
   const at = await separator();
@@ -32,7 +36,7 @@ try {
   await node.process.end('SIGTERM');
   await writeFile(
     join(cluster.directory, 'expected.json'),
-    JSON.stringify({ at, notes: [...earlier, 'before'] }),
+    JSON.stringify({ at, notes: [...earlier, 'before'], large }),
   );
   await mkdir(join(archive, '..'), { recursive: true });
   await runToEnd(['tar', '-czf', archive, '--owner=0', '--group=0', 'store', 'key', 'expected.json'], {
