@@ -76,8 +76,8 @@ export async function runSeed(
   const options = { wrong_clock_rate: random.pick([0, 0, 0.2, 0.5]) };
   const fault_rate = random.pick([0, 0.2, 0.5, 0.5]);
   const enabled = STEPS.filter(({ name }) => {
-    const is_drawn = random.chance(0.7);
     if (name === 'raise-format' && subject.release !== undefined) return false;
+    const is_drawn = random.chance(0.7);
     return name === 'write' || (names?.includes(name) ?? (is_drawn || name === FALLBACK.name));
   });
   try {
