@@ -132,7 +132,7 @@ export class ControlClient {
   readonly #pending = new Map<number, { resolve: (result: never) => void; reject: (error: Error) => void }>();
   #socket: Socket | undefined;
   #id = 0;
-  /** Set by a `changed` notice. */
+  /** Set by a `changed` notice, and by a `status` request, which marks the files that change without events. */
   has_changes = false;
   onChanged: () => void = () => undefined;
   onBusy: (has_backlog: boolean) => void = () => undefined;
@@ -147,6 +147,7 @@ export class ControlClient {
       this.#socket ??= this.#connect();
       this.#pending.set(++this.#id, { resolve, reject });
       send(this.#socket, { id: this.#id, method, request });
+      if (method === 'status') this.has_changes = true;
     });
   }
 
