@@ -87,6 +87,22 @@ describe('keep: the warning about unreplicated data', () => {
     expect(lines).to.eql([]);
   });
 
+  it('omits a file to which a shell has redirected the output of any process', async () => {
+    write('node.out');
+    const output = openSync(file('node.out'), 'a');
+    const other = spawn('cat', { stdio: ['pipe', output, 'ignore'] });
+    closeSync(output);
+    try {
+      await once(other, 'spawn');
+      unreplicated.started(false);
+      for (const name of ['node.out', 'upload']) write(name);
+      await unreplicated.poll(Date.now());
+      expect(lines).to.eql(['notes/upload is not replicated: after a failover it is missing or outdated']);
+    } finally {
+      other.kill();
+    }
+  });
+
   for (const cwd of ['project', 'elsewhere']) {
     it(`covers files outside the directory of --keep DIR, with the working directory ${cwd}`, async () => {
       for (const name of ['project/files', 'project/media', 'elsewhere'])

@@ -2,7 +2,7 @@ import { statSync, type Stats } from 'node:fs';
 import { lstat, readdir, readlink } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { linkTarget } from '../../process/processes.js';
+import { allProcesses, linkTarget } from '../../process/processes.js';
 import { isDatabase } from '../files/ignore.js';
 import { isWithin, toBytePath } from '../files/paths.js';
 import { tryResolveLinks } from '../sqlite/paths.js';
@@ -37,6 +37,12 @@ export async function filesOpenForWriting(pids: readonly number[], kind: FileKin
     }
   }
   return files;
+}
+
+/** Whether a file is the standard output or standard error of any process, as after `paxosd start > FILE`. */
+export function isRedirectedOutput(path: string): boolean {
+  const file = tryResolveLinks(path);
+  return allProcesses().some((pid) => [1, 2].some((fd) => linkTarget(`/proc/${pid}/fd/${fd}`) === file));
 }
 
 async function writtenFile(descriptor: string, kind: FileKind): Promise<string | undefined> {

@@ -7,6 +7,7 @@ import { isWithin } from '../files/paths.js';
 import { tryResolveLinks } from '../sqlite/paths.js';
 import {
   filesOpenForWriting,
+  isRedirectedOutput,
   isTransient,
   lastWriteOf,
   projectDirectory,
@@ -77,6 +78,8 @@ export class UnreplicatedFiles {
   #own: readonly string[] = [];
   /** The current warnings, by subject. */
   readonly #warnings = new Map<string, string>();
+  /** The files that were found to be redirected output, which a shell has opened and not the program. */
+  readonly #outputs = new Set<string>();
   #started_ms = 0;
   #timer: NodeJS.Timeout | undefined;
   #next_scan_ms = 0;
@@ -157,11 +160,13 @@ export class UnreplicatedFiles {
     for (const file of await filesOpenForWriting(pids, this.#directory === undefined ? 'databases' : 'all')) {
       if (this.#isOwn(file) || roots.some((root) => isWithin(file, root))) continue;
       if (lastWriteOf(file) > this.#started_ms && this.#warnings.size < MAX_WARNINGS)
-        this.#warnFile(file, file);
+        this.#warnFile(file, file, file);
     }
   }
 
-  #warnFile(subject: string, name: string): void {
+  #warnFile(subject: string, path: string, name: string): void {
+    if (this.#warnings.has(subject) || this.#outputs.has(path)) return;
+    if (isRedirectedOutput(path)) return void this.#outputs.add(path);
     const remedy = this.#directory ? `. Move it into ${this.#directory}, or add it to --keep-ignore` : '';
     this.#warn(subject, `${name} is not replicated: after a failover it is missing or outdated${remedy}`);
   }
@@ -231,7 +236,7 @@ export class UnreplicatedFiles {
         }
         if (entry.isDirectory()) directories.push(path);
         else if (((await lstat(path).catch(() => undefined))?.mtimeMs ?? 0) > this.#started_ms)
-          this.#warnFile(subject, join(named, relative(root, path)));
+          this.#warnFile(subject, path, join(named, relative(root, path)));
       }
     }
   }
