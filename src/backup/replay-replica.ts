@@ -7,8 +7,9 @@ import { entry as entryOf, NO_CLIENT } from '../core/types/ids.js';
 import { textOf } from '../core/types/value.js';
 import { linesOf } from '../keep/common/lines.js';
 import { SLICE_MS } from '../keep/common/work.js';
-import { Replica, REPLICA_FILES } from '../keep/replica/replica.js';
 import { attachmentsPath } from '../snapshots/attachments.js';
+import { REJECTED_FILE } from '../keep/legacy/changeset-replica.js';
+import { Replica } from '../keep/replica/replica.js';
 import type { OnProgress } from './progress.js';
 import type { RecoverySource } from './recovery-source.js';
 import { stateIn } from './rehearsal.js';
@@ -26,7 +27,7 @@ export async function replayReplica(
   await mkdir(directory, { recursive: true, mode: 0o700 });
   // A replica reads the attachments of the data directory that contains it.
   await symlink(resolve(attachmentsPath(backup.directory)), attachmentsPath(directory));
-  const countRejected = (): number => [...linesOf(resolve(replica_dir, REPLICA_FILES.ineligible))].length;
+  const countRejected = (): number => [...linesOf(resolve(replica_dir, REJECTED_FILE))].length;
   // A replica throws at a changeset that fails its check, and its successor skips it, as on a node.
   for (;;) {
     const [replica, rejected] = [new Replica(replica_dir), countRejected()];

@@ -1,18 +1,20 @@
 import { dirname } from 'node:path';
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
+import { ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
 import type { ProgramReport, ReplicationReport } from '../cluster/members/program-status.js';
 import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
-import type { Epochs } from './common/log-entries.js';
+import { hasDirectory, type Epochs } from './common/log-entries.js';
 import { Eligibility } from './eligibility.js';
-import { hasOtherFiles, type ProgramState } from './primary/state-machine.js';
+import type { Candidates } from './primary/candidates.js';
+import { databasesIn, hasOtherFiles, type ProgramState } from './primary/state-machine.js';
 import { DatabaseNames } from './program/database-names.js';
 import { InitialDatabases } from './program/initial-database.js';
+import { KeptDatabases } from './program/kept-databases.js';
 import { KeptDirectory, unlessUnavailable, type KeptDirectoryOptions } from './program/kept-directory.js';
-import type { Marker } from './program/marker.js';
+import type { EpochState, Marker } from './program/marker.js';
 import type { Program } from './program/supervisor.js';
 import { VolumeMonitor, type Volume } from './program/volume-monitor.js';
-import { WorkingFiles } from './program/working-files.js';
 import { ControlClient } from './replica/control.js';
 import { tryResolveLinks } from './sqlite/paths.js';
 
@@ -47,7 +49,7 @@ export interface ProgramDataOptions extends DataSettings {
  */
 export class ProgramData {
   readonly #options: ProgramDataOptions;
-  readonly files: WorkingFiles;
+  readonly #databases: KeptDatabases;
   readonly names: DatabaseNames;
   readonly control: ControlClient;
   readonly #directory: KeptDirectory | undefined;
@@ -55,6 +57,10 @@ export class ProgramData {
   readonly #volumes: VolumeMonitor;
   readonly #initial = new InitialDatabases();
   #directory_poll: Promise<void> | undefined;
+  /** Whether the epoch in which this node was last promoted replicates the directory. */
+  #is_directory = false;
+  /** Whether the markers and placeholders of the databases were removed, because a directory has replaced them. */
+  #is_cleared = false;
 
   constructor(options: ProgramDataOptions) {
     const { replica_dir, files: paths, names, directory, is_shared, ports, program, peers, log } = options;
@@ -79,15 +85,18 @@ export class ProgramData {
         isOwn,
         log,
       });
-    this.files = new WorkingFiles({
-      paths,
+    this.#databases = new KeptDatabases({
+      databases: paths,
+      is_shared,
       replica_dir,
-      log,
+      control,
+      cluster,
       isOwn,
-      isActive: () => this.#directory?.is_exclusive !== true,
-      isStalled: () => this.#volumes.is_stalled,
+      isAlone: () => peers()?.voters === 1,
+      epoch: () => this.#epochs.epoch,
+      log,
     });
-    this.#eligibility = new Eligibility({ replica_dir, ports, files: this.files, program, log });
+    this.#eligibility = new Eligibility({ ports, databases: () => this.#active_databases, program, log });
     this.#volumes = new VolumeMonitor({ volumes: () => this.#listVolumes(), log });
   }
 
@@ -105,6 +114,17 @@ export class ProgramData {
     return this.#options.state().epochs;
   }
 
+  /** Undefined if the databases are replicated as part of a directory, or there are none. */
+  get #active_databases(): KeptDatabases | undefined {
+    const is_copying = this.#is_directory && this.#options.state().primary !== undefined;
+    return is_copying || this.#directory?.is_exclusive === true ? undefined : this.#databases;
+  }
+
+  /** The resolved paths of the databases, while only they are replicated. */
+  get database_paths(): string[] {
+    return this.#active_databases?.paths ?? [];
+  }
+
   /** Returns why the node must not start, or undefined. */
   async check(): Promise<string | undefined> {
     const { is_renamed, program, run } = this.#options;
@@ -113,51 +133,71 @@ export class ProgramData {
     return (
       (directory?.is_certain === true ? directory.check() : this.names.fault) ??
       (directory?.mayProvide(run) === true ? undefined : await program.fault()) ??
-      (await this.files.fault())
+      (await this.#active_databases?.check())
     );
   }
 
+  /** Decides what the epoch in which this node has been promoted replicates. Returns true for the directory. */
+  beginEpoch(candidates: Pick<Candidates, 'is_source'>): boolean {
+    const directory = this.#directory;
+    return (this.#is_directory = directory !== undefined && (directory.is_exclusive || candidates.is_source));
+  }
+
   /** The owner of the start lock in the current epoch. */
-  get lockable(): KeptDirectory | WorkingFiles {
-    return (this.#epochs.is_directory && this.#directory) || this.files;
+  get lockable(): KeptDirectory | KeptDatabases {
+    return (this.#is_directory && this.#directory) || this.#databases;
+  }
+
+  /** Whether the current epoch adds the directory to databases that the log has. */
+  get #is_migration(): boolean {
+    return this.#is_directory && this.#epochs.has_files && !hasDirectory(this.#epochs);
   }
 
   /** Gives the program's files the replica's state. Returns false if the replica is not in the epoch now. */
-  async checkOut(epoch: number, is_first: boolean, modes: readonly number[] | undefined): Promise<boolean> {
-    const { is_directory, has_tree } = this.#epochs;
-    if (is_directory ? this.#directory === undefined : this.#directory?.is_exclusive === true)
-      throw new Error(
-        this.settings_fault ?? 'cannot replicate a directory until all members are configured for it',
-      );
-    if (is_first || has_tree) await this.files.adopt();
-    else if (
-      !(await unlessUnavailable(this.control.request('verify', {}), false)) ||
-      !(await this.files.replace(epoch, modes))
-    )
-      return false;
-    if (is_directory && (await this.#directory?.promote(epoch)) !== true) return false;
+  async checkOut(epoch: number, candidates: Pick<Candidates, 'modes' | 'filter_conflict'>): Promise<boolean> {
+    const { has_files, has_tree } = this.#epochs;
+    const fault =
+      this.settings_fault ?? (this.#is_directory || has_tree ? undefined : candidates.filter_conflict);
+    if (fault !== undefined) throw new Error(fault);
+    const needs_fence = (this.#options.peers()?.format ?? 0) < ATTACHMENTS_FORMAT;
+    const filter = { needs_fence, modes: candidates.modes };
+    if (!has_files || hasDirectory(this.#epochs)) this.#databases.removePlaceholders();
+    if (this.#is_migration && !(await this.#databases.checkOut('restore', epoch, filter))) return false;
+    const promotion = this.#is_directory
+      ? this.#directory?.promote(epoch)
+      : this.#databases.checkOut('promote', epoch, filter);
+    if ((await promotion) !== true) return false;
     this.#eligibility.reset();
     return true;
   }
 
+  /** Records the state of the epoch next to the databases, for `paxosd copy`. */
+  record(state: EpochState): void {
+    if (!this.#is_directory && !this.#volumes.is_stalled) this.#databases.record(state);
+  }
+
   /** A migration to a directory that has not completed is not repeated, because it interrupts the service. */
   abandonMigration(): boolean {
-    const { is_directory, has_files, has_tree } = this.#epochs;
-    return is_directory === true && has_files && !has_tree && this.#directory?.abandonMigration() === true;
+    return this.#is_migration && this.#directory?.abandonMigration() === true;
   }
 
-  /** Ends the use of the directory, once the program has exited. */
+  /** Ends the use of the files, once the program has exited. */
   async release(): Promise<void> {
-    await this.#directory?.release();
+    await unlessUnavailable(this.control.request('release', {}), true);
   }
 
-  /** As `release`, on a primary whose node keeps running. */
-  async endEpoch(): Promise<void> {
-    await this.#directory?.endEpoch(this.#volumes.is_stalled);
+  /** As `release`, on the primary. `stopped`: the node shuts down, and no other has taken over. */
+  async endEpoch(state: 'stopped' | 'superseded'): Promise<void> {
+    const { is_stalled } = this.#volumes;
+    if (this.#is_directory) return this.#directory?.endEpoch(is_stalled);
+    if (!is_stalled && state === 'stopped') return this.#databases.shutDown();
+    if (!is_stalled) this.#databases.endEpoch();
+    await this.release();
   }
 
   close(): void {
     this.#initial.stop();
+    this.#databases.close();
     this.control.close();
   }
 
@@ -170,7 +210,7 @@ export class ProgramData {
   pollMembers(): void {
     const { state, peers } = this.#options;
     if (peers()?.primary?.names === this.names.digests) this.names.confirm();
-    if (!this.#epochs.has_files) this.#initial.poll(this.files.paths, state().primary === undefined);
+    if (!this.#epochs.has_files) this.#initial.poll(this.database_paths, state().primary === undefined);
   }
 
   get #is_idle(): boolean {
@@ -206,8 +246,16 @@ export class ProgramData {
     const isFollowing = (): boolean =>
       this.#is_replica && this.#is_idle && !isStopping() && peers()?.replica_problem === undefined;
     const poll = async (): Promise<void> => {
-      if (isFollowing() && this.#epochs.has_tree) await this.files.adopt();
-      await this.#directory?.poll(isFollowing(), () => (state().primary === undefined ? [] : program.pids()));
+      const pids = (): number[] => (state().primary === undefined ? [] : program.pids());
+      if (hasDirectory(this.#epochs) && this.#directory !== undefined && !this.#is_cleared) {
+        this.#databases.removePlaceholders();
+        this.#databases.removeMarkers();
+        this.#is_cleared = true;
+      }
+      await this.#directory?.poll(isFollowing(), pids, this.#active_databases === undefined);
+      const has_databases = this.#epochs.databases !== undefined && this.settings_fault === undefined;
+      if (!this.#volumes.is_stalled)
+        await this.#active_databases?.poll(isFollowing() && has_databases, pids());
     };
     return (this.#directory_poll ??= poll()
       .catch((error: unknown) => log('debug', 'keep-failed', describeError(error)))
@@ -218,14 +266,14 @@ export class ProgramData {
   get settings_fault(): string | undefined {
     const state = this.#options.state();
     const { files, epochs } = state;
-    if (epochs.has_tree)
+    if (hasDirectory(epochs))
       return this.#directory === undefined
         ? 'the cluster replicates a directory, but --keep names only files. Add --keep DIR'
         : undefined;
     if (epochs.has_files && this.#directory?.is_exclusive === true)
       return `the cluster replicates SQLite databases, but --keep names only the directory ${this.#directory.path}. Name the databases too, as on the other nodes`;
     if (hasOtherFiles(state))
-      return `the cluster replicates ${epochs.files} databases, but --keep names ${files}. Use the same --keep flags on all nodes; only a new cluster can change their number`;
+      return `the cluster replicates ${databasesIn(epochs)} databases, but --keep names ${files}. Use the same --keep flags on all nodes; only a new cluster can change their number`;
     const other = this.#options.peers()?.members.find(({ names }) => this.names.conflictsWith(names));
     return (
       other &&
@@ -248,15 +296,21 @@ export class ProgramData {
   get checkout_wait(): string | undefined {
     const { primary, epochs } = this.#options.state();
     if (primary !== undefined || this.#options.peers()?.primary === undefined) return undefined;
-    if (epochs.has_tree) return this.#directory?.checkout_wait;
+    if (epochs.has_tree)
+      return (hasDirectory(epochs) ? this.#directory : this.#active_databases)?.checkout_wait;
     // The primary serves, so the log has data that this replica has not applied yet.
-    const is_behind = this.#directory !== undefined && (!epochs.has_files || epochs.is_directory === true);
+    const is_behind = epochs.is_directory === true || (this.#directory !== undefined && !epochs.has_files);
     return is_behind ? 'its replica is catching up' : undefined;
   }
 
   /** Why the program might not work here, given `other` reasons that do not concern its data. */
   warning(other: string | undefined): string | undefined {
-    return this.#eligibility.conflict ?? other ?? this.#directory?.warning;
+    return (
+      this.#eligibility.conflict ??
+      other ??
+      this.#directory?.warning ??
+      (this.#epochs.databases === undefined ? undefined : this.checkout_wait)
+    );
   }
 
   /** Whether it is still unknown which initial databases this replica has. */
@@ -269,10 +323,13 @@ export class ProgramData {
   /** The fields of this node's report to the other members. */
   get report(): Pick<ReplicationReport, 'file' | 'names' | 'directory'> {
     const file = this.#epochs.has_files ? ','.repeat(this.#options.state().files - 1) : this.#initial.digests;
-    return { file, names: this.names.digests, directory: this.#directory?.report };
+    const directory = this.#directory?.report;
+    const is_copying =
+      directory !== undefined && this.#is_migration && this.#options.state().primary !== undefined;
+    return { file, names: this.names.digests, directory: is_copying ? 'copying' : directory };
   }
 
-  /** The fields of the node's status. `bytes` is absent for databases. */
+  /** The fields of the node's status. `bytes` is absent until the log has a directory. */
   get status(): Pick<ProgramReport, 'file' | 'set_aside' | 'directory' | 'volume_problem'> & {
     readonly bytes?: number;
   } {
@@ -280,12 +337,14 @@ export class ProgramData {
     const file = kept?.is_exclusive === true ? kept.path : this.#options.names.join(', ');
     const status = kept?.status;
     const volume_problem = this.#volumes.problem;
-    if (status === undefined) return { file, volume_problem, set_aside: this.files.set_aside };
+    const stored = this.#epochs.databases !== undefined && { bytes: this.#databases.bytes };
+    if (status === undefined)
+      return { file, volume_problem, set_aside: this.#active_databases?.set_aside, ...stored };
     const { bytes, ...directory } = status;
     return { file, volume_problem, bytes, directory };
   }
 
   get copy(): ProgramReport['copy'] {
-    return this.#directory?.copy;
+    return (this.#active_databases ?? this.#directory)?.copy;
   }
 }

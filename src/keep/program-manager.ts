@@ -1,4 +1,4 @@
-import type { FSWatcher } from 'node:fs';
+import { closeSync, type FSWatcher } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../common/errors.js';
@@ -8,6 +8,7 @@ import { OptionError } from '../cluster/common/options.js';
 import { afterTimeout } from '../cluster/common/platform.js';
 import type { ProgramCondition, ProgramReport } from '../cluster/members/program-status.js';
 import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
+import { formatChunk, hasDirectory } from './common/log-entries.js';
 import { Poller } from './common/poller.js';
 import { admission } from './exec/admission.js';
 import { ExecServer } from './exec/server.js';
@@ -37,11 +38,9 @@ import { OutputGate } from './proxy/output-gate.js';
 import { ProgramProxy, type ProxySettings } from './proxy/proxy.js';
 import type { Upstream } from './proxy/router.js';
 import { readReplicaState, watchReplicaState } from './replica/replica.js';
-import { sizeOf } from './replica/snapshot.js';
+import { sizeOf } from './sqlite/paths.js';
 import { Stats } from './stats.js';
 import { StrayDatabases } from './program/stray-database.js';
-import { formatChunk } from './common/log-entries.js';
-import { DirectoryCapture } from './primary/directory-capture.js';
 import { ProgramData, type DataSettings } from './program-data.js';
 import { atEveryTick, atNextTick } from '../common/ticks.js';
 
@@ -60,6 +59,9 @@ const WAIT_MS = 10;
 
 /** The time that a switchover may take, beyond the stop timeout, to replicate the last commits. */
 const LEAVE_MS = 6_000;
+
+/** The time that the leader may take to raise the format of the log. A leader of 0.4.0 must first be replaced. */
+const CONVERT_MS = 10_000;
 
 /** A program that exits this soon after its start may be unable to open a database in WAL mode. */
 const EARLY_EXIT_MS = 30_000;
@@ -122,6 +124,8 @@ export class ProgramManager {
   #events: ProgramEvent[] = [];
   /** The current epoch, or the last one until its program has exited. */
   #epoch: PrimaryEpoch | undefined;
+  /** Resolves when the last epoch has released its files. */
+  #closed: Promise<void> = Promise.resolve();
   /** Counts `prepare` effects and ended epochs. A preparation stops when this changes. */
   #generation = 0;
   /** Serializes all work on the program's files. */
@@ -167,7 +171,7 @@ export class ProgramManager {
     }));
     data.control.onChanged = () => this.#dispatch({ type: 'changed' });
     data.control.onBusy = (has_backlog) => {
-      if (has_backlog) this.#epoch?.directory?.throttle();
+      if (has_backlog) this.#epoch?.capture.throttle();
       this.#dispatch({ type: 'timer', timer: 'poll' });
     };
     this.#exec = new ExecServer({
@@ -182,7 +186,7 @@ export class ProgramManager {
       problem: () =>
         this.#state.primary?.is_frozen === true
           ? 'paused, because this node cannot reach a majority'
-          : this.#epoch?.source.problem,
+          : this.#epoch?.capture.problem,
       // Output of 0 bytes is the end of a connection, which needs no epoch check of its own.
       gate: (release) => {
         this.#dispatch({ type: 'input', has_bytes: false });
@@ -190,7 +194,7 @@ export class ProgramManager {
       },
     });
     this.#strays = new StrayDatabases({
-      paths: () => data.files.paths,
+      paths: () => data.database_paths,
       files: options.files,
       ignored: options.ignored,
       run,
@@ -207,7 +211,7 @@ export class ProgramManager {
       listenerOf: (front) => this.#epoch?.health?.listenerOf(front),
       onInput: (has_bytes) => this.#dispatch({ type: 'input', has_bytes }),
       onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
-      pacedBytes: () => this.#epoch?.directory?.paced_bytes,
+      pacedBytes: () => this.#epoch?.capture.paced_bytes,
       peers: () => this.#peers,
     });
   }
@@ -270,7 +274,10 @@ export class ProgramManager {
     const until_ms = performance.now() + LEAVE_MS;
     while (this.#program.pid !== undefined && performance.now() < until_ms) await pause(WAIT_MS);
     this.#closeEpoch();
-    await Promise.race([this.#data.release(), pause(LEAVE_MS, undefined, { ref: false })]);
+    await Promise.race([
+      this.#closed.then(() => this.#data.release()),
+      pause(LEAVE_MS, undefined, { ref: false }),
+    ]);
     this.#data.close();
     this.#proxy.close();
     this.#exec.close();
@@ -340,7 +347,7 @@ export class ProgramManager {
         this.#poller.wake();
         return void this.#send(effect);
       case 'confirmed':
-        this.#epoch?.confirm();
+        this.#epoch?.capture.confirm();
         return this.#unreplicated.committed();
       case 'release':
         return this.#gate.release(effect.upto);
@@ -374,20 +381,19 @@ export class ProgramManager {
 
   async #prepare(generation: number, number: number, is_first: boolean): Promise<void> {
     const isWanted = (): boolean => !this.#is_stopping && generation === this.#generation;
-    const peers = this.#peers;
-    if (peers === undefined || !isWanted()) return;
+    const [peers, candidates] = [this.#peers, this.#candidates];
+    if (peers === undefined || candidates === undefined || !isWanted()) return;
     this.#closeEpoch();
     try {
-      const is_directory = this.#state.epochs.is_directory === true;
+      if (!this.#state.epochs.is_directory) await this.#convert(peers, isWanted);
+      if (!isWanted()) return;
+      const is_directory = this.#data.beginEpoch(candidates);
       // The first copy of a directory is made while the user's own process may still be serving from it.
       if (!(await this.#lock.becomesFree(isWanted, is_directory && is_first ? [] : undefined))) return;
-      while (isWanted() && !(await this.#data.checkOut(number, is_first, this.#candidates?.modes)))
-        await pause(WAIT_MS);
+      while (isWanted() && !(await this.#data.checkOut(number, candidates))) await pause(WAIT_MS);
       if (!isWanted()) return;
-      const epoch = (this.#epoch = this.#newEpoch(number, peers, is_directory));
-      if (!is_first) await epoch.capture.follow();
-      if (!isWanted()) return;
-      epoch.prepared();
+      this.#epoch = this.#newEpoch(number, peers, is_directory);
+      this.#data.record('running');
       this.#dispatch({ type: 'prepared', epoch: number });
     } catch (error) {
       this.#options.log('error', 'keep-failed', describeError(error));
@@ -396,8 +402,19 @@ export class ProgramManager {
     }
   }
 
+  /** Replaces an epoch for changesets, once the log excludes releases without directories. Resolves when it has ended. */
+  async #convert(peers: ReplicationPeers, isWanted: () => boolean): Promise<void> {
+    const end_ms = performance.now() + CONVERT_MS;
+    while (isWanted()) {
+      const unsupported = peers.raiseFormat();
+      if (unsupported === undefined) this.#dispatch({ type: 'convert' });
+      else if (performance.now() > end_ms) throw new Error(`cannot start the program: ${unsupported}`);
+      await pause(WAIT_MS);
+    }
+  }
+
   #newEpoch(number: number, peers: ReplicationPeers, is_directory: boolean): PrimaryEpoch {
-    const { replica_dir, files: paths, run, is_shared, log } = this.#options;
+    const { replica_dir, run, log } = this.#options;
     const isCurrent = (): boolean => this.#state.primary?.epoch === number;
     const onLost = (): void => {
       if (!isCurrent()) return;
@@ -406,7 +423,7 @@ export class ProgramManager {
     };
     const whyHeld = async (): Promise<string | undefined> => {
       const user =
-        this.#state.epochs.has_files || this.#state.primary?.stage !== 'confirming'
+        !is_directory || this.#state.epochs.has_files || this.#state.primary?.stage !== 'confirming'
           ? undefined
           : await this.#lock.portUser();
       return (
@@ -416,13 +433,14 @@ export class ProgramManager {
     };
     const hasOutput = (): boolean => !this.#gate.is_empty || isLeaving(this.#state);
     const hasLeft = (): boolean => this.#state.primary?.stage === 'left';
-    const options = {
+    const capture = {
       control: this.#data.control,
       program: this.#program,
       hasOutput,
       hasLeft,
       whyHeld,
-      isReplicated: () => this.#state.epochs.has_tree === true,
+      isReplicated: () =>
+        is_directory ? hasDirectory(this.#state.epochs) : this.#state.epochs.has_tree === true,
       format: () => peers.format,
       attachments: peers.attachments,
       data_dir: dirname(replica_dir),
@@ -431,37 +449,32 @@ export class ProgramManager {
     };
     return new PrimaryEpoch({
       number,
-      directory: is_directory ? new DirectoryCapture(options) : undefined,
-      cluster: () => ({
-        journal: peers.journal,
-        entry: peers.committed,
-        is_only_copy: is_shared || peers.voters === 1,
-      }),
-      paths: is_directory ? [] : paths,
-      replica_dir,
+      capture,
+      paths: this.#data.database_paths,
       run,
       log,
-      files: this.#data.files,
       names: this.#data.names,
       program: this.#program,
       strays: this.#strays,
       isRunning: () =>
         isCurrent() && this.#state.primary?.stage === 'running' && this.#program.pid !== undefined,
       hasOutput: () => !this.#gate.is_empty,
-      onLost,
     });
   }
 
   #closeEpoch(): void {
     const epoch = this.#epoch;
+    if (epoch === undefined) return;
     this.#epoch = undefined;
-    if (epoch?.directory !== undefined && !this.#is_stopping) void this.#data.endEpoch();
+    epoch.ended();
     const is_final = this.#is_stopping && (!this.#is_handed_over || this.#options.is_shared);
-    try {
-      epoch?.close(is_final ? 'stopped' : 'superseded', is_final);
-    } catch (error) {
-      this.#options.log('error', 'keep-failed', `cannot close the databases: ${describeError(error)}`);
-    }
+    this.#closed = this.#data.endEpoch(is_final ? 'stopped' : 'superseded').catch((error: unknown) => {
+      this.#options.log(
+        'error',
+        'keep-failed',
+        `cannot release the program's files: ${describeError(error)}`,
+      );
+    });
   }
 
   async #start(): Promise<void> {
@@ -479,7 +492,7 @@ export class ProgramManager {
     }
     const started_ms = performance.now();
     this.#stats.started();
-    const directory = epoch.directory && this.#options.directory?.path;
+    const directory = epoch.is_directory ? this.#options.directory?.path : undefined;
     this.#unreplicated.started(this.#state.primary?.is_first === true, directory);
     log('info', 'keep-starts', `starting ${run} (epoch ${epoch.number})`);
     epoch.started({
@@ -491,15 +504,15 @@ export class ProgramManager {
     const onEnded = (reason: string): void => {
       epoch.ended();
       this.#unreplicated.ended();
-      const is_early = performance.now() - started_ms < EARLY_EXIT_MS && epoch.capture.readers.length > 0;
+      const is_early = performance.now() - started_ms < EARLY_EXIT_MS && epoch.has_pins;
       const advice = is_early ? `. Its database is in WAL mode and is open in paxosd. ${WAL_ADVICE}` : '';
       if (!this.#is_stopping && isWanted()) log('warn', 'keep-ended', `${run} ${reason}${advice}`);
       this.#dispatch({ type: 'ended' });
     };
     await this.#program.start(lock, onEnded, {
-      unlock: () => this.#data.files.unlock(lock),
+      unlock: () => closeSync(lock),
       beginCommand: () => epoch.beginCommand(),
-      beforeProgram: (is_aborted) => epoch.beforeProgram(is_aborted),
+      beforeProgram: () => epoch.beforeProgram(),
     });
   }
 
@@ -511,9 +524,9 @@ export class ProgramManager {
     // Read the output that has arrived in the meantime, so that this round can cover it.
     await turn();
     if (parts === undefined || epoch === undefined || epoch !== this.#epoch) return;
-    const is_partial = epoch.directory?.is_partial === true;
+    const { is_partial } = epoch.capture;
     this.#withLatest(!is_partial, (is_latest) => {
-      const is_idle = epoch.directory?.is_idle === true;
+      const { is_idle } = epoch.capture;
       this.#dispatch({ type: 'polled', request_id, parts, is_latest, is_partial, is_idle });
       if (epoch.is_serving !== this.#is_serving) this.#publish();
     });
@@ -526,7 +539,7 @@ export class ProgramManager {
     part,
     is_last,
   }: Extract<ProgramEffect, { type: 'send' }>): Promise<void> {
-    const chunk = this.#epoch?.source.part(part);
+    const chunk = this.#epoch?.capture.part(part);
     const text = chunk && formatChunk({ epoch, no, is_last, ...chunk });
     if (text !== undefined) return this.#await(request_id, this.#client?.request(text));
     this.#options.log('debug', 'keep-unsent', `chunk ${part} is no longer available`);
@@ -553,8 +566,7 @@ export class ProgramManager {
     const [{ primary }, epoch] = [this.#state, this.#epoch];
     const output = primary?.output;
     if (!is_useful || !hasOutputSincePoll(primary) || epoch === undefined) then(false);
-    else if (epoch.directory === undefined) then(epoch.capture.is_latest);
-    else void epoch.directory.isLatest().then((is_latest) => then(is_latest && primary?.output === output));
+    else void epoch.isLatest().then((is_latest) => then(is_latest && primary?.output === output));
   }
 
   #disconnect(): void {
@@ -563,7 +575,7 @@ export class ProgramManager {
     this.#program.endEpoch();
     this.#proxy.cut();
     this.#exec.abort();
-    this.#epoch?.source.stop();
+    this.#epoch?.capture.stop();
     // Releases the start lock once any preparation has ended.
     this.#enqueue(() => Promise.resolve());
   }
@@ -608,7 +620,7 @@ export class ProgramManager {
     if (text !== this.#members_text) this.#dispatch({ type: 'members', leads, eligible });
     this.#members_text = text;
     candidates.followPrimary(epochs);
-    if (epochs.has_tree) peers.raiseFormat();
+    peers.raiseFormat();
     if (this.#data.has_hung_volume) this.#leaveHungVolume(peers, eligible[0]);
     const { primary: reported } = peers;
     this.#proxy.poll(reported !== undefined);
@@ -633,12 +645,12 @@ export class ProgramManager {
   #pollProgram(): void {
     const epoch = this.#epoch;
     if (epoch === undefined) return;
-    if (epoch.directory === undefined) this.#pollMigration();
-    else if (epoch.directory.problem !== undefined && this.#data.abandonMigration())
+    if (!epoch.is_directory) this.#pollMigration();
+    else if (epoch.capture.problem !== undefined && this.#data.abandonMigration())
       return this.#dispatch({ type: 'lost-track' });
     epoch.tick();
     if (this.#state.primary?.stage === 'left') this.#exec.abort();
-    epoch.record(this.#state.program === 'frozen' ? 'unconfirmed' : 'running');
+    this.#data.record(this.#state.program === 'frozen' ? 'unconfirmed' : 'running');
     if (epoch.takeRestart(() => !this.#proxy.is_busy)) this.#dispatch({ type: 'restart' });
     const { health } = epoch;
     const failure = health?.takeFailure();
@@ -670,8 +682,7 @@ export class ProgramManager {
   /** Switches from `--keep FILE` to the directory, once all members have one. */
   #pollMigration(): void {
     const to = this.#candidates?.migrationTarget();
-    if (to === undefined || this.#is_migrating || this.#is_stopping || this.#state.epochs.is_directory)
-      return;
+    if (to === undefined || this.#is_migrating || this.#is_stopping) return;
     this.#is_migrating = true;
     this.#options.log(
       'info',
@@ -710,7 +721,11 @@ export class ProgramManager {
     const ports = this.#peers?.primary?.fronts.split(',').length ?? 0;
     const fronts =
       ports > this.#options.fronts.length ? 'it has fewer --front flags than the primary' : undefined;
-    return this.#data.warning(fronts ?? failure);
+    return this.#data.warning(
+      fronts ??
+        failure ??
+        (this.#state.primary ? undefined : this.#candidates?.upgradeWait(this.#state.epochs)),
+    );
   }
 
   get #retryCommand(): string {
@@ -740,7 +755,7 @@ export class ProgramManager {
       log('info', 'keep-runs', text);
     }
     if (hasFailed(this.#state)) this.#failure ??= this.#stats.problem;
-    const ineligible = this.#data.ineligible ?? this.#epoch?.directory?.fault;
+    const ineligible = this.#data.ineligible ?? this.#epoch?.capture.fault;
     const { is_unsettled } = this.#data;
     const is_leaving = this.#is_stopping && !isLeaving(this.#state) && !this.#proxy.is_draining;
     const is_overdue = this.#epoch?.health?.is_overdue === true;
@@ -752,7 +767,6 @@ export class ProgramManager {
       is_failing:
         ineligible !== undefined || is_unsettled || is_leaving || is_overdue || isFailing(this.#state),
       problem: ineligible ?? this.#warning,
-      modes: this.#epoch?.modes,
       tunnel: true,
       pid: this.#epoch?.health?.listener ?? this.#program.pid,
       health: this.#condition,
@@ -769,7 +783,7 @@ export class ProgramManager {
     const { replica_dir, run } = this.#options;
     const data = this.#data.status;
     const { epochs } = this.#state;
-    const wal_sizes = this.#epoch?.capture.readers.map(({ path }) => sizeOf(`${path}-wal`)) ?? [];
+    const wal_sizes = this.#epoch ? this.#data.database_paths.map((path) => sizeOf(`${path}-wal`)) : [];
     const ineligible = this.#data.ineligible ?? this.#data.checkout_wait;
     const migration = this.#candidates?.migration_wait;
     const about = {
@@ -781,7 +795,7 @@ export class ProgramManager {
       epoch: epochs.epoch,
       wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),
       unkept: [
-        ...(this.#epoch && !this.#epoch.directory && migration ? [migration] : []),
+        ...(this.#epoch && !this.#epoch.is_directory && migration ? [migration] : []),
         ...this.#unreplicated.lines,
       ],
       not_ready:

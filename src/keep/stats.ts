@@ -1,7 +1,7 @@
 import { Durations } from '../common/durations.js';
 import type { Log } from '../common/logging.js';
 import type { HeldBack, ProgramReport } from '../cluster/members/program-status.js';
-import { replicaBytes } from './replica/replica.js';
+import { replicaBytes } from './legacy/changeset-replica.js';
 
 /** The recent latencies cover between one and two such windows. */
 const WINDOW_MS = 60_000;

@@ -112,7 +112,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-volume':
     'A test write to a volume failed or took 10 s, or succeeds again. The program fails over if another node is eligible.',
   'keep-unprotected':
-    'A link leads out of the directory, or scrubbing has found a change that no cut had noticed.',
+    'A link leads out of the directory, a database is on a network file system, or scrubbing has found a change that no cut had noticed.',
   'keep-watches': 'The directory uses most or all of the available inotify watches.',
   'keep-calls': "A reminder that the program's outgoing mail and calls are not buffered.",
   'keep-ended': 'The program exited.',
@@ -129,11 +129,9 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-unsupervised':
     'A process of the program belongs to another user, so the node cannot pause or kill it.',
   'keep-lost':
-    'Commits could not be captured, or a write bypassed the WAL. The program restarts from the replica.',
+    'Commits could not be captured, or a database was overwritten. The program restarts from the replica.',
   'keep-not': 'The program wrote a file that is not replicated.',
   'keep-room': "The database's disk has free space again, or could not be checked.",
-  'keep-copies':
-    'A failover copies a large database, because its directory is not on the mount of the data directory.',
   'keep-ineligible': 'This node cannot become the primary, for the reason given.',
   'keep-proxy-address':
     'A proxy port is reachable from other machines, and the program sees every client as localhost.',

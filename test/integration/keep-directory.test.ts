@@ -154,13 +154,13 @@ describe('integration: --keep DIR', function () {
     const [primary, ...replicas] = await byRole(machines);
     const [name = ''] = Object.keys(acknowledged);
     for (const { node } of replicas) {
-      const path = join(node.directory, 'kept', 'data.db');
-      flipBit(
-        path,
-        await eventually('the row', () =>
-          readFileSync(path).includes(name) ? readFileSync(path).indexOf(name) : undefined,
-        ),
+      const store = join(node.directory, 'kept', 'store');
+      const path = await eventually('the row', () =>
+        readdirSync(store)
+          .map((id) => join(store, id))
+          .find((one) => readFileSync(one).includes(name)),
       );
+      flipBit(path, readFileSync(path).lastIndexOf(name));
     }
     await primary.node.kill();
     expect((await replicas[0].list()).uploads).to.include.keys(name);

@@ -3,46 +3,20 @@ import { execFileSync } from 'node:child_process';
 import { copyFileSync, cpSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
-import { WAL_LIMIT_BYTES } from '../../src/keep/primary/wal-throttle.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
-import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
-import { byRole, ProgramMachine, startAll, type Machines } from '../support/program-machine.js';
+import { eventually, paxosd, runToEnd } from '../support/process.js';
+import { byRole, startAll, type Machines } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
+import { SqlMachine as Machine } from '../support/sql-machine.js';
 import { itSlow } from '../faults/support/mode.js';
+
+/** Several times the size at which SQLite checkpoints. */
+const LARGE_WAL_BYTES = 32 * 2 ** 20;
 
 const HAS_IPV6 = Object.values(networkInterfaces()).some((all) =>
   all?.some(({ address }) => address === '::1'),
 );
-
-/** Runs `sql_server.py`, which executes the statements that it receives. */
-class Machine extends ProgramMachine {
-  get command(): string[] {
-    return ['python3', `${PROJECT}test/integration/sql_server.py`, `${this.port}`, this.path];
-  }
-
-  /** Sets Python code that the program executes before it listens. */
-  onStartup(code: string): void {
-    writeFileSync(`${this.path}.startup`, code);
-  }
-
-  async sql(statement: string): Promise<unknown> {
-    return (await fetch(this.url, { method: 'POST', body: statement })).json();
-  }
-
-  /** Retries a query that a failover may interrupt. */
-  rows(): Promise<unknown> {
-    return eventually('a response', () => this.sql('select v from t').catch(() => undefined));
-  }
-
-  /** Waits until the node is not ready, for the given reason. */
-  async notReady(reason: RegExp): Promise<void> {
-    await eventually(`the reason ${reason}`, async () => {
-      const { status, body } = await this.node.get('/readyz');
-      return status === 503 && reason.test(String(body['reason'])) ? true : undefined;
-    });
-  }
-}
 
 function editByHand(path: string, statement: string): void {
   const code =
@@ -83,7 +57,6 @@ db.close()`);
     const backup = join(all.directory, 'monday.db');
     expect(await all.command('copy', one.path, backup)).to.include({ code: 0, stderr: '' });
     await one.sql("insert into t values ('tuesday')");
-    await eventually('the idle checkpoint', () => readFileSync(one.path).includes('tuesday') || undefined);
 
     copyFileSync(backup, one.path);
     expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
@@ -305,7 +278,7 @@ def connect():
 import time
 if not os.path.exists('${second}'):
     sqlite3.connect('${second}').execute('create table c (v)')
-    for size in [${WAL_LIMIT_BYTES}, 1, 1]:
+    for size in [${LARGE_WAL_BYTES}, 1, 1]:
         connect().execute('insert into t values (zeroblob(?))', [size])
         time.sleep(0.2)`);
     await one.start('--keep', second);
@@ -331,7 +304,7 @@ threading.Thread(target=work, daemon=True).start()`);
       timeout_ms: 100_000,
     });
     expect(await one.sql('select n from cache')).to.deep.equal([120]);
-    expect(statSync(`${one.path}-wal`).size, 'of 240 MB written').to.be.below(4 * WAL_LIMIT_BYTES);
+    expect(statSync(`${one.path}-wal`).size, 'of 240 MB written').to.be.below(4 * LARGE_WAL_BYTES);
   });
 
   itSlow('avoids members that cannot serve, and counts only the others as spares', async () => {
@@ -375,7 +348,10 @@ threading.Thread(target=work, daemon=True).start()`);
 
     expect(await all.command('move-program', misplaced.node.name)).to.include({ code: 0 });
     expect(await first.rows()).to.deep.equal(['acknowledged', 'later']);
-    expect(() => editByHand(first.path, 'delete from t')).to.throw(/not a database/);
+    await first.untilReady();
+    editByHand(first.path, 'delete from t');
+    await first.node.process.logged('keep-aside');
+    expect(await first.rows()).to.deep.equal(['acknowledged', 'later']);
     const copied = await all.command('copy', first.path, join(all.directory, 'stale.db'));
     expect([copied.code, copied.stderr.includes('is a replica')]).to.deep.equal([1, true]);
   });

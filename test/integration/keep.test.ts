@@ -180,7 +180,7 @@ describe('integration: --keep FILE', function () {
       const machines = await NotesMachine.on(all);
       const owner = machines[1];
       const insert = (cwd: string, text: string): void => {
-        const table = 'create table notes (id integer primary key, written text, text text)';
+        const table = 'create table if not exists notes (id integer primary key, written text, text text)';
         const code = `import sqlite3; db = sqlite3.connect('data.db'); db.execute('${table}'); db.execute("insert into notes (written, text) values ('', '${text}')"); db.commit()`;
         execFileSync('python3', ['-c', code], { cwd });
       };
@@ -190,7 +190,10 @@ describe('integration: --keep FILE', function () {
       expect(await servingMachine(machines)).to.equal(owner);
 
       const others = machines.filter((machine) => machine !== owner);
-      for (const { directory } of others) insert(directory, 'not kept');
+      for (const other of others) {
+        await other.untilReady();
+        insert(other.directory, 'not kept');
+      }
       await owner.node.process.end('SIGKILL');
       expect(await others[0]!.read()).to.deep.equal(['from before']);
       const next = await servingMachine(others);

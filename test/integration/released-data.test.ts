@@ -15,6 +15,7 @@ import { needsPython } from '../support/python.js';
 import { expectKeys, put, succeed } from '../support/restoring.js';
 import { extract } from './released-data/archives.js';
 import { rows as pair } from './released-data/pair.js';
+import { TwoDatabases } from './released-data/two-databases.js';
 
 const STORED_NOTES = Array.from({ length: 659 }, (_, i) => `note ${i}`);
 
@@ -69,7 +70,7 @@ describe('integration: data written by release 0.3.0 (test/journal/released/READ
       const all = await cluster({ nodes: 0 });
       const { directory } = await unpack(all, '0.3.0-sqlite.tar.gz');
       const node = await all.another();
-      const [notes] = await NotesMachine.on(all);
+      const [notes] = await NotesMachine.on(all, [node]);
       await succeed(node, 'recover', directory, '--listen', node.name, '--data-dir', node.directory);
       await notes.start();
       await expectNotes(node, notes);
@@ -130,6 +131,32 @@ describe('integration: a directory replicated by release 0.4.0 (test/journal/rel
     await node.start(...machine.flags());
     await expectDirectory(all, machine);
   });
+});
+
+describe('integration: two databases replicated by release 0.4.0 (test/journal/released/README.md)', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  needsPython();
+  const cluster = useClusters();
+
+  for (const [declare, kind, title] of [
+    [itSlow, 'databases', 'after a shutdown'],
+    [it, 'changeset', 'after a crash within a large changeset, which is discarded'],
+  ] as const) {
+    declare(`open ${title}`, async () => {
+      const all = await cluster({ nodes: 0 });
+      const node = await unpack(all, `0.4.0-${kind}.tar.gz`);
+      const count = Number(readFileSync(join(all.directory, 'expected.json'), 'utf8'));
+      const rows = Array.from({ length: count + 1 }, (_, i) => i);
+      const machine = await installMachine(TwoDatabases, node, join(all.directory, 'program'));
+      await start(node, ...machine.flags());
+      expect(await machine.rows()).to.deep.equal(rows.slice(0, -1));
+      expect(existsSync(`${machine.path}.before-1`), 'the working file').to.equal(kind === 'changeset');
+      for (const table of ['t', 'u']) await machine.sql(`insert into ${table} values (${count})`);
+      await node.kill();
+      await start(node, ...machine.flags());
+      expect([await machine.rows(), await machine.sql('select v from u')]).to.deep.equal([rows, rows]);
+    });
+  }
 });
 
 describeRows(

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { Candidates } from '../../src/keep/primary/candidates.js';
 import { NO_EPOCH } from '../../src/keep/common/log-entries.js';
+import { ATTACHMENTS_FORMAT, DIRECTORY_FORMAT } from '../../src/core/types/configuration.js';
 import { clientId } from '../../src/core/types/ids.js';
 import type { ReplicationPeers } from '../../src/cluster/members/replication-peers.js';
 import type { ReplicationMember } from '../../src/cluster/members/program-status.js';
@@ -10,6 +11,9 @@ const PRIMARY: Omit<ReplicationMember, 'idle_ms'> = {
   ...{ node: 2, role: 'voter', address: { address: '10.0.0.2', port: '7001' }, behind: 0, is_present: true },
   ...{ session: clientId(9), runs: 3, fronts: '8090', file: '', is_failing: false },
 };
+
+/** The fields of `ReplicationPeers` in a cluster without earlier releases. */
+const UPGRADED = { format: ATTACHMENTS_FORMAT, raiseFormat: () => undefined };
 
 describe('keep, candidates for primary', () => {
   it('transfers the leadership to the primary once that has sent a message 2 s after the election', () => {
@@ -46,9 +50,14 @@ describe('keep, candidates for primary', () => {
   });
 
   it('transfers the leadership to a primary that cannot reach the log, once the log is idle', () => {
-    const transfers = (health: ReplicationMember['health'], growth: number, more = {}): number[] => {
+    const transfers = (
+      health: ReplicationMember['health'],
+      growth: number,
+      more = {},
+      report = {},
+    ): number[] => {
       const given: number[] = [];
-      const members = [{ ...PRIMARY, runs: 0, idle_ms: 0, health }];
+      const members = [{ ...PRIMARY, runs: 0, idle_ms: 0, health, ...report }];
       const handLeadTo = (node: number): Promise<void> => Promise.resolve(void given.push(node));
       const peers = { self: 1, leads: true, leader_timeout_ms: 250, committed: 0, members, handLeadTo };
       const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
@@ -67,7 +76,7 @@ describe('keep, candidates for primary', () => {
     expect(transfers('starting', 1), 'it is sending its data').to.deep.equal([]);
     expect(transfers('stopping', 0), 'it is switching over').to.deep.equal([]);
     expect(transfers('paused', 0, { node: 3 }), 'its epoch has ended').to.deep.equal([]);
-    expect(transfers('starting', 0, { is_directory: true }), 'it is migrating').to.deep.equal([]);
+    expect(transfers('starting', 0, {}, { directory: 'copying' }), 'it is migrating').to.deep.equal([]);
   });
 
   it('keeps an unresponsive member eligible for the leader timeout, and for at least 400 ms', () => {
@@ -115,19 +124,20 @@ describe('keep, candidates for primary', () => {
   });
 
   it('waits longer for the source of a migration, until its directory is committed', () => {
-    const eligible = (idle_ms: number, more = {}): number[] => {
+    const eligible = (idle_ms: number, directory = 'copying'): number[] => {
       const members = [0, idle_ms, idle_ms].map((ms, i) => ({
         ...PRIMARY,
         node: i + 1,
         idle_ms: ms,
+        directory,
       }));
       const peers = { self: 1, leader_timeout_ms: 400, voters: 3, members } as unknown as ReplicationPeers;
-      const epochs = { ...NO_EPOCH, node: 2, has_files: true, is_directory: true, ...more } as const;
+      const epochs = { ...NO_EPOCH, node: 2, has_files: true, is_directory: true } as const;
       return new Candidates(peers, () => undefined).eligible(epochs).map(({ node }) => node);
     };
     expect(eligible(5_000)).to.deep.equal([1, 2]);
     expect(eligible(11_000)).to.deep.equal([1]);
-    expect(eligible(5_000, { has_tree: true })).to.deep.equal([1]);
+    expect(eligible(5_000, 'files')).to.deep.equal([1]);
   });
 
   it('does not immediately repeat an interrupted migration', () => {
@@ -135,9 +145,29 @@ describe('keep, candidates for primary', () => {
     const peers = { self: 1, leader_timeout_ms: 400, voters: 1, members, raiseFormat: () => undefined };
     const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
     expect(candidates.migrationTarget()).to.include({ node: 2 });
+    members[0]!.directory = 'copying';
     candidates.eligible({ ...NO_EPOCH, node: 2, has_files: true, is_directory: true });
+    members[0]!.directory = 'adopt';
     expect(candidates.migrationTarget()).to.equal(undefined);
     expect(candidates.migration_wait).to.include('interrupted');
+  });
+
+  it('prefers a member of 0.4.0 while one can take over, and excludes it once the log has the new layout', () => {
+    const members = [1, 2, 3].map((node) => ({ ...PRIMARY, node, idle_ms: 0 }));
+    const supports = (node: number, format: number): boolean => node === 1 || format <= DIRECTORY_FORMAT;
+    const peers = { self: 1, leader_timeout_ms: 400, voters: 3, members, format: DIRECTORY_FORMAT, supports };
+    const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
+    const epochs = { ...NO_EPOCH, node: 2, has_files: true };
+    expect(candidates.upgradeWait(epochs)).to.include('member 3');
+    expect(candidates.eligible(epochs).map(({ is_directory }) => is_directory)).to.deep.equal([
+      true,
+      undefined,
+      undefined,
+    ]);
+    const converted = { ...epochs, is_directory: true, has_tree: true, databases: 1 } as const;
+    expect(candidates.eligible(converted).map(({ node }) => node)).to.deep.equal([1]);
+    members[2]!.is_failing = true;
+    expect(candidates.upgradeWait(epochs)).to.equal(undefined);
   });
 
   it('reports a majority only if most voters are reachable', () => {
@@ -157,7 +187,7 @@ describe('keep, candidates for primary', () => {
         idle_ms: 0,
         ...report,
       }));
-      const peers = { self: 1, leads: true, leader_timeout_ms: 250, voters: 3, members };
+      const peers = { ...UPGRADED, self: 1, leads: true, leader_timeout_ms: 250, voters: 3, members };
       const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
       return candidates.eligible({ ...NO_EPOCH, has_files }).map(({ node }) => node);
     };

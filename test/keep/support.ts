@@ -1,13 +1,9 @@
-import { expect } from 'chai';
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
-import { closeSync, copyFileSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
-import { ChangesetCheck, writeChangeset } from '../../src/keep/sqlite/changeset.js';
-import type { Changeset } from '../../src/keep/sqlite/captured-changeset.js';
-import { WalReader } from '../../src/keep/sqlite/wal-reader.js';
 
 /**
  * Executes SQL from JSON lines with Python's sqlite3, as an ordinary program that is unaware of the
@@ -30,13 +26,6 @@ for line in sys.stdin:
     except sqlite3.Error as error:
         print(json.dumps({"error": str(error)}), flush=True)
 `;
-
-/** Applies a changeset to a database file, as a replica does. */
-export function applyChange(fd: number, parts: Iterable<Buffer>): void {
-  const check = new ChangesetCheck(fd);
-  for (const part of parts) check.take(part);
-  writeChangeset(fd, check.end(parts));
-}
 
 /** The default busy timeout of a connection. */
 const BUSY_TIMEOUT_S = 20;
@@ -96,86 +85,6 @@ export class SqlProgram {
     const over = is_over ? undefined : new Promise((resolve) => this.#child.once('close', resolve));
     this.#child.kill('SIGKILL');
     await over;
-  }
-}
-
-/** A captured database, and a replica file to which all its changesets are applied. */
-export class ReplicatedDatabase {
-  readonly path: string;
-  readonly copy: string;
-  readonly #copy: number;
-  readonly database: WalReader;
-  /** The total size of all changesets. */
-  bytes = 0;
-  changes = 0;
-
-  private constructor(path: string, copy: string, database: WalReader) {
-    this.path = path;
-    this.copy = copy;
-    this.#copy = openSync(copy, 'r+');
-    this.database = database;
-  }
-
-  /** Starts with an empty replica, so the first changeset is the entire database. */
-  static async initial(path: string, copy = `${path}.copy`): Promise<ReplicatedDatabase> {
-    closeSync(openSync(copy, 'w'));
-    return new ReplicatedDatabase(path, copy, await WalReader.open(path, { is_logged: false }));
-  }
-
-  /** Starts with a checkout of the replica, as each epoch does. */
-  static async fresh(path: string, copy = `${path}.copy`): Promise<ReplicatedDatabase> {
-    for (const end of ['', '-wal', '-shm']) rmSync(path + end, { force: true });
-    copyFileSync(copy, path);
-    return new ReplicatedDatabase(path, copy, await WalReader.open(path, { is_logged: true }));
-  }
-
-  /** Replicates and confirms the new commits. Returns whether there were any. */
-  ship(): boolean {
-    if (!this.database.poll()) return false;
-    const change = this.database.take();
-    if (change !== undefined) this.apply(change);
-    return change !== undefined;
-  }
-
-  apply(change: Changeset): void {
-    const parts = [...change.parts];
-    applyChange(this.#copy, parts);
-    for (const { length } of parts) this.bytes += length;
-    this.changes++;
-    this.database.confirm(change);
-  }
-
-  /** Replicates every 2 ms until `work` settles. */
-  async shipWhile<T>(work: Promise<T>): Promise<T> {
-    const timer = setInterval(() => this.ship(), 2);
-    try {
-      return await work;
-    } finally {
-      clearInterval(timer);
-      this.ship();
-    }
-  }
-
-  close(): void {
-    this.database.close();
-    closeSync(this.#copy);
-  }
-
-  /**
-   * Replicates the remaining commits, stops the capture, checkpoints through `program` and compares the
-   * files.
-   */
-  async expectEqual(program: SqlProgram): Promise<void> {
-    this.ship();
-    this.close();
-    const [row = []] = await program.run(this.path, 'pragma wal_checkpoint(truncate)');
-    expect(row[0], 'the last checkpoint is busy').to.equal(0);
-    expect(
-      readFileSync(this.path).equals(readFileSync(this.copy)),
-      'the replica equals the database',
-    ).to.equal(true);
-    expect(await program.run(this.copy, 'pragma integrity_check')).to.deep.equal([['ok']]);
-    for (const path of [this.path, this.copy]) await program.close(path);
   }
 }
 

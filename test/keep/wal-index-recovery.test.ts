@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { closeSync, copyFileSync, openSync, readFileSync, statSync } from 'node:fs';
 import { recoverIndex } from '../../src/keep/sqlite/wal-index-recovery.js';
-import { ReplicatedDatabase, useSqlite } from './support.js';
+import { attach, detach } from '../../src/keep/sqlite/attach.js';
+import { useSqlite } from './support.js';
 import { needsPython } from '../support/python.js';
 
 /** The number of frames in the first block of the wal-index. */
@@ -58,7 +59,7 @@ describe('keep, a recovered wal-index', () => {
     await sqlite.program.close(path);
   });
 
-  it('allows a crashed database to be replicated before and after its program reopens it', async () => {
+  it('is used by a program that reopens a crashed database', async () => {
     const path = await crashed(
       'create table t (v)',
       'insert into t values (1)',
@@ -68,11 +69,10 @@ describe('keep, a recovered wal-index', () => {
       'insert into t select randomblob(300) from pragma_function_list limit 40',
     );
     expect(statSync(`${path}-wal`).size).to.be.above(20 * 512);
-    const replicated = await ReplicatedDatabase.initial(path);
-    expect(replicated.ship()).to.equal(true);
+    const attached = attach(path);
     await sqlite.program.run(path, 'insert into t values (2)');
-    expect(replicated.ship()).to.equal(true);
     expect(await sqlite.program.run(path, 'select * from t')).to.deep.equal([[1], [2]]);
-    await replicated.expectEqual(sqlite.program);
+    expect(await sqlite.program.run(path, 'pragma integrity_check')).to.deep.equal([['ok']]);
+    detach(path, attached);
   });
 });

@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url';
 import type { Command } from 'commander';
 import { formatAddress, OptionError, parseAddress, type AgentOptions, type Log } from '../../index.js';
 import { unescapePattern, whyInvalidPatterns } from '../../keep/program/ignore-flag.js';
+import { removeFence } from '../../keep/files/fence.js';
 import { classifyKeepPaths } from '../../keep/program/keep-paths.js';
 import { ProgramManager, type ProxyPorts } from '../../keep/program-manager.js';
 import { joinWords } from '../../process/shell-words.js';
@@ -183,6 +184,7 @@ export function programManagerFrom(
 ): ProgramManager | undefined {
   const { keep, run, front, startTimeoutMs = DEFAULT_START_TIMEOUT_MS } = flags;
   if (keep === undefined || run === undefined || front === undefined) return undefined;
+  for (const path of keep) removeFence(resolveLinks(path));
   const { databases, directory } = classifyKeepPaths(keep);
   const patterns = flags.keepIgnore ?? [];
   return new ProgramManager({

@@ -1,6 +1,5 @@
 import type { Command } from 'commander';
 import { freshnessOf } from '../../keep/program/marker.js';
-import { isPlaceholder } from '../../keep/program/working-file.js';
 import { backUpDatabase } from '../../keep/sqlite/online-backup.js';
 import { standardError } from '../../cluster/common/output.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -35,9 +34,9 @@ export function addCopy(program: Command): void {
         throw new CommandFailure(
           `cannot copy ${database}: it is a directory. Run "paxosd backup", and extract the directory with "paxosd restore"`,
         );
-      if (isPlaceholder(database))
-        throw new CommandFailure(`cannot copy ${database}: this machine is a replica. ${ON_PRIMARY}`);
       const freshness = await freshnessOf(database);
+      if (freshness.type === 'replica')
+        throw new CommandFailure(`cannot copy ${database}: this machine is a replica. ${ON_PRIMARY}`);
       if (freshness.type === 'stale' && allowStale !== true)
         throw new CommandFailure(
           `cannot copy ${database}: ${freshness.reason}, so the file may be stale. ${ON_PRIMARY}, or add --allow-stale`,

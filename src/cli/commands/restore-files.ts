@@ -1,14 +1,15 @@
 /** Extracts a managed program's files from a backup, without a cluster. */
-import { constants, existsSync } from 'node:fs';
-import { copyFile, mkdir, open } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { integrityCheck, isSqliteFile } from '../../backup/integrity-check.js';
 import { replayReplica } from '../../backup/replay-replica.js';
+import { hasDirectory } from '../../keep/common/log-entries.js';
 import { runSliced } from '../../keep/common/work.js';
+import { extractDatabase } from '../../keep/files/extract-database.js';
 import { writeFlat, type ExtractOptions } from '../../keep/files/extract.js';
 import { exportReplica } from '../../keep/replica/export.js';
 import type { Replica } from '../../keep/replica/replica.js';
-import { databaseInode } from '../../keep/store/inode-table.js';
 import { CommandFailure } from '../terminal/failure.js';
 import type { OpenBackup } from './backup-source.js';
 
@@ -49,9 +50,13 @@ export function requireAbsent(targets: readonly string[]): void {
 }
 
 /** Writes the databases of a replica, in the order of `--keep`. */
-export async function extractDatabases({ replica }: Replayed, targets: readonly string[]): Promise<void> {
-  const { has_files, files, has_tree } = replica.epochs;
-  if (has_tree)
+export async function extractDatabases(
+  { replica, scratch, options }: Replayed,
+  targets: readonly string[],
+): Promise<void> {
+  const { has_files, databases, files: count } = replica.state;
+  const files = databases ?? count;
+  if (hasDirectory(replica.state))
     throw new CommandFailure('cannot restore a single database: the backup has a directory. Use --directory');
   if (!has_files)
     throw new CommandFailure('cannot restore: the program had no database at that time. Choose a later time');
@@ -59,16 +64,8 @@ export async function extractDatabases({ replica }: Replayed, targets: readonly 
     throw new CommandFailure(
       `the backup has ${files} databases. Pass --database once for each, in the order of --keep`,
     );
-  for (const [number, target] of targets.entries()) {
-    await runSliced(replica.store.contents.verify(databaseInode(number)));
-    await copyFile(
-      replica.store.contents.path(databaseInode(number)),
-      target,
-      constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE,
-    );
-    const file = await open(target);
-    await file.sync().finally(() => file.close());
-  }
+  for (const [number, target] of targets.entries())
+    await runSliced(extractDatabase(replica.store, number, target, scratch, options));
 }
 
 /** Writes the directory of `--keep DIR`. The scratch directory must be on the file system of `target`. */
@@ -76,7 +73,7 @@ export async function extractDirectory(
   { replica, scratch, options }: Replayed,
   target: string,
 ): Promise<void> {
-  if (!replica.epochs.has_tree)
+  if (!hasDirectory(replica.state))
     throw new CommandFailure(
       'cannot restore: the cluster replicated no directory at that time. Use --database, or a later time',
     );
@@ -85,10 +82,10 @@ export async function extractDirectory(
 
 /** Extracts all files, and returns their names for messages, by path. */
 async function extractAll(replayed: Replayed): Promise<Map<string, string>> {
-  const { has_files, files, has_tree } = replayed.replica.epochs;
+  const { has_files, files, databases = files } = replayed.replica.state;
   const target = join(replayed.scratch, 'check');
-  if (!has_tree) {
-    const paths = Array.from({ length: has_files ? files : 0 }, (_, number) => `${target}-${number}.db`);
+  if (!hasDirectory(replayed.replica.state)) {
+    const paths = Array.from({ length: has_files ? databases : 0 }, (_, number) => `${target}-${number}.db`);
     if (paths.length > 0) await extractDatabases(replayed, paths);
     return new Map(paths.map((path, number) => [path, `number ${number + 1}`]));
   }
@@ -99,7 +96,7 @@ async function extractAll(replayed: Replayed): Promise<Map<string, string>> {
 /** Runs SQLite's `integrity_check` on the program's databases, and returns a summary. Rejects if it fails. */
 export async function checkDatabases(replayed: Replayed): Promise<string> {
   const files = await extractAll(replayed);
-  const { has_tree } = replayed.replica.epochs;
+  const has_tree = hasDirectory(replayed.replica.state);
   const paths: string[] = [];
   for (const path of files.keys()) if (!has_tree || (await isSqliteFile(path))) paths.push(path);
   let checked = 0;

@@ -204,6 +204,11 @@ export class ReplicationPeers {
     return this.#options.attachments;
   }
 
+  /** Whether a member is known to run a release that supports `format`. */
+  supports(node: number, format: number): boolean {
+    return this.#options.peers.whyNotAll(format, (peer) => peer + 1 !== node) === undefined;
+  }
+
   get journal(): string {
     return this.#options.journal;
   }

@@ -139,9 +139,9 @@ const KEEPS = {
   problem: optional(TEXT),
   /** A digest of the name of each database, separated by commas. */
   names: optional(TEXT),
-  /** On the primary: the file mode of each database in octal, separated by commas. */
+  /** On a primary of a release up to 0.4.0: the file mode of each database in octal, separated by commas. */
   modes: optional(TEXT),
-  /** Until the log has a directory: `missing`, `empty`, `files` or `adopt`, if `--keep` can name one. */
+  /** Until the log has a directory: `missing`, `empty`, `files`, `adopt` or `copying`, if `--keep` can name one. */
   directory: optional(TEXT),
   /** The member accepts proxy tunnels on its node port. */
   tunnel: optional(FLAG),

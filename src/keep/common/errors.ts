@@ -10,7 +10,7 @@
  * - `unreadable`: a system call failed.
  * - `exists`: the target of a backup exists.
  *
- * `missed`, `replaced`, `damaged` and `bypassed` end the epoch: some commits can no longer be replicated, so
+ * `replaced`, `damaged` and `bypassed` end the epoch: some commits can no longer be replicated, so
  * no further output may be released.
  */
 export type KeepErrorCode =
@@ -22,7 +22,6 @@ export type KeepErrorCode =
   | 'unsupported'
   | 'unreadable'
   | 'exists'
-  | 'missed'
   | 'replaced'
   | 'damaged'
   | 'bypassed';
@@ -41,6 +40,11 @@ export class KeepError extends Error {
 
   /** Whether the program must be stopped and restarted from the replicated state. */
   get endsEpoch(): boolean {
-    return ['missed', 'replaced', 'damaged', 'bypassed'].includes(this.code);
+    return ['replaced', 'damaged', 'bypassed'].includes(this.code);
   }
+}
+
+/** A change in the log was rejected. The replica is unchanged. */
+export class ChangesetError extends Error {
+  override readonly name = 'ChangeError';
 }

@@ -28,6 +28,13 @@ export interface Epochs {
   readonly is_directory?: true;
   /** Whether a directory has been committed. From then on, only epochs for a directory start. */
   readonly has_tree?: true;
+  /** The number of databases, if that directory has the layout of `--keep FILE`. Derived from the store, and not saved. */
+  readonly databases?: number | undefined;
+}
+
+/** Whether the log has the directory of `--keep DIR`. */
+export function hasDirectory({ has_tree, databases }: Epochs): boolean {
+  return has_tree === true && databases === undefined;
 }
 
 export const NO_EPOCH: Epochs = {

@@ -136,7 +136,7 @@ export class ExecSession {
     log('info', 'keep-exec', `running ${this.#name} for a local administrator`);
     send(this.#socket, { type: 'started' });
     const { code, signal, reason } = await command.exited;
-    await endCommand?.(() => false);
+    await endCommand?.();
     if (code === undefined && signal === undefined) throw new Error(`${name} ${reason}`);
     log('info', 'keep-exec', `${this.#name} ${reason}`);
     await command.drained;

@@ -6,8 +6,9 @@ import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
 import { KeepError } from '../common/errors.js';
 import { runSlice, type Work } from '../common/work.js';
 import { encodeAttached } from '../store/attached-chunks.js';
+import { fenceRecords } from './fence.js';
 import { DamagedReplicaError } from '../store/contents.js';
-import { databaseInode, ROOT } from '../store/inode-table.js';
+import { inodeOfDatabase, SUFFIXES } from '../store/database-layout.js';
 import {
   encodeRecords,
   type Attributes,
@@ -18,6 +19,8 @@ import {
 import type { Store } from '../store/store.js';
 import { contentOf, differs } from './compare.js';
 import { Costs } from './costs.js';
+import { DatabaseLocation, type DatabaseFilter } from './database-filter.js';
+import { DatabaseScanner } from './database-scanner.js';
 import { Databases } from './databases.js';
 import { DirectoryAccess } from './directory-access.js';
 import { FileReader } from './file-reader.js';
@@ -29,7 +32,7 @@ import { Patches } from './patches.js';
 import { AccessError, lstat, raw, shown, abbreviatedPath, stampOf } from './paths.js';
 import { readMappings, stopStamp } from './program-files.js';
 import { findChanged, Round, type Reading, type RoundContext } from './round.js';
-import { attributesOf, Scanner } from './scanner.js';
+import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
 import { TICK_MS } from './state-directory.js';
 import type { Link, Node, Tree } from './tree.js';
 
@@ -69,6 +72,8 @@ export interface CaptureOptions {
   readonly store: Store;
   /** The byte paths of the databases that the store has from `--keep FILE`, in order. */
   readonly databases: readonly string[];
+  /** Present with `--keep FILE`. */
+  readonly filter?: DatabaseFilter | undefined;
   /** The byte path of the directory as the user named it. */
   readonly configured_path: string;
   readonly abilities: Abilities;
@@ -164,24 +169,25 @@ export class Capture {
   has_only_copies = false;
 
   constructor(options: CaptureOptions) {
-    const { tree, store, abilities, processes, log } = options;
+    const { tree, store, abilities, processes, filter, log } = options;
     const databases = new Databases(tree);
     this.#options = options;
     this.#tree = tree;
     this.#next_id = store.table.next_id;
     this.is_replacing = options.is_replacing;
     this.#open = new OpenFiles(tree, abilities, databases);
-    this.#location = new Location(tree, options.configured_path);
+    this.#location = filter ? new DatabaseLocation(filter) : new Location(tree, options.configured_path);
     this.#access = new DirectoryAccess(tree);
     this.costs = new Costs(log);
     this.costs.noteAbilities(tree.path, abilities);
-    this.#scanner = new Scanner({
+    const scanning: ScannerOptions = {
       tree,
       newId: (link, path, type) =>
         this.#replacedAt(link, type) ?? ((type === 'file' && this.#databaseAt(path)) || this.#next_id++),
       onNewFile: ({ birthtimeMs }) => (this.#has_imports ||= birthtimeMs < this.#complete_ms - TICK_MS),
       onOutsideLink: (path, target) => this.#noteOutsideLink(path, target),
-    });
+    };
+    this.#scanner = filter ? new DatabaseScanner({ ...scanning, tree: filter.tree }) : new Scanner(scanning);
     this.#context = {
       tree,
       abilities,
@@ -211,9 +217,11 @@ export class Capture {
   /** A database of `--keep FILE` retains its inode, so that a migration does not send it again. */
   #databaseAt(path: string): number | undefined {
     const { store, databases } = this.#options;
-    const id = databaseInode(databases.indexOf(path));
-    const is_unnamed = id !== ROOT && !store.has_tree && this.#tree.byId(id) === undefined;
-    return is_unnamed && store.table.get(id) !== undefined ? id : undefined;
+    if (store.has_tree && !this.is_replacing) return undefined;
+    const [id] = databases.flatMap((database, number) =>
+      SUFFIXES.flatMap((end) => (path === database + end ? (inodeOfDatabase(store, number, end) ?? []) : [])),
+    );
+    return id !== undefined && this.#tree.byId(id) === undefined ? id : undefined;
   }
 
   #noteOutsideLink(path: string, target: string): void {
@@ -269,7 +277,10 @@ export class Capture {
   async cut(request: CutRequest): Promise<Cut> {
     const requested_ms = Date.now();
     this.#window_bytes = (request.format ?? 0) >= ATTACHMENTS_FORMAT ? request.window_bytes : undefined;
-    if (this.#cut === undefined) this.has_only_copies = this.#has_imports = false;
+    if (this.#cut === undefined) {
+      this.has_only_copies = this.#has_imports = false;
+      this.#options.filter?.beginCut();
+    }
     const cut = await this.#attempt(request);
     if (cut.outcome === 'complete') this.#complete_ms = requested_ms;
     this.has_only_copies ||= cut.outcome === 'blocked' || (this.#has_imports && cut.needs_pause);
@@ -352,6 +363,7 @@ export class Capture {
       if (has_changes === undefined) return this.#partial();
       if (!has_changes && this.#cut === undefined) {
         this.#running = undefined;
+        this.#options.filter?.endCut(() => false);
         if (is_final === true) this.#proveAll();
         return { outcome: 'complete', chunks: [], needs_pause: false };
       }
@@ -490,6 +502,8 @@ export class Capture {
 
   #commit({ format = 0 }: CutRequest): Cut {
     const [tree, scanner] = [this.#tree, this.#scanner];
+    const { filter, store } = this.#options;
+    filter?.endCut((node) => this.#isWritten(node));
     this.#access.revokeUnnoticed(scanner.attributes);
     for (const node of scanner.unlinked)
       if (tree.relativePath(node) === undefined) tree.forget(node, (gone) => this.#forget(gone));
@@ -500,6 +514,8 @@ export class Capture {
     // A delta is built from the store's bytes, which lack the spooled writes.
     const has_deltas = format >= ATTACHMENTS_FORMAT && !has_staged;
     const records = changes.concat(has_deltas ? this.#withDeltas(this.#takeData()) : this.#takeData());
+    if (filter?.settings.needs_fence === true && !store.has_tree)
+      records.push(...fenceRecords(() => this.#next_id++));
     // Staged bytes must be resolved by a commit, even if the directory is unchanged after all.
     if (this.#has_new_settings || (has_staged && records.length === 0))
       records.push({ kind: 'settings', ignore: tree.ignore.patterns });
@@ -514,6 +530,14 @@ export class Capture {
     this.#cut = undefined;
     this.staged_bytes = 0;
     return { outcome: 'complete', chunks: this.#encode(records), needs_pause };
+  }
+
+  /** Whether this cut changes the contents of a file. */
+  #isWritten(node: Node): boolean {
+    const stored = this.#options.store.table.get(node.id)?.size;
+    return (
+      this.#patches.hasPending(node.id) || (this.#scanner.attributes.get(node)?.size ?? stored) !== stored
+    );
   }
 
   /** Adds the store's names to the changed ones, so that those without a local file are removed. */
@@ -622,6 +646,7 @@ export class Capture {
     this.#abandon();
     this.#access.revoke(this.#scanner.attributes);
     this.#location.close();
+    this.#options.filter?.close();
   }
 }
 

@@ -27,6 +27,17 @@ export interface Abilities {
 
 export const NO_ABILITIES: Abilities = { timestamps: 'unreliable', leases: 'none' };
 
+/** Returns what holds on both file systems. */
+export function commonAbilities(a: Abilities, b: Abilities): Abilities {
+  return {
+    timestamps:
+      (['unreliable', 'coarse'] as const).find((one) => [a.timestamps, b.timestamps].includes(one)) ??
+      'exact',
+    leases: (['none', 'descriptors'] as const).find((one) => [a.leases, b.leases].includes(one)) ?? 'all',
+    has_range_sync: a.has_range_sync && b.has_range_sync,
+  };
+}
+
 const F_SETLEASE = 1_024;
 const [F_RDLCK, F_UNLCK] = [0, 2];
 const [PROT_READ_WRITE, MAP_SHARED] = [3, 1];

@@ -1,9 +1,10 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { describeError } from '../../common/errors.js';
-import { runSliced } from '../common/work.js';
+import { KeepError } from '../common/errors.js';
+import { runSliced, type Work } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
 import type { Commit } from '../store/store.js';
-import { Checkout, type CheckoutOptions } from './checkout.js';
+import type { CheckoutOptions } from './checkout.js';
 import type { MarkerWriter } from './state-directory.js';
 
 /** Changes are collected for this long, so that a page that changes often is copied once. */
@@ -12,7 +13,21 @@ const DELAY_MS = 100;
 const INTERVAL_MS = 500;
 const RETRY_MS = 1_000;
 
-export interface FollowerOptions extends CheckoutOptions {
+/** Makes local files equal to the store. See `Checkout`. */
+export interface Updater {
+  readonly is_current: boolean;
+  readonly has_all_names: boolean;
+  onCommit(commit: Commit): void;
+  update(): Work;
+  retryUnmovable(): void;
+  audit(id: number): Work;
+  /** Prepares the files for the program. `modes` apply to the databases of changesets. */
+  restrict(modes?: readonly number[]): void;
+  close?(): void;
+}
+
+export interface FollowerOptions extends Pick<CheckoutOptions, 'tree' | 'known'> {
+  readonly checkout: Updater;
   readonly marker: MarkerWriter;
   readonly onDamaged: (error: DamagedReplicaError) => void;
 }
@@ -20,7 +35,7 @@ export interface FollowerOptions extends CheckoutOptions {
 /** Runs the checkout of a replica whenever the store or the directory has changed. */
 export class Follower {
   readonly #options: FollowerOptions;
-  readonly checkout: Checkout;
+  readonly checkout: Updater;
   readonly #stopped = new AbortController();
   #timer: NodeJS.Timeout | undefined;
   #pass: Promise<void> | undefined;
@@ -29,10 +44,12 @@ export class Follower {
   is_ready = false;
   /** Why the last pass failed. */
   problem: string | undefined;
+  /** Whether that is another process, which may be gone by the time of a failover. */
+  is_conflict = false;
 
   constructor(options: FollowerOptions) {
     this.#options = options;
-    this.checkout = new Checkout(options);
+    this.checkout = options.checkout;
     options.tree.onEvent = (is_relevant) => is_relevant && this.schedule();
     this.schedule(0);
   }
@@ -83,6 +100,7 @@ export class Follower {
     } catch (error) {
       if (error instanceof DamagedReplicaError) onDamaged(error);
       this.problem = describeError(error);
+      this.is_conflict = error instanceof KeepError && error.code === 'in-use';
       throw error;
     }
     if (!this.checkout.has_all_names) return;
@@ -97,5 +115,6 @@ export class Follower {
   stop(): void {
     this.#stopped.abort();
     clearTimeout(this.#timer);
+    this.checkout.close?.();
   }
 }

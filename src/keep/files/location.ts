@@ -2,7 +2,7 @@ import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
 import { libc } from '../../common/linux.js';
 import { KeepError } from '../common/errors.js';
 import { mountPointsIn } from '../sqlite/paths.js';
-import { identityOf, raw, shown, unlessGone } from './paths.js';
+import { raw, shown, unlessGone } from './paths.js';
 import type { Tree } from './tree.js';
 
 const MOUNTINFO = '/proc/self/mountinfo';
@@ -24,20 +24,32 @@ export class Location {
 
   /** Throws a KeepError, which ends the epoch if the directory was replaced. */
   verify(): void {
+    const path = this.findReplaced();
+    if (path !== undefined)
+      throw new KeepError('replaced', `cannot replicate ${shown(path)}: it was moved, deleted or replaced`);
+    if (libc.poll(this.#mounts, 1, 0) > 0) this.#is_verified = false;
+    if (this.#is_verified) return;
+    for (const mount of mountPointsIn(readFileSync(MOUNTINFO, 'latin1'))) {
+      const text = this.whyMounted(mount);
+      if (text !== undefined) throw new KeepError('unsupported', text);
+    }
+    this.#is_verified = true;
+  }
+
+  /** Returns a byte path that no longer leads to the watched files. */
+  protected findReplaced(): string | undefined {
     const tree = this.#tree;
     for (const path of this.#paths) {
       const stats = unlessGone(() => statSync(raw(path), { bigint: true }));
-      if (stats?.dev !== tree.device || identityOf(stats) !== tree.root.identity)
-        throw new KeepError('replaced', `cannot replicate ${shown(path)}: it was moved, deleted or replaced`);
+      if (stats?.dev !== tree.device || !tree.root.is(stats)) return path;
     }
-    if (libc.poll(this.#mounts, 1, 0) > 0) this.#is_verified = false;
-    if (this.#is_verified) return;
-    const mount = mountPointsIn(readFileSync(MOUNTINFO, 'latin1')).find((path) => this.#isReplicated(path));
-    if (mount !== undefined) {
-      const text = `${shown(mount)} is a mount point inside ${shown(tree.path)}. Unmount it, or add it to --keep-ignore`;
-      throw new KeepError('unsupported', text);
-    }
-    this.#is_verified = true;
+    return undefined;
+  }
+
+  /** Describes a mount point that hides replicated files. */
+  protected whyMounted(mount: string): string | undefined {
+    if (!this.#isReplicated(mount)) return undefined;
+    return `${shown(mount)} is a mount point inside ${shown(this.#tree.path)}. Unmount it, or add it to --keep-ignore`;
   }
 
   #isReplicated(path: string): boolean {

@@ -2,40 +2,83 @@ import { fstatSync, statSync } from 'node:fs';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import { attach, detach, type Attached } from '../sqlite/attach.js';
+import { isCheckpointRunning } from '../sqlite/locks.js';
+import { identityOf } from './paths.js';
 
 /** The switch to WAL mode takes an exclusive lock for a moment, so it waits for a pause between writes. */
-const QUIET_MS = 200;
+export const QUIET_MS = 200;
+
+const RESTORE_ADVICE = 'To load a backup, use ".restore" in the sqlite3 shell';
 
 /**
- * Keeps a database that `--keep` names inside the directory in WAL mode, and open like an idle connection.
- * Otherwise a program that reconnects for each request would checkpoint each time, and the whole file would be
- * compared. This only saves time: replication does not depend on it.
+ * Keeps a database that `--keep` names in WAL mode, and open like an idle connection. Otherwise a program that
+ * reconnects for each request would checkpoint each time, and the whole file would be compared.
  */
 export class PinnedDatabase {
   readonly #path: string;
-  readonly #log: Log;
-  #files: Attached | undefined;
+  #files: (Attached & { readonly identity: string }) | undefined;
+  /** `#checkpoints` before the current cut began, and before the last valid one. */
+  #before_cut: string | undefined;
+  #before_last_cut: string | undefined;
 
-  constructor(path: string, log: Log) {
+  constructor(path: string) {
     this.#path = path;
-    this.#log = log;
   }
 
-  /** `is_idle`: the program is not running. */
-  poll(is_idle: boolean): void {
+  get is_pinned(): boolean {
+    return this.#files !== undefined;
+  }
+
+  attach(): 'attached' | 'switched' | KeepError {
     try {
-      const stats = statSync(this.#path, { throwIfNoEntry: false });
-      if (this.#files !== undefined && fstatSync(this.#files.db).ino !== stats?.ino) this.close();
-      if (this.#files !== undefined || stats === undefined || stats.size === 0) return;
-      if (!is_idle && Math.abs(Date.now() - stats.mtimeMs) < QUIET_MS) return;
-      this.#files = attach(this.#path, false);
-      this.#files.hold.end();
-      if (this.#files.was_switched)
-        this.#log('info', 'keep-wal', `switched ${this.#path} to journal_mode=WAL`);
+      const files = attach(this.#path);
+      this.#files = { ...files, identity: identityOf(fstatSync(files.db, { bigint: true })) };
+      return files.was_switched ? 'switched' : 'attached';
     } catch (error) {
-      if (!(error instanceof KeepError)) throw error;
-      this.#log('debug', 'keep-wal', error.message);
+      if (error instanceof KeepError) return error;
+      throw error;
     }
+  }
+
+  /** For a database inside the directory of `--keep DIR`, which may be replaced. `is_idle`: no program runs. */
+  poll(is_idle: boolean, log: Log): void {
+    const stats = statSync(this.#path, { bigint: true, throwIfNoEntry: false });
+    if (this.#files?.identity !== (stats && identityOf(stats))) this.close();
+    if (this.is_pinned || stats === undefined || stats.size === 0n) return;
+    if (!is_idle && Math.abs(Date.now() - Number(stats.mtimeMs)) < QUIET_MS) return;
+    const result = this.attach();
+    if (result instanceof KeepError) log('debug', 'keep-wal', result.message);
+    else if (result === 'switched') log('info', 'keep-wal', `switched ${this.#path} to journal_mode=WAL`);
+  }
+
+  /** Changes with every checkpoint that writes to the main file. */
+  get #checkpoints(): string | undefined {
+    const index = this.#files?.index;
+    return index?.refresh() === true ? [index.salts, index.attempted, index.copied].join() : undefined;
+  }
+
+  beginCut(): void {
+    this.#before_cut = this.#checkpoints;
+  }
+
+  /** See `DatabaseFilter.endCut`. `identity` and `is_changed` describe the main file in the cut. */
+  endCut(identity: string | undefined, is_changed: boolean): void {
+    const [files, before] = [this.#files, this.#before_last_cut];
+    this.#before_last_cut = this.#before_cut;
+    if (files === undefined) return;
+    if (identity !== files.identity)
+      throw new KeepError(
+        'replaced',
+        `cannot replicate ${this.#path}: it was deleted or replaced. ${RESTORE_ADVICE}`,
+      );
+    const hasCheckpointed = (): boolean => before === undefined || before !== this.#checkpoints;
+    // A checkpoint may end between the first two tests.
+    if (!is_changed || hasCheckpointed() || isCheckpointRunning(files.shm) || hasCheckpointed()) return;
+    throw new KeepError(
+      'bypassed',
+      `cannot replicate ${this.#path}: the file was overwritten directly instead of through its WAL. ` +
+        `${RESTORE_ADVICE} instead of cp. Libraries that rewrite the file, like sql.js, are not supported`,
+    );
   }
 
   close(): void {

@@ -115,13 +115,13 @@ export class Scanner {
 
   /** `handle` is the path through the directory's descriptor. */
   #examine(link: Link, path: string, handle: string, has_event: boolean): void {
-    const { tree, newId, onNewFile } = this.#options;
+    const { tree, newId } = this.#options;
     const { directory, name } = link;
     const is_ignored = tree.ignore.matches(path.slice(tree.path.length + 1), () => isRealDirectory(handle));
     const stats = is_ignored ? undefined : lstat(handle);
     const type = stats && typeOf(stats);
     if (stats === undefined || type === undefined || (type === 'file' && isSharedMemory(handle))) {
-      this.#setName(directory, name, undefined);
+      this.setName(directory, name, undefined);
       return;
     }
     // The program can reach such a path relative to a directory, but no replica could create it.
@@ -130,21 +130,26 @@ export class Scanner {
       const text = `${shown(path)} is on another file system. Unmount it, or add it to --keep-ignore`;
       throw new KeepError('unsupported', text);
     }
+    if (type === 'file') return this.noteFile(link, path, stats, has_event);
     const known = tree.byStats(stats);
     // Only a bind mount can show the root below itself.
     if (known === tree.root)
       throw new KeepError('unsupported', `${shown(path)} is a mount point. Unmount it`);
     const node = known ?? tree.add(newId(link, path, type), stats);
     const is_moved = known !== undefined && directory.entries?.get(name) !== node;
-    this.#setName(directory, name, node);
+    this.setName(directory, name, node);
     if (type === 'symlink') this.#readLink(node, path, handle, stats);
-    else if (type === 'directory') {
-      if (is_moved && tree.ignore.is_anchored) tree.markSubtree(node);
-      else if (is_moved) this.#markLongPaths(node, path.length);
-    } else {
-      if (known === undefined || has_event || node.stamp !== stampOf(stats)) tree.dirty_files.add(node);
-      if (known === undefined) onNewFile(stats);
-    }
+    else if (is_moved && tree.ignore.is_anchored) tree.markSubtree(node);
+    else if (is_moved) this.#markLongPaths(node, path.length);
+  }
+
+  protected noteFile(link: Link, path: string, stats: BigIntStats, has_event: boolean): void {
+    const { tree, newId, onNewFile } = this.#options;
+    const known = tree.byStats(stats);
+    const node = known ?? tree.add(newId(link, path, 'file'), stats);
+    this.setName(link.directory, link.name, node);
+    if (known === undefined || has_event || node.stamp !== stampOf(stats)) tree.dirty_files.add(node);
+    if (known === undefined) onNewFile(stats);
   }
 
   /** Marks the names below a directory that its move has put beyond PATH_MAX. */
@@ -171,11 +176,11 @@ export class Scanner {
     }
   }
 
-  #setName(directory: Node, name: string, node: Node | undefined): void {
+  protected setName(directory: Node, name: string, node: Node | undefined): void {
     const { tree } = this.#options;
     if (directory.entries?.get(name) === node) return;
     for (const link of node?.type === 'directory' ? node.links : []) {
-      this.#setName(link.directory, link.name, undefined);
+      this.setName(link.directory, link.name, undefined);
       tree.markName(link.directory, link.name);
     }
     const before = tree.setName(directory, name, node);
@@ -188,7 +193,7 @@ export class Scanner {
  * A rename is visible before its events are queued, but holds the locks of both directories until they are.
  * Reading a directory takes its lock, so the round learns where a file has moved before it counts as deleted.
  */
-function awaitRenames(fd: number): void {
+export function awaitRenames(fd: number): void {
   const entries = unlessGone(() => opendirSync(`/proc/self/fd/${fd}`, { bufferSize: 1 }));
   try {
     entries?.readSync();

@@ -31,6 +31,10 @@ export class Node {
     this.stamp = stampOf(stats);
   }
 
+  is(stats: BigIntStats | undefined): boolean {
+    return stats !== undefined && identityOf(stats) === this.identity;
+  }
+
   get links(): readonly Link[] {
     return this.#parent instanceof Node ? [{ directory: this.#parent, name: this.#name }] : this.#parent;
   }
@@ -63,6 +67,8 @@ export class Tree {
   readonly device: bigint;
   ignore: IgnoreRules;
   readonly #by_identity = new Map<string, Node>();
+  /** The result of `scopeOf` for each node that has one. */
+  readonly #scopes = new WeakMap<Node, string>();
   readonly #by_id = new Map<number, Node>();
   /** The names to examine in each directory. The value is true if an event concerned the name. */
   readonly dirty_names = new Map<Node, Map<string, boolean>>();
@@ -87,7 +93,7 @@ export class Tree {
     this.ignore = ignore;
     this.device = stats.dev;
     this.root = this.add(ROOT, stats);
-    this.watches = new Watches((node, mask, name) => this.#note(node, mask, name));
+    this.watches = new Watches((node, mask, name) => this.note(node, mask, name));
   }
 
   get size(): number {
@@ -103,17 +109,28 @@ export class Tree {
   }
 
   byStats(stats: BigIntStats): Node | undefined {
-    return this.#by_identity.get(identityOf(stats));
+    return this.#by_identity.get(this.scopeOf(stats) + identityOf(stats));
+  }
+
+  /** Distinguishes files with equal identities. A directory is on one file system, so it has none. */
+  protected scopeOf(_stats: BigIntStats): string {
+    return '';
+  }
+
+  #keyOf(node: Node): string {
+    return (this.#scopes.get(node) ?? '') + node.identity;
   }
 
   has(node: Node): boolean {
-    return this.#by_identity.get(node.identity) === node;
+    return this.#by_identity.get(this.#keyOf(node)) === node;
   }
 
   /** Adds a node without a name. A directory is listed later. */
   add(id: number, stats: BigIntStats): Node {
     const node = new Node(id, stats);
-    this.#by_identity.set(node.identity, node);
+    const scope = this.scopeOf(stats);
+    if (scope !== '') this.#scopes.set(node, scope);
+    this.#by_identity.set(this.#keyOf(node), node);
     this.#by_id.set(id, node);
     if (node.type === 'directory') this.unlisted.add(node);
     return node;
@@ -149,7 +166,7 @@ export class Tree {
         this.setName(next, name, undefined);
         if (child.links.length === 0) pending.push(child);
       }
-      this.#by_identity.delete(next.identity);
+      this.#by_identity.delete(this.#keyOf(next));
       if (this.#by_id.get(next.id) === next) this.#by_id.delete(next.id);
       this.watches.remove(next);
       this.opened?.delete(next);
@@ -217,7 +234,7 @@ export class Tree {
     return [...this.nodes].filter(({ type, watch }) => type === 'file' && watch === 0);
   }
 
-  #note(node: Node | undefined, mask: number, name: string): void {
+  protected note(node: Node | undefined, mask: number, name: string): void {
     if (node === undefined) this.#noteOverflow();
     else if (node.entries !== undefined) this.onEvent(this.#noteName(node, mask, name));
     else if (mask === IN.open) this.opened?.set(node, this.opened.get(node) === true);

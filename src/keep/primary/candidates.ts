@@ -1,8 +1,9 @@
 import type { Log } from '../../common/logging.js';
 import { formatAddress } from '../../core/types/address.js';
+import { ATTACHMENTS_FORMAT, DIRECTORY_FORMAT } from '../../core/types/configuration.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { ReplicationPeers } from '../../cluster/members/replication-peers.js';
-import type { Epochs } from '../common/log-entries.js';
+import { hasDirectory, type Epochs } from '../common/log-entries.js';
 import type { Upstream } from '../proxy/router.js';
 import { timeoutsFor, type Member } from './state-machine.js';
 import { directorySources, wantsDirectory } from './directory-source.js';
@@ -80,31 +81,79 @@ export class Candidates {
    * Returns the eligible members, best first: those without a known problem, then this node, then by
    * replication lag.
    */
-  eligible({ has_files, is_directory, has_tree, node: primary }: Epochs): Member[] {
-    const source = has_files && is_directory && !has_tree ? primary : undefined;
+  eligible(epochs: Epochs): Member[] {
+    const { has_files, is_directory, databases, node: primary } = epochs;
+    const source = this.#copying(epochs)?.node;
     if (source !== undefined) this.#migrating_ms = performance.now();
     const voters = this.#reachable(source).filter(({ role }) => role === 'voter');
-    const format =
-      !has_files && (is_directory ?? wantsDirectory(voters)) && ({ is_directory: true } as const);
+    const is_first_directory = !has_files && wantsDirectory(voters);
     // After an upgrade from 0.4.0, the last primary may have writes that no replica has.
     const adopting = voters.filter(
-      ({ node, directory }) => has_tree && node === primary && directory === 'adopt',
+      ({ node, directory }) => hasDirectory(epochs) && node === primary && directory === 'adopt',
     );
     const suitable = has_files
       ? adopting.length > 0
         ? adopting
         : voters
-      : this.#firstPrimaries(voters, format !== false);
+      : this.#firstPrimaries(voters, is_first_directory);
     // While another node runs the program, this replica is merely behind.
     this.#logWait(typeof suitable === 'string' && this.#peers.primary === undefined ? suitable : undefined);
     if (typeof suitable === 'string') return [];
     const { self } = this.#peers;
     const rank = ({ node, problem }: ReplicationMember): number =>
       (problem === undefined ? 0 : 2) + (node === self ? 0 : 1);
+    const is_filtered =
+      databases !== undefined || (is_directory === true && !has_files && !is_first_directory);
+    const isDirectory = (node: number): boolean =>
+      is_first_directory || (!this.#isLegacy(node) && this.#peers.format >= DIRECTORY_FORMAT);
     return suitable
-      .filter(({ session, is_failing }) => session > 0 && !is_failing)
+      .filter(
+        ({ node, session, is_failing }) =>
+          session > 0 && !is_failing && !(is_filtered && this.#isLegacy(node)),
+      )
       .toSorted((a, b) => rank(a) - rank(b) || a.behind - b.behind || a.node - b.node)
-      .map(({ node, session }) => ({ node, session, ...format }));
+      .map(({ node, session }) => ({ node, session, ...(isDirectory(node) && { is_directory: true }) }));
+  }
+
+  /** Whether a member may run a release that replicates `--keep FILE` with changesets. */
+  #isLegacy(node: number): boolean {
+    return this.#peers.format < ATTACHMENTS_FORMAT && !this.#peers.supports(node, ATTACHMENTS_FORMAT);
+  }
+
+  /** Returns the primary if it is copying its directory in a migration. */
+  #copying({ node: primary }: Epochs): ReplicationMember | undefined {
+    return this.#peers.members.find(({ node, directory }) => node === primary && directory === 'copying');
+  }
+
+  /**
+   * Why this node should not yet take over databases that the log has as changesets. That makes the members of
+   * earlier releases ineligible, so it waits while one of them can take over.
+   */
+  upgradeWait({ has_files, has_tree, node: primary }: Epochs): string | undefined {
+    if (has_tree || !has_files || this.#peers.format >= ATTACHMENTS_FORMAT) return undefined;
+    const other = this.#reachable().find(
+      ({ node, role, is_failing }) =>
+        role === 'voter' &&
+        this.#isLegacy(node) &&
+        ((node !== primary && !is_failing) || !this.#peers.supports(node, DIRECTORY_FORMAT)),
+    );
+    return other && `it is the last choice at a failover until member ${other.node} is upgraded too`;
+  }
+
+  /** Why the databases must not be logged as a directory: release 0.4.0 would take that for its `--keep DIR`. */
+  get filter_conflict(): string | undefined {
+    const other = this.#peers.members.find(
+      ({ node, directory }) => this.#isLegacy(node) && (directory === 'files' || directory === 'adopt'),
+    );
+    return (
+      other &&
+      `member ${other.node} runs an earlier release with --keep DIR. Upgrade it, or remove that flag there`
+    );
+  }
+
+  /** Whether this node's directory may become the cluster's now. */
+  get is_source(): boolean {
+    return this.#sources().some(({ node }) => node === this.#peers.self);
   }
 
   /**
@@ -112,6 +161,12 @@ export class Candidates {
    * all members are configured for that.
    */
   migrationTarget(): Member | undefined {
+    const able = this.#sources().filter(({ session, is_failing }) => session > 0 && !is_failing);
+    const target = able.find(({ node }) => node === this.#peers.self) ?? able[0];
+    return target && { node: target.node, session: target.session, is_directory: true };
+  }
+
+  #sources(): readonly ReplicationMember[] {
     const voters = this.#reachable().filter(({ role }) => role === 'voter');
     const found = wantsDirectory(voters) ? this.#firstPrimaries(voters, true) : [];
     const is_early = typeof found !== 'string' && performance.now() - this.#migrating_ms < MIGRATION_RETRY_MS;
@@ -119,12 +174,7 @@ export class Candidates {
     this.#migration_wait =
       typeof sources === 'string' ? `the directory is not replicated yet: ${sources}` : undefined;
     this.#logWait(this.#migration_wait, 'keep-migration');
-    const able =
-      typeof sources === 'string'
-        ? []
-        : sources.filter(({ session, is_failing }) => session > 0 && !is_failing);
-    const target = able.find(({ node }) => node === this.#peers.self) ?? able[0];
-    return target && { node: target.node, session: target.session, is_directory: true };
+    return typeof sources === 'string' ? [] : sources;
   }
 
   /** Why the last call of `migrationTarget` found none, although a member has `--keep DIR`. */
@@ -145,7 +195,8 @@ export class Candidates {
       return `the first start waits until all members run with --keep; still missing: ${missing}`;
     const suitable = is_directory ? directorySources(voters) : databaseSources(voters);
     if (typeof suitable === 'string') return suitable;
-    const unsupported = is_directory ? this.#peers.raiseFormat() : undefined;
+    const needs_format = is_directory || voters.every(({ node }) => !this.#isLegacy(node));
+    const unsupported = needs_format ? this.#peers.raiseFormat() : undefined;
     if (unsupported !== undefined) return unsupported;
     const { node, problem } = suitable.find((member) => member.problem !== undefined) ?? {};
     const is_stuck = problem !== undefined && suitable.every(({ is_failing }) => is_failing);
@@ -195,10 +246,10 @@ export class Candidates {
    * Returns the primary if it may be waiting for the log. It may be unable to connect to this node as a client,
    * as when only one of the two has the cluster key. A leader can always reach its own log.
    */
-  #stalled({ node: primary, has_files, is_directory, has_tree }: Epochs): ReplicationMember | undefined {
-    if (has_files && is_directory && !has_tree) return undefined;
+  #stalled(epochs: Epochs): ReplicationMember | undefined {
+    if (this.#copying(epochs) !== undefined) return undefined;
     return this.#reachable().find(
-      ({ node, health }) => node === primary && (health === 'starting' || health === 'paused'),
+      ({ node, health }) => node === epochs.node && (health === 'starting' || health === 'paused'),
     );
   }
 

@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { disk } from '../../journal/storage.js';
@@ -14,12 +15,15 @@ import type { Program } from '../program/supervisor.js';
 import type { ControlClient } from '../replica/control.js';
 import { IDLE_CHECK_MS } from './state-machine.js';
 import { TransferWindow } from './transfer-window.js';
+import type { Blocked } from './database-monitor.js';
 
 /** D15: a blocked cut is reported after the first time, and causes a failover after the second. */
 const BLOCKED_REPORT_MS = 2_000;
 const BLOCKED_FAILOVER_MS = 4_000;
 /** Fewer results may be unrelated failures during one long cut. */
 const MIN_BLOCKED_RESULTS = 5;
+/** A poll that `check` has blocked returns after this time, which is far below the freeze timeout. */
+const BLOCKED_POLL_MS = 20;
 /** A cut that makes progress is only reported. */
 const SLOW_REPORT_MS = 5_000;
 /** A request counts as blocked after this time. A replica process that copies a large file needs seconds. */
@@ -43,6 +47,8 @@ export interface DirectoryCaptureOptions {
   readonly hasLeft: () => boolean;
   /** Why the directory must not be committed yet; undefined if it may. */
   readonly whyHeld: () => Promise<string | undefined>;
+  /** Precedes each cut. `empty`: there is nothing to replicate. Rejects if the epoch must end. */
+  readonly check?: (() => Promise<Blocked | 'empty' | undefined>) | undefined;
   /** Whether the log has the directory, so that another node could serve from it. */
   readonly isReplicated: () => boolean;
   /** The format of the log. */
@@ -84,6 +90,8 @@ export class DirectoryCapture {
   #recompared_bytes = 0;
   #rest_end_ms = -Infinity;
   #is_stopped = false;
+  /** Whether `check` has prevented the last cut, so that a pause would reduce no backlog. */
+  #is_skipping = false;
   /** When the last cut was requested, if it had no output to cover and found nothing. */
   #idle_ms = -Infinity;
   /** Whether the last poll only staged data, so that its chunks neither commit nor release output. */
@@ -118,11 +126,17 @@ export class DirectoryCapture {
     return this.#idle_ms > -Infinity && !this.#options.control.has_changes;
   }
 
-  /** See `ChangeCapture.poll`. */
+  /**
+   * Takes a cut and returns its number of chunks. `blocked` means that no output may be released. Returns
+   * undefined if the epoch has ended.
+   */
   async poll(): Promise<number | 'blocked' | undefined> {
-    const { control, hasOutput, hasLeft, whyHeld, onLost, log } = this.#options;
+    const { control, hasOutput, hasLeft, whyHeld, check, onLost, log } = this.#options;
     try {
       await (this.#sweep ??= this.#options.attachments.releaseAll());
+      const finding = check && (await check());
+      this.#is_skipping = finding !== undefined;
+      if (finding !== undefined) return await this.#skipCut(finding);
       const held = await whyHeld();
       const now_ms = performance.now();
       const is_quiet = held === undefined && this.#paused === undefined && !hasOutput();
@@ -159,6 +173,17 @@ export class DirectoryCapture {
       onLost();
       return undefined;
     }
+  }
+
+  async #skipCut(finding: Blocked | 'empty'): Promise<0 | 'blocked' | undefined> {
+    const reason = finding === 'empty' ? undefined : finding.reason;
+    [this.#chunks, this.#idle_ms, this.is_partial] = [[], -Infinity, false];
+    this.#pause(false);
+    if (reason === undefined) this.#note({ outcome: 'complete', chunks: [], needs_pause: false }, undefined);
+    else this.#block(reason, true, performance.now());
+    if (finding !== 'empty') await pause(BLOCKED_POLL_MS);
+    if (this.#is_stopped) return undefined;
+    return finding === 'empty' ? 0 : 'blocked';
   }
 
   #note({ outcome, chunks, reason = '', recompared_bytes }: Cut, held: string | undefined): void {
@@ -200,7 +225,7 @@ export class DirectoryCapture {
 
   /** D6: pauses the program until the result of the next poll. */
   throttle(): void {
-    if (!this.#is_stopped) this.#pause(true);
+    if (!this.#is_stopped && !this.#is_skipping) this.#pause(true);
   }
 
   #pause(is_paused: boolean): void {

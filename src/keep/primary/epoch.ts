@@ -1,25 +1,15 @@
 import type { Log } from '../../common/logging.js';
-import { TokenBucket } from '../../common/token-bucket.js';
-import { openFilesOf } from '../../process/processes.js';
 import type { DatabaseNames } from '../program/database-names.js';
 import { ProgramHealth, type ProgramHealthOptions } from '../program/health.js';
-import type { EpochState, Marker } from '../program/marker.js';
-import type { Stray, StrayDatabases } from '../program/stray-database.js';
+import type { StrayDatabases } from '../program/stray-database.js';
 import type { CommandEnd, Program } from '../program/supervisor.js';
-import type { WorkingFiles } from '../program/working-files.js';
-import { replicaPath } from '../replica/replica.js';
-import type { WalReader } from '../sqlite/wal-reader.js';
-import { ChangeCapture, isQuiet, lastWrite_ms, type AttachMode } from './capture.js';
-import { WalThrottle } from './wal-throttle.js';
-import type { DirectoryCapture } from './directory-capture.js';
+import { DatabaseMonitor, lastWrite_ms, type PinMode } from './database-monitor.js';
+import { DirectoryCapture, type DirectoryCaptureOptions } from './directory-capture.js';
 
 /**
- * A new database that is still being written this long after the program began to listen is attached anyway.
+ * A new database that is still being written this long after the program began to listen is pinned anyway.
  */
-const MAX_ATTACH_DELAY_MS = 3_000;
-
-/** Above this rate of commits, the markers are updated only periodically and after checkpoints. */
-const MARKER_RATE = { burst: 100, per_s: 20 };
+const MAX_PIN_DELAY_MS = 3_000;
 
 /** The settings and drivers that cannot share a database in WAL mode. */
 export const WAL_ADVICE =
@@ -28,15 +18,10 @@ export const WAL_ADVICE =
 
 export interface PrimaryEpochOptions {
   readonly number: number;
-  /** Returns the current values of the marker's fields that describe the cluster. */
-  readonly cluster: () => Pick<Marker, 'journal' | 'entry' | 'is_only_copy'>;
-  /** Present if the epoch replicates a directory. `paths` is then empty. */
-  readonly directory: DirectoryCapture | undefined;
-  /** The databases of `--keep FILE`, and the directory of the replica. */
+  readonly capture: Omit<DirectoryCaptureOptions, 'check'>;
+  /** The databases of `--keep FILE` with links resolved; empty if the epoch replicates a directory. */
   readonly paths: readonly string[];
-  readonly replica_dir: string;
   readonly run: string;
-  readonly files: WorkingFiles;
   readonly names: DatabaseNames;
   readonly program: Program;
   readonly strays: StrayDatabases;
@@ -44,7 +29,6 @@ export interface PrimaryEpochOptions {
   /** Whether the program is running and has not been asked to stop. */
   readonly isRunning: () => boolean;
   readonly hasOutput: () => boolean;
-  readonly onLost: () => void;
 }
 
 /** One run of the program. */
@@ -56,36 +40,47 @@ interface Run {
   /** Whether a poll has checked the program's files since it began to listen. */
   is_checked: boolean;
   has_served: boolean;
-  /** Whether the run opened a database before it was attached. The next run may behave differently. */
+  /** Whether the run opened a database before it was pinned. The next run may behave differently. */
   needs_restart: boolean;
 }
 
-/** The working files and the runs of the program during one epoch on its primary. */
+/** The capture and the runs of the program during one epoch on its primary. */
 export class PrimaryEpoch {
   readonly #options: PrimaryEpochOptions;
-  readonly capture: ChangeCapture;
-  readonly #throttles = new Map<WalReader, WalThrottle>();
-  readonly #markings = new TokenBucket({ ...MARKER_RATE, now_ms: () => performance.now() });
+  readonly capture: DirectoryCapture;
+  readonly #monitor: DatabaseMonitor | undefined;
   #run: Run | undefined;
-  #is_prepared = false;
   #has_started = false;
-  /** The commit index when the log last accepted a changeset of this epoch. */
-  #entry: number;
-  /** The state and the `#stamps` in the markers. */
-  #recorded: { readonly state: EpochState; readonly stamps: string } = { state: 'running', stamps: '' };
+  /** Whether a database of `--keep FILE` is held open. */
+  has_pins = false;
 
   constructor(options: PrimaryEpochOptions) {
-    const { paths, replica_dir, program, log, onLost } = options;
+    const { paths, capture, program, strays, names, hasOutput } = options;
     this.#options = options;
-    this.#entry = options.cluster().entry;
-    this.capture = new ChangeCapture({
-      paths,
-      log,
-      onLost,
-      replicaOf: (file) => replicaPath(replica_dir, file),
-      findStray: (unopened, is_all) => this.#findStray(unopened, is_all),
-      mayHaveOpen: (path) => program.pids().some((pid) => openFilesOf(pid)?.includes(path) ?? true),
-      onAttached: (reader) => this.#onAttached(reader),
+    const monitor = (this.#monitor =
+      paths.length === 0
+        ? undefined
+        : new DatabaseMonitor({
+            paths,
+            control: capture.control,
+            findStray: (unopened, is_all) => strays.find(unopened, is_all),
+            pids: () => program.serverPids(),
+            onPinned: (path, how) => this.#onPinned(path, how),
+            onAllOpened: () => {
+              names.confirm();
+              strays.reset();
+            },
+          }));
+    this.capture = new DirectoryCapture({
+      ...capture,
+      check:
+        monitor &&
+        (async () => {
+          // This also checks the output of a program that has exited.
+          const blocked = await monitor.check(this.#pin_mode, hasOutput() || this.awaits_poll);
+          // Until a database exists, the first start can still adopt one.
+          return blocked ?? (!capture.isReplicated() && monitor.is_empty ? 'empty' : undefined);
+        }),
     });
   }
 
@@ -93,13 +88,8 @@ export class PrimaryEpoch {
     return this.#options.number;
   }
 
-  get directory(): DirectoryCapture | undefined {
-    return this.#options.directory;
-  }
-
-  /** Provides the chunks of this epoch. */
-  get source(): DirectoryCapture | ChangeCapture {
-    return this.directory ?? this.capture;
+  get is_directory(): boolean {
+    return this.#monitor === undefined;
   }
 
   get health(): ProgramHealth | undefined {
@@ -118,19 +108,7 @@ export class PrimaryEpoch {
 
   /** Why some requests would get no response; undefined if all would. */
   get problem(): string | undefined {
-    return this.source.problem ?? this.directory?.delay ?? this.#run?.health.problem;
-  }
-
-  /** The file modes of the databases in octal, separated by commas. */
-  get modes(): string | undefined {
-    const modes = this.capture.readers.map(({ mode }) => mode.toString(8));
-    return modes.length > 0 && modes.length === this.#options.paths.length ? modes.join() : undefined;
-  }
-
-  /** The working files belong to this epoch from now on. */
-  prepared(): void {
-    this.#is_prepared = this.directory === undefined;
-    this.record('running');
+    return this.capture.problem ?? this.capture.delay ?? this.#run?.health.problem;
   }
 
   started(health: Omit<ProgramHealthOptions, 'program' | 'run' | 'log'>): void {
@@ -149,19 +127,19 @@ export class PrimaryEpoch {
 
   /** Call before the pre-start command or a command of `paxosd exec` starts, and the result after its exit. */
   beginCommand(): CommandEnd {
-    this.capture.beginCommand();
+    this.#monitor?.beginCommand();
     this.#options.strays.commandStarted();
-    return async (is_aborted) => {
-      await this.capture.endCommand(is_aborted);
+    return async () => {
+      await this.#monitor?.endCommand();
       this.#options.strays.commandExited();
     };
   }
 
-  /** Call before each start of the program. An imported database may have a WAL from its earlier use. */
-  async beforeProgram(isAborted: () => boolean): Promise<void> {
+  /** Call before each start of the program. */
+  async beforeProgram(): Promise<void> {
     if (this.#has_started) return;
     this.#has_started = true;
-    await this.capture.endCommand(isAborted);
+    await this.#monitor?.endCommand();
   }
 
   ended(): void {
@@ -169,17 +147,15 @@ export class PrimaryEpoch {
     this.#run = undefined;
   }
 
-  /** See `ChangeCapture.poll`. */
+  /** See `DirectoryCapture.poll`. */
   async poll(): Promise<number | 'blocked' | undefined> {
-    if (this.#has_checkpointed) this.record(this.#recorded.state);
     const run = this.#run;
     const was_listening = run?.health.is_listening === true;
     if (was_listening) run.listening_ms ??= performance.now();
-    const chunks = await this.source.poll(this.#attachMode);
-    if (this.directory !== undefined && this.directory.count > 0 && !was_listening)
-      run?.health.noteProgress();
+    const chunks = await this.capture.poll();
+    if (this.capture.count > 0 && !was_listening) run?.health.noteProgress();
     // A program whose responses are withheld still gets requests: one of them may make it open its database.
-    if (was_listening && (typeof chunks === 'number' || this.source.problem !== undefined)) {
+    if (was_listening && (typeof chunks === 'number' || this.capture.problem !== undefined)) {
       run.is_checked = true;
       if (!run.has_served && !this.#is_restart_due) {
         run.has_served = true;
@@ -189,30 +165,29 @@ export class PrimaryEpoch {
     return chunks;
   }
 
-  get #attachMode(): AttachMode {
+  /** See `DirectoryCapture.isLatest`. */
+  async isLatest(): Promise<boolean> {
+    return this.#monitor?.is_clear !== false && this.capture.isLatest();
+  }
+
+  get #pin_mode(): PinMode {
     const run = this.#run;
     if (run === undefined || this.#options.hasOutput()) return 'now';
     if (run.listening_ms === undefined) return 'later';
-    return performance.now() - run.listening_ms < MAX_ATTACH_DELAY_MS ? 'when-quiet' : 'now';
+    return performance.now() - run.listening_ms < MAX_PIN_DELAY_MS ? 'when-quiet' : 'now';
   }
 
-  /** Also checks the output of a program that has exited. */
-  #findStray(unopened: readonly string[], is_all: boolean): Stray | undefined {
-    const { strays, hasOutput } = this.#options;
-    const is_due = hasOutput() || this.awaits_poll || this.capture.is_blocked;
-    return is_due ? strays.find(unopened, is_all) : undefined;
-  }
-
-  #onAttached({ path, was_switched }: WalReader): void {
+  #onPinned(path: string, { was_switched, is_new }: { was_switched: boolean; is_new: boolean }): void {
     const run = this.#run;
-    if (run !== undefined) run.needs_restart ||= was_switched || !run.has_served;
+    this.has_pins = true;
+    if (run !== undefined) run.needs_restart ||= was_switched || (is_new && !run.has_served);
     if (!was_switched) return;
     const text = `switched ${path} to journal_mode=WAL. Back it up with "paxosd copy", because a copy of the file alone lacks recent commits. ${WAL_ADVICE}`;
     this.#options.log('warn', 'keep-wal', text);
   }
 
   get #is_restart_due(): boolean {
-    return this.#run?.needs_restart === true && this.#options.paths.every(isQuiet);
+    return this.#run?.needs_restart === true && this.#monitor?.is_quiet === true;
   }
 
   /**
@@ -228,71 +203,13 @@ export class PrimaryEpoch {
     return true;
   }
 
-  /** The log has accepted everything that the last poll captured. */
-  confirm(): void {
-    this.source.confirm();
-    this.#entry = this.#options.cluster().entry;
-    if (this.#markings.take() || this.#has_checkpointed) this.record('running');
-  }
-
-  /** Until the markers are updated, a crash would leave databases that are set aside as the user's data. */
-  get #has_checkpointed(): boolean {
-    return this.#stamps !== this.#recorded.stamps;
-  }
-
-  get #stamps(): string {
-    return this.capture.readers.map(({ stamp }) => stamp).join();
-  }
-
   /** Called periodically. */
   tick(): void {
-    const { paths, names, program, isRunning } = this.#options;
     const run = this.#run;
-    this.directory?.tick();
-    if (run?.health.is_listening === false) {
-      const written_ms = Math.max(...paths.map(lastWrite_ms));
-      if (written_ms !== run.written_ms || this.capture.count > 0) run.health.noteProgress();
-      run.written_ms = written_ms;
-    }
-    if (run !== undefined && this.capture.is_all_opened) {
-      names.confirm();
-      this.#options.strays.reset();
-    }
-    for (const reader of this.capture.readers) {
-      const throttle =
-        this.#throttles.get(reader) ??
-        new WalThrottle({
-          reader,
-          freeze: () => program.freeze(`wal ${reader.path}`),
-          thaw: () => program.thaw(`wal ${reader.path}`),
-          // A blocked capture may be waiting for the program, and replicates nothing meanwhile.
-          isActive: () => isRunning() && !this.capture.is_blocked,
-        });
-      this.#throttles.set(reader, throttle);
-      void throttle.poll();
-    }
-  }
-
-  /** Updates the markers, which decide later whether the working files can be deleted. */
-  record(state: EpochState): void {
-    this.#recorded = { state, stamps: this.#stamps };
-    if (this.#is_prepared)
-      this.#options.files.record(
-        { ...this.#options.cluster(), epoch: this.number, entry: this.#entry, state },
-        this.capture.positions,
-      );
-  }
-
-  /** Releases the files, once the program has exited. At a shutdown they are checkpointed first. */
-  close(state: 'stopped' | 'superseded', is_shutdown: boolean): void {
-    this.ended();
-    try {
-      if (is_shutdown) for (const reader of this.capture.readers) reader.finish();
-      // Without a reader this node holds no lock, and another node on this machine may be using the markers.
-      if (this.capture.readers.length > 0) this.record(state);
-    } finally {
-      this.capture.close();
-      this.#options.files.endRecording();
-    }
+    this.capture.tick();
+    if (run?.health.is_listening !== false) return;
+    const written_ms = Math.max(0, ...this.#options.paths.map(lastWrite_ms));
+    if (written_ms !== run.written_ms) run.health.noteProgress();
+    run.written_ms = written_ms;
   }
 }

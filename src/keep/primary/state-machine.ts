@@ -35,6 +35,7 @@ import {
  *   or may do so later. `is_latest` is as above.
  * - `move`: switch over to `to` with all commits, without waiting for a failover timeout. If `to` is this
  *   node, the program stops in the same way and no node is promoted.
+ * - `convert`: the epoch is for changesets, which only earlier releases write. Promote this node in one for a directory.
  * - `restart`: stop the running program and start it again in the same epoch. This does not count as a
  *   failure.
  * - `lost-track`: the program's commits can no longer be determined, for example after a missed commit.
@@ -68,6 +69,7 @@ export type ProgramEvent =
     }
   | { readonly type: 'failed'; readonly request_id: number }
   | { readonly type: 'move'; readonly to: Member }
+  | { readonly type: 'convert' }
   | { readonly type: 'restart' }
   | { readonly type: 'lost-track' }
   | { readonly type: 'ended' }
@@ -128,7 +130,7 @@ export type ProgramTimer = 'poll' | 'idle' | 'retry' | 'freeze' | 'failover' | '
 export interface Member {
   readonly node: number;
   readonly session: number;
-  /** Whether the member's directory is to become the cluster's. */
+  /** Whether the member is promoted in an epoch for a directory, even if the log has none yet. */
   readonly is_directory?: true;
 }
 
@@ -300,6 +302,10 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
     case 'move':
       if (primary !== undefined) primary.target = event.to;
       return;
+    case 'convert':
+      if (primary?.stage === 'preparing' && state.call === undefined)
+        call(state, out, { node: state.node, session: state.session, is_directory: true });
+      return;
     case 'restart':
       if (primary?.stage !== 'running') return;
       primary.stage = 'restarting';
@@ -389,7 +395,7 @@ function promoteBest(state: ProgramState, out: ProgramEffect[]): void {
 function call(state: ProgramState, out: ProgramEffect[], member: Member): void {
   const { node, session } = member;
   const { has_tree, has_files, is_directory } = state.epochs;
-  // If a migration to a directory fails, the next epoch replicates the databases again.
+  // Until the log has a directory, a member of an earlier release can continue with changesets.
   const format =
     (member.is_directory ?? has_tree ?? (!has_files && is_directory)) === true &&
     ({ is_directory: true } as const);
@@ -478,7 +484,20 @@ export function isFailing(state: ProgramState): boolean {
 
 /** Whether this node was started with a different number of databases than the log has. */
 export function hasOtherFiles({ epochs, files }: ProgramState): boolean {
-  return epochs.epoch > 0 && epochs.files !== files && !epochs.is_directory;
+  return (databasesIn(epochs) ?? files) !== files;
+}
+
+/** The number of databases that the log has fixed, if it has. */
+export function databasesIn({
+  epoch,
+  files,
+  has_files,
+  has_tree,
+  is_directory,
+  databases,
+}: Epochs): number | undefined {
+  if (has_tree) return databases;
+  return epoch === 0 || (is_directory && !has_files) ? undefined : files;
 }
 
 /** Whether the program has failed here so often that restarts are suspended. */

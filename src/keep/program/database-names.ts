@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { REPLICA_FILES } from '../replica/replica.js';
+import { EPOCH_FILE } from '../replica/replica.js';
 
 /** In the replica's directory: the `--keep` arguments that were last known to be right. */
 const RECORD = 'order.json';
@@ -75,9 +75,7 @@ export class DatabaseNames {
 
 /** Whether the node with this replica directory has replicated a program. */
 export function hasReplicated(replica_dir: string): boolean {
-  return [RECORD, REPLICA_FILES.position, REPLICA_FILES.epoch].some((name) =>
-    existsSync(join(replica_dir, name)),
-  );
+  return [RECORD, EPOCH_FILE].some((name) => existsSync(join(replica_dir, name)));
 }
 
 /** Returns the file names, with as many parent directories as are needed to distinguish them. */

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
+import { setImmediate as turn } from 'node:timers/promises';
 import { describeError } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
-import { sizeOf } from '../replica/snapshot.js';
-import { committedBlocks } from '../sqlite/committed-state.js';
-import { stampAt } from '../sqlite/paths.js';
-import { isPlaceholder } from './working-file.js';
+import { isPlaceholder } from '../legacy/placeholder.js';
+import { committedBlocks, filesAt } from '../sqlite/committed-state.js';
+import { sizeOf, stampAt } from '../sqlite/paths.js';
 
 const GIB = 2 ** 30;
 
@@ -32,9 +32,10 @@ export async function digestOf(path: string, signal: AbortSignal): Promise<strin
     );
   }
   const hash = createHash('sha256');
-  for await (const block of committedBlocks(path)) {
-    signal.throwIfAborted();
+  for (const block of committedBlocks(filesAt(path))) {
     hash.update(block);
+    await turn();
+    signal.throwIfAborted();
   }
   return hash.digest('hex').slice(0, 16);
 }

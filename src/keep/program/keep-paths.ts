@@ -68,15 +68,20 @@ const VOLUMES: Volumes = {
   mountinfo: () => readFileSync('/proc/self/mountinfo', 'utf8'),
 };
 
+/** Returns the name of the file system of a resolved path if inotify can miss writes there. */
+export function unsupportedFileSystem(path: string, typeOf = VOLUMES.typeOf): string | undefined {
+  let existing = path;
+  while (!existsSync(existing)) existing = dirname(existing);
+  return UNSUPPORTED.get(typeOf(existing) >>> 0);
+}
+
 /** Returns why the resolved `directory` cannot be replicated, or undefined. `isIgnored` takes a relative path. */
 export function whyUnsupported(
   directory: string,
   isIgnored: (path: string) => boolean,
   { typeOf, mountinfo } = VOLUMES,
 ): string | undefined {
-  let existing = directory;
-  while (!existsSync(existing)) existing = dirname(existing);
-  const type = UNSUPPORTED.get(typeOf(existing) >>> 0);
+  const type = unsupportedFileSystem(directory, typeOf);
   if (type !== undefined)
     return `--keep: ${directory} is on ${type}, where changes can go unnoticed. Use a local file system`;
   const mount = mountPointsIn(mountinfo()).find((path) => {

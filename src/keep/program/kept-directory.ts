@@ -2,13 +2,12 @@ import { accessSync, closeSync, constants, existsSync, statSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import { TimeEstimate } from '../../common/time-estimate.js';
 import type {
   CopyProgress,
   DirectoryReport,
   ReplicationReport,
 } from '../../cluster/members/program-status.js';
-import type { Epochs } from '../common/log-entries.js';
+import { hasDirectory, type Epochs } from '../common/log-entries.js';
 import { setAsideDirectories } from '../files/displaced.js';
 import { IgnoreRules, journalPatterns, loggedPattern, plainPattern } from '../files/ignore.js';
 import { isRealDirectory, isWithin, list, lstat, toBytePath, typeOf } from '../files/paths.js';
@@ -28,10 +27,12 @@ import {
   type DirectoryStatus,
 } from '../replica/control.js';
 import { resolveLinks } from '../sqlite/paths.js';
+import { JOURNALS } from '../store/database-layout.js';
 import { unescapePattern, whyInvalidPatterns } from './ignore-flag.js';
 import { isDirectory, whyUnsupported } from './keep-paths.js';
 import { ensureDirectory, markerPath, openLocked } from './marker.js';
-import { discardedPath, JOURNALS, MAX_SET_ASIDE } from './set-aside.js';
+import { discardedPath, MAX_SET_ASIDE } from '../files/set-aside.js';
+import { CopyMonitor } from './copy-monitor.js';
 import type { Volume } from './volume-monitor.js';
 
 export interface KeptDirectoryOptions {
@@ -52,10 +53,6 @@ export interface KeptDirectoryOptions {
   readonly log: Log;
 }
 
-const MIB = 2 ** 20;
-const PROGRESS_MS = 5_000;
-/** Less is copied too quickly to report its progress. */
-const MIN_REPORTED_BYTES = 16 * MIB;
 /** A directory with this many subdirectories counts as having files. */
 const MAX_SEARCHED = 1_000;
 /** A migration is abandoned after this many interrupted copies, because each pauses the service. */
@@ -65,7 +62,6 @@ const MAX_MIGRATIONS = 3;
 export class KeptDirectory {
   readonly #options: KeptDirectoryOptions;
   #has_tree = false;
-  #is_directory = false;
   #has_files = false;
   /** The databases that the log has from `--keep FILE`. */
   #replicated: readonly string[] = [];
@@ -78,9 +74,7 @@ export class KeptDirectory {
   #may_be_legacy = true;
   #problem: string | undefined;
   #logged: string | undefined;
-  #progress_ms = 0;
-  #copy: CopyProgress | undefined;
-  #estimate = new TimeEstimate();
+  readonly #copies: CopyMonitor;
   #has_warned = false;
   /** The epochs in which this node has begun a migration from `--keep FILE`, and whether it has given up. */
   readonly #migrations = new Set<number>();
@@ -88,6 +82,7 @@ export class KeptDirectory {
 
   constructor(options: KeptDirectoryOptions) {
     this.#options = options;
+    this.#copies = new CopyMonitor(options.path, options.log);
   }
 
   /** Resolved at each use, because a deployment may change a link. */
@@ -98,7 +93,7 @@ export class KeptDirectory {
   /** Whether the path is certain to be a directory, and not a database that does not exist yet. */
   get is_certain(): boolean {
     const { path, databases } = this.#options;
-    return !databases.includes(path) || this.#is_directory || isDirectory(path);
+    return !databases.includes(path) || this.#has_tree || isDirectory(path);
   }
 
   /** The databases inside the directory, with links resolved. */
@@ -153,7 +148,11 @@ export class KeptDirectory {
     const leftovers = this.databases.flatMap((database) => {
       const set_aside = Array.from({ length: MAX_SET_ASIDE }, (_, i) => `${database}.before-${i + 1}`);
       const copies = [discardedPath(database), ...set_aside];
-      return [markerPath(database), ...copies.flatMap((copy) => ['', ...JOURNALS].map((end) => copy + end))];
+      return [
+        markerPath(database),
+        `${database}.paxosd`,
+        ...copies.flatMap((copy) => ['', ...JOURNALS].map((end) => copy + end)),
+      ];
     });
     const { path } = this;
     const inside = [is_shared ? dirname(data) : data, ...leftovers].filter((one) => isWithin(one, path));
@@ -215,7 +214,7 @@ export class KeptDirectory {
     return state_path;
   }
 
-  /** The start lock, which the program's processes inherit. See `WorkingFiles`. */
+  /** The start lock, which the program's processes inherit. See `KeptDatabases`. */
   get lock_path(): string {
     return join(this.#stateDirectory(), 'program.lock');
   }
@@ -274,14 +273,16 @@ export class KeptDirectory {
     return (this.#has_failed = true);
   }
 
-  noteEpochs({ has_tree, has_files, is_directory }: Epochs): void {
-    this.#has_tree = has_tree === true;
-    this.#is_directory = is_directory === true;
-    this.#replicated = has_files ? this.databases : [];
+  noteEpochs(epochs: Epochs): void {
+    this.#has_tree = hasDirectory(epochs);
+    this.#replicated = epochs.has_files ? this.databases : [];
   }
 
-  /** Called every second. `is_replica`: the program runs elsewhere, and the local replica is caught up. */
-  async poll(is_replica: boolean, pids: () => number[]): Promise<void> {
+  /**
+   * Called every second. `is_replica`: the program runs elsewhere, and the local replica is caught up.
+   * `needs_status` is false while only the databases are replicated.
+   */
+  async poll(is_replica: boolean, pids: () => number[], needs_status = true): Promise<void> {
     const { control, cluster, is_shared, log } = this.#options;
     if (!this.is_certain) return;
     try {
@@ -290,6 +291,7 @@ export class KeptDirectory {
         this.#has_files = true;
         this.#has_files = hasFiles(toBytePath(this.path), this.#rules, this.#replicated.map(toBytePath));
       } else if (is_replica && !is_shared) await control.request('follow', this.#settings);
+      if (!needs_status) return void (this.#problem = undefined);
       this.#status = await control.request('status', { pids: pids(), entry: cluster().entry });
       this.#problem = this.#status.problem;
       this.#logStatus(this.#status);
@@ -303,23 +305,9 @@ export class KeptDirectory {
     this.#logged = ineligible;
   }
 
-  #logStatus({ staged_bytes, copy, watches, max_watches }: DirectoryStatus): void {
-    const { log, path } = this.#options;
-    const now_ms = performance.now();
-    if (copy?.kind !== this.#copy?.kind) this.#estimate = new TimeEstimate();
-    this.#copy = copy && {
-      ...copy,
-      remaining_ms: this.#estimate.remaining_ms(copy.done_bytes, copy.total_bytes),
-    };
-    if (staged_bytes === 0 || copy !== undefined) this.#progress_ms = now_ms;
-    if (now_ms - this.#progress_ms >= PROGRESS_MS) {
-      this.#progress_ms = now_ms;
-      log(
-        'info',
-        'keep-sends',
-        `replicating a large change to ${path}: ${Math.round(staged_bytes / MIB)} MiB so far`,
-      );
-    }
+  #logStatus(status: DirectoryStatus): void {
+    const [{ log, path }, { watches, max_watches }] = [this.#options, status];
+    this.#copies.note(status);
     if (this.#has_warned || max_watches === null || watches < MAX_WATCH_SHARE * max_watches) return;
     this.#has_warned = true;
     const text = `${path} uses ${watches} of ${max_watches} inotify watches; as the primary, this node checks every further file before each response. Raise the limit as root: sysctl -w fs.inotify.max_user_watches=${4 * max_watches}`;
@@ -351,7 +339,7 @@ export class KeptDirectory {
   }
 
   get copy(): CopyProgress | undefined {
-    return this.#status && (this.#copy?.total_bytes ?? 0) >= MIN_REPORTED_BYTES ? this.#copy : undefined;
+    return this.#status && this.#copies.progress;
   }
 
   /** Undefined until the log has a directory. */

@@ -11,25 +11,24 @@ import {
 } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { tryLock, tryLockRange } from '../../journal/native-lock.js';
+import { isPlaceholder } from '../legacy/placeholder.js';
 import { openToUse } from '../sqlite/database-file.js';
 import { resolveLinks } from '../sqlite/paths.js';
-import type { FilePosition } from '../sqlite/wal-reader.js';
+import type { DatabaseFiles } from '../sqlite/committed-state.js';
 
 /**
  * `running`: the node is the primary, or was when it crashed. `unconfirmed`: the primary cannot reach a
  * majority. `stopped`: the node shut down without a switchover. `superseded`: the epoch has ended.
+ * `replica`: the file is a copy that the node maintains, and may be inconsistent between two updates.
  */
-export type EpochState = 'running' | 'unconfirmed' | 'stopped' | 'superseded';
+export type EpochState = 'running' | 'unconfirmed' | 'stopped' | 'superseded' | 'replica';
 
-/**
- * The contents of `DATABASE.held`: which node last used the working file, and how much of the file is in the
- * log.
- */
+/** The contents of `DATABASE.held`: which node last used the database, and in which role. */
 export interface Marker {
   /** The name of the node's journal, which is unique to one data directory of one cluster. */
   readonly journal: string;
   readonly epoch: number;
-  /** The number of entries that the node knew to be chosen after the last replicated commit. */
+  /** The number of entries that the node knew to be chosen. */
   readonly entry: number;
   readonly state: EpochState;
   /**
@@ -38,8 +37,10 @@ export interface Marker {
   readonly is_only_copy: boolean;
   /** The node's lock file, which is the marker of the first database. */
   readonly lock: string;
-  /** Absent until the node has attached to the database. */
-  readonly file?: FilePosition | undefined;
+  /** After a shutdown: the stamps of the files, and their copies in the store. Release 0.4.0 has only `stamp`. */
+  readonly file?:
+    | { readonly stamp: string; readonly wal_stamp?: string; readonly stored?: DatabaseFiles }
+    | undefined;
 }
 
 /** Any user who can read the database can run `paxosd copy`, which reads the marker. */
@@ -82,24 +83,31 @@ export function readMarker(database: string): Marker | undefined {
  * Updates a marker in place, because the start lock belongs to its inode. A lost update only makes a later
  * check more cautious.
  */
-export class MarkerWriter {
-  readonly #fd: number;
-  #line = '';
+export function writeMarker(database: string, marker: Marker): void {
+  let fd: number | undefined;
+  try {
+    fd = openOrCreate(markerPath(database));
+    ftruncateSync(fd, writeSync(fd, `${JSON.stringify(marker)}\n`, 0));
+  } catch {
+    // The volume is full or has failed, which `VolumeMonitor` reports.
+  } finally {
+    if (fd !== undefined) closeSync(fd);
+  }
+}
 
-  constructor(database: string) {
-    this.#fd = openOrCreate(markerPath(database));
+/** A lock that shows whether other processes hold it too. */
+export class SharedLock {
+  readonly #fd: number;
+
+  constructor(readonly path: string) {
+    this.#fd = openOrCreate(path);
   }
 
-  write(marker: Marker): void {
-    const line = `${JSON.stringify(marker)}\n`;
-    if (line === this.#line) return;
-    try {
-      const bytes = writeSync(this.#fd, line, 0);
-      if (this.#line === '') ftruncateSync(this.#fd, bytes);
-      this.#line = line;
-    } catch {
-      // The disk is full, which `VolumeMonitor` reports.
-    }
+  /** Takes the lock if necessary. */
+  isOnlyHolder(): boolean {
+    const is_only = tryLock(this.#fd);
+    tryLockRange(this.#fd, { offset: 0, length: 0 }, 'shared');
+    return is_only;
   }
 
   close(): void {
@@ -111,7 +119,7 @@ export class MarkerWriter {
  * Whether a working file has the cluster's current data. `last-known`: it had them when its node was stopped.
  */
 export type Freshness =
-  | { readonly type: 'current' | 'last-known' }
+  | { readonly type: 'current' | 'last-known' | 'replica' }
   | { readonly type: 'stale'; readonly reason: string };
 
 /** A primary releases the lock while it restarts the program, and may miss a few confirmations. */
@@ -132,6 +140,7 @@ export async function freshnessOf(path: string, settle_ms = SETTLE_MS): Promise<
 function freshnessNow(database: string): Freshness {
   const stale = (reason: string): Freshness => ({ type: 'stale', reason });
   const marker = readMarker(database);
+  if (marker?.state === 'replica' || isPlaceholder(database)) return { type: 'replica' };
   if (marker === undefined) {
     // The marker of 0.3.0 has no state, and only that of the first database is locked.
     const is_used = (statSync(markerPath(database), { throwIfNoEntry: false })?.size ?? 0) > 0;

@@ -2,7 +2,7 @@ import { closeSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isListening } from '../proxy/dial.js';
 import { listenerOn } from './health.js';
-import type { WorkingFiles } from './working-files.js';
+import type { KeptDatabases } from './kept-databases.js';
 import type { Program } from './supervisor.js';
 
 /** The interval between checks of the program's files and ports. */
@@ -13,7 +13,7 @@ const MAX_FREE_MS = 3_000;
 
 export interface StartLockOptions {
   /** Returns the files of the current epoch: the databases or the directory. */
-  readonly files: () => Pick<WorkingFiles, 'lock' | 'lock_path'>;
+  readonly files: () => Pick<KeptDatabases, 'lock' | 'lock_path'>;
   readonly program: Pick<Program, 'clear'>;
   readonly run: string;
   /** The program's local ports. */

@@ -19,8 +19,8 @@ export const ABORT_TIMEOUT_MS = 2_000;
 
 type Launch = Pick<SupervisedProcessOptions, 'file' | 'args' | 'pipes' | 'has_input' | 'inherited'>;
 
-/** Called after a command has exited. It can wait for replication, unless `isAborted`. */
-export type CommandEnd = (isAborted: () => boolean) => Promise<void>;
+/** Called after a command has exited. */
+export type CommandEnd = () => Promise<void>;
 
 interface StartHooks {
   readonly unlock?: () => void;
@@ -135,11 +135,11 @@ export class Program {
         const { code, reason } = await started.exited;
         if (code !== 0) return `was not started: the pre-start command ${command} ${reason}`;
       } finally {
-        await endCommand?.(() => this.#is_ending);
+        await endCommand?.();
       }
       this.#is_pre_start = false;
     }
-    await beforeProgram?.(() => this.#is_ending);
+    await beforeProgram?.();
     return this.#startOne(this.#run, lock);
   }
 

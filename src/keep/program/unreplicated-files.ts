@@ -41,7 +41,7 @@ const LARGE_BYTES = 4 * GIB;
 const IGNORED = new Set(['__pycache__', 'node_modules']);
 
 /** The suffixes of the files that SQLite and paxosd put next to a database. */
-const OWN_SUFFIX = /^(\.held|\.fresh|(\.discarded|\.before-\d+)?(-wal|-shm|-journal)?)$/;
+const OWN_SUFFIX = /^(\.held|\.paxosd|(\.discarded|\.before-\d+)?(-wal|-shm|-journal)?)$/;
 
 export interface UnreplicatedFilesOptions {
   readonly run: string;

@@ -5,6 +5,8 @@ import type { CopyProgress } from '../../cluster/members/program-status.js';
 import { describeError } from '../../common/errors.js';
 import type { Log, LogLevel } from '../../common/logging.js';
 import type { Cut, CutRequest } from '../files/capture.js';
+import type { DatabaseState, FilterSettings } from '../files/database-filter.js';
+import type { DatabaseFiles } from '../sqlite/committed-state.js';
 
 /**
  * The connection between a node and its replica process, for everything that is not a log entry: JSON lines on
@@ -20,8 +22,10 @@ export interface DirectorySettings {
   readonly ignore: readonly string[];
   /** Relative paths that belong to the node, such as its data directory. */
   readonly private_paths: readonly string[];
-  /** The databases that `--keep` names inside the directory, as absolute paths. */
+  /** The databases that `--keep` names, as absolute paths with links resolved. */
   readonly databases: readonly string[];
+  /** Present if only the databases are replicated. The state directory then takes the place of the directory. */
+  readonly filter?: FilterSettings | undefined;
   /** Whether the marker in the state directory refers to a part of the log that this node has. */
   readonly is_own: boolean;
   /** Whether `--keep-adopt` was given. */
@@ -33,12 +37,16 @@ export interface DirectorySettings {
 export interface DirectoryStatus {
   readonly files: number;
   readonly bytes: number;
+  /** With `--keep FILE`: the files of each database in the store. */
+  readonly databases?: readonly (DatabaseFiles | null)[] | undefined;
   readonly ignore: readonly string[];
   readonly watches: number;
   readonly max_watches: number | null;
   /** On a replica: whether the directory has been equal to the store, and why it cannot be updated. */
   readonly is_ready: boolean;
   readonly problem?: string | undefined;
+  /** See `Follower.is_conflict`. */
+  readonly is_conflict?: boolean | undefined;
   /** On the primary: the files that are expensive to compare, and the progress of a large cut. */
   readonly costly: readonly string[];
   readonly staged_bytes: number;
@@ -46,12 +54,14 @@ export interface DirectoryStatus {
 }
 
 export interface Methods {
-  /** Verifies the databases that a promotion would copy. */
-  verify(request: object): Promise<true>;
   /** Maintains the directory as a replica. */
   follow(request: DirectorySettings): Promise<true>;
   /** Brings the directory up to date and starts to capture it. False if the replica is in another epoch. */
   promote(request: DirectorySettings & { readonly epoch: number }): Promise<boolean>;
+  /** Brings the databases up to date, before a directory that contains them is promoted. Returns as `promote`. */
+  restore(request: DirectorySettings & { readonly epoch: number }): Promise<boolean>;
+  /** See `DatabaseFilter.inspect`. */
+  inspect(request: { readonly pin: readonly number[] }): Promise<DatabaseState[]>;
   cut(request: CutRequest): Promise<Cut>;
   isLatest(request: object): Promise<boolean>;
   /** Stops using the directory, after the program has exited. */

@@ -1,5 +1,5 @@
-import { existsSync, mkdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { CopyProgress } from '../../cluster/members/program-status.js';
 import { describeError } from '../../common/errors.js';
@@ -7,8 +7,12 @@ import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced, type Work } from '../common/work.js';
 import { Capture, type Cut, type CutRequest } from '../files/capture.js';
+import { Checkout } from '../files/checkout.js';
+import { DatabaseCheckout } from '../files/database-checkout.js';
+import { DatabaseFilter, type DatabaseState } from '../files/database-filter.js';
+import { DatabaseTree } from '../files/database-tree.js';
 import { Displaced } from '../files/displaced.js';
-import { NO_ABILITIES, testFileSystem, type Abilities } from '../files/file-system.js';
+import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '../files/file-system.js';
 import { MIXED } from '../files/file-writer.js';
 import { Follower } from '../files/follower.js';
 import { IgnoreRules } from '../files/ignore.js';
@@ -29,10 +33,10 @@ import {
 import { Tree, type Node } from '../files/tree.js';
 import { whyNotIntact } from '../files/upgrade.js';
 import { DamagedReplicaError } from '../store/contents.js';
+import { databaseCount, storedFiles } from '../store/database-layout.js';
 import type { Commit, Store } from '../store/store.js';
 import type { DirectorySettings, DirectoryStatus, Methods, Notice } from './control.js';
 import type { Replica, ReplicaListener } from './replica.js';
-import { sparePath } from './spare-copy.js';
 
 export interface DirectoryServiceOptions {
   readonly replica: Replica;
@@ -60,7 +64,9 @@ interface Session {
 interface Primary {
   readonly epoch: number;
   readonly capture: Capture;
+  /** The databases inside the directory of `--keep DIR`, or those of `--keep FILE`. */
   readonly pins: readonly PinnedDatabase[];
+  readonly filter: DatabaseFilter | undefined;
   readonly processes: ProgramProcesses;
   /** The number of chunks handed to the node. */
   chunks: number;
@@ -95,6 +101,10 @@ const PROGRAM_LEASE_MS = 6_000;
 const APPLY_MS = 50;
 const APPLYING = 'the replica process is saving a snapshot or applying earlier changes';
 
+/** How long a promotion waits for another process, such as a backup, to close a database. */
+const CLOSE_MS = 3_000;
+const CLOSE_RETRY_MS = 20;
+
 /** Executes the node's requests in the replica process, which owns the store and watches the directory. */
 export class DirectoryService implements Methods, ReplicaListener {
   readonly #options: DirectoryServiceOptions;
@@ -104,6 +114,8 @@ export class DirectoryService implements Methods, ReplicaListener {
   #ended: Session | undefined;
   /** The proven files of the last session. */
   #known: KnownFiles = new Map();
+  /** Whether those are databases, which a directory that contains them can reuse. */
+  #has_known_databases = false;
   #onApplied: (() => void) | undefined;
 
   constructor(options: DirectoryServiceOptions) {
@@ -114,16 +126,34 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   onApplied(commit: Commit | undefined): void {
     const session = this.#session;
-    if (session?.primary !== undefined && session.primary.epoch !== this.#options.replica.epochs.epoch)
-      this.#close();
+    if (session !== undefined && this.#isOver(session)) this.#close();
     else if (session !== undefined && commit !== undefined) {
+      session.marker.owner = { ...session.marker.owner, entry: this.#options.replica.store.contents.entry };
       session.is_unsaved = true;
       if (session.follower === undefined) session.marker.coverAll();
-      else if (commit.has_settings)
+      else if (commit.has_settings && session.settings.filter === undefined)
         session.tree.ignore = rulesOf(this.#options.replica.store.ignore, session.settings);
       session.follower?.onCommit(commit);
     }
     this.#onApplied?.();
+  }
+
+  #isOver({ primary, follower, settings }: Session): boolean {
+    if (primary !== undefined) return primary.epoch !== this.#options.replica.epochs.epoch;
+    return follower !== undefined && !this.#canCheckOut(settings);
+  }
+
+  /** Whether the store has a tree with the layout of these settings. */
+  #holds({ filter, databases }: DirectorySettings): boolean {
+    const { store } = this.#options.replica;
+    return store.has_tree && databaseCount(store.ignore) === (filter && databases.length);
+  }
+
+  /** The databases of changesets can be checked out only in an epoch that converts them. */
+  #canCheckOut(settings: DirectorySettings): boolean {
+    const { has_files, has_tree, is_directory, files } = this.#options.replica.epochs;
+    if (has_tree || settings.filter === undefined) return this.#holds(settings);
+    return has_files && is_directory === true && files === settings.databases.length;
   }
 
   onReload(): void {
@@ -132,7 +162,7 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   /** D10: verifies one file in the store and in the directory. */
   *scrub(id: number): Work {
-    yield* this.#options.replica.verify(id);
+    yield* this.#options.replica.store.contents.verify(id);
     const { primary, follower } = this.#session ?? {};
     try {
       yield* primary?.capture.audit(id) ?? follower?.checkout.audit(id) ?? [];
@@ -141,14 +171,6 @@ export class DirectoryService implements Methods, ReplicaListener {
       if (error instanceof DamagedReplicaError) throw error;
       if (error instanceof KeepError && primary !== undefined) primary.failure = error;
     }
-  }
-
-  async verify(): Promise<true> {
-    const { contents } = this.#options.replica.store;
-    // A spare copy is renamed, not copied, so reading it would make the failover time depend on its size.
-    for (const [id] of contents.all())
-      if (!existsSync(sparePath(contents.path(id)))) await this.#guard(runSliced(contents.verify(id)));
-    return true;
   }
 
   async #guard<T>(work: Promise<T>): Promise<T> {
@@ -162,7 +184,7 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   follow(settings: DirectorySettings): Promise<true> {
     return new Promise((resolve) => {
-      if (this.#options.replica.epochs.has_tree) this.#open(settings);
+      if (this.#holds(settings)) this.#open(settings);
       resolve(true);
     });
   }
@@ -174,22 +196,19 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   /** Returns a session that follows the store, or one with an empty tree whose files the store is to get. */
   #open(settings: DirectorySettings, is_promotion = false): Session {
-    const { replica, onDamaged } = this.#options;
-    const { path, state_path, journal, entry } = settings;
+    const { replica } = this.#options;
+    const { path, state_path, journal, entry, filter, databases } = settings;
     const present = this.#session;
-    if (
-      present?.follower !== undefined &&
-      present.settings.path === path &&
-      present.tree.locate(present.tree.root)
-    )
-      return present;
+    if (present?.follower !== undefined && isInPlace(present, settings)) return present;
     this.#close();
     this.#ended = undefined;
     replica.finish();
     mkdirSync(path, { recursive: true });
-    const tree = new Tree(toBytePath(path), rulesOf(replica.store.ignore, settings));
+    const tree = filter
+      ? new DatabaseTree(path, databases)
+      : new Tree(toBytePath(path), rulesOf(replica.store.ignore, settings));
     const last = readDirectoryMarker(state_path);
-    const is_adopted = settings.is_source === true && is_promotion && replica.epochs.has_tree === true;
+    const is_adopted = settings.is_source === true && is_promotion && this.#holds(settings);
     const is_replacing =
       is_adopted && settings.is_own && isLegacyMarker(last) && this.#mayReplace(tree, last);
     // Under 0.4.0 a file could have writes that the store lacked, so none that differs is proven redundant.
@@ -198,23 +217,30 @@ export class DirectoryService implements Methods, ReplicaListener {
     const found = readDirectoryMarker(state_path);
     const earlier = found?.top === tree.root.identity ? found : undefined;
     const marker = new MarkerWriter(state_path, tree, { journal, entry }, earlier);
-    const known = is_own ? this.#known : new Map<string, string>();
+    const known = is_own || this.#has_known_databases ? this.#known : new Map<string, string>();
     this.#known = new Map();
+    this.#has_known_databases = filter !== undefined;
     if (is_own) loadKnownFiles(known, state_path);
+    const displaced = new Displaced(state_path, tree, earlier, this.#log);
     const follower =
-      (is_replacing ? undefined : replica.epochs.has_tree) &&
-      new Follower({
-        tree,
-        store: replica.store,
-        known,
-        marker,
-        displaced: new Displaced(state_path, tree, earlier, this.#log),
-        work_path: toBytePath(join(state_path, 'work')),
-        log: this.#log,
-        onDamaged,
-      });
+      is_replacing || !this.#canCheckOut(settings)
+        ? undefined
+        : this.#newFollower(settings, { tree, known, marker, displaced });
     const unsaved = { saved_ms: 0, flushed_ms: 0, is_unsaved: true, saving: undefined };
     return (this.#session = { settings, tree, marker, follower, primary: undefined, ...unsaved });
+  }
+
+  #newFollower(
+    { state_path }: DirectorySettings,
+    parts: Pick<Session, 'tree' | 'marker'> & { readonly known: KnownFiles; readonly displaced: Displaced },
+  ): Follower {
+    const { replica, onDamaged } = this.#options;
+    const [{ tree }, options] = [parts, { ...parts, store: replica.store, log: this.#log }];
+    const checkout =
+      tree instanceof DatabaseTree
+        ? new DatabaseCheckout({ ...options, tree })
+        : new Checkout({ ...options, work_path: toBytePath(join(state_path, 'work')) });
+    return new Follower({ ...parts, checkout, onDamaged });
   }
 
   /** Whether the directory is that of the last primary, which ran release 0.4.0, and may replace the store. */
@@ -240,21 +266,52 @@ export class DirectoryService implements Methods, ReplicaListener {
     return reason === undefined;
   }
 
+  /** Returns a session whose files are ready for the program, or undefined if the replica has left the epoch. */
+  async #checkOut(settings: DirectorySettings & { readonly epoch: number }): Promise<Session | undefined> {
+    const { replica } = this.#options;
+    const end_ms = performance.now() + CLOSE_MS;
+    while (replica.epochs.epoch === settings.epoch) {
+      const session = this.#open(settings, true);
+      const { follower } = session;
+      // Otherwise the local files would replace the cluster's.
+      if (follower === undefined && settings.filter !== undefined && replica.epochs.has_files)
+        throw new Error('cannot check out the databases: --keep differs from the flags of the other nodes');
+      try {
+        if (follower !== undefined) await this.#guard(this.#prepare());
+        if (replica.epochs.epoch !== settings.epoch || session !== this.#session || session.primary) break;
+        follower?.checkout.restrict(settings.filter?.modes);
+        follower?.stop();
+        return session;
+      } catch (error) {
+        if (!(error instanceof KeepError) || error.code !== 'in-use' || performance.now() > end_ms)
+          throw error;
+      }
+      await pause(CLOSE_RETRY_MS);
+    }
+    return undefined;
+  }
+
+  async restore(settings: DirectorySettings & { readonly epoch: number }): Promise<boolean> {
+    const session = await this.#checkOut(settings);
+    if (session === undefined || session !== this.#session) return false;
+    this.#close();
+    return true;
+  }
+
   async promote(settings: DirectorySettings & { readonly epoch: number }): Promise<boolean> {
     const { replica } = this.#options;
     const { epoch, databases, ignore } = settings;
-    if (replica.epochs.epoch !== epoch) return false;
-    const session = this.#open(settings, true);
+    const session = await this.#checkOut(settings);
+    if (session === undefined || session !== this.#session || replica.epochs.epoch !== epoch) return false;
     const { tree, marker, follower } = session;
-    if (follower !== undefined) await this.#guard(this.#prepare());
-    if (replica.epochs.epoch !== epoch || session !== this.#session || session.primary !== undefined)
-      return false;
-    follower?.stop();
-    follower?.checkout.restrict();
-    tree.ignore = rulesOf(ignore, settings);
-    const processes = new ProgramProcesses(this.#options.node_pid, databases[0] ?? settings.configured_path);
+    const filter =
+      tree instanceof DatabaseTree ? settings.filter && new DatabaseFilter(tree, settings.filter) : undefined;
+    if (filter === undefined) tree.ignore = rulesOf(ignore, settings);
+    const tag = settings.filter?.configured_paths[0] ?? databases[0] ?? settings.configured_path;
+    const processes = new ProgramProcesses(this.#options.node_pid, tag);
     const capture = new Capture({
       tree,
+      filter,
       store: replica.store,
       databases: databases.map(toBytePath),
       configured_path: toBytePath(settings.configured_path),
@@ -263,14 +320,15 @@ export class DirectoryService implements Methods, ReplicaListener {
       processes: () => processes.list(),
       log: this.#log,
     });
-    const pins = databases.map((path) => new PinnedDatabase(path, this.#log));
+    const pins = filter === undefined ? databases.map((path) => new PinnedDatabase(path)) : [];
     const primary: Primary = {
       epoch,
       capture,
       pins,
+      filter,
       processes,
       chunks: 0,
-      is_adopting: capture.is_replacing,
+      is_adopting: capture.is_replacing && this.#holds(settings),
       events: 0,
       is_idle: false,
       backlog_timer: undefined,
@@ -279,10 +337,10 @@ export class DirectoryService implements Methods, ReplicaListener {
     Object.assign(session, { follower: undefined, primary });
     tree.onEvent = (is_relevant) => {
       // Until the first commit, every file in the directory is the user's only copy.
-      if (replica.epochs.has_tree) marker.touch();
+      if (follower !== undefined || this.#holds(settings)) marker.touch();
       if (is_relevant) this.#noteEvent(primary);
     };
-    if (follower !== undefined) for (const pin of pins) pin.poll(true);
+    if (follower !== undefined) for (const pin of pins) pin.poll(true, this.#log);
     return true;
   }
 
@@ -310,9 +368,13 @@ export class DirectoryService implements Methods, ReplicaListener {
   }
 
   /** D13: without a result, the capture relies on neither timestamps nor leases. */
-  #testFileSystem({ path, state_path }: DirectorySettings): Abilities {
+  #testFileSystem({ path, state_path, databases }: DirectorySettings): Abilities {
     try {
-      return testFileSystem(state_path);
+      const directories = [...databases.map((one) => dirname(one)), state_path].filter((one) =>
+        existsSync(one),
+      );
+      const by_device = new Map(directories.map((one) => [statSync(one).dev, one]));
+      return [...by_device.values()].map((one) => testFileSystem(one)).reduce(commonAbilities);
     } catch (error) {
       this.#log('warn', 'keep-costly', `cannot test the file system of ${path}: ${describeError(error)}`);
       return NO_ABILITIES;
@@ -357,11 +419,21 @@ export class DirectoryService implements Methods, ReplicaListener {
     }
     primary.events = 0;
     primary.is_idle = !request.has_output;
-    const cut = await this.#guard(primary.capture.cut(request));
+    const cut = await this.#guard(primary.capture.cut(request)).catch((error: unknown) => {
+      // A file that has taken the place of a database is the user's.
+      if (primary.filter !== undefined && primary === this.#session?.primary)
+        this.#session.marker.suspend(true);
+      throw error;
+    });
     if (primary !== this.#primary) throw new Error('the epoch has ended');
     primary.chunks += cut.chunks.length;
-    if (replica.epochs.has_tree) this.#session?.marker.suspend(primary.capture.has_only_copies);
+    const session = this.#session;
+    if (session && this.#holds(session.settings)) session.marker.suspend(primary.capture.has_only_copies);
     return cut;
+  }
+
+  inspect({ pin }: Parameters<Methods['inspect']>[0]): Promise<DatabaseState[]> {
+    return new Promise((resolve) => resolve(this.#primary.filter?.inspect(pin) ?? []));
   }
 
   isLatest(): Promise<boolean> {
@@ -381,33 +453,40 @@ export class DirectoryService implements Methods, ReplicaListener {
     const { store } = this.#options.replica;
     const session = this.#session;
     const { tree, follower, primary } = session ?? {};
+    const has_tree = session !== undefined && this.#holds(session.settings);
     if (session !== undefined) {
-      session.marker.owner = { journal: session.settings.journal, entry };
-      if (primary !== undefined && store.has_tree && pids.length > 0) session.marker.touch(PROGRAM_LEASE_MS);
+      session.marker.owner = {
+        journal: session.settings.journal,
+        entry: Math.max(entry, store.contents.entry),
+      };
+      if (primary !== undefined && has_tree && pids.length > 0) session.marker.touch(PROGRAM_LEASE_MS);
       const interval_ms = Math.max(SAVE_MS, session.tree.size * SAVE_MS_PER_FILE);
       if (Date.now() - session.saved_ms > interval_ms) void this.#save(session);
     }
-    if (store.has_tree) for (const pin of primary?.pins ?? []) pin.poll(false);
+    if (has_tree) for (const pin of primary?.pins ?? []) pin.poll(false, this.#log);
     tree?.watches.readLimit();
     primary?.processes.poll(pids);
     primary?.capture.poll();
     return {
       files: Math.max(0, store.table.size - 1),
       bytes: store.bytes,
+      databases:
+        session?.settings.filter && session.settings.databases.map((_, i) => storedFiles(store, i) ?? null),
       ignore: store.ignore,
       watches: tree?.watches.size ?? 0,
       max_watches: tree?.watches.limit ?? null,
       is_ready: primary !== undefined || follower?.is_ready === true,
       problem: follower?.problem,
+      is_conflict: follower?.is_conflict,
       costly: primary?.capture.costs.warnings ?? [],
       staged_bytes: primary?.capture.staged_bytes ?? 0,
-      copy: session && copyProgress(session, store),
+      copy: session && copyProgress(session, store, has_tree),
     };
   }
 
   #save(session: Session): Promise<void> {
     const { settings, tree, follower } = session;
-    if (!session.is_unsaved || !this.#options.replica.epochs.has_tree || follower?.is_ready === false)
+    if (!session.is_unsaved || !this.#holds(settings) || follower?.is_ready === false)
       return session.saving ?? Promise.resolve();
     return (session.saving ??= (async () => {
       const now_ms = Date.now();
@@ -434,7 +513,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     session.tree.watches.drain();
     if (session === this.#session) this.#close();
     this.#ended = undefined;
-    if (this.#options.replica.epochs.has_tree && this.#session === undefined) session.marker.end();
+    if (this.#holds(session.settings) && this.#session === undefined) session.marker.end();
     await session.saving;
     session.is_unsaved ||= session.primary !== undefined;
     await this.#save(session);
@@ -453,13 +532,17 @@ export class DirectoryService implements Methods, ReplicaListener {
     follower?.stop();
     tree.close();
     // The program of an epoch that has ended is being killed.
-    if (primary !== undefined && this.#options.replica.store.has_tree) marker.touch();
+    if (primary !== undefined && this.#holds(session.settings)) marker.touch();
     for (const pin of primary?.pins ?? []) pin.close();
   }
 }
 
-function copyProgress({ tree, primary, follower }: Session, store: Store): CopyProgress | undefined {
-  if (primary !== undefined && !store.has_tree) {
+function copyProgress(
+  { tree, primary, follower }: Session,
+  store: Store,
+  has_tree: boolean,
+): CopyProgress | undefined {
+  if (primary !== undefined && !has_tree) {
     const { staged_bytes: done_bytes, local_bytes: total_bytes } = primary.capture;
     return { kind: 'adoption', done_bytes, total_bytes };
   }
@@ -468,6 +551,13 @@ function copyProgress({ tree, primary, follower }: Session, store: Store): CopyP
   for (const { id, content } of tree.nodes)
     if (content !== undefined && content !== MIXED) done_bytes += store.table.get(id)?.size ?? 0;
   return { kind: 'checkout', done_bytes, total_bytes: store.bytes };
+}
+
+/** Whether a session still has the files that the settings name. */
+function isInPlace({ settings, tree }: Session, { path, databases, filter }: DirectorySettings): boolean {
+  if (settings.path !== path || tree.locate(tree.root) === undefined) return false;
+  if (!(tree instanceof DatabaseTree)) return filter === undefined;
+  return filter !== undefined && tree.databases.join('\0') === databases.join('\0') && !tree.findReplaced();
 }
 
 function provenIn({ primary }: Session): (node: Node) => boolean {

@@ -69,7 +69,6 @@ const handle: AppHandler = (value, { id, entry }) => {
   return answer;
 };
 await runApp(handle, {
-  first: replica.first,
   read: (value) => replica.read(value),
   state: {
     save: (path) => replica.beginSave(path).catch(fail),

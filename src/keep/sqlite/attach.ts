@@ -1,6 +1,7 @@
 import {
   closeSync,
   constants,
+  existsSync,
   fchmodSync,
   fchownSync,
   fstatSync,
@@ -11,35 +12,20 @@ import {
 } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { tryLockRange } from '../../journal/native-lock.js';
-import {
-  lockShared,
-  openDatabase,
-  openToUse,
-  readMode,
-  readPageSize,
-  switchToWalMode,
-  type JournalMode,
-} from './database-file.js';
+import { lockShared, openDatabase, openToUse, readMode, switchToWalMode } from './database-file.js';
 import { KeepError } from '../common/errors.js';
-import { ALL_OF_DATABASE, Hold, OPEN } from './locks.js';
+import { ALL_OF_DATABASE, OPEN } from './locks.js';
 import { recoverIndex } from './wal-index-recovery.js';
 import { WalIndex } from './wal-index.js';
 
-/** An open database with the locks needed to tail its WAL. */
+/** An open database with the locks of an idle connection in WAL mode. */
 export interface Attached {
   readonly db: number;
   readonly shm: number;
   readonly index: WalIndex;
-  readonly hold: Hold;
-  /** In bytes. */
-  readonly page_size: number;
   /** Whether `attach` switched the database to WAL mode. */
   readonly was_switched: boolean;
 }
-
-/** The page size of an encrypted database is unreadable. It is irrelevant while the WAL is empty. */
-const USUAL_PAGE_BYTES = 4_096;
-const MIN_PAGE_BYTES = 512;
 
 /**
  * SQLite holds conflicting locks only briefly: during a checkpoint, a commit or the close of a connection.
@@ -60,37 +46,26 @@ export async function withRetry<T>(timeout_ms: number, attempt: () => T): Promis
   }
 }
 
-/**
- * Takes the locks needed to tail the WAL, first switching a rollback-journal database to WAL mode. With
- * `is_logged`, the file must be a fresh copy of the replica that no process has opened.
- */
-export function attach(path: string, is_logged: boolean): Attached {
+/** Opens a database like an idle connection, first switching a rollback-journal database to WAL mode. */
+export function attach(path: string): Attached {
   const db = openDatabase(path);
   let shm: number | undefined;
   try {
     lockShared(path, db);
     const mode = readMode(path, db);
     if (mode === 'rollback') switchToWalMode(path, db);
-    shm = openIndex(path, db, mode !== undefined || is_logged);
-    const is_first = tryLockRange(shm, OPEN, 'exclusive');
-    if (is_first) makeIndex(path, shm);
+    // The header of an encrypted database does not show its journal mode.
+    if (mode === undefined && !existsSync(`${path}-wal`)) throw foreign(path);
+    shm = openIndex(path, db);
+    if (tryLockRange(shm, OPEN, 'exclusive')) makeIndex(path, shm);
     const index = new WalIndex(shm);
-    const hold = new Hold(shm, index);
-    if (!tryLockRange(shm, OPEN, 'shared') || !hold.begin() || !index.refresh()) {
+    if (!tryLockRange(shm, OPEN, 'shared') || !index.refresh()) {
       throw new KeepError(
         'in-use',
-        `cannot lock ${path}: another process is opening or checkpointing it. Try again when the program is less busy.`,
+        `cannot lock ${path}: another process is opening it. Try again when the program is less busy.`,
       );
     }
-    if (is_logged && (!is_first || index.frames > 0)) {
-      throw new KeepError(
-        'unsupported',
-        `cannot replicate ${path}: another process has opened it, so it may differ from the replica. ` +
-          'Copy it again without a -wal file before starting the program.',
-      );
-    }
-    const page_size = pageSize(path, db, mode, is_logged, index);
-    return { db, shm, index, hold, page_size, was_switched: mode === 'rollback' };
+    return { db, shm, index, was_switched: mode === 'rollback' };
   } catch (error) {
     if (shm !== undefined) closeSync(shm);
     closeSync(db);
@@ -116,10 +91,10 @@ export function detach(path: string, { db, shm }: Attached): void {
 }
 
 /** Opens the `-shm` file. A new one gets the database's owner and mode, so that the program can open it. */
-function openIndex(path: string, db: number, may_create: boolean): number {
+function openIndex(path: string, db: number): number {
   const { mode, uid, gid } = fstatSync(db);
   const rights = mode & 0o777;
-  const flags = constants.O_RDWR | constants.O_NOFOLLOW | (may_create ? constants.O_CREAT : 0);
+  const flags = constants.O_RDWR | constants.O_NOFOLLOW | constants.O_CREAT;
   const shm = openToUse(`${path}-shm`, flags, rights);
   if (shm === undefined) throw foreign(path);
   if (fstatSync(shm).size === 0) {
@@ -144,17 +119,4 @@ function makeIndex(path: string, shm: number): void {
   } finally {
     if (wal !== undefined) closeSync(wal);
   }
-}
-
-function pageSize(
-  path: string,
-  db: number,
-  mode: JournalMode | undefined,
-  is_logged: boolean,
-  index: WalIndex,
-): number {
-  if (index.pageSize !== 0) return index.pageSize;
-  if (mode !== undefined) return readPageSize(db);
-  if (!is_logged) throw foreign(path);
-  return fstatSync(db).size % USUAL_PAGE_BYTES === 0 ? USUAL_PAGE_BYTES : MIN_PAGE_BYTES;
 }

@@ -1,5 +1,5 @@
 import { closeSync, constants, fstatSync, readSync } from 'node:fs';
-import { setImmediate as turn } from 'node:timers/promises';
+import type { Work } from '../common/work.js';
 import { openToUse } from './database-file.js';
 import { FRAME_HEADER_BYTES, frameOffset } from './wal-frames.js';
 import { scanWal, type CommittedFrames } from './wal-index-recovery.js';
@@ -9,89 +9,90 @@ import { scanWal, type CommittedFrames } from './wal-index-recovery.js';
  * file overlaid with the committed frames of its WAL.
  */
 
-/** Bytes read in one turn of the event loop. A multiple of every page size. */
+/** Bytes read in one step. A multiple of every page size. */
 const BLOCK_BYTES = 1 << 20;
 
-/** Returns the committed frames in the WAL of `path`, or undefined if there are none. */
-export async function readCommittedFrames(path: string): Promise<CommittedFrames | undefined> {
-  const wal = openToUse(`${path}-wal`, constants.O_RDONLY);
-  if (wal === undefined) return undefined;
-  try {
-    const scan = scanWal(wal);
-    for (;;) {
-      const next = scan.next();
-      if (next.done === true) return next.value?.frames === 0 ? undefined : next.value;
-      await turn();
-    }
-  } finally {
-    closeSync(wal);
-  }
+export interface DatabaseFiles {
+  readonly main: string;
+  readonly wal?: string | undefined;
 }
 
-/** The pages whose current version is in the WAL. */
-export interface WalOverlay {
-  readonly page_size: number;
-  /** The number of pages in the database. */
-  readonly size: number;
-  readonly latestFrame: (page: number) => number | undefined;
+/** The frames that count. */
+export type Overlay = Pick<CommittedFrames, 'page_size' | 'size' | 'pages'>;
+
+export function filesAt(path: string): DatabaseFiles {
+  return { main: path, wal: `${path}-wal` };
 }
 
-/** Yields the database in blocks, as a full checkpoint would leave the main file. The buffer is reused. */
-export async function* committedBlocks(path: string, known?: WalOverlay): AsyncGenerator<Buffer> {
-  yield* blocksOf(path, known ?? overlayOf(await readCommittedFrames(path)));
-}
-
-/** Yields the main file alone, in the same blocks. */
-export function mainBlocks(path: string): AsyncGenerator<Buffer> {
-  return blocksOf(path, undefined);
-}
-
-async function* blocksOf(path: string, overlay: WalOverlay | undefined): AsyncGenerator<Buffer> {
-  const [db, wal] = [path, `${path}-wal`].map((file) => openToUse(file, constants.O_RDONLY));
+/**
+ * Yields the database in blocks, as a full checkpoint would leave the main file. The buffer is reused. Without
+ * `known`, it first searches the WAL for its commits, and yields empty blocks meanwhile.
+ */
+export function* committedBlocks(files: DatabaseFiles, known?: Overlay): Generator<Buffer, undefined> {
+  const [db, wal] = [files.main, files.wal].map((path) =>
+    path === undefined ? undefined : openToUse(path, constants.O_RDONLY),
+  );
   try {
     if (db === undefined) return;
+    const found = known ?? (wal === undefined ? undefined : yield* asEmptyBlocks(scanWal(wal)));
+    const overlay = found?.pages.length === 0 ? undefined : found;
+    const latest = new Map(overlay?.pages.map((page, i) => [page, i + 1]));
     const bytes = overlay === undefined ? fstatSync(db).size : overlay.size * overlay.page_size;
     const buffer = Buffer.alloc(BLOCK_BYTES);
     for (let offset = 0; offset < bytes; offset += BLOCK_BYTES) {
       const block = buffer.subarray(0, Math.min(BLOCK_BYTES, bytes - offset));
       block.fill(0, readSync(db, block, 0, block.length, offset));
-      if (overlay !== undefined && wal !== undefined) applyOverlay(overlay, wal, block, offset);
+      for (
+        let at = 0;
+        overlay !== undefined && wal !== undefined && at < block.length;
+        at += overlay.page_size
+      ) {
+        const { page_size } = overlay;
+        const frame = latest.get((offset + at) / page_size + 1);
+        if (frame !== undefined)
+          readSync(wal, block, at, page_size, frameOffset(frame, page_size) + FRAME_HEADER_BYTES);
+      }
       yield block;
-      await turn();
     }
   } finally {
     for (const fd of [db, wal]) if (fd !== undefined) closeSync(fd);
   }
 }
 
-function overlayOf(committed: CommittedFrames | undefined): WalOverlay | undefined {
-  if (committed === undefined) return undefined;
-  const latest = new Map(committed.pages.map((page, i) => [page, i + 1]));
-  return { page_size: committed.page_size, size: committed.size, latestFrame: (page) => latest.get(page) };
-}
-
-function applyOverlay(
-  { page_size, latestFrame }: WalOverlay,
-  wal: number,
-  block: Buffer,
-  offset: number,
-): void {
-  for (let at = 0; at < block.length; at += page_size) {
-    const frame = latestFrame((offset + at) / page_size + 1);
-    if (frame !== undefined)
-      readSync(wal, block, at, page_size, frameOffset(frame, page_size) + FRAME_HEADER_BYTES);
+function* asEmptyBlocks<T>(work: Work<T>): Generator<Buffer, T> {
+  for (;;) {
+    const next = work.next();
+    if (next.done === true) return next.value;
+    yield Buffer.alloc(0);
   }
 }
 
-/** Whether two sequences from `committedBlocks` are equal byte for byte. */
-export async function areEqual(one: AsyncGenerator<Buffer>, other: AsyncGenerator<Buffer>): Promise<boolean> {
+/** Whether the database at `path` has the committed state of `other` and, unless `is_lenient`, nothing else. */
+export function* haveEqualCommits(path: string, other: DatabaseFiles, is_lenient = false): Work<boolean> {
+  if (!(yield* areEqual(filesAt(path), other))) return false;
+  if (is_lenient) return true;
+  // If the main file was replaced beneath a WAL, the WAL may hide its contents.
+  const main = { main: path, wal: undefined };
+  return (yield* areEqual(main, other)) || (yield* areEqual(main, { main: other.main, wal: undefined }));
+}
+
+function* areEqual(one: DatabaseFiles, other: DatabaseFiles): Work<boolean> {
+  const [a, b] = [committedBlocks(one), committedBlocks(other)];
   try {
-    for await (const block of one) {
-      const next = await other.next();
-      if (next.done === true || !next.value.equals(block)) return false;
+    for (;;) {
+      const [x, y] = [yield* nextBlock(a), yield* nextBlock(b)];
+      if (x === undefined || y === undefined) return x === y;
+      if (!x.equals(y)) return false;
     }
-    return (await other.next()).done === true;
   } finally {
-    await other.return(undefined);
+    for (const blocks of [a, b]) blocks.return(undefined);
+  }
+}
+
+function* nextBlock(blocks: Generator<Buffer, undefined>): Work<Buffer | undefined> {
+  for (;;) {
+    const { value } = blocks.next();
+    yield;
+    if (value?.length !== 0) return value;
   }
 }

@@ -5,7 +5,7 @@ import { KeepError } from '../common/errors.js';
 import { ALL_OF_DATABASE, BEFORE_SHARED, SHARED } from './locks.js';
 
 /** Offsets in the database header (fileformat2.html, "The Database Header"). Numbers are big-endian. */
-const HEADER = { page_size: 16, write_version: 18, read_version: 19, changes: 24, valid_for: 92 } as const;
+const HEADER = { write_version: 18, read_version: 19, changes: 24, valid_for: 92 } as const;
 const HEADER_BYTES = 100;
 export const MAGIC = 'SQLite format 3\0';
 const ROLLBACK = 1;
@@ -61,12 +61,6 @@ export function readMode(path: string, db: number): JournalMode | undefined {
 function readHeader(db: number): Buffer {
   const header = Buffer.alloc(HEADER_BYTES);
   return header.subarray(0, readSync(db, header, 0, HEADER_BYTES, 0));
-}
-
-/** Returns the page size in the header, in bytes. */
-export function readPageSize(db: number): number {
-  const noted = readHeader(db).readUInt16BE(HEADER.page_size);
-  return noted === 1 ? 65_536 : noted;
 }
 
 /**

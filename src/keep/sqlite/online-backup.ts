@@ -6,13 +6,16 @@ import {
   fstatSync,
   ftruncateSync,
   linkSync,
+  openSync,
+  readSync,
   renameSync,
   rmSync,
   statSync,
 } from 'node:fs';
 import { describeError, hasCode } from '../../common/errors.js';
 import { tryClaim, tryLockRange, unlockRange } from '../../journal/native-lock.js';
-import { TIMEOUT_MS, withRetry } from './attach.js';
+import { attach, detach, TIMEOUT_MS, withRetry, type Attached } from './attach.js';
+import { committedBlocks, filesAt, type Overlay } from './committed-state.js';
 import {
   findJournal,
   lockShared,
@@ -22,12 +25,10 @@ import {
   requireNoHotJournal,
 } from './database-file.js';
 import { KeepError } from '../common/errors.js';
-import { BEFORE_SHARED } from './locks.js';
-import { PageWriter, readPage, writeAt } from './pages.js';
-import { WalReader } from './wal-reader.js';
+import { BEFORE_SHARED, READ_FILE } from './locks.js';
+import { writeAt } from './pages.js';
+import { FRAME, FRAME_HEADER_BYTES, frameOffset } from './wal-frames.js';
 import { resolveLinks } from './paths.js';
-
-const CHUNK_BYTES = 1024 * 1024;
 
 /**
  * Copies a live database to a new file, with exactly the commits that preceded the start of the copy.
@@ -37,23 +38,24 @@ export async function backUpDatabase(named: string, target: string): Promise<num
   const path = resolveLinks(named);
   const db = openDatabase(path);
   const rights = fstatSync(db).mode & 0o777;
-  let followed: WalReader;
+  let attached: Attached;
   try {
     if (existsSync(target)) throw exists(target);
     // This lock prevents a change of the journal mode.
     await withRetry(TIMEOUT_MS, () => lockShared(path, db));
     if (readMode(path, db) === 'rollback') {
       requireNoCrash(path, db);
-      return writeNew(target, rights, (file) => copyFile(db, file));
+      return writeNew(target, rights, (file) => writeBlocks(file, committedBlocks({ main: path })));
     }
-    followed = await WalReader.open(path, { is_logged: false, is_guarded: false });
+    attached = await withRetry(TIMEOUT_MS, () => attach(path));
   } finally {
     closeSync(db);
   }
   try {
-    return writeNew(target, rights, (file) => copyPages(followed, file));
+    const overlay = await withRetry(TIMEOUT_MS, () => holdCommits(path, attached));
+    return writeNew(target, rights, (file) => writeBlocks(file, committedBlocks(filesAt(path), overlay)));
   } finally {
-    followed.close();
+    detach(path, attached);
   }
 }
 
@@ -122,23 +124,52 @@ function publishFile(part: string, target: string): void {
   }
 }
 
-function copyFile(db: number, file: number): number {
-  const { size } = fstatSync(db);
-  const chunk = Buffer.alloc(CHUNK_BYTES);
-  for (let number = 1; (number - 1) * CHUNK_BYTES < size; number++) {
-    readPage(db, number, chunk);
-    writeAt(file, (number - 1) * CHUNK_BYTES, chunk);
-  }
-  ftruncateSync(file, size);
-  return size;
+/**
+ * Blocks checkpoints, and returns the frames that the main file may lack. While there are any, the WAL cannot be
+ * reset.
+ */
+function holdCommits(path: string, { shm, index }: Attached): Overlay {
+  if (!tryLockRange(shm, READ_FILE, 'shared'))
+    throw new KeepError(
+      'in-use',
+      `cannot lock ${path}: another process is checkpointing it. Try again when the program is less busy.`,
+    );
+  const is_made = index.refresh();
+  const { pageSize: page_size, size, frames, copied, salts } = index;
+  const pages = frames > copied ? readPageNumbers(`${path}-wal`, frames, page_size, salts) : [];
+  // A reset changes the salts first, and then the number of checkpointed frames.
+  if (!is_made || pages === undefined || !index.refresh() || index.salts !== salts)
+    throw new KeepError('in-use', `cannot read ${path}-wal: it does not match the -shm file. Try again.`);
+  return { page_size, size, pages };
 }
 
-function copyPages(database: WalReader, file: number): number {
-  const change = database.take();
-  if (change === undefined) throw new Error('the WAL reader returned no initial changeset');
-  const { page_size, size, pages } = change;
-  const writer = new PageWriter((offset, bytes) => writeAt(file, offset, bytes));
-  for (const { number, after } of pages) writer.add(number, after);
-  writer.flush();
-  return size * page_size;
+/** Returns undefined if a frame belongs to another generation of the WAL. */
+function readPageNumbers(
+  path: string,
+  frames: number,
+  page_size: number,
+  salts: bigint,
+): number[] | undefined {
+  const [wal, header] = [openSync(path, 'r'), Buffer.alloc(FRAME_HEADER_BYTES)];
+  try {
+    const pages: number[] = [];
+    for (let frame = 1; frame <= frames; frame++) {
+      const length = readSync(wal, header, 0, header.length, frameOffset(frame, page_size));
+      if (length < header.length || header.readBigUInt64LE(FRAME.salts) !== salts) return undefined;
+      pages.push(header.readUInt32BE(FRAME.page));
+    }
+    return pages;
+  } finally {
+    closeSync(wal);
+  }
+}
+
+/** Returns the size in bytes. */
+function writeBlocks(file: number, blocks: Iterable<Buffer>): number {
+  let bytes = 0;
+  for (const block of blocks) {
+    writeAt(file, bytes, block);
+    bytes += block.length;
+  }
+  return bytes;
 }

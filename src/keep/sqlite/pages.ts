@@ -1,46 +1,7 @@
-import { readSync, writeSync } from 'node:fs';
-
-/** Batched page writes take a quarter of the time of single ones. Larger batches gain nothing. */
-const MAX_RUN_BYTES = 256 * 1024;
-
-/** Reads a page of a database file. Bytes beyond the end of the file read as zero. */
-export function readPage(fd: number, number: number, page: Buffer): void {
-  const length = readSync(fd, page, 0, page.length, (number - 1) * page.length);
-  if (length < page.length) page.fill(0, length);
-}
+import { writeSync } from 'node:fs';
 
 /** Writes all of `bytes`. A nearly full disk may cause a short write before it fails. */
 export function writeAt(fd: number, offset: number, bytes: Buffer): void {
   for (let done = 0; done < bytes.length;)
     done += writeSync(fd, bytes, done, bytes.length - done, offset + done);
-}
-
-/** Writes pages of a database file, batching adjacent ones. */
-export class PageWriter {
-  readonly #write: (offset: number, bytes: Buffer) => void;
-  readonly #run = Buffer.allocUnsafe(MAX_RUN_BYTES);
-  #offset = 0;
-  #length = 0;
-
-  constructor(write: (offset: number, bytes: Buffer) => void) {
-    this.#write = write;
-  }
-
-  /** The page may be buffered until `flush`. */
-  add(number: number, page: Buffer): void {
-    const offset = (number - 1) * page.length;
-    if (offset !== this.#offset + this.#length || this.#length + page.length > MAX_RUN_BYTES) {
-      this.flush();
-      this.#offset = offset;
-    }
-    this.#length += page.copy(this.#run, this.#length);
-  }
-
-  flush(): void {
-    const run = this.#run.subarray(0, this.#length);
-    const offset = this.#offset;
-    this.#offset += run.length;
-    this.#length = 0;
-    if (run.length > 0) this.#write(offset, run);
-  }
 }

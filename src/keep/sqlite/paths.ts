@@ -57,3 +57,8 @@ export function stampAt(path: string): string {
 export function isSameFile(stamp: string, other: string): boolean {
   return stamp.split(' ')[0] === other.split(' ')[0];
 }
+
+/** Returns 0 if the file does not exist. */
+export function sizeOf(path: string): number {
+  return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+}

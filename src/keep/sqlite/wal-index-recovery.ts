@@ -12,8 +12,7 @@ import {
 
 /**
  * Builds the wal-index of a database that no process has open, as its first connection would (walformat.html,
- * "Recovery"). SQLite releases up to 2016 need every lock for recovery, including those of `Hold`, and fail
- * with `locking protocol`. The index must therefore exist before the program starts.
+ * "Recovery"). SQLite does that only if no other process has the index open.
  */
 
 /** Offsets in the WAL header (fileformat2.html, "WAL File Format"). */
@@ -50,7 +49,7 @@ export function recoverIndex(wal: number | undefined): Buffer {
   return index;
 }
 
-export function scanWalSync(wal: number): CommittedFrames | undefined {
+function scanWalSync(wal: number): CommittedFrames | undefined {
   const scan = scanWal(wal);
   for (;;) {
     const next = scan.next();

@@ -1,4 +1,4 @@
-import { readSync, writeSync } from 'node:fs';
+import { readSync } from 'node:fs';
 import { KeepError } from '../common/errors.js';
 
 /**
@@ -18,7 +18,7 @@ const CHECKED_BYTES = 40;
 export const WAL_VERSION = 3_007_000;
 
 /** The value of an unused read mark. */
-export const UNUSED_MARK = 0xffffffff;
+const UNUSED_MARK = 0xffffffff;
 
 /** Offsets in a copy. */
 const COPY = {
@@ -41,7 +41,7 @@ const ATTEMPTED = 128;
 /** A writer updates both copies within a microsecond. If it is preempted, one of them is still valid. */
 const MAX_READS = 10_000;
 
-/** Reads and writes the wal-index header, through which SQLite connections publish their commits. */
+/** Reads the wal-index header, through which SQLite connections publish their commits. */
 export class WalIndex {
   readonly #fd: number;
   readonly #bytes = Buffer.alloc(INDEX_HEADER_BYTES);
@@ -74,27 +74,6 @@ export class WalIndex {
       'cannot read the -shm file of the database: both copies of its header have an invalid checksum. ' +
         'Stop the program; SQLite rebuilds the file at the next start.',
     );
-  }
-
-  /** Whether the copies differed, because a writer was publishing a commit or died while doing so. */
-  get isTorn(): boolean {
-    const [first, second] = [
-      this.#bytes.subarray(0, COPY_BYTES),
-      this.#bytes.subarray(COPY_BYTES, 2 * COPY_BYTES),
-    ];
-    return !first.equals(second);
-  }
-
-  /** Overwrites both copies with the valid one. Requires the write lock. */
-  repair(): void {
-    const copy = Buffer.from(this.#bytes.subarray(this.#at, this.#at + COPY_BYTES));
-    writeSync(this.#fd, Buffer.concat([copy, copy]), 0, 2 * COPY_BYTES, 0);
-  }
-
-  /** Records an empty WAL. Requires the exclusive lock on the database. */
-  clear(): void {
-    writeSync(this.#fd, newIndexHeader(), 0, INDEX_HEADER_BYTES, 0);
-    this.refresh();
   }
 
   #requireVersion(): void {
@@ -141,11 +120,6 @@ export class WalIndex {
     return [this.#number(COPY.sums), this.#number(COPY.sums + 4)];
   }
 
-  /** Whether these are the checksums of the last committed frame. */
-  hasSums(sum1: number, sum2: number): boolean {
-    return this.#number(COPY.sums) === sum1 && this.#number(COPY.sums + 4) === sum2;
-  }
-
   /** The number of checkpointed frames (`nBackfill`). */
   get copied(): number {
     return this.#bytes.readUInt32LE(COPIED);
@@ -154,31 +128,6 @@ export class WalIndex {
   /** The number of frames that a checkpoint has attempted. Some of their pages may be in the main file. */
   get attempted(): number {
     return Math.max(this.copied, this.#bytes.readUInt32LE(ATTEMPTED));
-  }
-
-  /** Returns the read mark of a slot from 1 to 4, which limits checkpoints. */
-  mark(place: number): number {
-    return this.#bytes.readUInt32LE(MARKS + 4 * place);
-  }
-
-  /** Requires the exclusive lock on the slot. */
-  setMark(place: number, frames: number): void {
-    this.#write(MARKS + 4 * place, frames);
-  }
-
-  /** Requires the checkpoint lock. */
-  setAttempted(frames: number): void {
-    this.#write(ATTEMPTED, frames);
-  }
-
-  /** Requires the checkpoint lock. */
-  setCopied(frames: number): void {
-    this.#write(COPIED, frames);
-  }
-
-  #write(offset: number, value: number): void {
-    this.#bytes.writeUInt32LE(value, offset);
-    writeSync(this.#fd, this.#bytes, offset, 4, offset);
   }
 }
 

@@ -1,5 +1,5 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
-import { ChangesetError, MAX_CHUNK_BYTES } from '../sqlite/changeset.js';
+import { ChangesetError } from '../common/errors.js';
 
 /**
  * The records that describe changes to a directory, and their encoding as chunks
@@ -50,6 +50,8 @@ export interface SettingsRecord {
   readonly ignore: readonly string[];
 }
 
+/** The maximum chunk size: 900 KB in base64, which fits into a log value. */
+export const MAX_CHUNK_BYTES = 675_000;
 /** Half of what ext4 supports, so that no valid record can fail on a replica with EFBIG. */
 export const MAX_FILE_BYTES = 2 ** 43;
 export const MAX_DATA_BYTES = 256 * 1024;

@@ -8,8 +8,8 @@ import { readRecoverySource } from '../../../src/backup/recovery-source.js';
 import { replayReplica } from '../../../src/backup/replay-replica.js';
 import { describeError } from '../../../src/common/errors.js';
 import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
-import { replicaPath } from '../../../src/keep/replica/replica.js';
-import { encodeChangeset } from '../../../src/keep/sqlite/changeset.js';
+import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
+import { encodeChangeset } from '../../keep/legacy/encoder.js';
 import { FakeNode, MemoryStore } from './fake-node.js';
 
 const PAGE_BYTES = 512;

@@ -103,13 +103,14 @@ async function withinLargeTransaction(context: Context): Promise<void> {
   const { program, random } = context;
   const primary = await program.primary();
   const bytes = MIN_LARGE_BYTES + random.below(MAX_LARGE_BYTES - MIN_LARGE_BYTES);
+  const before = primary.stored_bytes;
   let is_over = false;
   const filled = new HttpClient([primary.url], 1)
     .request(JSON.stringify({ op: 'fill', bytes }))
     .catch(() => undefined)
     .finally(() => (is_over = true));
   await eventually('a chunk of the transaction', () =>
-    is_over || primary.has_partial_changeset ? true : undefined,
+    is_over || primary.stored_bytes > before + MIN_LARGE_BYTES / 10 ? true : undefined,
   );
   const faults = Object.values<Fault>(SINGLE_FAULTS);
   await faults[random.below(faults.length)]?.(context);

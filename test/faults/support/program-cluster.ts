@@ -1,11 +1,12 @@
 import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, existsSync, readdirSync, readFileSync } from 'node:fs';
+import { copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { Agent, request as httpRequest } from 'node:http';
 import { join } from 'node:path';
 import { requestError } from '../../../clients/typescript/errors.js';
 import type { Answer } from '../../../clients/typescript/index.js';
-import { REPLICA_FILES } from '../../../src/keep/replica/replica.js';
+import { committedBlocks, filesAt } from '../../../src/keep/sqlite/committed-state.js';
+import { sizeOf } from '../../../src/keep/sqlite/paths.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually, PROJECT } from '../../support/process.js';
 import { ProgramMachine, startAll } from '../../support/program-machine.js';
@@ -25,7 +26,6 @@ const CHECK =
 export class RegistersMachine extends ProgramMachine {
   readonly #script = join(this.directory, 'registers.py');
   readonly #replica_dir = join(this.node.directory, 'kept');
-  readonly replica_database = join(this.#replica_dir, 'data.db');
 
   override install(): void {
     copyFileSync(join(PROJECT, 'test/faults/support/registers.py'), this.#script);
@@ -46,9 +46,16 @@ export class RegistersMachine extends ProgramMachine {
       });
   }
 
-  /** Whether the replica has some chunks of a changeset, but not the last one. */
-  get has_partial_changeset(): boolean {
-    return existsSync(join(this.#replica_dir, REPLICA_FILES.parts));
+  /** The number of bytes in the store, including staged and spooled ones. */
+  get stored_bytes(): number {
+    const store = join(this.#replica_dir, 'store');
+    const paths = [join(this.#replica_dir, 'spool'), ...readdirSync(store).map((name) => join(store, name))];
+    return paths.reduce((sum, path) => sum + sizeOf(path), 0);
+  }
+
+  /** The database at the `--keep` path, with its WAL applied. */
+  get committed(): Buffer {
+    return Buffer.concat(Array.from(committedBlocks(filesAt(this.path)), (block) => Buffer.from(block)));
   }
 }
 
@@ -117,11 +124,11 @@ export class ProgramCluster {
     await expectLinearizable(work.history);
     await this.all.settled();
     await eventually('equal replicas', () => {
-      const copies = this.machines.map((machine) => readFileSync(machine.replica_database));
+      const copies = this.machines.map((machine) => machine.committed);
       return copies.every((copy) => copy.length > 0 && copy.equals(copies[0] ?? copy)) ? true : undefined;
     });
     const path = join(this.all.directory, 'checked.db');
-    copyFileSync(this.machines[0]!.replica_database, path);
+    writeFileSync(path, this.machines[0]!.committed);
     expect(execFileSync('python3', ['-c', CHECK, path], { encoding: 'utf8' })).to.equal("[('ok',)]\n");
   }
 }

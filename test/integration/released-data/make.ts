@@ -1,20 +1,32 @@
 /**
- * Adds an archive to test/journal/released: `make.js directory|pair CHECKOUT`, where CHECKOUT is a built
+ * Adds an archive to test/journal/released: `make.js directory|pair|databases|changeset CHECKOUT`, where CHECKOUT is a built
  * release. Existing archives are never replaced.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
-import { chmodSync, existsSync, linkSync, mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  linkSync,
+  mkdirSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join, resolve } from 'node:path';
+import { setImmediate as turn } from 'node:timers/promises';
 import { openStore } from '../../../src/backup/store/open-store.js';
 import { unshareCommand } from '../../faults/support/namespaces.js';
 import { Cluster, type TestNode } from '../../support/cluster.js';
 import { FilesMachine } from '../../support/files-service.js';
 import { Minio, S3_ENV } from '../../support/minio.js';
+import { eventually } from '../../support/process.js';
 import { initializeWithRelease } from '../../support/releases.js';
 import { put } from '../../support/restoring.js';
 import { archivePath } from './archives.js';
 import { bucketUrl, MINIO_PORT, pairIn, untilPair } from './pair.js';
+import { TwoDatabases } from './two-databases.js';
 
 const SEGMENT_BYTES = 128 * 1024;
 const ISOLATED = '--isolated';
@@ -83,13 +95,52 @@ async function makePair(all: Cluster): Promise<string[]> {
   }
 }
 
+/** Returns the files to archive. With `is_interrupted`, the log ends within a changeset. */
+async function makeDatabases(all: Cluster, is_interrupted: boolean): Promise<string[]> {
+  const node = await all.another();
+  const [machine] = await TwoDatabases.on(all);
+  await initialize([node]);
+  await machine.start('--snapshot-log-bytes', '100000');
+  await machine.rows();
+  let count = 0;
+  const insert = async (): Promise<void> => {
+    for (const table of ['t', 'u']) await machine.sql(`insert into ${table} values (${count})`);
+    count++;
+  };
+  while (((await node.status())?.snapshots?.log_from ?? 0) === 0) await insert();
+  await insert();
+  if (is_interrupted) {
+    void machine.sql('insert into t values (zeroblob(30000000))').catch(() => undefined);
+    while (!existsSync(join(node.directory, 'kept/parts'))) await turn();
+    await node.kill();
+    await eventually('the exit of the program', () =>
+      fetch(`http://127.0.0.1:${machine.port}`).then(
+        () => undefined,
+        () => true,
+      ),
+    );
+  } else await node.process.end('SIGTERM');
+  writeFileSync(join(all.directory, 'expected.json'), JSON.stringify(count));
+  rmSync(`${machine.path}.startup`);
+  renameSync(node.directory, join(all.directory, 'data'));
+  renameSync(machine.directory, join(all.directory, 'program'));
+  return ['data', 'program', 'expected.json'];
+}
+
+const MAKERS: Record<string, (all: Cluster) => Promise<string[]>> = {
+  directory: makeDirectory,
+  pair: makePair,
+  databases: (all) => makeDatabases(all, false),
+  changeset: (all) => makeDatabases(all, true),
+};
+
 async function makeArchive(): Promise<void> {
   const release = execFileSync(process.execPath, [script, '--version'], { encoding: 'utf8' }).trim();
   const archive = archivePath(`${release}-${kind}.tar.gz`);
   if (existsSync(archive)) throw new Error(`${archive} exists`);
   const all = await Cluster.create({ nodes: 0, segment_bytes: SEGMENT_BYTES, env: { WAL_BYTES: '0' } });
   try {
-    const files = await (kind === 'pair' ? makePair(all) : makeDirectory(all));
+    const files = await MAKERS[kind]!(all);
     // The POSIX format retains the nanoseconds of modification times.
     const options = [
       '--format=posix',
@@ -104,7 +155,7 @@ async function makeArchive(): Promise<void> {
   }
 }
 
-if (kind !== 'directory' && kind !== 'pair') throw new Error('usage: make.js directory|pair CHECKOUT');
+if (!(kind in MAKERS)) throw new Error('usage: make.js directory|pair|databases|changeset CHECKOUT');
 // The script runs itself again in new namespaces, where the fixed ports of the pair are free.
 if (process.argv.includes(ISOLATED)) {
   execFileSync('ip', ['link', 'set', 'lo', 'up']);

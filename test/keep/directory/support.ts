@@ -39,6 +39,8 @@ export class Machine {
   service!: DirectoryService;
   ignore: string[] = [];
   is_source = false;
+  databases: string[] = [];
+  filter: DirectorySettings['filter'];
   configured_path: string | undefined;
   /** Whether the capture has requested a pause of the program ahead of a cut. */
   has_backlog = false;
@@ -72,14 +74,16 @@ export class Machine {
 
   get settings(): DirectorySettings {
     const is_own = readDirectoryMarker(this.state) !== undefined;
-    const { path, state: state_path, ignore } = this;
+    const { state: state_path, ignore, databases, filter } = this;
+    const path = filter === undefined ? this.path : state_path;
     return {
       path,
       state_path,
       configured_path: this.configured_path ?? path,
       ignore,
       private_paths: ['.paxosd'],
-      databases: [],
+      databases,
+      filter,
       is_own,
       is_source: this.is_source,
       journal: 'j',
@@ -123,7 +127,7 @@ export class Pair {
   pids: number[] = [];
   is_paused = false;
   #polled_pids = '';
-  #epoch = 0;
+  epoch = 0;
   #no = 0;
   /** Added to each request for a cut. */
   request: Partial<CutRequest> = {};
@@ -139,17 +143,18 @@ export class Pair {
     return this.machines.map(({ replica }) => replica.handle(value, 1, entry))[0]!;
   }
 
-  hold(): void {
+  hold(): number {
     this.#no = 0;
     this.append(
-      formatPromotion({ epoch: ++this.#epoch, node: this.primary.number, session: 1, is_directory: true }),
+      formatPromotion({ epoch: ++this.epoch, node: this.primary.number, session: 1, is_directory: true }),
     );
+    return this.epoch;
   }
 
   /** Returns whether the log accepted the chunk. */
   submit(content: string, is_last: boolean): boolean {
     this.sent += content.length;
-    const chunk = formatChunk({ epoch: this.#epoch, no: this.#no + 1, is_last, content });
+    const chunk = formatChunk({ epoch: this.epoch, no: this.#no + 1, is_last, content });
     const all = this.machines.map(({ replica_dir }) => dirname(replica_dir));
     const response = withAttachment(content, dirname(this.primary.replica_dir), all, () =>
       this.append(chunk),
@@ -164,7 +169,7 @@ export class Pair {
     this.primary = machine;
     this.#polled_pids = '';
     this.hold();
-    if (!(await machine.service.promote({ ...machine.settings, epoch: this.#epoch })))
+    if (!(await machine.service.promote({ ...machine.settings, epoch: this.epoch })))
       throw new Error('not promoted');
   }
 

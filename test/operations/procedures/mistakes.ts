@@ -1,6 +1,7 @@
 import { existsSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { readDirectoryMarker, statePathOf, TICK_MS } from '../../../src/keep/files/state-directory.js';
+import { resolveLinks } from '../../../src/keep/sqlite/paths.js';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 import type { SeededRandom } from '../../support/random.js';
 import type { Deployment } from '../harness/deployment.js';
@@ -13,7 +14,7 @@ import { insertByHand } from './installation.js';
 import { addMember, startNewMember } from './membership.js';
 import { isHealthy, isHealthyDatabase, isHealthySqlite, pickSignal, type Procedure } from './procedure.js';
 import { switchoverCommand } from './restarts.js';
-import { isPlaceholder } from '../../../src/keep/program/working-file.js';
+import { isPlaceholder } from '../../../src/keep/legacy/placeholder.js';
 
 /** Tries to make the machine the primary, which exposes a latent mistake. paxosd may refuse. */
 async function trySwitchover(deployment: Deployment, target: Machine): Promise<void> {
@@ -167,7 +168,7 @@ function recordEditedDatabase(
   });
 }
 
-/** A former primary's placeholder makes SQLite fail. A determined operator deletes it and tries again. */
+/** The placeholder of release 0.4.0 makes SQLite fail. A determined operator deletes it and tries again. */
 function deletePlaceholder({ database }: Machine): void {
   if (isPlaceholder(database)) rmSync(realpathSync(database));
 }
@@ -207,8 +208,10 @@ const editWhileStopped: Procedure = {
       async () => (await primary.request('/', { port: primary.ports.program })).status === 0,
       DETECTION_TIMEOUT_MS,
     );
-    // With --keep DIR, a change within seconds after a crash is documented to count as the program's own.
-    const marker = readDirectoryMarker(statePathOf(dirname(primary.database)));
+    // A change within seconds after a crash is documented to count as the program's own.
+    const marker =
+      readDirectoryMarker(`${resolveLinks(primary.database)}.paxosd`) ??
+      readDirectoryMarker(statePathOf(dirname(primary.database)));
     const until_ms = marker?.periods.at(-1)?.[1] ?? 0;
     await within('procedure', 'the marker does not expire', () => Date.now() > until_ms + TICK_MS);
     await insertByHand(deployment, primary, deployment.model.addUserFile(primary.database));

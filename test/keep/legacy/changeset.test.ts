@@ -1,16 +1,34 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  ftruncateSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deflateRawSync } from 'node:zlib';
-import {
-  ChangesetError,
-  encodeChangeset,
-  MAX_CHUNK_BYTES,
-  type ChangedPage,
-} from '../../src/keep/sqlite/changeset.js';
-import { applyChange } from './support.js';
+import { ChangesetError } from '../../../src/keep/common/errors.js';
+import { ChangesetCheck, writeChangeset } from '../../../src/keep/legacy/changeset.js';
+import { writeAt } from '../../../src/keep/sqlite/pages.js';
+import { encodeChangeset, type ChangedPage } from './encoder.js';
+
+/** The largest chunk that release 0.4.0 writes. */
+const MAX_CHUNK_BYTES = 675_000;
+
+/** Applies a changeset to a database file, as a replica does. */
+function applyChange(fd: number, parts: Iterable<Buffer>): void {
+  const check = new ChangesetCheck(fd);
+  for (const part of parts) check.take(part);
+  writeChangeset(fd, check.end(parts), {
+    write: (offset, bytes) => writeAt(fd, offset, bytes),
+    truncate: (bytes) => ftruncateSync(fd, bytes),
+  });
+}
 
 const PAGE_BYTES = 512;
 

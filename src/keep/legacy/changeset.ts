@@ -1,172 +1,38 @@
-import { fstatSync, ftruncateSync } from 'node:fs';
-import { crc32, deflateRawSync, inflateRawSync } from 'node:zlib';
-import { isCompressible } from '../../common/compressible.js';
-import { PageWriter, readPage, writeAt } from './pages.js';
+import { fstatSync } from 'node:fs';
+import { crc32, inflateRawSync } from 'node:zlib';
+import { ChangesetError } from '../common/errors.js';
+import { PageWriter, readPage } from './pages.js';
 
-/** A modified page. Both buffers are reused for the next page. */
-export interface ChangedPage {
-  /** SQLite counts pages from 1. */
-  readonly number: number;
-  /** The content on the replicas; undefined if the page is new or its content is unknown. */
-  readonly before: Buffer | undefined;
-  readonly after: Buffer;
-}
-
-/** The difference between two states of a database. */
-export interface PageChanges {
-  /** In bytes. */
-  readonly page_size: number;
-  /** The resulting database size in pages. */
-  readonly size: number;
-  /** In ascending order, including every page by which the database has grown. */
-  readonly pages: Iterable<ChangedPage>;
-}
-
-/** A changeset was rejected. The replica is unchanged. */
-export class ChangesetError extends Error {
-  override readonly name = 'ChangeError';
-}
-
-/** The maximum chunk size: 900 KB in base64, which fits into a log value. */
-export const MAX_CHUNK_BYTES = 675_000;
+/** Decodes the changesets of releases up to 0.4.0. Each has the changed byte ranges of a database's pages. */
 
 /**
  * The chunk header: format, last-chunk flag, chunk index from 0, page size and, in the last chunk only, the
  * resulting database size in pages and a checksum. Numbers are little-endian.
  */
-const FORMAT = 1;
-const PART = { format: 0, is_last: 1, number: 2, page_size: 6, size: 10, sum: 14 } as const;
-const CHUNK_HEADER_BYTES = 18;
+export const FORMAT = 1;
+export const PART = { format: 0, is_last: 1, number: 2, page_size: 6, size: 10, sum: 14 } as const;
+export const CHUNK_HEADER_BYTES = 18;
 
 /**
  * The deflated body has, for each page, its number, the count of changed ranges, and the ranges. A count of 0
  * is followed by the whole page.
  */
-const PAGE_HEADER_BYTES = 6;
+export const PAGE_HEADER_BYTES = 6;
 /** The offset and length of a range, in words. */
 const RANGE_HEADER_BYTES = 4;
-const WORD_BYTES = 4;
+export const WORD_BYTES = 4;
 
-/** The maximum body size before compression. Incompressible data grows by at most 0.1%. */
-const MAX_INFLATED_BYTES = MAX_CHUNK_BYTES - 1_000;
-
-/** Most changesets are small, and allocating zlib's default buffers would dominate their cost. */
-const SMALL_BODY_BYTES = 4_096;
-const DEFLATED = { level: 1 };
-const DEFLATED_SMALL = { level: 1, windowBits: 12, memLevel: 4, chunkSize: SMALL_BODY_BYTES };
-
-/**
- * A typical write is smaller than this. Compression would be its most expensive step and save about 40 bytes,
- * so it is encoded as a stored block (RFC 1951, 3.2.4).
- */
-const MAX_STORED_BYTES = 1_024;
-const STORED = { kind: 0, length: 1, complement: 3, bytes: 5 } as const;
-const LAST_STORED_BLOCK = 1;
+/** The maximum body size before compression. */
+export const MAX_INFLATED_BYTES = 674_000;
 
 /** A changeset with up to this many pages is written from memory; a larger one is decoded twice. */
 const MAX_REMEMBERED_PAGES = 64;
 
-/** Ranges separated by at most this many equal words are cheaper to merge. */
-const MAX_EQUAL_WORDS = 2;
-
-/** If more of a page differs, the whole page is encoded. */
-const MAX_DIFFERENT_SHARE = 3 / 4;
-
 const MIN_PAGE_BYTES = 512;
 const MAX_PAGE_BYTES = 65_536;
 
-/** A shared buffer. Each chunk is built in it synchronously. */
-const BODY = Buffer.allocUnsafeSlow(MAX_INFLATED_BYTES);
-
-/** Encodes a changeset as chunks. All but the last have the same number of pages, and so a similar cost. */
-export function* encodeChangeset({ page_size, size, pages }: PageChanges): Generator<Buffer> {
-  const most = pagesPerChunk(page_size);
-  let count = 0;
-  let bytes = 0;
-  let number = 0;
-  let sum = 0;
-  const part = (is_last: boolean): Buffer => {
-    const header = Buffer.alloc(CHUNK_HEADER_BYTES);
-    header[PART.format] = FORMAT;
-    header[PART.is_last] = is_last ? 1 : 0;
-    header.writeUInt32LE(number++, PART.number);
-    header.writeUInt32LE(page_size, PART.page_size);
-    if (is_last) {
-      header.writeUInt32LE(size, PART.size);
-      header.writeUInt32LE(sum, PART.sum);
-    }
-    const body = deflate(BODY.subarray(0, bytes));
-    count = bytes = 0;
-    return Buffer.concat([header, body]);
-  };
-  for (const page of pages) {
-    if (count === most) yield part(false);
-    sum = addToSum(sum, page.number, page.after);
-    bytes = encodePage(page, bytes);
-    count++;
-  }
-  yield part(true);
-}
-
-/** Returns the number of chunks that `encodeChangeset` produces for this many pages. */
-export function chunkCount(pages: number, page_size: number): number {
-  return Math.max(1, Math.ceil(pages / pagesPerChunk(page_size)));
-}
-
-/** Assumes the worst case, in which every page is encoded whole. */
-function pagesPerChunk(page_size: number): number {
-  return Math.floor(MAX_INFLATED_BYTES / (PAGE_HEADER_BYTES + page_size));
-}
-
-function deflate(body: Buffer): Buffer {
-  if (body.length <= MAX_STORED_BYTES) return Buffer.concat([storedHeader(body.length), body]);
-  if (!isCompressible(body)) return deflateRawSync(body, { level: 0, chunkSize: MAX_CHUNK_BYTES });
-  return deflateRawSync(body, body.length <= SMALL_BODY_BYTES ? DEFLATED_SMALL : DEFLATED);
-}
-
-function storedHeader(length: number): Buffer {
-  const header = Buffer.allocUnsafe(STORED.bytes);
-  header[STORED.kind] = LAST_STORED_BLOCK;
-  header.writeUInt16LE(length, STORED.length);
-  header.writeUInt16LE(length ^ 0xffff, STORED.complement);
-  return header;
-}
-
-function addToSum(sum: number, number: number, page: Buffer): number {
+export function addToSum(sum: number, number: number, page: Buffer): number {
   return crc32(page, (sum ^ number) >>> 0);
-}
-
-/** Writes a page into `BODY` at `start` and returns the end offset. */
-function encodePage({ number, before, after }: ChangedPage, start: number): number {
-  const ranges = before === undefined ? undefined : changedRanges(before, after);
-  let at = BODY.writeUInt16LE(ranges?.length ?? 0, BODY.writeUInt32LE(number, start));
-  if (ranges === undefined) return at + after.copy(BODY, at);
-  for (const [from, to] of ranges) {
-    at = BODY.writeUInt16LE(to - from, BODY.writeUInt16LE(from, at));
-    at += after.copy(BODY, at, from * WORD_BYTES, to * WORD_BYTES);
-  }
-  return at;
-}
-
-/** Returns the half-open ranges of words that differ, or undefined if the whole page is cheaper. */
-function changedRanges(before: Buffer, after: Buffer): [from: number, to: number][] | undefined {
-  const [a, b] = [wordsOf(before), wordsOf(after)];
-  const ranges: [number, number][] = [];
-  let last: [number, number] | undefined;
-  for (let i = 0; i < b.length; i++) {
-    if (a[i] === b[i]) continue;
-    if (last !== undefined && i - last[1] <= MAX_EQUAL_WORDS) last[1] = i + 1;
-    else ranges.push((last = [i, i + 1]));
-  }
-  const words = ranges.reduce((sum, [from, to]) => sum + 1 + to - from, 0);
-  const is_beneficial = words <= b.length * MAX_DIFFERENT_SHARE;
-  // An unchanged page gets one empty range, because 0 ranges means the whole page.
-  return is_beneficial ? (last === undefined ? [[0, 0]] : ranges) : undefined;
-}
-
-function wordsOf(page: Buffer): Int32Array {
-  const aligned = page.byteOffset % WORD_BYTES === 0 ? page : Uint8Array.from(page);
-  return new Int32Array(aligned.buffer, aligned.byteOffset, aligned.length / WORD_BYTES);
 }
 
 const OTHER_SUM =
@@ -232,7 +98,7 @@ export class ChangesetCheck {
 }
 
 /** Writes a verified changeset. One that was interrupted by a crash can be verified and written again. */
-export function writeChangeset(fd: number, change: CheckedChangeset, target = fileTarget(fd)): void {
+export function writeChangeset(fd: number, change: CheckedChangeset, target: Target): void {
   const { bytes, old_bytes, pages, parts } = change;
   const write = (offset: number, run: Buffer): void => target.write(offset, run);
   if (pages === undefined) writeParts(fd, parts, new PageWriter(write));
@@ -251,13 +117,6 @@ function writeParts(fd: number, parts: Iterable<Buffer>, writer: PageWriter): vo
 export interface Target {
   write(offset: number, bytes: Buffer): void;
   truncate(bytes: number): void;
-}
-
-function fileTarget(fd: number): Target {
-  return {
-    write: (offset, bytes) => writeAt(fd, offset, bytes),
-    truncate: (bytes) => ftruncateSync(fd, bytes),
-  };
 }
 
 function refusal(reason: string, options?: ErrorOptions): ChangesetError {
@@ -382,9 +241,6 @@ function requirePageSize(bytes: number): number {
 
 function inflate(part: Buffer): Buffer {
   const body = part.subarray(CHUNK_HEADER_BYTES);
-  const stored = body.subarray(STORED.bytes);
-  if (stored.length <= MAX_STORED_BYTES && storedHeader(stored.length).equals(body.subarray(0, STORED.bytes)))
-    return stored;
   try {
     return inflateRawSync(body, { maxOutputLength: MAX_INFLATED_BYTES });
   } catch (error) {

@@ -5,12 +5,12 @@ import {
   openSync,
   readSync,
   rmSync,
-  statSync,
   writeFileSync,
 } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
-import type { InitialProgress } from '../sqlite/changeset.js';
+import type { InitialProgress } from './changeset.js';
 import { loadEpochs, saveEpochs, type Epochs } from '../common/log-entries.js';
+import { sizeOf } from '../sqlite/paths.js';
 
 /**
  * The header of a replica snapshot. A snapshot consists of:
@@ -124,9 +124,4 @@ function appendRange(
   if (end <= start) return Promise.resolve();
   const from = createReadStream(path, { start, end: end - 1, highWaterMark: CHUNK_BYTES });
   return pipeline(from, createWriteStream(to, { flags: 'a', mode: 0o600 }));
-}
-
-/** Returns 0 if the file does not exist. */
-export function sizeOf(path: string): number {
-  return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
 }

@@ -2,15 +2,11 @@ import { expect } from 'chai';
 import { mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ChangesetError, encodeChangeset } from '../../src/keep/sqlite/changeset.js';
-import {
-  REPLICA_FILES,
-  replicaPath,
-  Replica,
-  readReplicaState,
-  watchReplicaState,
-} from '../../src/keep/replica/replica.js';
-import { parseChunk, formatPromotion, formatChunk } from '../../src/keep/common/log-entries.js';
+import { ChangesetError } from '../../../src/keep/common/errors.js';
+import { REJECTED_FILE, replicaPath, SPOOL_FILE } from '../../../src/keep/legacy/changeset-replica.js';
+import { Replica, readReplicaState, watchReplicaState } from '../../../src/keep/replica/replica.js';
+import { encodeChangeset } from './encoder.js';
+import { parseChunk, formatPromotion, formatChunk } from '../../../src/keep/common/log-entries.js';
 
 const SESSION = 7;
 const PAGE_BYTES = 512;
@@ -52,7 +48,7 @@ describe('keep, the replica of a database', () => {
   beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'paxosd-copy-'))));
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  const text = (): string => readFileSync(join(directory, REPLICA_FILES.database), 'latin1').trim();
+  const text = (): string => readFileSync(replicaPath(directory, 0), 'latin1').trim();
 
   /** Starts a new replica, applies the log and returns the responses. */
   function applyEntry(...log: readonly string[]): string[] {
@@ -103,7 +99,7 @@ describe('keep, the replica of a database', () => {
     });
     expect(text()).to.equal('one');
     expect(next.handle(last, SESSION, 0)).to.equal('{"counts":1}');
-    expect(readFileSync(join(directory, REPLICA_FILES.database)).length).to.equal(LARGE_PAGES * PAGE_BYTES);
+    expect(readFileSync(replicaPath(directory, 0)).length).to.equal(LARGE_PAGES * PAGE_BYTES);
   });
 
   it('rejects a changeset with an invalid chunk at its last chunk, also after loading a snapshot', async () => {
@@ -126,7 +122,7 @@ describe('keep, the replica of a database', () => {
     const [first, last] = partsOf(2);
     const replica = new Replica(directory);
     for (const value of [HOLD, change(1, undefined, 'one'), first]) replica.handle(value, SESSION, 0);
-    const parts = join(directory, REPLICA_FILES.parts);
+    const parts = join(directory, SPOOL_FILE);
     renameSync(parts, `${parts}.away`);
     expect(replica.answer(last, SESSION, 0)).to.equal('{"counts":1}');
     renameSync(`${parts}.away`, parts);
@@ -187,7 +183,7 @@ describe('keep, the replica of a database', () => {
   });
 
   it('does not treat an unreadable file as missing', () => {
-    symlinkSync(REPLICA_FILES.ineligible, join(directory, REPLICA_FILES.ineligible));
+    symlinkSync(REJECTED_FILE, join(directory, REJECTED_FILE));
     expect(() => new Replica(directory)).to.throw('ELOOP');
   });
 

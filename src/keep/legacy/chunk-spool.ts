@@ -1,5 +1,5 @@
 import { rmSync, writeFileSync } from 'node:fs';
-import { ChangesetCheck, type CheckedChangeset } from '../sqlite/changeset.js';
+import { ChangesetCheck, type CheckedChangeset } from './changeset.js';
 import type { FileChunk } from '../common/log-entries.js';
 import { linesOf } from '../common/lines.js';
 

@@ -1,0 +1,48 @@
+import { closeSync, constants } from 'node:fs';
+import type { Work } from '../common/work.js';
+import type { DatabaseTree } from './database-tree.js';
+import { accessing, openFile } from './paths.js';
+import { awaitRenames, Scanner, type ScannerOptions } from './scanner.js';
+
+const ROOT_ATTRIBUTES = { type: 'directory', mode: 0o700, size: 0, mtime_ms: 0, target: '' } as const;
+
+/** The scanner of `--keep FILE`, which examines only the names of the databases and their journals. */
+export class DatabaseScanner extends Scanner {
+  readonly #tree: DatabaseTree;
+
+  constructor(options: ScannerOptions & { readonly tree: DatabaseTree }) {
+    super(options);
+    this.#tree = options.tree;
+  }
+
+  override *scan(): Work {
+    const tree = this.#tree;
+    const { root } = tree;
+    if (tree.unlisted.has(root)) {
+      tree.list();
+      this.attributes.set(root, ROOT_ATTRIBUTES);
+    }
+    const names = tree.dirty_names.get(root) ?? new Map<string, boolean>();
+    const unlinked = this.unlinked.size;
+    for (const [name, has_event] of names) {
+      const path = tree.paths.get(name) ?? '';
+      const stats = accessing(path, () => tree.examine(name));
+      if (stats === undefined) this.setName(root, name, undefined);
+      else this.noteFile({ directory: root, name }, path, stats, has_event);
+      names.delete(name);
+    }
+    tree.dirty_names.delete(root);
+    if (this.unlinked.size > unlinked) for (const path of tree.directories.keys()) awaitRenamesIn(path);
+    yield;
+  }
+}
+
+function awaitRenamesIn(path: string): void {
+  const fd = accessing(path, () => openFile(path, constants.O_RDONLY | constants.O_DIRECTORY));
+  if (fd === undefined) return;
+  try {
+    awaitRenames(fd);
+  } finally {
+    closeSync(fd);
+  }
+}

@@ -1,0 +1,314 @@
+import { expect } from 'chai';
+import {
+  chmodSync,
+  chownSync,
+  copyFileSync,
+  existsSync,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { describeError } from '../../../src/common/errors.js';
+import { formatChunk, formatPromotion, MAX_FILES } from '../../../src/keep/common/log-entries.js';
+import { runSliced } from '../../../src/keep/common/work.js';
+import { extractDatabase } from '../../../src/keep/files/extract-database.js';
+import { MAX_SET_ASIDE } from '../../../src/keep/files/set-aside.js';
+import { needsPython } from '../../support/python.js';
+import { usePair, type Machine, type Pair } from '../directory/support.js';
+import { encodeChangeset } from '../legacy/encoder.js';
+import { useSqlite } from '../support.js';
+import { databaseOf, promote, query, withDatabases } from './support.js';
+
+const PAGE_BYTES = 4_096;
+
+const failureOf = (work: Promise<unknown>): Promise<string> => work.then(() => 'no failure', describeError);
+
+/** The names in the directory of a machine's first database that start with its name, without that name. */
+function suffixesOn(machine: Machine): string[] {
+  const path = databaseOf(machine);
+  const names = readdirSync(dirname(path)).filter((name) => name.startsWith(`${basename(path)}.`));
+  return names.map((name) => name.slice(basename(path).length)).sort();
+}
+
+describe('keep, the databases of --keep FILE', function () {
+  needsPython();
+  this.timeout(60_000);
+  const [sqlite, newPair] = [useSqlite(), usePair()];
+  const values = (pair: Pair, path: string): Promise<unknown[]> =>
+    query(sqlite.program, pair, path, "select iif(typeof(v) = 'blob', 'blob', v) from t");
+
+  /** Runs statements on a connection of their own. */
+  async function run(path: string, ...statements: readonly string[]): Promise<void> {
+    await sqlite.program.runAll(path, ...statements);
+    await sqlite.program.close(path);
+  }
+
+  const create = (path: string, value: string): Promise<void> =>
+    run(path, 'create table t (v)', `insert into t values ('${value}')`);
+
+  /** Returns a pair whose primary has replicated the rows `a`, from the main file, and `b`, from the WAL. */
+  async function started(): Promise<{ pair: Pair; path: string; copy: string }> {
+    const pair = withDatabases(newPair());
+    const [path, copy] = [databaseOf(pair.primary), databaseOf(pair.replica)];
+    await create(path, 'a');
+    await promote(pair);
+    await run(path, "insert into t values ('b')");
+    await pair.cut();
+    await pair.replica.follow();
+    return { pair, path, copy };
+  }
+
+  it('replicates nine of them between different paths, through a failover, and touches no other file', async () => {
+    const pair = withDatabases(newPair(), MAX_FILES);
+    const [first, second] = pair.machines;
+    for (const machine of pair.machines) writeFileSync(machine.at('d0', '0'), `on ${machine.number}`);
+    for (const [i, path] of first.databases.slice(1).entries()) await create(path, `${i + 1}`);
+    await promote(pair);
+    await create(databaseOf(first), '0');
+    await pair.cut();
+    await promote(pair, second);
+    for (const path of second.databases) await run(path, "insert into t values ('later')");
+    await pair.cut();
+    await first.follow();
+    for (const [i, path] of first.databases.entries())
+      expect(await values(pair, path)).to.deep.equal([`${i}`, 'later']);
+    for (const machine of pair.machines) {
+      expect(readFileSync(machine.at('d0', '0'), 'utf8')).to.equal(`on ${machine.number}`);
+      expect(suffixesOn(machine).join()).to.not.include('before');
+    }
+  });
+
+  it('reuses the files of a replica at its promotion and after its restart', async () => {
+    const { pair, copy } = await started();
+    const { ino } = statSync(copy);
+    await pair.replica.service.release();
+    pair.replica.start();
+    for (const [entry, value] of pair.log.entries()) pair.replica.replica.handle(value, 1, entry);
+    await promote(pair, pair.replica);
+    expect(statSync(copy).ino).to.equal(ino);
+    expect(await values(pair, copy)).to.deep.equal(['a', 'b']);
+  });
+
+  it('retains one generation of unacknowledged commits, with their database', async () => {
+    const { pair, path } = await started();
+    const [first, second] = pair.machines;
+    for (const value of ['lost', 'lost too']) {
+      await run(path, `insert into t values ('${value}')`);
+      await promote(pair, second);
+      await first.follow();
+      expect(await values(pair, path)).to.deep.equal(['a', 'b']);
+      expect(await values(pair, `${path}.discarded`)).to.deep.equal(['a', 'b', value]);
+      await promote(pair, first);
+    }
+    expect(suffixesOn(first)).to.deep.equal(['.discarded', '.discarded-wal']);
+  });
+
+  it('sets a database aside with its WAL if it was written on a replica, up to a limit', async () => {
+    const { pair, copy } = await started();
+    for (let i = 1; i <= MAX_SET_ASIDE; i++) {
+      await run(copy, `insert into t values ('by hand ${i}')`);
+      await pair.replica.follow();
+      expect(await values(pair, `${copy}.before-${i}`)).to.deep.equal(['a', 'b', `by hand ${i}`]);
+    }
+    await run(copy, "insert into t values ('one more')");
+    expect(await failureOf(pair.replica.follow())).to.include(`already ${MAX_SET_ASIDE} files`);
+    expect(await values(pair, copy)).to.deep.equal(['a', 'b', 'one more']);
+  });
+
+  for (const [step, count] of [
+    ['the link', 0],
+    ['the move of the WAL', 1],
+  ] as const) {
+    it(`loses no commit of a database if the node was killed after ${step} while setting it aside`, async () => {
+      const { pair, copy } = await started();
+      await pair.replica.service.release();
+      rmSync(join(pair.replica.state, 'marker'));
+      const program = sqlite.another();
+      await program.run(copy, "insert into t values ('by hand')");
+      await program.kill();
+      linkSync(copy, `${copy}.before-1`);
+      if (count > 0) renameSync(`${copy}-wal`, `${copy}.before-1-wal`);
+      await pair.replica.follow();
+      await run(databaseOf(pair.primary), "insert into t values ('c')", 'pragma wal_checkpoint(truncate)');
+      await pair.cut();
+      await pair.replica.follow();
+      expect(await values(pair, copy)).to.deep.equal(['a', 'b', 'c']);
+      expect(await values(pair, `${copy}.before-${2 - count}`)).to.deep.equal(['a', 'b', 'by hand']);
+    });
+  }
+
+  it('lets a process read on a replica, and changes no file while it has the database open', async () => {
+    const { pair, path, copy } = await started();
+    expect(await sqlite.program.run(copy, 'select v from t')).to.deep.equal([['a'], ['b']]);
+    await run(path, "insert into t values ('c')");
+    await pair.cut();
+    expect(await failureOf(pair.replica.follow())).to.match(/it is open in process \d+/);
+    expect(await pair.replica.service.status({ pids: [], entry: 0 })).to.include({ is_conflict: true });
+    await sqlite.program.close(copy);
+    await pair.replica.follow();
+    expect(await values(pair, copy)).to.deep.equal(['a', 'b', 'c']);
+    expect(suffixesOn(pair.replica)).to.deep.equal([]);
+  });
+
+  it('sets aside what another process has written, if the node restarts before that process exits', async () => {
+    const { pair, copy } = await started();
+    await sqlite.program.run(copy, "insert into t values ('by hand')");
+    expect(await failureOf(pair.replica.follow())).to.include('it is open');
+    await pair.replica.service.release();
+    await sqlite.program.close(copy);
+    await pair.replica.follow();
+    expect(await values(pair, `${copy}.before-1`)).to.deep.equal(['a', 'b', 'by hand']);
+  });
+
+  it('deletes an unknown database only if it has the commits of the store', async () => {
+    const { pair, copy } = await started();
+    await pair.replica.service.release();
+    rmSync(join(pair.replica.state, 'marker'));
+    await run(copy, 'select * from t');
+    expect(existsSync(`${copy}-wal`), 'after the checkpoint of a reader').to.equal(false);
+    await pair.replica.follow();
+    expect(suffixesOn(pair.replica)).to.deep.equal([]);
+    expect(await values(pair, copy)).to.deep.equal(['a', 'b']);
+  });
+
+  it('gives a copy the mode of the primary and, as root, the owner of its directory', async () => {
+    const pair = withDatabases(newPair());
+    const [path, copy] = [databaseOf(pair.primary), databaseOf(pair.replica)];
+    const uid = process.getuid!() || 65_001;
+    chownSync(dirname(copy), uid, process.getgid!());
+    await create(path, 'a');
+    chmodSync(path, 0o640);
+    await promote(pair);
+    await pair.replica.follow();
+    expect(statSync(copy)).to.include({ mode: 0o100640, uid });
+  });
+
+  describe('ends the epoch, and sets the new file aside,', () => {
+    const CHANGES: Record<string, [change: (path: string, other: string) => void, text: string]> = {
+      'is overwritten': [(path, other) => copyFileSync(other, path), 'overwritten directly'],
+      'is replaced': [(path, other) => renameSync(other, path), 'deleted or replaced'],
+    };
+    for (const [title, [change, text]] of Object.entries(CHANGES)) {
+      it(`if a database ${title}`, async () => {
+        const { pair, path } = await started();
+        const other = join(pair.top, 'other.db');
+        await create(other, 'other');
+        const bytes = readFileSync(other);
+        change(path, other);
+        expect(await failureOf(pair.cut())).to.include(text);
+        await promote(pair);
+        expect(await values(pair, path)).to.deep.equal(['a', 'b']);
+        expect(readFileSync(`${path}.before-1`).equals(bytes)).to.equal(true);
+      });
+    }
+  });
+
+  it('takes neither touch nor a checkpoint for an overwrite', async () => {
+    const { pair, path, copy } = await started();
+    for (const mode of ['passive', 'truncate', 'restart']) {
+      utimesSync(path, 1, 1);
+      await pair.cut();
+      await run(path, `insert into t values ('${mode}')`, `pragma wal_checkpoint(${mode})`);
+      await pair.cut();
+    }
+    await pair.replica.follow();
+    expect(await values(pair, copy)).to.deep.equal(['a', 'b', 'passive', 'truncate', 'restart']);
+  });
+
+  it('ends the epoch if a symbolic link or a directory on the path changes', async () => {
+    const pair = withDatabases(newPair());
+    const [path, link] = [databaseOf(pair.primary), join(pair.top, 'link.db')];
+    symlinkSync(path, link);
+    pair.primary.filter = { ...pair.primary.filter!, configured_paths: [link] };
+    await create(link, 'a');
+    await promote(pair);
+    rmSync(link);
+    symlinkSync(`${path}2`, link);
+    expect(await failureOf(pair.cut())).to.include('link.db: it was moved, deleted or replaced');
+    await promote(pair, pair.replica);
+    const directory = dirname(databaseOf(pair.primary));
+    renameSync(directory, `${directory}.old`);
+    mkdirSync(directory);
+    expect(await failureOf(pair.cut())).to.include('it was moved, deleted or replaced');
+  });
+
+  it('reports the use of a database by a connection, but not by the capture', async () => {
+    const { pair, path } = await started();
+    const wasUsed = async (): Promise<boolean> =>
+      (await pair.primary.service.inspect({ pin: [] }))[0]!.was_used;
+    await wasUsed();
+    await pair.poll();
+    await pair.cut();
+    await pair.primary.scrub();
+    expect(await wasUsed()).to.equal(false);
+    await run(path, 'select * from t');
+    expect(await wasUsed()).to.equal(true);
+  });
+
+  it('extracts a database with its committed WAL, and without staged data', async () => {
+    const { pair, path } = await started();
+    await run(path, 'insert into t values (randomblob(6000000))');
+    while ((await pair.step()).chunks.length === 0);
+    const target = join(pair.top, 'extracted.db');
+    await runSliced(extractDatabase(pair.replica.replica.store, 0, target, pair.top, {}));
+    expect(await values(pair, target)).to.deep.equal(['a', 'b']);
+  });
+
+  it('sends no database again when a directory is added, and sets none aside', async () => {
+    const { pair, path, copy } = await started();
+    await run(path, 'insert into t values (randomblob(200000))');
+    await pair.cut();
+    await promote(pair, pair.replica);
+    const { primary, replica } = pair;
+    await replica.follow();
+    writeFileSync(primary.at('upload'), 'upload');
+    await primary.service.release();
+    const epoch = pair.hold();
+    expect(await primary.service.restore({ ...primary.settings, epoch })).to.equal(true);
+    for (const machine of pair.machines) machine.filter = undefined;
+    expect(await primary.service.promote({ ...primary.settings, epoch })).to.equal(true);
+    expect(await pair.cut()).to.be.below(20_000);
+    await replica.follow();
+    expect(readFileSync(replica.at('upload'), 'utf8')).to.equal('upload');
+    expect(await values(pair, replica.at('d0', basename(copy)))).to.have.length(3);
+    expect(replica.displaced('before-1')).to.deep.equal({});
+  });
+
+  it('converts the databases of changesets without sending them again, after an interrupted attempt', async () => {
+    const pair = withDatabases(newPair());
+    const [path, source] = [databaseOf(pair.primary), join(pair.top, 'source.db')];
+    await run(
+      source,
+      'pragma journal_mode=wal',
+      'create table t (v)',
+      'insert into t values (randomblob(200000))',
+    );
+    const bytes = readFileSync(source);
+    const pages = Array.from({ length: bytes.length / PAGE_BYTES }, (_, i) => ({
+      number: i + 1,
+      before: undefined,
+      after: bytes.subarray(i * PAGE_BYTES, (i + 1) * PAGE_BYTES),
+    }));
+    const [content] = encodeChangeset({ page_size: PAGE_BYTES, size: pages.length, pages });
+    pair.append(formatPromotion({ epoch: ++pair.epoch, node: 1, session: 1 }));
+    pair.append(formatChunk({ epoch: 1, no: 1, is_last: true, content: content!.toString('base64url') }));
+    await create(path, 'of the user');
+    chmodSync(path, 0o640);
+    await pair.promote();
+    await pair.promote();
+    expect(await pair.cut()).to.be.below(2_000);
+    await pair.replica.follow();
+    expect(readFileSync(databaseOf(pair.replica)).equals(bytes)).to.equal(true);
+    expect(statSync(databaseOf(pair.replica)).mode & 0o777).to.equal(0o640);
+    expect(suffixesOn(pair.primary)).to.deep.equal(['.before-1']);
+    expect(await values(pair, `${path}.before-1`)).to.deep.equal(['of the user']);
+  });
+});

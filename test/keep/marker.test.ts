@@ -1,0 +1,44 @@
+import { expect } from 'chai';
+import { closeSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import {
+  freshnessOf,
+  markerPath,
+  openLocked,
+  SharedLock,
+  writeMarker,
+  type EpochState,
+} from '../../src/keep/program/marker.js';
+
+describe('keep, the marker of a database', () => {
+  let path = '';
+  beforeEach(() => (path = join(mkdtempSync(join(tmpdir(), 'paxosd-marker-')), 'data.db')));
+  afterEach(() => rmSync(join(path, '..'), { recursive: true }));
+
+  async function freshness(state: EpochState, is_only_copy = false): Promise<string> {
+    writeMarker(path, { journal: 'j', epoch: 1, entry: 1, state, is_only_copy, lock: markerPath(path) });
+    return (await freshnessOf(path, 0)).type;
+  }
+
+  it('shows current data only on a running primary, or if no other copy can be newer', async () => {
+    expect((await freshnessOf(path, 0)).type, 'without a marker').to.equal('current');
+    const lock = openLocked(markerPath(path))!;
+    expect(await freshness('running')).to.equal('current');
+    expect(await freshness('unconfirmed')).to.equal('stale');
+    expect(await freshness('replica')).to.equal('replica');
+    closeSync(lock);
+    expect(await freshness('running')).to.equal('stale');
+    expect(await freshness('superseded', true)).to.equal('stale');
+    expect(await freshness('stopped')).to.equal('last-known');
+    expect(await freshness('stopped', true)).to.equal('current');
+  });
+
+  it('has a lock that shows whether another node uses the same path', () => {
+    const [one, other] = [new SharedLock(path), new SharedLock(path)];
+    expect([one, other, one].map((lock) => lock.isOnlyHolder())).to.deep.equal([true, false, false]);
+    other.close();
+    expect(one.isOnlyHolder()).to.equal(true);
+    one.close();
+  });
+});

@@ -1,0 +1,32 @@
+import { writeFileSync } from 'node:fs';
+import { eventually, PROJECT } from './process.js';
+import { ProgramMachine } from './program-machine.js';
+
+/** Runs `sql_server.py`, which executes the statements that it receives. */
+export class SqlMachine extends ProgramMachine {
+  get command(): string[] {
+    return ['python3', `${PROJECT}test/integration/sql_server.py`, `${this.port}`, this.path];
+  }
+
+  /** Sets Python code that the program executes before it listens. */
+  onStartup(code: string): void {
+    writeFileSync(`${this.path}.startup`, code);
+  }
+
+  async sql(statement: string): Promise<unknown> {
+    return (await fetch(this.url, { method: 'POST', body: statement })).json();
+  }
+
+  /** Retries a query that a failover may interrupt. */
+  rows(): Promise<unknown> {
+    return eventually('a response', () => this.sql('select v from t').catch(() => undefined));
+  }
+
+  /** Waits until the node is not ready, for the given reason. */
+  async notReady(reason: RegExp): Promise<void> {
+    await eventually(`the reason ${reason}`, async () => {
+      const { status, body } = await this.node.get('/readyz');
+      return status === 503 && reason.test(String(body['reason'])) ? true : undefined;
+    });
+  }
+}
