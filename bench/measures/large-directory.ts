@@ -50,7 +50,7 @@ type Stage =
 export const largeDirectory: Measure = {
   name: 'large-directory',
   title: 'Large directories',
-  steps: ({ directory }) => 8 * directory.large_gb.length,
+  steps: ({ directory }) => 15 * directory.large_gb.length,
   async run(context) {
     const rows: string[][] = [];
     for (const gb of context.scale.directory.large_gb) {
@@ -129,7 +129,10 @@ class SizeRun {
     const { ms, cpu_ms, written_bytes, peak_bytes, free_bytes } = usage;
     const figures = [ms / 1000, cpu_ms / 1000, written_bytes / (this.gb * GB), peak_bytes / MIB];
     const disk = figure((this.#free_bytes - free_bytes) / GB);
-    this.#rows.push([String(this.gb), name, ...figures.map(figure), disk, note()]);
+    const row = [String(this.gb), name, ...figures.map(figure), disk, note()];
+    this.#rows.push(row);
+    // A later stage may fail after many minutes.
+    this.context.step(row.join(' | '));
   }
 
   #writeTo(name: Stage, { front }: Member): Promise<void> {
