@@ -1,3 +1,4 @@
+import { execFile } from 'node:child_process';
 import {
   constants,
   close,
@@ -50,6 +51,8 @@ export interface Storage {
   readNow?(path: string, buffer: Uint8Array): number;
   /** The space available on the file system of `path`. If absent, it is unlimited. */
   freeBytes?(path: string): Promise<number>;
+  /** Makes all files on the file system of `path` durable. Resolves to false if it cannot. */
+  syncFileSystem?(path: string): Promise<boolean>;
   /** The size of a file without its holes. If absent, files have none. */
   allocatedBytes?(path: string): Promise<number>;
 }
@@ -243,6 +246,9 @@ export const disk: Storage = {
     const { bavail, bsize } = await statfs(path);
     return bavail * bsize;
   },
+  // Node.js has no `syncfs`, but coreutils and BusyBox do.
+  syncFileSystem: (path) =>
+    new Promise((resolve) => execFile('sync', ['-f', path], (error) => resolve(!error))),
   allocatedBytes: async (path) => allocatedBytes(await stat(path)),
 };
 

@@ -37,6 +37,9 @@ const CONCURRENT_FLUSHES = 3;
 /** Complete objects that are being written or wait for their flush. Each holds a file descriptor. */
 const CONCURRENT_COMMITS = 16;
 
+/** With this many objects, the small ones of each request are flushed together with their file system. */
+const BATCHED = { min_objects: 200, max_object_bytes: 1024 * 1024 };
+
 /** A download leaves room for one segment, because a node stops if it cannot extend its journal. */
 const RESERVE_BYTES = 16 * 1024 * 1024;
 
@@ -59,6 +62,8 @@ export class ObjectDownload {
   readonly #commits = new Set<Promise<void>>();
   /** The last flush in each of CONCURRENT_FLUSHES queues. */
   readonly #flushes: Promise<unknown>[] = Array.from({ length: CONCURRENT_FLUSHES }, () => Promise.resolve());
+  /** The verified objects that wait for a flush of the file system; undefined if each is flushed alone. */
+  readonly #batch: ObjectWriter[] | undefined;
   /** Objects that were received with a wrong checksum in the current request. */
   #rejected: string[] = [];
   /** A local failure, which no other source can remedy. */
@@ -74,6 +79,8 @@ export class ObjectDownload {
   ) {
     this.#missing = new Map(missing.map((object) => [objectName(object), object]));
     this.#total_bytes = bytesOf(missing);
+    this.#batch =
+      storage.syncFileSystem !== undefined && missing.length >= BATCHED.min_objects ? [] : undefined;
   }
 
   /** Uses each source until it fails, and rejects after two passes in which none has made progress. */
@@ -202,10 +209,12 @@ export class ObjectDownload {
   async #commit(writer: ObjectWriter, bytes: Buffer = Buffer.alloc(0)): Promise<void> {
     const name = objectName(writer.object);
     this.#writer = undefined;
+    const batch = writer.object.size <= BATCHED.max_object_bytes ? this.#batch : undefined;
     const commit: Promise<void> = writer
-      .commit(bytes, (file) => this.#flush(file))
+      .commit(bytes, batch ? undefined : (file) => this.#flush(file))
       .then((is_intact) => {
         if (!is_intact) return void this.#rejected.push(name);
+        batch?.push(writer);
         this.#missing.delete(name);
         this.#stored_bytes += writer.object.size;
       })
@@ -221,6 +230,14 @@ export class ObjectDownload {
 
   async #settle(): Promise<void> {
     await Promise.all(this.#commits);
+    if (this.#failure === undefined) await this.#publishBatch().catch((error: unknown) => this.#fail(error));
     if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  async #publishBatch(): Promise<void> {
+    const writers = this.#batch?.splice(0) ?? [];
+    const is_durable = writers.length > 0 && (await this.storage.syncFileSystem?.(this.directory)) === true;
+    while (writers.length > 0)
+      await Promise.all(writers.splice(0, CONCURRENT_FLUSHES).map((writer) => writer.publish(is_durable)));
   }
 }

@@ -83,23 +83,30 @@ export class ObjectWriter {
   }
 
   /**
-   * Writes the last bytes. Resolves to false, and removes the file, if the checksum is wrong. The caller
-   * flushes the directory.
+   * Writes the last bytes. Resolves to false, and removes the file, if the checksum is wrong. Without
+   * `flush`, the caller calls `publish` later.
    */
-  async commit(bytes: Buffer, flush: (file: StorageFile) => Promise<void>): Promise<boolean> {
+  async commit(bytes: Buffer, flush?: (file: StorageFile) => Promise<void>): Promise<boolean> {
     let is_intact: boolean;
     try {
       const file = (this.#file ??= await this.#create());
       await this.write(bytes);
       if (this.#file_bytes < this.offset) await writeFully(file, Buffer.alloc(1), this.offset - 1);
       is_intact = this.#checksum.checksum === this.object.checksum;
-      if (is_intact) await flush(file);
+      if (is_intact) await flush?.(file);
     } finally {
       await this.close();
     }
-    if (is_intact) await this.storage.rename(this.#partial, this.#path);
-    else await removeIfExists(this.storage, this.#partial);
+    if (!is_intact) await removeIfExists(this.storage, this.#partial);
+    else if (flush !== undefined) await this.publish(true);
     return is_intact;
+  }
+
+  /** Gives a committed object its name. The caller flushes the directory. */
+  async publish(is_durable: boolean): Promise<void> {
+    const file = is_durable ? undefined : await this.storage.open(this.#partial, 'write');
+    await file?.sync().finally(() => file.close());
+    await this.storage.rename(this.#partial, this.#path);
   }
 
   async close(): Promise<void> {

@@ -1,7 +1,6 @@
-import { execFile } from 'node:child_process';
 import { open } from 'node:fs/promises';
-import { promisify } from 'node:util';
 import { hasCode } from '../../common/errors.js';
+import { disk } from '../../journal/storage.js';
 
 /** Beyond this many files, flushing their whole file system is faster than flushing each. */
 const MAX_SINGLE_FLUSHES = 200;
@@ -31,10 +30,6 @@ export async function flushFile(path: string | Buffer): Promise<void> {
   }
 }
 
-/** Node.js has no `syncfs`, but coreutils and BusyBox do. */
-export function flushFileSystem(directory: string): Promise<boolean> {
-  return promisify(execFile)('sync', ['-f', directory]).then(
-    () => true,
-    () => false,
-  );
+export async function flushFileSystem(directory: string): Promise<boolean> {
+  return (await disk.syncFileSystem?.(directory)) === true;
 }
