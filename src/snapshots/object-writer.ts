@@ -105,7 +105,11 @@ export class ObjectWriter {
   /** Gives a committed object its name. The caller flushes the directory. */
   async publish(is_durable: boolean): Promise<void> {
     const file = is_durable ? undefined : await this.storage.open(this.#partial, 'write');
-    await file?.sync().finally(() => file.close());
+    try {
+      await file?.sync();
+    } finally {
+      await file?.close();
+    }
     await this.storage.rename(this.#partial, this.#path);
   }
 

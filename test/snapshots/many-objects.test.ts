@@ -26,7 +26,11 @@ describe('a download of many small snapshot objects', () => {
       const storage: Storage = {
         ...disk,
         open: async (path, mode) => {
-          const sync = (): Promise<void> => Promise.resolve(void (durable.add(path), single_flushes++));
+          const sync = (): Promise<void> => {
+            durable.add(path);
+            single_flushes++;
+            return Promise.resolve();
+          };
           return Object.assign(await disk.open(path, mode), { sync });
         },
         syncFileSystem: (directory) => {
