@@ -270,6 +270,7 @@ export class Capture {
   /** Whether it is certain that nothing has changed since the last complete cut. May throw like `cut`. */
   isLatest(): boolean {
     this.#location.verify();
+    this.#options.filter?.verifyWals();
     return this.#cut === undefined && findChanged(this.#context) === undefined;
   }
 

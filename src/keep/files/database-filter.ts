@@ -79,6 +79,11 @@ export class DatabaseFilter {
     }
   }
 
+  /** See `PinnedDatabase.verifyWal`. */
+  verifyWals(): void {
+    for (const pin of this.#pins) pin.verifyWal();
+  }
+
   close(): void {
     for (const pin of this.#pins) pin.close();
   }

@@ -1,8 +1,11 @@
-import { fstatSync, statSync } from 'node:fs';
+import { closeSync, constants, fstatSync, readSync, statSync } from 'node:fs';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import { attach, detach, type Attached } from '../sqlite/attach.js';
+import { openToUse } from '../sqlite/database-file.js';
 import { isCheckpointRunning } from '../sqlite/locks.js';
+import { isAt } from '../sqlite/paths.js';
+import { WAL_SALTS_OFFSET } from '../sqlite/wal-frames.js';
 import { identityOf } from './paths.js';
 
 /** The switch to WAL mode takes an exclusive lock for a moment, so it waits for a pause between writes. */
@@ -17,6 +20,8 @@ const RESTORE_ADVICE = 'To load a backup, use ".restore" in the sqlite3 shell';
 export class PinnedDatabase {
   readonly #path: string;
   #files: (Attached & { readonly identity: string }) | undefined;
+  /** The WAL, once it exists. SQLite never deletes that of a pinned database. */
+  #wal: number | undefined;
   /** `#checkpoints` before the current cut began, and before the last valid one. */
   #before_cut: string | undefined;
   #before_last_cut: string | undefined;
@@ -71,6 +76,7 @@ export class PinnedDatabase {
         'replaced',
         `cannot replicate ${this.#path}: it was deleted or replaced. ${RESTORE_ADVICE}`,
       );
+    this.verifyWal();
     const hasCheckpointed = (): boolean => before === undefined || before !== this.#checkpoints;
     // A checkpoint may end between the first two tests.
     if (!is_changed || hasCheckpointed() || isCheckpointRunning(files.shm) || hasCheckpointed()) return;
@@ -81,8 +87,37 @@ export class PinnedDatabase {
     );
   }
 
+  /**
+   * Throws a KeepError that ends the epoch unless the files at the path have every commit. A cut would otherwise
+   * delete acknowledged commits from the replicas, and miss the later ones of connections that remain open.
+   */
+  verifyWal(): void {
+    if (this.#files === undefined || this.#hasIntactWal(this.#files)) return;
+    throw new KeepError(
+      'damaged',
+      `cannot replicate ${this.#path}: its -wal or -shm file was deleted or overwritten. ` +
+        'The WAL holds committed transactions, so make sure that no script removes these files',
+    );
+  }
+
+  #hasIntactWal({ shm, index }: Attached): boolean {
+    const salts = index.refresh() && index.frames > 0 ? index.salts : undefined;
+    const wal = (this.#wal ??= openToUse(`${this.#path}-wal`, constants.O_RDONLY));
+    if (!isAt(`${this.#path}-shm`, shm) || (wal !== undefined && !isAt(`${this.#path}-wal`, wal)))
+      return false;
+    if (salts === undefined || (wal !== undefined && saltsOf(wal) === salts)) return true;
+    // A reset changes the salts in the wal-index before it changes the WAL.
+    return index.refresh() && index.salts !== salts;
+  }
+
   close(): void {
     if (this.#files !== undefined) detach(this.#path, this.#files);
-    this.#files = undefined;
+    if (this.#wal !== undefined) closeSync(this.#wal);
+    this.#files = this.#wal = undefined;
   }
+}
+
+function saltsOf(wal: number): bigint | undefined {
+  const bytes = Buffer.alloc(8);
+  return readSync(wal, bytes, 0, 8, WAL_SALTS_OFFSET) === 8 ? bytes.readBigUInt64LE() : undefined;
 }

@@ -10,7 +10,6 @@ import {
   readSync,
   renameSync,
   rmSync,
-  statSync,
 } from 'node:fs';
 import { describeError, hasCode } from '../../common/errors.js';
 import { tryClaim, tryLockRange, unlockRange } from '../../journal/native-lock.js';
@@ -28,7 +27,7 @@ import { KeepError } from '../common/errors.js';
 import { BEFORE_SHARED, READ_FILE } from './locks.js';
 import { writeAt } from './pages.js';
 import { FRAME, FRAME_HEADER_BYTES, frameOffset } from './wal-frames.js';
-import { resolveLinks } from './paths.js';
+import { isAt, resolveLinks } from './paths.js';
 
 /**
  * Copies a live database to a new file, with exactly the commits that preceded the start of the copy.
@@ -107,11 +106,6 @@ function writeNew(target: string, rights: number, write: (file: number) => numbe
     if (isAt(part, file)) rmSync(part);
     closeSync(file);
   }
-}
-
-/** Whether `path` still refers to the open file. */
-function isAt(path: string, file: number): boolean {
-  return statSync(path, { throwIfNoEntry: false })?.ino === fstatSync(file).ino;
 }
 
 /** Never replaces an existing file, provided that the file system supports hard links. */

@@ -1,4 +1,12 @@
-import { lstatSync, readFileSync, readlinkSync, realpathSync, statSync, type BigIntStats } from 'node:fs';
+import {
+  fstatSync,
+  lstatSync,
+  readFileSync,
+  readlinkSync,
+  realpathSync,
+  statSync,
+  type BigIntStats,
+} from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { KeepError } from '../common/errors.js';
 
@@ -56,6 +64,11 @@ export function stampAt(path: string): string {
 /** Whether two stamps describe the same file, possibly with different contents. */
 export function isSameFile(stamp: string, other: string): boolean {
   return stamp.split(' ')[0] === other.split(' ')[0];
+}
+
+/** Whether `path` still refers to the open file. */
+export function isAt(path: string, file: number): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.ino === fstatSync(file).ino;
 }
 
 /** Returns 0 if the file does not exist. */

@@ -12,6 +12,7 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  truncateSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
@@ -209,6 +210,44 @@ describe('keep, the databases of --keep FILE', function () {
         expect(readFileSync(`${path}.before-1`).equals(bytes)).to.equal(true);
       });
     }
+  });
+
+  describe('ends the epoch, and retains the replicated commits,', () => {
+    const MISTAKES: Record<string, (path: string) => void> = {
+      'the WAL is deleted': (path) => rmSync(`${path}-wal`),
+      'the WAL is truncated': (path) => truncateSync(`${path}-wal`),
+      'the WAL is replaced by a copy': (path) => {
+        copyFileSync(`${path}-wal`, `${path}.copy`);
+        renameSync(`${path}.copy`, `${path}-wal`);
+      },
+      'the -shm file is deleted': (path) => rmSync(`${path}-shm`),
+    };
+    for (const [title, mistake] of Object.entries(MISTAKES)) {
+      it(`if ${title}`, async () => {
+        const { pair, path } = await started();
+        await sqlite.program.run(path, 'select * from t');
+        mistake(path);
+        await sqlite.program.run(path, "insert into t values ('unacknowledged')");
+        expect(await failureOf(pair.cut())).to.include('-wal or -shm file was deleted');
+        await sqlite.program.close(path);
+        await promote(pair);
+        expect(await values(pair, path)).to.deep.equal(['a', 'b']);
+      });
+    }
+
+    it('if the program commits to a WAL that was deleted before any cut had found it', async () => {
+      const pair = withDatabases(newPair());
+      const path = databaseOf(pair.primary);
+      await create(path, 'a');
+      await promote(pair);
+      await sqlite.program.run(path, 'select * from t');
+      rmSync(`${path}-wal`);
+      await pair.cut();
+      await sqlite.program.run(path, "insert into t values ('unacknowledged')");
+      expect(await pair.primary.service.isLatest()).to.equal(false);
+      expect(await failureOf(pair.cut())).to.include('-wal or -shm file was deleted');
+      await sqlite.program.close(path);
+    });
   });
 
   it('takes neither touch nor a checkpoint for an overwrite', async () => {
