@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
 import { JournalError } from '../../journal/journal-error.js';
 import { disk } from '../../journal/storage.js';
 import type { BackupProgress, LocalSnapshot, UploadSource } from '../../server/backup/protocol.js';
@@ -240,6 +241,8 @@ export class Uploader {
       const batch = await readLocal(this.source, first, committed, SEGMENT_BYTES);
       const cluster = await this.source.cluster();
       const { lines, attachments } = limitAttachments({ first, lines: batch, cluster });
+      // Release 0.4.0 would skip the chunks with deltas or attachments, and restore an older state.
+      if ((cluster.log_format ?? 0) >= ATTACHMENTS_FORMAT) await this.#raiseFormat(cursor);
       await this.#putAttachments(cursor, attachments);
       const { segment, next } = await putSegment(this.archive, timeline.id, cursor.next, lines, cluster);
       timeline.segments.push(segment);
@@ -250,11 +253,9 @@ export class Uploader {
   }
 
   /** Resolves when the store has all of them. Those of an interrupted attempt are not uploaded again. */
-  async #putAttachments(cursor: Cursor, attachments: readonly LoggedAttachment[]): Promise<void> {
-    const [{ timeline }, [first]] = [cursor, attachments];
+  async #putAttachments({ timeline }: Cursor, attachments: readonly LoggedAttachment[]): Promise<void> {
+    const [first] = attachments;
     if (first === undefined) return;
-    // Release 0.4.0 would restore the entries without their attachments.
-    await this.#raiseFormat(cursor);
     const stored = new Set(
       timeline.attachments.flatMap(({ key, entry }) => (entry < first.entry ? [] : key)),
     );

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 
 import { readBackupKey } from '../../../src/backup/continuous/envelope.js';
 import { describeError } from '../../../src/common/errors.js';
+import { ATTACHMENTS_FORMAT } from '../../../src/core/types/configuration.js';
 import { DAY_MS } from '../../../src/server/backup/status.js';
 import {
   attachmentsPath,
@@ -132,15 +133,17 @@ describe('attachments in a continuous backup', () => {
     expect((await node.restore()).values).to.deep.equal(node.values);
   });
 
-  it('raises a timeline of format 1 before its first attachment, so that release 0.4.0 refuses it', async () => {
+  it('raises a timeline of format 1 with the format of the log, so that release 0.4.0 refuses it', async () => {
     const [key = ''] = store.keys('timeline.json');
     const format = async (): Promise<number> => (await node.archive.getJson<{ format: number }>(key)).format;
     await node.archive.putJson(key, { ...(await node.cluster()), reason: 'first', ancestors: [] });
     node.restartUploader();
     await node.upload('a');
     expect(await format()).to.equal(1);
-    store.fault = (_operation, other) => (other.includes('/attachments/') ? 'refused' : undefined);
-    await failure(node.upload(await attach('one')));
+    // Even without an attachment: the replica of release 0.4.0 skips a chunk with a delta.
+    node.log_format = ATTACHMENTS_FORMAT;
+    store.fault = (_operation, other) => (other.includes('/log/') ? 'refused' : undefined);
+    await failure(node.upload('b'));
     expect(await format()).to.equal(2);
   });
 
