@@ -142,7 +142,9 @@ export class AttachmentStore {
     if (!this.#has_directory) await makeAttachmentsDirectory(storage, directory);
     this.#has_directory = this.#is_used = true;
     const is_stored = draft !== undefined && (await this.#flushDraft(name));
-    if (!is_stored) await writeAttachment(storage, directory, name, bytes);
+    const write = (): Promise<void> => writeAttachment(storage, directory, name, bytes);
+    // The directory may have been deleted.
+    if (!is_stored) await write().catch(() => makeAttachmentsDirectory(storage, directory).then(write));
     this.#damaged.delete(name);
     this.#held.add(name);
   }

@@ -103,6 +103,16 @@ describe('attachments between two nodes (spec.md, "Attachments")', () => {
     expect(filesIn(receiver_dir)).to.deep.equal([intact]);
   });
 
+  it('are stored again after their directory was deleted', async () => {
+    const [first, second] = [writeDraft(sender_dir, BYTES), writeDraft(sender_dir, BYTES)];
+    await receiver.obtain(first);
+    record(receiver, 1, first);
+    rmSync(attachmentsPath(receiver_dir), { recursive: true });
+    await receiver.obtain(second);
+    await receiver.verify();
+    expect(filesIn(receiver_dir)).to.have.members([first, second]);
+  });
+
   it('are retained for an entry, for a value in the core and for the primary, and deleted otherwise', async () => {
     const [logged_twice = '', in_core = '', pinned = '', orphan = ''] = [1, 2, 3, 4].map(() =>
       writeDraft(sender_dir, BYTES),
