@@ -2,6 +2,7 @@ import { isIP } from 'node:net';
 import type { Address } from '../core/types/address.js';
 import type { AgentState } from '../core/state/state.js';
 import { knownLeader } from '../core/liveness/election.js';
+import { ATTACHMENTS_FORMAT } from '../core/types/configuration.js';
 import { NO_CLIENT } from '../core/types/ids.js';
 import { newAddresses, type Membership } from '../core/types/membership.js';
 import { MessageType, type ClientResponse, type Message } from '../core/types/message.js';
@@ -168,13 +169,20 @@ class ClientRequests {
         if (this.#refusesWrite(connection, message)) return;
         driver.dispatchClient(connection, { type: 'client', connection: connection.id, message });
         return;
-      case MessageType.ClientApp:
+      case MessageType.ClientApp: {
         if (message.members !== undefined && message.members !== listOf(state.config)) {
           const text = 'this node belongs to another cluster with a different log';
           return connection.refuse('not-allowed', text, message.request);
         }
         if (isAttachmentRequest(message)) return void this.#options.attachments.handle(connection, message);
+        // A copy of the log without its attachments would pass for a complete backup.
+        const format = state.learner.configuration?.format ?? 0;
+        if (message.members !== undefined && format >= ATTACHMENTS_FORMAT && (message.format ?? 0) < format) {
+          const text = `the log has format ${format}, which this client cannot copy; upgrade paxosd on its machine`;
+          return connection.refuse('not-allowed', text, message.request);
+        }
         return application.handle(connection, message);
+      }
       case MessageType.AppResponse:
         application.handle(connection, message);
         return;

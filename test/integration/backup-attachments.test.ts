@@ -159,6 +159,22 @@ describe('integration: backups of a directory with large files', function () {
     });
   });
 
+  describeWithReleases('taken by release 0.4.0', () => {
+    const cluster = useClusters();
+
+    itSlow('are refused, because they would lack the attachments', async () => {
+      const all = await cluster({ nodes: 1, starting: [] });
+      const [[machine], target] = [await FilesMachine.on(all), join(all.directory, 'old')];
+      fs.mkdirSync(machine.path);
+      await machine.start();
+      await uploadAttached(machine, {});
+      const words = ['backup', target, '--ask', machine.node.name, '--timeout-ms', '30000'];
+      const { code, stderr } = await runToEnd([process.execPath, await releasedScript('0.4.0'), ...words]);
+      expect(stderr).to.include('the log has format 5');
+      expect([code, fs.existsSync(target)]).to.deep.equal([1, false]);
+    });
+  });
+
   describe('of three nodes', () => {
     const cluster = useClusters();
 

@@ -484,6 +484,8 @@ export const MESSAGES = {
     token: TOKEN,
     /** Extension: the `members` of the agent's greetings. Only a node of the same cluster serves the log. */
     members: optional(TEXT),
+    /** Extension: with `members`, the newest directory format that the agent supports. */
+    format: optional(counter()),
     /** Extension: the application requests the time and may schedule alarms and calls. */
     later: optional(FLAG),
   },

@@ -1,6 +1,7 @@
 import type { OnReadOpts, Socket } from 'node:net';
 
 import { formatAddress, sameAddress, type Address } from '../../core/types/address.js';
+import { NEWEST_FORMAT } from '../../core/types/configuration.js';
 import { decreeOf, NO_REQUEST, type Decree } from '../../core/types/decree.js';
 import { entry, type Entry } from '../../core/types/ids.js';
 import { MAX_MESSAGE_BYTES } from '../../core/types/limits.js';
@@ -206,7 +207,7 @@ class Fetch implements LogFetch {
         type: MessageType.ClientApp,
         request: { ...NO_REQUEST, noset: true },
         entry: first,
-        ...(members !== undefined && { members }),
+        ...(members !== undefined && { members, format: NEWEST_FORMAT }),
         ...(snapshots && {
           snapshot: snapshots.only === true ? NEWEST_SNAPSHOT : ANY_SNAPSHOT,
           ...snapshots.partial,
