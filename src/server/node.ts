@@ -238,7 +238,11 @@ export class Node implements StatusSource {
     });
     const openForPeer = limitSnapshotTransfers((...wanted) => snapshots.openForPeer(...wanted));
     application.attach(
-      { ...logSource(state, journal, openForPeer), time: this.#scheduler.time },
+      {
+        ...logSource(state, journal, openForPeer),
+        time: this.#scheduler.time,
+        firstIntact: () => snapshots.first_intact,
+      },
       this.#driver,
       () => (isBehind(state) ? target(state) : state.learner.committed),
       state.learner,

@@ -63,4 +63,29 @@ describe('integration: attachments', function () {
     );
     expect((await replica.list()).uploads).to.deep.equal(uploads);
   });
+
+  itSlow('are replaced by a snapshot for a lagging replica if every copy is lost', async () => {
+    const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
+    const machines = await FilesMachine.on(all);
+    await startAll(machines);
+    const uploads = {};
+    const [primary, replica, other] = await byRole(machines);
+    await eventually('an attachment', async () => {
+      await primary.upload(uploads, 1_500_000);
+      return attachmentsOf(replica).length > 0 || undefined;
+    });
+    await replica.node.kill();
+    await primary.upload(uploads, 1_500_000);
+    await all.settled();
+    for (const { node } of [primary, other]) rmSync(attachmentsPath(node.directory), { recursive: true });
+
+    await replica.start();
+    await replica.untilReady();
+    await all.command('move-program', replica.node.name, '--ask', primary.node.name);
+    await eventually(
+      'the switchover',
+      async () => (await replica.node.status())?.kept?.runs_on === replica.node.name || undefined,
+    );
+    expect((await replica.list()).uploads).to.deep.equal(uploads);
+  });
 });

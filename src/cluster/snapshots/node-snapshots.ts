@@ -96,6 +96,8 @@ export class NodeSnapshots {
   /** Receives a snapshot in place of entries that this node lacks. */
   readonly transfer: SnapshotTransfer;
   readonly attachments: AttachmentStore;
+  /** The entry after the last one whose attachment was replaced by a snapshot. */
+  first_intact = entryOf(0);
   /** The connections for attachments, by address. */
   readonly #connections = new Map<string, AttachmentConnection>();
   readonly #flushes = new DurableWaits(() => this.#deps?.journal.durable ?? position(0));
@@ -144,10 +146,13 @@ export class NodeSnapshots {
     });
   }
 
-  /** Makes the application independent of `entry`, whose attachment is lost. */
+  /** Makes the application and lagging peers independent of `entry`, whose attachment is lost. */
   async #replaceEntry({ state, app }: SnapshotDeps, entry: Entry): Promise<void> {
-    if (this.newest <= entry) await this.copy(entryOf(entry + 1));
-    if (state.clients.answers.answered <= entry) app.discardState?.();
+    const isApplied = (): boolean => state.clients.answers.answered > entry;
+    if (this.newest <= entry)
+      await (isApplied() && this.can_save ? this.saveNow() : this.copy(entryOf(entry + 1)));
+    this.first_intact = entryOf(Math.max(this.first_intact, entry + 1));
+    if (!isApplied()) app.discardState?.();
   }
 
   /** The other members: `first` first, and the leader last because it is serving clients. */

@@ -222,7 +222,9 @@ export class LogReaders {
       if (may_answer) this.#reportStateless(first);
       this.#openCompacted(connection, message);
     } else if (message.request.noset) {
-      this.#add(connection, this.#stream(connection, first, { kind: 'raw' }));
+      if (message.snapshot !== undefined && first < (source.firstIntact?.() ?? 0))
+        this.#sendSnapshot(connection, message);
+      else this.#add(connection, this.#stream(connection, first, { kind: 'raw' }));
     } else if (!may_answer) {
       this.#add(connection, this.#stream(connection, first, { kind: 'reader' }));
     } else {

@@ -43,6 +43,8 @@ export interface AppSource {
   /** Absent if the cluster time is unavailable to applications. */
   readonly time?: TimeSource;
   readonly openSnapshot?: SnapshotOpener;
+  /** A peer receives a snapshot in place of the entries below this one, because an attachment is lost. */
+  readonly firstIntact?: () => Entry;
 }
 
 /** Consecutive entries as newline-terminated LogResponses. */
