@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, cpSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { copyFileSync, cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { useClusters } from '../support/cluster-hooks.js';
 import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
 import { eventually, paxosd, runToEnd } from '../support/process.js';
-import { byRole, startAll, type Machines } from '../support/program-machine.js';
+import { byRole, installMachine, startAll, type Machines } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import { SqlMachine as Machine } from '../support/sql-machine.js';
 import { itSlow } from '../faults/support/mode.js';
@@ -305,6 +305,24 @@ threading.Thread(target=work, daemon=True).start()`);
     });
     expect(await one.sql('select n from cache')).to.deep.equal([120]);
     expect(statSync(`${one.path}-wal`).size, 'of 240 MB written').to.be.below(4 * LARGE_WAL_BYTES);
+  });
+
+  itSlow('fails over between nodes that share the path of the database', async () => {
+    const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
+    const directory = join(all.directory, 'shared');
+    const list = await Promise.all(all.nodes.map((node) => installMachine(Machine, node, directory)));
+    await startAll(list);
+    const rows: number[] = [];
+    for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
+      await list[0]!.rows();
+      for (const one of list) await one.untilReady();
+      const [primary, other] = await byRole(list);
+      await other.sql(`insert into t values (${rows.push(rows.length) - 1})`);
+      await primary.node.process.end(signal);
+      expect(await other.rows()).to.deep.equal(rows);
+      await primary.start();
+    }
+    expect(readdirSync(directory).join()).to.not.include('before');
   });
 
   itSlow('avoids members that cannot serve, and counts only the others as spares', async () => {

@@ -157,6 +157,24 @@ describe('integration: two databases replicated by release 0.4.0 (test/journal/r
       expect([await machine.rows(), await machine.sql('select v from u')]).to.deep.equal([rows, rows]);
     });
   }
+
+  itSlow('lose no file if the node is killed at each step of their conversion', async () => {
+    const all = await cluster({ nodes: 0 });
+    const node = await unpack(all, '0.4.0-changeset.tar.gz');
+    const machine = await installMachine(TwoDatabases, node, join(all.directory, 'program'));
+    const read = (path: string): Buffer => Buffer.concat(['', '-wal'].map((end) => readFileSync(path + end)));
+    const before = read(machine.path);
+    for (const code of ['app-attached', 'keep-aside', 'keep-starts']) {
+      await start(node, ...machine.flags());
+      await node.process.logged(code);
+      await node.kill();
+    }
+    await start(node, ...machine.flags());
+    expect(await machine.rows()).to.have.length(
+      Number(readFileSync(join(all.directory, 'expected.json'), 'utf8')),
+    );
+    expect(read(`${machine.path}.before-1`).equals(before)).to.equal(true);
+  });
 });
 
 describeRows(
