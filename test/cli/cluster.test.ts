@@ -87,7 +87,7 @@ describe('paxosd cluster', function () {
     expect((await kvclient(...put.split(' '))).stdout).to.equal('hello world\n');
     expect((await kvclient(...get.split(' '))).stdout).to.equal('hello world\n');
     const [, status = ''] = await waitForOutput(cluster, / (status \d.*)$/m);
-    expect((await run(...status.split(' '))).stdout).to.match(/ leader .*connected/);
+    expect((await run(...status.split(' '))).stdout).to.match(/^Healthy\nNode \d is the leader\. 3 of 3/);
 
     cluster.signal('SIGINT');
     expect(await cluster.ended).to.deep.equal({ code: 0, signal: null });
