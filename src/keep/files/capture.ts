@@ -17,7 +17,7 @@ import {
   type FileType,
 } from '../store/records.js';
 import type { Store } from '../store/store.js';
-import { contentOf, differs } from './compare.js';
+import { contains, contentOf, differs } from './compare.js';
 import { Costs } from './costs.js';
 import { DatabaseLocation, type DatabaseFilter } from './database-filter.js';
 import { DatabaseScanner } from './database-scanner.js';
@@ -489,7 +489,10 @@ export class Capture {
       const database = this.#context.databases.of(node);
       const own = database?.wal === node ? writes.filter(({ id }) => id === node.id) : [];
       const delta =
-        own.length > 0 && database?.delta.encode(this.#options.store, own, size, database.main.id);
+        own.length > 0 &&
+        database?.delta.encode(this.#options.store, own, size, database.main.id, (bytes, offset) =>
+          contains(this.#tree.pathOf(node) ?? '', bytes, offset),
+        );
       if (!delta) continue;
       deltas.push(delta);
       writes = writes.filter(({ id }) => id !== node.id);

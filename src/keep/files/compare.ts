@@ -14,6 +14,24 @@ export function contentOf(id: number, { version, size }: Inode): string {
 const local = Buffer.allocUnsafeSlow(PIECE_BYTES);
 const stored = Buffer.allocUnsafeSlow(PIECE_BYTES);
 
+/** Whether the file at `path` is readable and has `bytes` at `offset`. */
+export function contains(path: string, bytes: Buffer, offset: number): boolean {
+  let fd: number | undefined;
+  try {
+    fd = openFile(path);
+    if (fd === undefined) return false;
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+      const piece = bytes.subarray(at, at + PIECE_BYTES);
+      if (!readAt(fd, local.subarray(0, piece.length), offset + at).equals(piece)) return false;
+    }
+    return true;
+  } catch {
+    return false;
+  } finally {
+    if (fd !== undefined) closeSync(fd);
+  }
+}
+
 /**
  * Whether the file at `path` differs from the committed contents of inode `id`, or is gone. Pieces are
  * skipped while `isComparable` returns false, so that a file that keeps changing is still checked in part.

@@ -34,7 +34,8 @@ interface Image {
 /**
  * Encodes the new frames of one WAL as differences from the previous version of each page. The result is exact
  * whatever the file contains: a wrong assumption about its format only makes the delta longer. A page is copied
- * only if it still has the CRC with which it was logged, so damage to the primary's store is never part of a delta.
+ * only if it still has the CRC with which it was logged, and the result is compared with the program's file, so damage
+ * to the primary's store is never part of a delta.
  */
 export class WalDelta {
   /** In the order of their last change. */
@@ -44,13 +45,14 @@ export class WalDelta {
 
   /**
    * `writes` are all changes to the WAL in a transaction without staged chunks, after which it has `size` bytes.
-   * Returns undefined if they must be sent as they are.
+   * Returns undefined if they must be sent as they are. `isInFile`: whether the program's WAL has these bytes.
    */
   encode(
     base: DeltaBase,
     writes: readonly DataRecord[],
     size: number,
     database: number,
+    isInFile: (bytes: Buffer, offset: number) => boolean,
   ): DeltaRecord | undefined {
     const result = this.#imageOf(base, writes, size);
     if (result === undefined) return undefined;
@@ -72,7 +74,9 @@ export class WalDelta {
     writer.literal(bytes, done, bytes.length);
     const delta = writer.finish(id, start, bytes);
     // A delta that no replica can expand would stop them all.
-    return done > 0 && delta.bytes.length <= MAX_DATA_BYTES && yields(delta, base, bytes) ? delta : undefined;
+    if (done === 0 || delta.bytes.length > MAX_DATA_BYTES || !yields(delta, base, bytes)) return undefined;
+    // The bytes around the writes come from the store.
+    return isInFile(bytes, start) ? delta : undefined;
   }
 
   /** Returns the whole frames that contain the writes, with the WAL's header if that has changed. */

@@ -58,13 +58,17 @@ function walHeader(): Buffer {
 class Stores {
   readonly primary = new Files();
   readonly replica = new Files();
+  readonly #program = new Files();
   readonly #delta = new WalDelta();
 
   /** Replicates writes to the WAL, and returns the delta if there was one. */
   replicate(...writes: DataRecord[]): DeltaRecord | undefined {
     const ends = writes.map(({ offset, bytes }) => offset + bytes.length);
     const size = Math.max(this.primary.bytes.get(WAL)!.length, ...ends);
-    const delta = this.#delta.encode(this.primary, writes, size, DATABASE);
+    for (const write of writes) this.#program.write(write);
+    const delta = this.#delta.encode(this.primary, writes, size, DATABASE, (bytes, offset) =>
+      this.#program.contents.read(WAL, Buffer.alloc(bytes.length), offset).equals(bytes),
+    );
     for (const write of delta === undefined ? writes : [expandDelta(delta, this.replica)])
       this.replica.write(write);
     for (const write of writes) this.primary.write(write);
@@ -106,6 +110,15 @@ describe('keep, directory: WAL frames as differences', () => {
     stores.primary.bytes.get(WAL)![32 + 24 + 100] = 2;
     expect(stores.append(1, frame(1, 2))).to.equal(undefined);
     expect(stores.replica.bytes.get(WAL)!.subarray(-FRAME_BYTES).equals(frame(1, 2))).to.equal(true);
+  });
+
+  it("does not replicate damage between two writes in the primary's store", () => {
+    const stores = new Stores();
+    stores.start(frame(1, 1), frame(2, 1), frame(3, 1));
+    stores.primary.bytes.get(WAL)![32 + FRAME_BYTES + 300]! ^= 1;
+    stores.replicate(data(WAL, 32, frame(1, 2)), data(WAL, 32 + 2 * FRAME_BYTES, frame(3, 2)));
+    const expected = Buffer.concat([walHeader(), frame(1, 2), frame(2, 1), frame(3, 2)]);
+    expect(stores.replica.bytes.get(WAL)!.equals(expected)).to.equal(true);
   });
 
   it("reports damage if the replica's source page differs", () => {
