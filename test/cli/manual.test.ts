@@ -3,10 +3,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { allOf, outlineOf } from '../../src/cli/manual/outline.js';
-import { commandsPage } from '../../src/cli/manual/commands-page.js';
 import { epilogueOf } from '../../src/cli/manual/epilogue.js';
 import { createProgram } from '../../src/cli/program.js';
 import { itWith } from '../support/it-with.js';
+import { commandsPage } from './commands-page.js';
 
 const run = promisify(execFile);
 

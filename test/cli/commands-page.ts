@@ -1,5 +1,5 @@
-import { byGroup, type Flag, type Outline } from './outline.js';
-import type { Epilogues } from './page.js';
+import { byGroup, type Flag, type Outline } from '../../src/cli/manual/outline.js';
+import type { Epilogues } from '../../src/cli/manual/page.js';
 
 const INTRODUCTION = `# Commands
 
