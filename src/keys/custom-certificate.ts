@@ -2,6 +2,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { createSecureContext, type SecureContext } from 'node:tls';
+import { errorCode } from '../common/errors.js';
 import { watchFiles, type FileWatchOptions } from './file-watch.js';
 import { readKeyText } from './key-file.js';
 import { CERTIFICATES } from './credentials-file.js';
@@ -36,7 +37,7 @@ export class CustomCertificate {
         maxVersion: 'TLSv1.3',
       });
     } catch (error) {
-      if (!String(error).includes('mismatch'))
+      if (!errorCode(error as Error).endsWith('_MISMATCH'))
         throw new KeyFileError(
           `cannot parse a private key in ${key}: expected a PEM file without a passphrase`,
         );
