@@ -539,9 +539,9 @@ export class ProgramManager {
     part,
     is_last,
   }: Extract<ProgramEffect, { type: 'send' }>): Promise<void> {
-    const chunk = this.#epoch?.capture.part(part);
-    const text = chunk && formatChunk({ epoch, no, is_last, ...chunk });
-    if (text !== undefined) return this.#await(request_id, this.#client?.request(text));
+    const content = this.#epoch?.capture.part(part);
+    if (content !== undefined)
+      return this.#await(request_id, this.#client?.request(formatChunk({ epoch, no, is_last, content })));
     this.#options.log('debug', 'keep-unsent', `chunk ${part} is no longer available`);
     await turn();
     if (this.#state.primary?.epoch === epoch) this.#dispatch({ type: 'lost-track' });

@@ -5,7 +5,6 @@ import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
 import { createAgent, formatAddress, initialise, type Agent } from '../../src/index.js';
 import { LogClient } from '../../src/keep/primary/log-client.js';
-import { MAX_CHUNKS_IN_FLIGHT } from '../../src/keep/common/log-entries.js';
 import { beginRotation, finishRotation, makeKeyFile } from '../../src/keys/key-file.js';
 import type { ReplicationPeers } from '../../src/cluster/members/replication-peers.js';
 import { itSlow } from '../faults/support/mode.js';
@@ -69,7 +68,7 @@ describe('keep, the log client of a node', () => {
   it('uses no socket while its node is the leader, and keeps its session across leadership changes', async () => {
     await untilInProcess();
     for (const [i, other] of agents.filter((agent) => agent !== own).entries()) {
-      const texts = Array.from({ length: MAX_CHUNKS_IN_FLIGHT }, (_, k) => `${i} ${k} `.repeat(20_000));
+      const texts = Array.from({ length: 8 }, (_, k) => `${i} ${k} `.repeat(20_000));
       const responses = Promise.all(texts.map(responseTo));
       await transferLeadershipTo(other);
       expect(await responses).to.deep.equal(texts);

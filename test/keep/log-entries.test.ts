@@ -5,7 +5,6 @@ import {
   respondToEpochCheck,
   applyEntry,
   loadEpochs,
-  MAX_CONTENT_LENGTH,
   NO_EPOCH,
   parseResponse,
   parsePromotion,
@@ -17,6 +16,7 @@ import {
   type Action,
   type Epochs,
 } from '../../src/keep/common/log-entries.js';
+import { MAX_CHUNK_BYTES } from '../../src/keep/store/records.js';
 
 const integerFrom = (least: number): fc.Arbitrary<number> =>
   fc.integer({ min: least, max: Number.MAX_SAFE_INTEGER });
@@ -78,7 +78,8 @@ describe('keep, log entries', () => {
 
   it('fit into the log at the maximum content length', () => {
     const most = Number.MAX_SAFE_INTEGER;
-    expect(fitsLog(part(most, most, '_'.repeat(MAX_CONTENT_LENGTH)))).to.equal(true);
+    const content = Buffer.alloc(MAX_CHUNK_BYTES).toString('base64url');
+    expect(fitsLog(part(most, most, content))).to.equal(true);
   });
 
   it('that are invalid get an error response and leave the state unchanged', () => {

@@ -1,4 +1,3 @@
-import { MAX_LARGE_VALUE_COST } from '../../core/types/limits.js';
 import { isAttachmentName } from '../../snapshots/attachments.js';
 
 /**
@@ -101,9 +100,6 @@ export interface Applied {
 export type LogResponse =
   | { readonly type: 'accepted'; readonly epoch: number }
   | { readonly type: 'superseded'; readonly epoch: number; readonly node: number };
-
-/** The maximum content of a chunk, which leaves space for the rest of the log entry. */
-export const MAX_CONTENT_LENGTH = MAX_LARGE_VALUE_COST - 128;
 
 /** Entries have one canonical form, because JSON parsers differ and all nodes must respond identically. */
 const NUMBER = '(0|[1-9]\\d{0,15})';
@@ -297,6 +293,3 @@ function parseObject(text: string): Partial<Epochs> {
 function notSaved(text: string): RangeError {
   return new RangeError(`cannot parse the saved epoch state: ${JSON.stringify(text.slice(0, 80))}`);
 }
-
-/** The maximum number of chunks of a changeset that release 0.4.0 submits concurrently. */
-export const MAX_CHUNKS_IN_FLIGHT = 8;

@@ -5,7 +5,7 @@ import { describeError } from '../../common/errors.js';
 import { openSocketPath, send, socketDirectory } from './protocol.js';
 import { ExecSession, type ExecHost } from './session.js';
 
-export const MAX_COMMANDS = 16;
+const MAX_COMMANDS = 16;
 
 const OWNER_ONLY = 0o700;
 

@@ -1,5 +1,6 @@
 import { closeSync, existsSync, linkSync, mkdirSync, openSync, statSync, symlinkSync } from 'node:fs';
 import type { Work } from '../common/work.js';
+import { tryLink } from '../store/copy.js';
 import { ROOT } from '../store/inode-table.js';
 import type { Store } from '../store/store.js';
 import { copyFromStore, setAttributes } from './file-writer.js';
@@ -112,14 +113,4 @@ function mayLink({ contents, table }: Store, id: number, options: ExtractOptions
   if (options.is_store_temporary !== true || size === 0 || size !== table.get(id)?.size) return false;
   const stats = statSync(contents.path(id));
   return stats.size === size && (options.is_snapshot_temporary === true || stats.nlink === 1);
-}
-
-/** Some file systems have no hard links. */
-function tryLink(from: string, to: string | Buffer): boolean {
-  try {
-    linkSync(from, to);
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -1,8 +1,9 @@
-import { existsSync, linkSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import { sizeOf } from '../sqlite/paths.js';
+import { tryLink } from '../store/copy.js';
 import { JOURNALS } from '../store/database-layout.js';
 
 /** Names and moves the databases that are displaced from a `--keep` path. */
@@ -61,16 +62,6 @@ function moveDatabase(from: string, to: string): void {
   for (const suffix of is_linked ? JOURNALS : [...JOURNALS, ''])
     if (existsSync(from + suffix)) renameSync(from + suffix, to + suffix);
   removeDatabase(from);
-}
-
-/** The file may be missing, or its file system may have no hard links. */
-function tryLink(from: string, to: string): boolean {
-  try {
-    linkSync(from, to);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** Removes the journals first, so that a crash cannot leave one to be applied to the next database. */

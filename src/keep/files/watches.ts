@@ -17,7 +17,7 @@ export interface Watched {
   watch: number;
 }
 
-export class WatchLimitError extends KeepError {
+class WatchLimitError extends KeepError {
   constructor(cause: unknown) {
     const limit = hasCode(cause, 'EMFILE') ? 'max_user_instances=1024' : 'max_user_watches=1048576';
     super(

@@ -9,7 +9,6 @@ import {
   isAttachmentName,
   readAttachment,
 } from '../../snapshots/attachments.js';
-import type { FileChunk } from '../common/log-entries.js';
 import { GROWTH_PER_CUT, type Cut } from '../files/capture.js';
 import type { Program } from '../program/supervisor.js';
 import type { ControlClient } from '../replica/control.js';
@@ -245,11 +244,11 @@ export class DirectoryCapture {
     return this.#chunks.length;
   }
 
-  part(number: number): FileChunk | undefined {
+  part(number: number): string | undefined {
     const content = this.#chunks[number];
     if (content !== undefined && content === this.#submitted) void this.#checkDraft(content);
     this.#submitted = content;
-    return content === undefined ? undefined : { file: 0, content };
+    return content;
   }
 
   /** Ends the epoch if a chunk that is submitted again has lost its attachment, because no retry could succeed. */

@@ -24,9 +24,9 @@ import {
  *   disk is full or the port is in use.
  * - `input`: the program or a command has received something: bytes (`has_bytes`), a connection or its end.
  * - `output`: the proxy has buffered bytes or the end of a connection under the increasing number `no`.
- * - `polled`: the result of `poll`. `parts` is the number of chunks in the changeset, each at most
- *   `MAX_CONTENT_LENGTH` long, or 0 without a new commit. The caller retains the chunks for retries until the
- *   next `poll`. `blocked` means that the commits cannot be determined yet: the round releases no output and
+ * - `polled`: the result of `poll`. `parts` is the number of chunks in the changeset, or 0 without a new
+ *   commit. The caller retains the chunks for retries until the next `poll`.
+ *   `blocked` means that the commits cannot be determined yet: the round releases no output and
  *   at most confirms the epoch. `is_latest`: nothing has been committed since the poll. `is_partial`: the
  *   chunks only stage data. They release no output, the program does not start, and the next poll follows at once.
  *   `is_idle`: the poll found nothing, and the caller dispatches `changed` at the next file system event.
@@ -107,7 +107,7 @@ export type ProgramEffect =
     }
   /** Submit `text`, the entry that starts a new epoch. */
   | { readonly type: 'call'; readonly request_id: number; readonly text: string }
-  /** The last captured changeset is replicated and may be checkpointed. */
+  /** The last captured changeset is replicated. */
   | { readonly type: 'confirmed' }
   /** Release the buffered output up to this number, in order. */
   | { readonly type: 'release'; readonly upto: number }

@@ -1,9 +1,9 @@
-import { existsSync, readFileSync, statfsSync, statSync } from 'node:fs';
+import { existsSync, statfsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { OptionError } from '../../cluster/common/options.js';
 import { MAX_FILES } from '../common/log-entries.js';
 import { isWithin } from '../files/paths.js';
-import { mountPointsIn, resolveLinks } from '../sqlite/paths.js';
+import { mountPoints, resolveLinks } from '../sqlite/paths.js';
 
 /** The `--keep` arguments, as the user wrote them. */
 export interface KeepPaths {
@@ -58,33 +58,19 @@ const UNSUPPORTED = new Map([
   [0x786f4256, 'a VirtualBox shared folder'],
 ]);
 
-export interface Volumes {
-  readonly typeOf: (path: string) => number;
-  readonly mountinfo: () => string;
-}
-
-const VOLUMES: Volumes = {
-  typeOf: (path) => statfsSync(path).type,
-  mountinfo: () => readFileSync('/proc/self/mountinfo', 'utf8'),
-};
-
 /** Returns the name of the file system of a resolved path if inotify can miss writes there. */
-export function unsupportedFileSystem(path: string, typeOf = VOLUMES.typeOf): string | undefined {
+export function unsupportedFileSystem(path: string): string | undefined {
   let existing = path;
   while (!existsSync(existing)) existing = dirname(existing);
-  return UNSUPPORTED.get(typeOf(existing) >>> 0);
+  return UNSUPPORTED.get(statfsSync(existing).type >>> 0);
 }
 
 /** Returns why the resolved `directory` cannot be replicated, or undefined. `isIgnored` takes a relative path. */
-export function whyUnsupported(
-  directory: string,
-  isIgnored: (path: string) => boolean,
-  { typeOf, mountinfo } = VOLUMES,
-): string | undefined {
-  const type = unsupportedFileSystem(directory, typeOf);
+export function whyUnsupported(directory: string, isIgnored: (path: string) => boolean): string | undefined {
+  const type = unsupportedFileSystem(directory);
   if (type !== undefined)
     return `--keep: ${directory} is on ${type}, where changes can go unnoticed. Use a local file system`;
-  const mount = mountPointsIn(mountinfo()).find((path) => {
+  const mount = mountPoints().find((path) => {
     if (!path.startsWith(`${directory}/`)) return false;
     const names = path.slice(directory.length + 1).split('/');
     return !names.some((_, i) => isIgnored(names.slice(0, i + 1).join('/')));

@@ -249,12 +249,7 @@ export class KeptDirectory {
     return unlessUnavailable(this.#options.control.request('promote', { ...this.#settings, epoch }), false);
   }
 
-  /** Ends the use of the directory, once the program has exited. */
-  async release(): Promise<void> {
-    await unlessUnavailable(this.#options.control.request('release', {}), true);
-  }
-
-  /** As `release`, on the primary. The program may have outlived the replica process, which renews the marker. */
+  /** Call on the primary once the program has exited. The replica process renews the marker, but may have exited first. */
   async endEpoch(is_stalled = false): Promise<void> {
     this.#status &&= { ...this.#status, is_ready: false };
     if (this.#has_tree && !is_stalled) extendDirectoryMarker(statePathOf(this.path));
@@ -262,7 +257,7 @@ export class KeptDirectory {
       this.abandonMigration(
         `The copy was interrupted ${MAX_MIGRATIONS} times. If the machines are overloaded, raise --leader-timeout-ms`,
       );
-    await this.release();
+    await unlessUnavailable(this.#options.control.request('release', {}), true);
   }
 
   /** Prevents another migration until the node restarts. Returns false if that was done before. */

@@ -30,12 +30,12 @@ export interface Attached {
 /**
  * SQLite holds conflicting locks only briefly: during a checkpoint, a commit or the close of a connection.
  */
-export const TIMEOUT_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 const RETRY_MS = 5;
 
-/** Retries `attempt` while it fails on a conflicting lock, for up to `timeout_ms`. */
-export async function withRetry<T>(timeout_ms: number, attempt: () => T): Promise<T> {
-  const end_ms = performance.now() + timeout_ms;
+/** Retries `attempt` while it fails on a conflicting lock, for up to `TIMEOUT_MS`. */
+export async function withRetry<T>(attempt: () => T): Promise<T> {
+  const end_ms = performance.now() + TIMEOUT_MS;
   for (;;) {
     try {
       return attempt();

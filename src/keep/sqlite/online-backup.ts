@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { describeError, hasCode } from '../../common/errors.js';
 import { tryClaim, tryLockRange, unlockRange } from '../../journal/native-lock.js';
-import { attach, detach, TIMEOUT_MS, withRetry, type Attached } from './attach.js';
+import { attach, detach, withRetry, type Attached } from './attach.js';
 import { committedBlocks, filesAt, type Overlay } from './committed-state.js';
 import {
   findJournal,
@@ -41,17 +41,17 @@ export async function backUpDatabase(named: string, target: string): Promise<num
   try {
     if (existsSync(target)) throw exists(target);
     // This lock prevents a change of the journal mode.
-    await withRetry(TIMEOUT_MS, () => lockShared(path, db));
+    await withRetry(() => lockShared(path, db));
     if (readMode(path, db) === 'rollback') {
       requireNoCrash(path, db);
       return writeNew(target, rights, (file) => writeBlocks(file, committedBlocks({ main: path })));
     }
-    attached = await withRetry(TIMEOUT_MS, () => attach(path));
+    attached = await withRetry(() => attach(path));
   } finally {
     closeSync(db);
   }
   try {
-    const overlay = await withRetry(TIMEOUT_MS, () => holdCommits(path, attached));
+    const overlay = await withRetry(() => holdCommits(path, attached));
     return writeNew(target, rights, (file) => writeBlocks(file, committedBlocks(filesAt(path), overlay)));
   } finally {
     detach(path, attached);

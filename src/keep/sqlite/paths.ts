@@ -41,7 +41,11 @@ export function tryResolveLinks(path: string): string {
 
 /** Whether a resolved path is a mount point, such as a file that is mounted into a container. */
 export function isMountPoint(path: string): boolean {
-  return mountPointsIn(readFileSync('/proc/self/mountinfo', 'utf8')).includes(path);
+  return mountPoints().includes(path);
+}
+
+export function mountPoints(): string[] {
+  return mountPointsIn(readFileSync('/proc/self/mountinfo', 'utf8'));
 }
 
 export function mountPointsIn(mountinfo: string): string[] {

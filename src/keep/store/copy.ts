@@ -4,6 +4,7 @@ import {
   copyFileSync,
   fstatSync,
   ftruncateSync,
+  linkSync,
   openSync,
   readSync,
   statSync,
@@ -28,6 +29,16 @@ export function copyWithHolesSync(from: string, to: string): void {
     copyFileSync(from, to, constants.COPYFILE_FICLONE_FORCE);
   } catch {
     Array.from(copyData(from, to));
+  }
+}
+
+/** Returns false on any error: `from` may be missing, or its file system may have no hard links. */
+export function tryLink(from: string, to: string | Buffer): boolean {
+  try {
+    linkSync(from, to);
+    return true;
+  } catch {
+    return false;
   }
 }
 

@@ -2,7 +2,6 @@ import {
   appendFileSync,
   closeSync,
   existsSync,
-  linkSync,
   openSync,
   readdirSync,
   readSync,
@@ -26,7 +25,7 @@ import { linesOf, piecesOf } from '../common/lines.js';
 import { loadEpochs, saveEpochs, type Epochs } from '../common/log-entries.js';
 import { runSliced, type Work } from '../common/work.js';
 import { DamagedReplicaError } from './contents.js';
-import { copyWithHoles, copyWithHolesSync } from './copy.js';
+import { copyWithHoles, copyWithHolesSync, tryLink } from './copy.js';
 import { flushFile, flushFiles } from './flush.js';
 import { FIRST_FREE_INODE } from './inode-table.js';
 import { decodeRecords, encodeRecords, type Attributes, type ChangeRecord } from './records.js';
@@ -136,15 +135,6 @@ async function linkObjects(
     return added;
   } finally {
     contents.beforeUnlink = undefined;
-  }
-}
-
-function tryLink(from: string, to: string): boolean {
-  try {
-    linkSync(from, to);
-    return true;
-  } catch {
-    return false;
   }
 }
 

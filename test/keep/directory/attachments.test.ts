@@ -86,7 +86,7 @@ describe('--keep DIR with attachments', () => {
       });
       fs.writeFileSync(primary.at('file'), randomBytes(MIB / 4));
       while ((await capture.poll()) === 0);
-      return { capture, path: join(attachmentsPath(data_dir), capture.part(0)!.content), released, lost };
+      return { capture, path: join(attachmentsPath(data_dir), capture.part(0)!), released, lost };
     }
 
     for (const end of ['confirm', 'stop'] as const)
