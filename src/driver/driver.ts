@@ -207,11 +207,6 @@ export class Driver {
     this.#timers.expire('leader');
   }
 
-  /** Number of messages that wait for the disk. */
-  get held(): number {
-    return this.#gate.waiting;
-  }
-
   /** Passes an event to the core and executes its effects. */
   dispatch(event: Event): void {
     if (this.#several.length > 0) this.settle();

@@ -324,7 +324,7 @@ export function encodeIdentity(identity: Identity): string {
   return `${JSON.stringify({ ...body, checksum: checksumOf(body) }, undefined, 2)}\n`;
 }
 
-function checksumOf(body: unknown): string {
+export function checksumOf(body: unknown): string {
   return crc32(JSON.stringify(body)).toString(16).padStart(8, '0');
 }
 

@@ -1,9 +1,9 @@
-import { crc32 } from 'node:zlib';
 import { formatAddress, indexOfName, nameOf, readAddress, type Address } from '../core/types/address.js';
 import type { AgentIndex } from '../core/types/ids.js';
+import { checksumOf } from './identity.js';
 import { JournalError } from './journal-error.js';
 import { memberMetadataPath } from './segment.js';
-import { disk, readSmallFile, type Storage } from './storage.js';
+import { disk, readSmallFile } from './storage.js';
 
 /** What a node persists about another member (spec.md, "Greetings"). */
 export interface MemberMetadata {
@@ -24,11 +24,10 @@ const MAX_BYTES = 64 * 1024;
 export async function readMemberMetadata(
   directory: string,
   agents: readonly Address[],
-  storage: Storage = disk,
 ): Promise<Map<AgentIndex, MemberMetadata>> {
   const path = memberMetadataPath(directory);
   const notes = new Map<AgentIndex, MemberMetadata>();
-  const text = await readSmallFile(storage, path, MAX_BYTES);
+  const text = await readSmallFile(disk, path, MAX_BYTES);
   if (text === undefined) return notes;
   for (const [name, note] of Object.entries(parse(text, path))) {
     const address = readAddress(name);
@@ -43,18 +42,13 @@ export async function writeMemberMetadata(
   directory: string,
   agents: readonly Address[],
   notes: MemberMetadataMap,
-  storage: Storage = disk,
 ): Promise<void> {
   const members = Object.fromEntries(
     [...notes].map(([index, note]) => [formatAddress(nameOf(agents, index)), note]),
   );
   const text = JSON.stringify({ checksum: checksumOf(members), members }, undefined, 2);
-  await storage.replace(memberMetadataPath(directory), `${text}\n`);
-  await storage.syncDirectory(directory);
-}
-
-function checksumOf(members: unknown): string {
-  return crc32(JSON.stringify(members)).toString(16).padStart(8, '0');
+  await disk.replace(memberMetadataPath(directory), `${text}\n`);
+  await disk.syncDirectory(directory);
 }
 
 function parse(text: string, path: string): Readonly<Record<string, MemberMetadata | undefined>> {

@@ -110,12 +110,9 @@ export function setDefaultCredentials(credentials: Credentials | undefined): voi
  * Reads the credentials file named by `path` or by the environment; undefined if neither names one. Rejects
  * with a KeyFileError.
  */
-export async function readCredentials(
-  path: string | undefined,
-  env: Readonly<Record<string, string | undefined>> = process.env,
-): Promise<Credentials | undefined> {
+export async function readCredentials(path: string | undefined): Promise<Credentials | undefined> {
   if (path === undefined && default_credentials !== undefined) return default_credentials;
-  const named = path ?? env[CLIENT_VARIABLE] ?? '';
+  const named = path ?? process.env[CLIENT_VARIABLE] ?? '';
   return named === '' ? undefined : new Credentials(await readKeyText(named), named);
 }
 

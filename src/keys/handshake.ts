@@ -1,6 +1,7 @@
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { connect, createServer, type SecureContextOptions, type TLSSocket } from 'node:tls';
+import { errorCode } from '../common/errors.js';
 import type { ClusterKey } from './cluster-key.js';
 import { Seal, SEAL_MATERIAL_BYTES, SEALED } from './seal.js';
 
@@ -183,13 +184,13 @@ const NO_KEY = /ALERT_HANDSHAKE_FAILURE$/;
 
 /** Whether the other side rejected the key or identity as unknown. */
 export function isKeyUnknown(error: Error): boolean {
-  return NO_KEY.test(codeOf(error));
-}
-
-function codeOf(error: Error & { readonly code?: unknown }): string {
-  return typeof error.code === 'string' ? error.code : error.message;
+  return NO_KEY.test(errorCode(error));
 }
 
 function failure(what: string, error: Error): HandshakeError {
-  return new HandshakeError(isKeyUnknown(error) ? 'unknown' : 'failed', `${what} (${codeOf(error)})`, error);
+  return new HandshakeError(
+    isKeyUnknown(error) ? 'unknown' : 'failed',
+    `${what} (${errorCode(error)})`,
+    error,
+  );
 }

@@ -20,8 +20,6 @@ export interface CommandOptions {
   readonly ownCommands: Readonly<Record<string, readonly string[]>>;
   /** The application versions of `ownCommands`. */
   readonly ownVersions?: Readonly<Record<string, string>>;
-  /** The directory with the launchers of the bundled programs, if any. It is appended to the child's PATH. */
-  readonly bin_dir?: string | undefined;
   /** The environment that the child inherits. */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
@@ -138,8 +136,7 @@ export function splitCommand(command: string): readonly string[] | string {
 }
 
 function searchPath(options: CommandOptions): string {
-  const path = options.env['PATH'] ?? '';
-  return [path, options.bin_dir ?? ''].filter((part) => part !== '').join(delimiter);
+  return options.env['PATH'] ?? '';
 }
 
 async function findOnPath(program: string, path: string): Promise<string | undefined> {

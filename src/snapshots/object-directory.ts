@@ -44,11 +44,6 @@ export class ObjectDirectory {
     }
   }
 
-  /** Returns the objects that have no file. Reads no contents. */
-  async missing(objects: readonly SnapshotObject[]): Promise<SnapshotObject[]> {
-    return lacking(await this.list(), objects);
-  }
-
   /** The total size of the holes in the named objects. Missing and unreadable ones have none. */
   async holeBytes(names: readonly string[]): Promise<number> {
     let bytes = 0;

@@ -108,8 +108,8 @@ describe('the --app command (spec.md, "Applications")', () => {
     expect(await errorOf('constructor')).to.include('no such program "constructor" on PATH');
   });
 
-  it("searches its own bin directory last, and sets the application's environment", async () => {
-    const own = { env: { PATH: '/nowhere-at-all', PAXOS_MAX_LINE_BYTES: '5' }, bin_dir: directory };
+  it("searches the inherited PATH, and sets the application's environment", async () => {
+    const own = { env: { PATH: `/nowhere-at-all:${directory}`, PAXOS_MAX_LINE_BYTES: '5' } };
     expect(await checkCommand(options('program', own))).to.deep.include({ file: join(directory, 'program') });
     const environment = childEnvironment(options('program', own), { address: '127.0.0.1', port: '7' }, 2000);
     expect(environment).to.deep.equal({

@@ -14,9 +14,9 @@ function putOf(key: string, value: string): string {
   return JSON.stringify({ op: 'put', key, value });
 }
 
-/** Returns the largest value for `key` whose encoded put request fits into `most` bytes. */
-export function maxValueBytes(key: string, most = MAX_LARGE_VALUE_COST): number {
-  return most - valueCost(putOf(key, ''));
+/** Returns the largest value for `key` whose encoded put request fits into a log value. */
+export function maxValueBytes(key: string): number {
+  return MAX_LARGE_VALUE_COST - valueCost(putOf(key, ''));
 }
 
 /** Returns the template of a put of `value_bytes` ASCII letters. */

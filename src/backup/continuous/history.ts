@@ -60,12 +60,12 @@ export function pathsOf(segments: readonly Segment[]): Segment[][] {
     });
 }
 
-export function historyOf(timeline: Timeline, path: readonly Segment[], name = timeline.id): History {
+export function historyOf(timeline: Timeline, path: readonly Segment[]): History {
   const [{ first, before } = { first: 0, before: '' }] = path;
   const { end, time_ms: last_ms } = path.at(-1) ?? { end: 0, time_ms: 0 };
   const empty = first === 0 ? [{ key: undefined, entry: 0, time_ms: timeline.started_ms, hash: before }] : [];
   const snapshots = timeline.snapshots.filter(({ entry }) => entry >= first && entry <= end);
-  return { timeline, name, path, first, end, last_ms, bases: [...empty, ...snapshots] };
+  return { timeline, name: timeline.id, path, first, end, last_ms, bases: [...empty, ...snapshots] };
 }
 
 /** Returns the distinct histories, highest first. Branches that only repeat entries are omitted. */

@@ -9,9 +9,9 @@ const REPLACEMENT = '\uFFFD';
  * Throws an OptionError if an argument is not valid UTF-8. Node.js has already replaced the invalid bytes, so
  * the command would silently use a different file or application name.
  */
-export function requireText(words: readonly string[], read = ownCommandLine): void {
+export function requireText(words: readonly string[]): void {
   if (!words.some((word) => word.includes(REPLACEMENT))) return;
-  const broken = read().find((word) => !isUtf8(word));
+  const broken = ownCommandLine().find((word) => !isUtf8(word));
   if (broken === undefined) return;
   throw new OptionError(
     `"${broken.toString('latin1')}" on the command line is not UTF-8; set the terminal or the calling program ` +

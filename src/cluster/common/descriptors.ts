@@ -83,8 +83,8 @@ export function shareDescriptors(
 }
 
 /** Returns how many of the `wanted` proxy connections fit into the limit. Each needs two descriptors. */
-export function proxyConnections(wanted: number, descriptors = descriptorLimit()): number {
-  return within(((descriptors - OWN_DESCRIPTORS) * PROXY_SHARE) / 2, 1, wanted);
+export function proxyConnections(wanted: number): number {
+  return within(((descriptorLimit() - OWN_DESCRIPTORS) * PROXY_SHARE) / 2, 1, wanted);
 }
 
 function within(share: number, least: number, most: number): number {

@@ -145,11 +145,6 @@ export class ReplicationPeers {
     return this.#options.state.learner.membership.members.find(({ id }) => id === this.self)?.address;
   }
 
-  /** The name that the cluster received when it was rebuilt from another cluster's log, if it was. */
-  get cluster(): string | undefined {
-    return this.#options.state.config.cluster;
-  }
-
   /** The name by which clients know the cluster. */
   get shown_cluster(): string | undefined {
     return this.#options.state.config.shown;

@@ -518,7 +518,6 @@ type Described<Name extends keyof typeof MessageType> = {
 } & Holding<(typeof MESSAGES)[Name]>;
 
 export type RoundValue = Holding<typeof ROUND_VALUE>;
-export type Later = Holding<typeof LATER>;
 export type Call = Holding<typeof CALL>;
 export type Greeting = Holding<typeof GREETING>;
 

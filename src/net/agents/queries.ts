@@ -25,7 +25,7 @@ export function queryAgent(
   peer: Address,
   query: Message,
   onAnswer: (answer: Message | undefined) => void,
-  { timeout_ms = ANSWER_TIMEOUT_MS, max_line_bytes = MAX_LINE_BYTES } = {},
+  { max_line_bytes = MAX_LINE_BYTES } = {},
 ): () => void {
   let over = false;
   const input = new MessageReader({ max_line_bytes });
@@ -39,7 +39,7 @@ export function queryAgent(
     end();
     onAnswer(found);
   };
-  const timer = setTimeout(() => answer(undefined), timeout_ms);
+  const timer = setTimeout(() => answer(undefined), ANSWER_TIMEOUT_MS);
   const socket = connectTo(self, peer);
   onceConnected(socket, () => socket.write(`${encodeMessage(query, signatureOf(self))}\n`));
   socket.on('data', (chunk: Buffer) => {
@@ -110,12 +110,11 @@ export function queryGreeting(
   peer: Address,
   greeting: Greeting,
   onAnswer: (greeting: Greeting | undefined) => void,
-  timeout_ms?: number,
 ): () => void {
   const query = { type: MessageType.Empty, greeting };
   const answered = (answer?: { readonly type: number; readonly greeting?: Greeting }): void =>
     onAnswer(answer?.type === MessageType.Empty ? answer.greeting : undefined);
-  return queryAgent(self, peer, query, answered, { timeout_ms });
+  return queryAgent(self, peer, query, answered);
 }
 
 /** The `members` value of a membership query (spec.md, "Cluster administration"). */

@@ -171,19 +171,11 @@ function refusalIn(chunk: Buffer): string {
 }
 
 /** Fetches one attachment over a connection of its own. */
-export async function fetchAttachment(
-  peer: AttachmentPeer,
-  name: string,
-  signal?: AbortSignal,
-): Promise<Buffer> {
-  signal?.throwIfAborted();
+export async function fetchAttachment(peer: AttachmentPeer, name: string): Promise<Buffer> {
   const client = new AttachmentClient(peer);
-  const close = (): void => client.close();
-  signal?.addEventListener('abort', close);
   try {
     return await client.fetch(name);
   } finally {
-    signal?.removeEventListener('abort', close);
-    close();
+    client.close();
   }
 }

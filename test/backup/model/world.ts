@@ -64,12 +64,6 @@ export class World extends Simulation implements NodeEnvironment {
     return this.cluster?.nodes ?? [];
   }
 
-  /** Whether no fault is active and no earlier request can still take effect. */
-  get is_calm(): boolean {
-    const { fault_rate, trigger, pending } = this.bucket;
-    return fault_rate === 0 && trigger === undefined && pending === 0;
-  }
-
   override async run(limit_ms: number, isDone: () => boolean = () => false): Promise<boolean> {
     const result = await super.run(limit_ms, () => this.#is_interrupted || isDone());
     if (!this.#is_interrupted) return result;

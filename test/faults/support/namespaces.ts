@@ -94,13 +94,6 @@ export class Network {
     return network;
   }
 
-  /** Sets the loss rate from one endpoint to another, in that direction only. */
-  async lose(from: End, to: End, chance: number): Promise<void> {
-    if (chance > 0) this.#losses.set(`${from}>${to}`, chance);
-    else this.#losses.delete(`${from}>${to}`);
-    await this.#apply([from === 'outside' ? to : from]);
-  }
-
   /** Drops all packets from any of `from` to any of `to`. */
   async cut(from: readonly End[], to: readonly End[]): Promise<void> {
     for (const a of from) for (const b of to) if (a !== b) this.#losses.set(`${a}>${b}`, 1);

@@ -52,11 +52,6 @@ export class History {
     return this.#contested.has(`${id}/${no}`);
   }
 
-  /** The highest entry of a completed operation. */
-  get completed_entry(): number {
-    return this.#completed_entry;
-  }
-
   /** The highest entry that had completed by time `ms`. */
   completedBy(ms: number): number {
     return this.#completed.findLast(({ at_ms }) => at_ms <= ms)?.entry ?? -1;

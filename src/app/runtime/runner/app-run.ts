@@ -60,8 +60,6 @@ const MAX_APP_LINE_BYTES = DEFAULT_LISTENER_LIMITS.max_line_bytes;
 /** A private loopback listener for one process, implemented by `ClientListener`. */
 export interface AppListener {
   readonly address: Address;
-  /** Number of open connections. */
-  readonly connections: number;
   /** Closes all connections and the port. */
   close(grace_ms?: number): Promise<void>;
 }

@@ -14,25 +14,16 @@ export interface Answered {
 
 export interface Refused {
   readonly status: number;
-  /** A code from spec.md, "Errors", from the client library, or from `OWN_CODES`. */
+  /**
+   * A code from spec.md, "Errors", from the client library, or one specific to HTTP (docs/openapi.json). The latter
+   * are definite except `other-application`, which a put can return after it was logged.
+   */
   readonly code: string;
   readonly text: string;
   readonly certainty: Certainty;
   readonly key?: string | undefined;
   readonly headers?: Answer['headers'];
 }
-
-/**
- * Error codes specific to HTTP. All are definite except `other-application`, which a put can return after it
- * was logged.
- */
-export const OWN_CODES = [
-  'no-such-key',
-  'other-application',
-  'wrong-method',
-  'wrong-type',
-  'too-slow',
-] as const;
 
 /** Statuses for codes that are more specific than their certainty. */
 const STATUS: Readonly<Record<string, number>> = {
