@@ -105,8 +105,9 @@ export class KeptDatabases {
     if (marker?.state !== 'stopped' || (marker.epoch < epoch && !marker.is_only_copy)) return false;
     if (marker.file === undefined || !isSameFile(stampAt(path), marker.file.stamp)) return false;
     const changesets = { main: replicaPath(this.#options.replica_dir, number), wal: undefined };
-    const { stamp, wal_stamp = '', stored = changesets } = marker.file;
-    if (stamp === stampAt(path) && wal_stamp === walStamp(path)) return false;
+    // Release 0.4.0 may leave a WAL. Even a reader then changes the main file, by checkpointing unreplicated commits.
+    const { stamp, wal_stamp = walStamp(path), stored = changesets, is_logged = true } = marker.file;
+    if (!is_logged || (stamp === stampAt(path) && wal_stamp === walStamp(path))) return false;
     return !(await runSliced(haveEqualCommits(path, stored, true)));
   }
 

@@ -37,10 +37,16 @@ export interface Marker {
   readonly is_only_copy: boolean;
   /** The node's lock file, which is the marker of the first database. */
   readonly lock: string;
-  /** After a shutdown: the stamps of the files, and their copies in the store. Release 0.4.0 has only `stamp`. */
-  readonly file?:
-    | { readonly stamp: string; readonly wal_stamp?: string; readonly stored?: DatabaseFiles }
-    | undefined;
+  readonly file?: StoppedFile | undefined;
+}
+
+/** After a shutdown: the stamps of a database and its WAL, and their copies in the store. */
+interface StoppedFile {
+  readonly stamp: string;
+  readonly wal_stamp?: string;
+  readonly stored?: DatabaseFiles;
+  /** Release 0.4.0 has this instead of `wal_stamp` and `stored`: whether the log has every commit. */
+  readonly is_logged?: boolean;
 }
 
 /** Any user who can read the database can run `paxosd copy`, which reads the marker. */

@@ -1,0 +1,65 @@
+import { expect } from 'chai';
+import { appendFileSync, copyFileSync } from 'node:fs';
+import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
+import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
+import { KeptDatabases } from '../../../src/keep/program/kept-databases.js';
+import { markerPath, writeMarker } from '../../../src/keep/program/marker.js';
+import type { ControlClient, Methods } from '../../../src/keep/replica/control.js';
+import { stampAt } from '../../../src/keep/sqlite/paths.js';
+import { needsPython } from '../../support/python.js';
+import { usePair, type Machine } from '../directory/support.js';
+import { encodeChangeset } from '../legacy/encoder.js';
+import { useSqlite } from '../support.js';
+import { databaseOf, withDatabases } from './support.js';
+
+describe("keep, a node's view of the databases of --keep FILE", function () {
+  needsPython();
+  const [sqlite, newPair] = [useSqlite(), usePair()];
+  const views: KeptDatabases[] = [];
+  afterEach(() => {
+    for (const view of views.splice(0)) view.close();
+  });
+
+  function viewOf({ service, replica_dir }: Machine, databases: readonly string[]): KeptDatabases {
+    const request = (method: keyof Methods, body: never): Promise<unknown> => service[method](body);
+    const view = new KeptDatabases({
+      databases,
+      is_shared: false,
+      replica_dir,
+      control: { request } as unknown as ControlClient,
+      cluster: () => ({ journal: 'j', entry: 0 }),
+      isOwn: () => true,
+      isAlone: () => false,
+      epoch: () => 1,
+      log: () => undefined,
+    });
+    views.push(view);
+    return view;
+  }
+
+  for (const is_logged of [true, false]) {
+    const when = is_logged ? 'its replica was behind' : 'it had unacknowledged commits';
+    it(`starts after a shutdown of release 0.4.0 that left a WAL while ${when}`, async () => {
+      const pair = withDatabases(newPair());
+      const [path, program] = [databaseOf(pair.primary), sqlite.another()];
+      const [content] = encodeChangeset({
+        page_size: 512,
+        size: 1,
+        pages: [{ number: 1, before: undefined, after: Buffer.alloc(512, 1) }],
+      });
+      pair.append(formatPromotion({ epoch: 1, node: 1, session: 1 }));
+      pair.append(formatChunk({ epoch: 1, no: 1, is_last: true, content: content!.toString('base64url') }));
+      await program.runAll(path, 'pragma journal_mode=wal', 'create table t (v)');
+      await program.kill();
+      copyFileSync(path, replicaPath(pair.primary.replica_dir, 0));
+      const file = { stamp: stampAt(path), is_logged };
+      const marker = { journal: 'j', epoch: 1, entry: 1, is_only_copy: false, lock: markerPath(path), file };
+      writeMarker(path, { ...marker, state: 'stopped' });
+      const view = viewOf(pair.primary, [path]);
+      expect(await view.check()).to.equal(undefined);
+      // A reader would also change the main file, by checkpointing the unacknowledged commits.
+      appendFileSync(path, 'changed');
+      expect((await view.check())?.includes('was modified') === true).to.equal(is_logged);
+    });
+  }
+});
