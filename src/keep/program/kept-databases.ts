@@ -15,7 +15,7 @@ import { ReplicaUnavailableError, type DirectorySettings, type DirectoryStatus }
 import { readReplicaState } from '../replica/replica.js';
 import { checkpointIfClosed } from '../sqlite/checkpoint.js';
 import { haveEqualCommits } from '../sqlite/committed-state.js';
-import { isMountPoint, isSameFile, resolveLinks, sizeOf, stampAt } from '../sqlite/paths.js';
+import { isAt, isMountPoint, isSameFile, resolveLinks, sizeOf, stampAt } from '../sqlite/paths.js';
 import { unsupportedFileSystem } from './keep-paths.js';
 import { unlessUnavailable, type KeptDirectoryOptions } from './kept-directory.js';
 import {
@@ -117,6 +117,7 @@ export class KeptDatabases {
 
   /** Returns a descriptor with the start lock, or undefined while another process holds it. */
   lock(): number | undefined {
+    this.#dropStaleLock();
     const lock = this.#lock;
     this.#lock = undefined;
     this.#createDirectories();
@@ -237,7 +238,7 @@ export class KeptDatabases {
         await control.request('release', {});
         this.#unlock();
       }
-      if (is_replica && !this.#is_path_shared && (this.#lock ??= this.#lockAsReplica()) !== undefined)
+      if (is_replica && !this.#is_path_shared && this.#lockAsReplica())
         await control.request('follow', this.#settings());
       await this.#pollStatus(pids);
       this.#problem = undefined;
@@ -247,11 +248,21 @@ export class KeptDatabases {
     }
   }
 
-  #lockAsReplica(): number | undefined {
-    const lock = openLocked(this.lock_path);
+  /** Returns whether this node has the start lock. */
+  #lockAsReplica(): boolean {
+    this.#dropStaleLock();
+    if (this.#lock !== undefined) return true;
+    this.#lock = openLocked(this.lock_path);
     this.#recorded = undefined;
-    if (lock !== undefined) this.record('replica');
-    return lock;
+    if (this.#lock !== undefined) this.record('replica');
+    return this.#lock !== undefined;
+  }
+
+  /** A marker may have been deleted, or a link changed. Without one, `paxosd copy` would export a replica's copy. */
+  #dropStaleLock(): void {
+    if (this.#lock === undefined) return;
+    const is_marked = this.paths.every((path) => readMarker(path)?.state === 'replica');
+    if (!is_marked || !isAt(this.lock_path, this.#lock)) this.#unlock();
   }
 
   async #pollStatus(pids: readonly number[]): Promise<void> {

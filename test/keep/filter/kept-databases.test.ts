@@ -1,16 +1,16 @@
 import { expect } from 'chai';
-import { appendFileSync, copyFileSync } from 'node:fs';
+import { appendFileSync, closeSync, copyFileSync, rmSync, symlinkSync } from 'node:fs';
 import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
 import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
 import { KeptDatabases } from '../../../src/keep/program/kept-databases.js';
-import { markerPath, writeMarker } from '../../../src/keep/program/marker.js';
+import { freshnessOf, markerPath, writeMarker } from '../../../src/keep/program/marker.js';
 import type { ControlClient, Methods } from '../../../src/keep/replica/control.js';
 import { stampAt } from '../../../src/keep/sqlite/paths.js';
 import { needsPython } from '../../support/python.js';
 import { usePair, type Machine } from '../directory/support.js';
 import { encodeChangeset } from '../legacy/encoder.js';
 import { useSqlite } from '../support.js';
-import { databaseOf, withDatabases } from './support.js';
+import { databaseOf, promote, withDatabases } from './support.js';
 
 describe("keep, a node's view of the databases of --keep FILE", function () {
   needsPython();
@@ -35,6 +35,34 @@ describe("keep, a node's view of the databases of --keep FILE", function () {
     });
     views.push(view);
     return view;
+  }
+
+  const CHANGES: Record<string, (link: string, path: string) => void> = {
+    'its marker was deleted': (_, path) => rmSync(markerPath(path)),
+    'a symbolic link was changed': (link, path) => {
+      rmSync(link);
+      symlinkSync(`${path}2`, link);
+    },
+  };
+  for (const [title, change] of Object.entries(CHANGES)) {
+    it(`lets paxosd copy refuse on a replica, and work after its promotion, if ${title}`, async () => {
+      const pair = withDatabases(newPair());
+      const { replica } = pair;
+      const link = replica.at('link.db');
+      await sqlite.program.run(databaseOf(pair.primary), 'create table t (v)');
+      await promote(pair);
+      symlinkSync(databaseOf(replica), link);
+      const view = viewOf(replica, [link]);
+      await view.poll(true, []);
+      change(link, view.paths[0]!);
+      await view.poll(true, []);
+      expect((await freshnessOf(link, 0)).type).to.equal('replica');
+      change(link, view.paths[0]!);
+      const lock = view.lock()!;
+      view.record('running');
+      expect((await freshnessOf(link, 0)).type).to.equal('current');
+      closeSync(lock);
+    });
   }
 
   for (const is_logged of [true, false]) {
