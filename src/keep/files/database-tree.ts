@@ -46,6 +46,14 @@ export class DatabaseTree extends Tree {
     }
   }
 
+  /** The state directory is next to the first database, and stays there if the path of another one changes. */
+  override get identity(): string {
+    const places = this.databases
+      .map(toBytePath)
+      .map((path) => `${this.directories.get(dirname(path))?.identity}/${basename(path)}`);
+    return [super.identity, ...places].join('\0');
+  }
+
   override pathOf(node: Node): string | undefined {
     return node === this.root ? this.path : this.paths.get(node.links[0]?.name ?? '');
   }

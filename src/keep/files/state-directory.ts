@@ -41,7 +41,7 @@ export interface DirectoryMarker {
   /** The name of the node's journal, and the number of entries that it knew to be chosen. */
   readonly journal: string;
   readonly entry: number;
-  /** The identity of the directory. The periods do not apply to another one that has taken its place. */
+  /** See `Tree.identity`. The periods do not apply to another directory that has taken the place of this one. */
   readonly top: string;
   /** The ignore patterns at the time. Under others, the periods would cover files that were never watched. */
   readonly ignore: string;
@@ -149,7 +149,7 @@ export class MarkerWriter {
     this.#until_ms = Date.now() + lease_ms;
     const marker: DirectoryMarker = {
       ...this.owner,
-      top: this.#tree.root.identity,
+      top: this.#tree.identity,
       ignore: this.#ignore,
       periods: this.#is_suspended ? [] : [...this.#earlier, [this.#since_ms, this.#until_ms]],
       version: 2,

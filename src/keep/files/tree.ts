@@ -96,6 +96,11 @@ export class Tree {
     this.watches = new Watches((node, mask, name) => this.note(node, mask, name));
   }
 
+  /** Changes if the paths lead to other files than those that a marker covers. */
+  get identity(): string {
+    return this.root.identity;
+  }
+
   get size(): number {
     return this.#by_identity.size;
   }

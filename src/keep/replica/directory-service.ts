@@ -215,7 +215,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     const is_own = settings.is_own && !isLegacyMarker(last);
     if (!is_own) resetState(state_path);
     const found = readDirectoryMarker(state_path);
-    const earlier = found?.top === tree.root.identity ? found : undefined;
+    const earlier = found?.top === tree.identity ? found : undefined;
     const marker = new MarkerWriter(state_path, tree, { journal, entry }, earlier);
     const known = is_own || this.#has_known_databases ? this.#known : new Map<string, string>();
     this.#known = new Map();

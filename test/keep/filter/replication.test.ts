@@ -180,6 +180,29 @@ describe('keep, the databases of --keep FILE', function () {
     expect(await values(pair, copy)).to.deep.equal(['a', 'b']);
   });
 
+  for (const change of ['another name', 'another directory'] as const) {
+    it(`sets aside an old database if the path of the second one leads to ${change}`, async () => {
+      const pair = withDatabases(newPair(), 2);
+      const { primary, replica } = pair;
+      const [directory, archive] = [replica.at('d1'), replica.at('archive')];
+      const own = change === 'another name' ? join(directory, 'own.db') : databaseOf(replica, 1);
+      mkdirSync(archive);
+      await create(change === 'another name' ? own : join(archive, basename(own)), 'of the user');
+      for (const path of primary.databases) await create(path, 'a');
+      await promote(pair);
+      await replica.follow();
+      await replica.service.release();
+      if (change === 'another directory') {
+        renameSync(directory, `${directory}.old`);
+        renameSync(archive, directory);
+      }
+      replica.databases = replica.databases.with(1, own);
+      await replica.follow();
+      expect(existsSync(`${own}.discarded`), 'the file that the next one replaces').to.equal(false);
+      expect(await values(pair, `${own}.before-1`)).to.deep.equal(['of the user']);
+    });
+  }
+
   it('gives a copy the mode of the primary and, as root, the owner of its directory', async () => {
     const pair = withDatabases(newPair());
     const [path, copy] = [databaseOf(pair.primary), databaseOf(pair.replica)];
