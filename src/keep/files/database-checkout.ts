@@ -16,6 +16,7 @@ import type { Work } from '../common/work.js';
 import { isPlaceholder } from '../legacy/placeholder.js';
 import { discardDatabase, discardedPath, removeDatabase, setAsideDatabase } from './set-aside.js';
 import { haveEqualCommits } from '../sqlite/committed-state.js';
+import { dropSuperJournal } from '../sqlite/database-file.js';
 import { inodeOfDatabase, nameOf, storedFiles, SUFFIXES, type Suffix } from '../store/database-layout.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
@@ -265,6 +266,7 @@ export class DatabaseCheckout implements Updater {
     for (const [number, path] of tree.databases.entries()) {
       this.#locks[number]?.excludeOthers();
       rmSync(`${path}-shm`, { force: true });
+      dropSuperJournal(path);
       const node = tree.root.entries?.get(String(number));
       if (this.#store.has_tree || node === undefined) continue;
       // The capture must find the databases of changesets, to give them their names and modes.

@@ -2,6 +2,7 @@ import { closeSync, fsyncSync, openSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Work } from '../common/work.js';
 import { committedBlocks } from '../sqlite/committed-state.js';
+import { dropSuperJournal } from '../sqlite/database-file.js';
 import { writeAt } from '../sqlite/pages.js';
 import { inodeOfDatabase, SUFFIXES } from '../store/database-layout.js';
 import { databaseInode } from '../store/inode-table.js';
@@ -39,6 +40,7 @@ export function* extractDatabase(
     fsyncSync(fd);
     if (journal === undefined || store.table.get(journal)?.size === 0) return;
     const copy = yield* extractFile(store, journal, `${target}-journal`, {});
+    dropSuperJournal(target);
     fsyncSync(copy);
     closeSync(copy);
   } catch (error) {

@@ -22,6 +22,7 @@ import { formatChunk, formatPromotion, MAX_FILES } from '../../../src/keep/commo
 import { runSliced } from '../../../src/keep/common/work.js';
 import { extractDatabase } from '../../../src/keep/files/extract-database.js';
 import { MAX_SET_ASIDE } from '../../../src/keep/files/set-aside.js';
+import { runToEnd } from '../../support/process.js';
 import { needsPython } from '../../support/python.js';
 import { usePair, type Machine, type Pair } from '../directory/support.js';
 import { encodeChangeset } from '../legacy/encoder.js';
@@ -29,6 +30,16 @@ import { useSqlite } from '../support.js';
 import { databaseOf, promote, query, withDatabases } from './support.js';
 
 const PAGE_BYTES = 4_096;
+
+/** Exceeds its limit on the file size while a commit to two databases writes the first one. */
+const CRASH_IN_COMMIT = `
+import resource, signal, sqlite3, sys
+signal.signal(signal.SIGXFSZ, signal.SIG_DFL)
+resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000))
+db = sqlite3.connect(sys.argv[1])
+db.execute("attach ? as other", [sys.argv[2]])
+db.executescript("begin; update t set v = randomblob(200000); update other.t set v = 'b'; commit")`;
 
 const failureOf = (work: Promise<unknown>): Promise<string> => work.then(() => 'no failure', describeError);
 
@@ -202,6 +213,25 @@ describe('keep, the databases of --keep FILE', function () {
       expect(await values(pair, `${own}.before-1`)).to.deep.equal(['of the user']);
     });
   }
+
+  it('rolls back an interrupted transaction across databases that have rollback journals', async () => {
+    const pair = withDatabases(newPair(), 2);
+    for (const path of pair.primary.databases) await create(path, 'a');
+    // Encrypted databases are replicated like this, without a switch to WAL mode.
+    await pair.promote();
+    await runToEnd(['python3', '-c', CRASH_IN_COMMIT, ...pair.primary.databases]);
+    await pair.cut();
+    const target = join(pair.top, 'extracted.db');
+    const [name = ''] = readdirSync(pair.primary.at('d0')).filter((one) => one.includes('-mj'));
+    // The super-journal exists only on the primary.
+    rmSync(pair.primary.at('d0', name));
+    await runSliced(extractDatabase(pair.replica.replica.store, 0, target, pair.top, {}));
+    await pair.promote(pair.replica);
+    for (const path of [...pair.primary.databases, target]) {
+      expect(await sqlite.program.run(path, 'select v from t')).to.deep.equal([['a']]);
+      await sqlite.program.close(path);
+    }
+  });
 
   it('gives a copy the mode of the primary and, as root, the owner of its directory', async () => {
     const pair = withDatabases(newPair());
