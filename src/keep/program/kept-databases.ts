@@ -14,7 +14,7 @@ import { isPlaceholder } from '../legacy/placeholder.js';
 import { ReplicaUnavailableError, type DirectorySettings, type DirectoryStatus } from '../replica/control.js';
 import { readReplicaState } from '../replica/replica.js';
 import { checkpointIfClosed } from '../sqlite/checkpoint.js';
-import { haveEqualCommits } from '../sqlite/committed-state.js';
+import { haveEqualCommits, type DatabaseFiles } from '../sqlite/committed-state.js';
 import { isAt, isMountPoint, isSameFile, resolveLinks, sizeOf, stampAt } from '../sqlite/paths.js';
 import { unsupportedFileSystem } from './keep-paths.js';
 import { unlessUnavailable, type KeptDirectoryOptions } from './kept-directory.js';
@@ -174,8 +174,8 @@ export class KeptDatabases {
     this.#unlock();
   }
 
-  /** Records in the markers whether the files have the cluster's current data. */
-  record(state: EpochState): void {
+  /** Records in the markers whether the files have the cluster's current data. `copies` are those in the store. */
+  record(state: EpochState, copies: readonly (DatabaseFiles | null)[] = []): void {
     const { cluster, epoch, isAlone, is_shared } = this.#options;
     const is_only_copy = is_shared || isAlone();
     if (this.#recorded === `${state} ${is_only_copy}`) return;
@@ -188,7 +188,7 @@ export class KeptDatabases {
       lock: this.lock_path,
     };
     for (const [number, path] of this.paths.entries()) {
-      const stored = state === 'stopped' ? this.#status?.databases?.[number] : undefined;
+      const stored = copies[number];
       writeMarker(path, {
         ...marker,
         file: stored ? { stamp: stampAt(path), wal_stamp: walStamp(path), stored } : undefined,
@@ -205,14 +205,14 @@ export class KeptDatabases {
 
   /** As `endEpoch`, if no other node takes over. Afterwards each database is complete without its WAL. */
   async shutDown(): Promise<void> {
-    await unlessUnavailable(this.#pollStatus([]), undefined);
+    const copies = await unlessUnavailable(this.#options.control.request('storedFiles', {}), []);
     await unlessUnavailable(this.#options.control.request('release', {}), true);
     const lock = openLocked(this.lock_path);
     try {
       if (!this.#is_last_user) return;
       for (const path of lock === undefined ? [] : this.paths) await checkpointIfClosed(path);
       extendDirectoryMarker(this.#state_path);
-      this.record('stopped');
+      this.record('stopped', copies);
     } finally {
       if (lock !== undefined) closeSync(lock);
     }

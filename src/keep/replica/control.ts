@@ -37,8 +37,6 @@ export interface DirectorySettings {
 export interface DirectoryStatus {
   readonly files: number;
   readonly bytes: number;
-  /** With `--keep FILE`: the files of each database in the store. */
-  readonly databases?: readonly (DatabaseFiles | null)[] | undefined;
   readonly ignore: readonly string[];
   readonly watches: number;
   readonly max_watches: number | null;
@@ -62,6 +60,8 @@ export interface Methods {
   restore(request: DirectorySettings & { readonly epoch: number }): Promise<boolean>;
   /** See `DatabaseFilter.inspect`. */
   inspect(request: { readonly pin: readonly number[] }): Promise<DatabaseState[]>;
+  /** Returns the store's files of each database of `--keep FILE`. Slow, because it completes their lazy copies. */
+  storedFiles(request: object): Promise<(DatabaseFiles | null)[]>;
   cut(request: CutRequest): Promise<Cut>;
   isLatest(request: object): Promise<boolean>;
   /** Stops using the directory, after the program has exited. */

@@ -436,6 +436,12 @@ export class DirectoryService implements Methods, ReplicaListener {
     return new Promise((resolve) => resolve(this.#primary.filter?.inspect(pin) ?? []));
   }
 
+  storedFiles(): ReturnType<Methods['storedFiles']> {
+    const { store } = this.#options.replica;
+    const databases = this.#session?.settings.databases ?? [];
+    return new Promise((resolve) => resolve(databases.map((_, i) => storedFiles(store, i) ?? null)));
+  }
+
   isLatest(): Promise<boolean> {
     try {
       return Promise.resolve(this.#primary.capture.isLatest());
@@ -470,8 +476,6 @@ export class DirectoryService implements Methods, ReplicaListener {
     return {
       files: Math.max(0, store.table.size - 1),
       bytes: store.bytes,
-      databases:
-        session?.settings.filter && session.settings.databases.map((_, i) => storedFiles(store, i) ?? null),
       ignore: store.ignore,
       watches: tree?.watches.size ?? 0,
       max_watches: tree?.watches.limit ?? null,

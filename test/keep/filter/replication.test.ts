@@ -22,6 +22,8 @@ import { formatChunk, formatPromotion, MAX_FILES } from '../../../src/keep/commo
 import { runSliced } from '../../../src/keep/common/work.js';
 import { extractDatabase } from '../../../src/keep/files/extract-database.js';
 import { MAX_SET_ASIDE } from '../../../src/keep/files/set-aside.js';
+import { contentPath } from '../../../src/keep/store/contents.js';
+import { inodeOfDatabase } from '../../../src/keep/store/database-layout.js';
 import { runToEnd } from '../../support/process.js';
 import { needsPython } from '../../support/python.js';
 import { usePair, type Machine, type Pair } from '../directory/support.js';
@@ -231,6 +233,20 @@ describe('keep, the databases of --keep FILE', function () {
       expect(await sqlite.program.run(path, 'select v from t')).to.deep.equal([['a']]);
       await sqlite.program.close(path);
     }
+  });
+
+  it('completes no lazy copy in the store for a periodic status request', async () => {
+    const { pair, path } = await started();
+    await run(path, 'insert into t values (randomblob(4000000))', 'pragma wal_checkpoint(truncate)');
+    await pair.cut();
+    const { replica, service, replica_dir } = pair.replica;
+    const id = inodeOfDatabase(replica.store, 0, '')!;
+    replica.store.contents.unshare(id);
+    const before = readFileSync(contentPath(replica_dir, id));
+    const status = service.status({ pids: [], entry: 0 });
+    expect(readFileSync(contentPath(replica_dir, id)).equals(before)).to.equal(true);
+    await status;
+    await runSliced(replica.store.contents.finishCopies());
   });
 
   it('gives a copy the mode of the primary and, as root, the owner of its directory', async () => {
