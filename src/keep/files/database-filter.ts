@@ -31,12 +31,12 @@ export interface DatabaseState {
 export class DatabaseFilter {
   readonly tree: DatabaseTree;
   readonly settings: FilterSettings;
-  readonly #pins: readonly PinnedDatabase[];
+  readonly pins: readonly PinnedDatabase[];
 
   constructor(tree: DatabaseTree, settings: FilterSettings) {
     this.tree = tree;
     this.settings = settings;
-    this.#pins = tree.databases.map((path) => new PinnedDatabase(path));
+    this.pins = tree.databases.map((path) => new PinnedDatabase(path));
   }
 
   /** Pins the databases with the positions in `wanted`, and returns the state of all. */
@@ -45,7 +45,7 @@ export class DatabaseFilter {
     tree.watches.drain();
     const { used } = tree;
     tree.used = new Set();
-    return this.#pins.map((pin, number) => {
+    return this.pins.map((pin, number) => {
       const attempt = wanted.includes(number) && !pin.is_pinned ? pin.attach() : undefined;
       if (attempt !== undefined) {
         // The switch to WAL mode is no use by the program.
@@ -65,7 +65,7 @@ export class DatabaseFilter {
 
   /** Call before the first round of each cut. */
   beginCut(): void {
-    for (const pin of this.#pins) pin.beginCut();
+    for (const pin of this.pins) pin.beginCut();
   }
 
   /**
@@ -73,7 +73,7 @@ export class DatabaseFilter {
    * replaced or overwritten, because its WAL would then be applied to other contents.
    */
   endCut(isChanged: (node: Node) => boolean): void {
-    for (const [number, pin] of this.#pins.entries()) {
+    for (const [number, pin] of this.pins.entries()) {
       const node = this.tree.root.entries?.get(String(number));
       pin.endCut(node?.identity, node !== undefined && isChanged(node));
     }
@@ -81,11 +81,11 @@ export class DatabaseFilter {
 
   /** See `PinnedDatabase.verifyWal`. */
   verifyWals(): void {
-    for (const pin of this.#pins) pin.verifyWal();
+    for (const pin of this.pins) pin.verifyWal();
   }
 
   close(): void {
-    for (const pin of this.#pins) pin.close();
+    for (const pin of this.pins) pin.close();
   }
 }
 

@@ -11,6 +11,9 @@ import { identityOf } from './paths.js';
 /** The switch to WAL mode takes an exclusive lock for a moment, so it waits for a pause between writes. */
 export const QUIET_MS = 200;
 
+/** Eight times the size at which SQLite checkpoints by default. */
+export const LONG_WAL_BYTES = 32 * 2 ** 20;
+
 const RESTORE_ADVICE = 'To load a backup, use ".restore" in the sqlite3 shell';
 
 /**
@@ -25,6 +28,9 @@ export class PinnedDatabase {
   /** `#checkpoints` before the current cut began, and before the last valid one. */
   #before_cut: string | undefined;
   #before_last_cut: string | undefined;
+  /** The size of the frames that no checkpoint had reached at the last `checkGrowth`. */
+  #backlog_bytes = 0;
+  #has_warned = false;
 
   constructor(path: string) {
     this.#path = path;
@@ -54,6 +60,17 @@ export class PinnedDatabase {
     const result = this.attach();
     if (result instanceof KeepError) log('debug', 'keep-wal', result.message);
     else if (result === 'switched') log('info', 'keep-wal', `switched ${this.#path} to journal_mode=WAL`);
+  }
+
+  /** Called every second. The pin prevents the checkpoint at a close, so only the program can limit the WAL. */
+  checkGrowth(log: Log): void {
+    const [index, before] = [this.#files?.index, this.#backlog_bytes];
+    if (this.#has_warned || index?.refresh() !== true) return;
+    this.#backlog_bytes = (index.frames - index.attempted) * index.pageSize;
+    this.#has_warned = before >= LONG_WAL_BYTES && this.#backlog_bytes > before;
+    if (!this.#has_warned) return;
+    const text = `${this.#path}-wal keeps growing without a checkpoint, and can fill the disks of all nodes. Enable wal_autocheckpoint in the program, and end long read transactions`;
+    log('warn', 'keep-wal', text);
   }
 
   /** Changes with every checkpoint that writes to the main file. */

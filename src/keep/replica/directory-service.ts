@@ -470,6 +470,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       if (Date.now() - session.saved_ms > interval_ms) void this.#save(session);
     }
     if (has_tree) for (const pin of primary?.pins ?? []) pin.poll(false, this.#log);
+    for (const pin of primary?.filter?.pins ?? primary?.pins ?? []) pin.checkGrowth(this.#log);
     tree?.watches.readLimit();
     primary?.processes.poll(pids);
     primary?.capture.poll();

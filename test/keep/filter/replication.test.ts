@@ -21,6 +21,7 @@ import { describeError } from '../../../src/common/errors.js';
 import { formatChunk, formatPromotion, MAX_FILES } from '../../../src/keep/common/log-entries.js';
 import { runSliced } from '../../../src/keep/common/work.js';
 import { extractDatabase } from '../../../src/keep/files/extract-database.js';
+import { LONG_WAL_BYTES } from '../../../src/keep/files/pinned-database.js';
 import { MAX_SET_ASIDE } from '../../../src/keep/files/set-aside.js';
 import { contentPath } from '../../../src/keep/store/contents.js';
 import { inodeOfDatabase } from '../../../src/keep/store/database-layout.js';
@@ -317,6 +318,23 @@ describe('keep, the databases of --keep FILE', function () {
       expect(await failureOf(pair.cut())).to.include('-wal or -shm file was deleted');
       await sqlite.program.close(path);
     });
+  });
+
+  it('warns once about a WAL that keeps growing without a checkpoint', async () => {
+    const { pair, path } = await started();
+    const warnings = async (): Promise<string[]> => {
+      await pair.poll();
+      return pair.primary.logged.filter((line) => line.startsWith('keep-wal'));
+    };
+    await sqlite.program.runAll(path, 'pragma wal_autocheckpoint=0', 'pragma synchronous=off');
+    await sqlite.program.run(path, `insert into t values (zeroblob(${LONG_WAL_BYTES}))`);
+    expect([await warnings(), await warnings()], 'after one transaction').to.deep.equal([[], []]);
+    for (const value of ['c', 'd']) {
+      await sqlite.program.run(path, `insert into t values ('${value}')`);
+      expect((await warnings()).join()).to.match(/^keep-wal: [^\n]*wal_autocheckpoint/);
+    }
+    expect(await warnings()).to.have.length(1);
+    await sqlite.program.close(path);
   });
 
   it('takes neither touch nor a checkpoint for an overwrite', async () => {
