@@ -174,7 +174,8 @@ export class WalTracker {
   /** A valid cut has the database as it is, so later checkpoints copy only frames that a scan sees. */
   committed(): void {
     this.#is_complete = this.is_current;
-    this.#baseline = this.#latest;
+    // Until the WAL has had frames, the database is checked like any file, so its first commit is no reset.
+    this.#baseline = this.#page_size === 0 ? undefined : this.#latest;
     this.#earlier = [];
   }
 

@@ -97,6 +97,27 @@ describe('keep, directory: writes at chosen steps of a cut', () => {
     expect(fs.readFileSync(pair.primary.at('../rows'), 'utf8')).to.equal('[(7,)]');
   });
 
+  it('does not compare a database at the first commit to its empty WAL', async () => {
+    const pair = newPair();
+    await pair.promote();
+    const run = startProgram(pair, cleanUps);
+    const open = `db = sqlite3.connect('db', isolation_level=None)`;
+    run(`${open}; db.executescript('pragma journal_mode=wal; create table a(n)'); db.close()`);
+    run(`${open}; db.execute('select * from a').fetchall()`);
+    for (let i = 0; i < 2; i++) await pair.cut();
+    let is_compared = false;
+    const isDatabase = ({ path }: { path: string }): boolean => path.endsWith('/db');
+    after(FileReader.prototype, 'compareFile', () => (is_compared = true), isDatabase);
+    run(`db.execute('insert into a values(1)')`);
+    await pair.cut();
+    expect(is_compared).to.equal(false);
+    run(`db.executescript('pragma wal_checkpoint; insert into a values(2)')`);
+    await pair.cut();
+    run(
+      `assert sqlite3.connect('${await pair.exported()}/db').execute('select sum(n) from a').fetchall() == [(3,)]`,
+    );
+  });
+
   it('compares a mapped file again if the program was resumed and stopped between two requests', async () => {
     const pair = newPair();
     await pair.promote();
