@@ -140,6 +140,25 @@ describe('log readers on a port (spec.md, "Applications")', () => {
     readers.stop();
   });
 
+  it('counts a save as busy only until the application responds to a later entry', async () => {
+    const { log, readers } = fixture();
+    const app = new Connection(1);
+    readers.handle(app, { ...clientApp(), saves: true });
+    await settle();
+    const saved = readers.save(entry(3), '/state');
+    log.add('d');
+    readers.wake();
+    await settle();
+    for (const at of [0, 1, 2]) readers.handle(app, answer(at));
+    await settle();
+    expect(readers.app?.saves).to.deep.equal({ busy: 'saving' });
+    readers.handle(app, answer(3));
+    expect(readers.app?.saves).to.deep.equal({ busy: undefined });
+    readers.handle(app, { ...answer(3, ''), save: '/state' });
+    expect(await saved).to.deep.equal([]);
+    readers.stop();
+  });
+
   it('sends nothing to an application that requires the time until a time is logged', async () => {
     const { log, readers, events, problems } = fixture();
     const time = { logged: undefined as LoggedTime | undefined, time_ms: 5_000, problem: 'not yet' };

@@ -18,7 +18,8 @@ export interface LoadFile {
 interface Save {
   readonly entry: Entry;
   readonly file: string;
-  sent: boolean;
+  /** `background`: the application has responded to a later entry, so the save does not delay it. */
+  stage: 'due' | 'sent' | 'background';
   /** Alarms and calls pending at `entry`. */
   open: readonly PendingAction[];
   resolve(open: readonly PendingAction[]): void;
@@ -30,13 +31,13 @@ export class AppFiles {
   #save: Save | undefined;
   #loading: LoadFile | undefined;
 
-  /** `onBusy` is called when a save or load starts and when it completes. */
+  /** `onBusy` is called when a save or load begins and ceases to delay responses. */
   constructor(private readonly onBusy: (busy: boolean) => void = () => undefined) {}
 
   /** The operation in progress, during which the application need not respond. */
   get busy(): 'loading' | 'saving' | undefined {
     if (this.#loading !== undefined) return 'loading';
-    return this.#save?.sent === true ? 'saving' : undefined;
+    return this.#save?.stage === 'sent' ? 'saving' : undefined;
   }
 
   /** Returns the load request, which must be the application's first message. */
@@ -54,21 +55,21 @@ export class AppFiles {
     if (this.#save !== undefined)
       return Promise.reject(new Error('the application is already saving a snapshot'));
     return new Promise((resolve, reject) => {
-      this.#save = { entry, file, sent: false, open: [], resolve, reject };
+      this.#save = { entry, file, stage: 'due', open: [], resolve, reject };
     });
   }
 
   /** Whether a save request must precede entry `next`. */
   isDue(next: Entry): boolean {
     const save = this.#save;
-    return save !== undefined && !save.sent && next >= save.entry;
+    return save?.stage === 'due' && next >= save.entry;
   }
 
   /** Returns the save request that precedes entry `next`, if any. `open` lists the actions pending there. */
   due(next: Entry, open: readonly PendingAction[] = []): LogResponse | undefined {
     const save = this.#save;
     if (save === undefined || !this.isDue(next)) return undefined;
-    save.sent = true;
+    save.stage = 'sent';
     save.open = open;
     if (next === save.entry) {
       this.onBusy(true);
@@ -87,7 +88,7 @@ export class AppFiles {
     const reason = textOf(value);
     const save = this.#save;
     if (saved !== undefined) {
-      if (save?.sent !== true || save.file !== saved)
+      if (save?.file !== saved || save.stage === 'due')
         return `the application acknowledged a save that was not requested: ${saved}`;
       this.#save = undefined;
       this.onBusy(false);
@@ -102,6 +103,13 @@ export class AppFiles {
     this.#loading = undefined;
     this.onBusy(false);
     return undefined;
+  }
+
+  /** Handles the response to an entry. */
+  noteResponse(entry: Entry): void {
+    if (this.#save?.stage !== 'sent' || entry < this.#save.entry) return;
+    this.#save.stage = 'background';
+    this.onBusy(false);
   }
 
   /** Handles a disconnect. Returns the snapshot that was being loaded, if any. */

@@ -212,6 +212,7 @@ export class RegisteredApp {
   #passEntry(message: AppResponse): void {
     const { callbacks } = this.#options;
     const { entry, value } = message;
+    this.files.noteResponse(entry);
     const actions_digest = this.#actionsDigest(message);
     if (fitsLog(value)) callbacks.onAnswer(entry, value, actions_digest);
     else this.#answerTooLarge(entry);
