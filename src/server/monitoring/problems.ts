@@ -9,6 +9,7 @@ import { alarmProblems, NO_ALARMS } from '../../app/time/format.js';
 import { AGREEMENT_MS } from '../../app/time/cluster-clock.js';
 import { callProblems } from '../../app/calls/format.js';
 import { list as listed } from '../../cluster/members/plan.js';
+import { quorumSize } from '../../core/types/quorum.js';
 import type { SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
@@ -39,6 +40,7 @@ export function problemsOf(findings: ProblemInputs): Problem[] {
     ...pairProblem(list),
     ...(list.pair?.state === 'waiting' ? [] : withoutLeader(list)),
     ...withoutProgram(findings),
+    ...withoutEligibleReplica(list),
     ...failingCheck(list),
     ...list.members.flatMap((member) => absence(member, findings, command)),
     ...list.members.flatMap((member) => memberProblems(member, reports.get(member.id), findings)),
@@ -94,6 +96,16 @@ function withoutProgram({ list, reports }: ProblemInputs): Problem[] {
       ? 'Failover takes about a second. If this persists, check the nodes’ logs.'
       : `Reported reasons: ${reasons.join('; ')}.`;
   return [{ text: 'The program is not running on any node, so its clients are waiting.', advice }];
+}
+
+/** Unreachable voters and pairs have their own reports. */
+function withoutEligibleReplica({ members, answering, may_fail, pair }: MemberList): Problem[] {
+  const has_spare_voter = answering > quorumSize(members.filter(({ role }) => role === 'voter').length);
+  if (may_fail !== 0 || !has_spare_voter || pair !== undefined) return [];
+  if (!members.some(({ runs_program }) => runs_program)) return [];
+  const advice =
+    'A new replica becomes eligible once it has all files. The state of each member shows the cause.';
+  return [{ text: 'Too few nodes are eligible as primary, so one failure could stop the service.', advice }];
 }
 
 function failingCheck({ members }: MemberList): Problem[] {

@@ -3,7 +3,7 @@ import { newAgent } from '../../../src/core/agent.js';
 import { formatAddress } from '../../../src/core/types/address.js';
 import { agentIndex } from '../../../src/core/types/ids.js';
 import { NO_ALARMS } from '../../../src/app/time/format.js';
-import type { MemberList } from '../../../src/cluster/members/member-list.js';
+import type { MemberList, MemberStatus } from '../../../src/cluster/members/member-list.js';
 import type { PeerState } from '../../../src/cluster/members/peer-state.js';
 import type { ClusterView, SelfReport } from '../../../src/server/monitoring/cluster-view.js';
 import { readReport } from '../../../src/server/monitoring/read-report.js';
@@ -114,6 +114,19 @@ describe('monitoring: StatusCollector', () => {
     expect(plots.p99_ms.slice(-2)).to.eql([3, 4]);
     expect(events.map(({ text }) => text)).to.eql(['node 2 took over from node 3 after 410 ms']);
     expect(troubles).to.eql([]);
+  });
+
+  it('reports a program without an eligible replica, although every node is ready', async () => {
+    const members = ADDRESSES.map((address, i): MemberStatus => ({
+      ...{ id: i + 1, address: formatAddress(address), role: 'voter', presence: 'here', state: 'follows' },
+      ...{ behind: 0, last_heard_ms_ago: 1, release: '0.5.0', ...(i === 0 && { runs_program: true }) },
+    }));
+    const problemsWith = async (may_fail: number): Promise<string[]> =>
+      (await collectorWith({}, { members, may_fail }).collect()).troubles.map(({ text }) => text);
+    expect(await problemsWith(1)).to.deep.equal([]);
+    expect(await problemsWith(0)).to.deep.equal([
+      'Too few nodes are eligible as primary, so one failure could stop the service.',
+    ]);
   });
 
   it('shows the next alarm, and reports overdue or undeliverable alarms', async () => {
