@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { chmodSync, constants, mkdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, constants, createReadStream, createWriteStream, mkdirSync, writeFileSync } from 'node:fs';
 import { chmod, copyFile, mkdir, mkdtemp, realpath, rename, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { pipeline } from 'node:stream/promises';
 import { userNumber } from '../../../process/owner.js';
 import type { LoadFile } from '../../../net/log/app-files.js';
 import type { SnapshotSelector } from '../../../cluster/snapshots/snapshot-selector.js';
@@ -92,7 +93,8 @@ export class AppExchange {
         () => true,
         () => false,
       ));
-    if (!is_moved) await copyFile(offered, file);
+    // As root, copyFile of Node.js 24 would leave the application as the owner.
+    if (!is_moved) await pipeline(createReadStream(offered), createWriteStream(file));
     await chmod(file, FILE_MODE);
   }
 
