@@ -190,7 +190,7 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
   describe('with a replicated SQLite database', () => {
     needsPython();
 
-    itSlow('preserves all writes through failovers between the releases in both directions', async () => {
+    itSlow('preserves all writes through a failover during the upgrade and one after it', async () => {
       const all = await cluster({
         nodes: 0,
         flags: ['--snapshot-log-bytes', '100000', ...STABLE_PRIMARY_FLAGS],
@@ -208,7 +208,6 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
           await programs.get(node)!.write(written.at(-1)!);
         }
       };
-      /** Kills the primary `from`; both other nodes run the other release. */
       const failOver = async (from: TestNode): Promise<void> => {
         await switchOver(all, from);
         await writeThroughAll();
@@ -220,12 +219,15 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
       await writeThroughAll();
       const [first, second, last] = nodes;
       await upgrade(first, ...flagsOf(first));
-      await failOver(first);
-      await primaryAmong(nodes, first);
+      // An upgraded node cannot become the primary while a member runs 0.3.0.
+      await failOver(second);
+      expect(await primaryAmong(nodes, last)).to.equal(last);
       await upgrade(second, ...flagsOf(second));
-      await failOver(last);
+      await writeThroughAll();
+      await writeThroughAll();
       expect((await last.status())?.snapshots?.log_from, 'compaction at the old release').to.be.above(0);
       await upgrade(last, ...flagsOf(last));
+      await failOver(first);
       await writeThroughAll();
       await expectOneVersion(last);
     });
