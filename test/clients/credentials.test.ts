@@ -198,16 +198,16 @@ describe('clients of a cluster with a key', () => {
       });
 
       it('with the read role report the last error of a node that is unresponsive at the timeout', async () => {
-        const node = await start(lock);
-        let visits = 0;
-        node.onConnection = (connection) => {
-          if (visits++ === 0) connection.send({ type: 16, error: 'no-leader: for now' });
-        };
         let end = '';
-        // On a busy machine, the timeout may expire before the second connection.
-        for (let time_ms = 1000; time_ms < STEP_TIMEOUT_MS && visits < 2; time_ms *= 2) {
-          visits = 0;
+        // On a busy machine, the timeout may expire before the client has read the error.
+        for (let time_ms = 1000; time_ms < STEP_TIMEOUT_MS && !end.includes('no-leader'); time_ms *= 2) {
+          const node = await start(lock);
+          let visits = 0;
+          node.onConnection = (connection) => {
+            if (visits++ === 0) connection.send({ type: 16, error: 'no-leader: for now' });
+          };
           end = await fail('--timeout-ms', time_ms, '--as', lock.file('read'), node.port, 'get', 'k');
+          if (visits < 2) end = '';
         }
         expect(end).to.include('no-leader').and.include('for now').and.not.include('no response');
       });

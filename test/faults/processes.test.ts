@@ -1,10 +1,11 @@
 import { expect } from 'chai';
-import { truncate } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { CHECKSUM_BYTES, GROUP_HEADER_BYTES } from '../../src/journal/format.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
-import { endOf, lastSegment } from '../support/journal-files.js';
+import { endOf, lastSegment, overwrite } from '../support/journal-files.js';
 import { eventually, paxosd, type Program } from '../support/process.js';
 import { preloadPrefix } from './support/preload-environment.js';
 import { checkedTitle } from './support/porcupine.js';
@@ -106,10 +107,12 @@ describe(tracedTitle(checkedTitle('faults: process crashes')), function () {
     };
   }
 
-  /** Truncates the last record, like a crash during a write. The other two nodes have the record. */
+  /** Appends half a group header, like a crash during a write. Peers would detect the loss of a flushed group. */
   async function tear(node: TestNode): Promise<void> {
     const file = await lastSegment(node);
-    await truncate(file, (await endOf(file)) - 1);
+    const bytes = await readFile(file);
+    const group = bytes.lastIndexOf(' group ') - CHECKSUM_BYTES + 1;
+    await overwrite(file, await endOf(file), bytes.subarray(group, group + GROUP_HEADER_BYTES / 2));
   }
 
   // With strace, the next test covers the same cases and more.

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
-import { rename, rm, statfs, writeFile } from 'node:fs/promises';
+import { mkdir, rename, rm, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { backupOf, caughtUp, succeed } from '../backup/continuous/support.js';
@@ -105,6 +105,7 @@ describe('the limits of a continuous backup', function () {
     }
     for (const one of cluster.nodes) await one.process.end('SIGTERM');
     await rm(store, { recursive: true });
+    await mkdir(store);
     await Promise.all(cluster.nodes.map((one) => start(one)));
     const { problems } = await caughtUp(await cluster.leader());
     expect(problems.map(({ text }) => text).join()).to.include('missing or damaged objects');

@@ -41,7 +41,7 @@ async function compact(all: Cluster, nodes = all.running): Promise<void> {
 
 const objectsOf = (directory: string, id: number): string[] =>
   readdirSync(objectsPath(directory))
-    .filter((name) => name.startsWith(`${id}-`))
+    .filter((name) => name.startsWith(`${id}-`) && !name.endsWith('.part'))
     .map((name) => join(objectsPath(directory), name));
 
 /** Flips a bit in place, and so in all hard links. Returns the path. */
@@ -146,10 +146,7 @@ describe('integration: snapshots with objects', function () {
     await request(all, 'put 1 2500 300');
     await compact(all);
     await follower.start();
-    await follower.until(
-      'a third of the objects',
-      () => readdirSync(objectsPath(follower.directory)).length > 800,
-    );
+    await follower.until('a third of the objects', () => objectsOf(follower.directory, 1).length > 800);
     await follower.kill();
     const [first = ''] = objectsOf(follower.directory, 1);
     const { ino } = statSync(first);
