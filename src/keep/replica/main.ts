@@ -71,7 +71,8 @@ const handle: AppHandler = (value, { id, entry }) => {
 await runApp(handle, {
   read: (value) => replica.read(value),
   state: {
-    save: (path) => replica.beginSave(path).catch(fail),
+    save: (path) =>
+      replica.beginSave(path).then((saving) => saving && { written: saving.written.catch(fail) }, fail),
     load: (path) => replica.load(path).catch(fail),
   },
 });

@@ -14,6 +14,7 @@ import { copyFile, mkdir, rename, rm, truncate, writeFile } from 'node:fs/promis
 import { dirname, join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { BackgroundSave } from 'paxosd/client';
+import { describeError } from '../../common/errors.js';
 import {
   OBJECT_LIST_MAGIC,
   objectName,
@@ -89,7 +90,13 @@ export async function saveManifest(path: string, store: Store, epochs: Epochs): 
   const write = async (): Promise<void> => {
     const added = await linkObjects(store, objects, directory, work);
     // An object gets its name only when it is durable, because an existing object is never written again.
-    await flushFiles(work, added, ({ id }) => `${work}/${id}`);
+    await flushFiles(work, added, ({ id }) => `${work}/${id}`).catch((error: unknown) => {
+      // The kernel reports a failed writeback once, so the next snapshot would take these files for durable.
+      if ((error as NodeJS.ErrnoException).syscall !== 'fsync') throw error;
+      throw new DamagedReplicaError(
+        `cannot flush the replica files in ${work}: ${describeError(error)}. Check the disk`,
+      );
+    });
     for (const [i, object] of added.entries()) {
       if (i % FILES_PER_TURN === 0) await turn();
       const [from, to] = [`${work}/${object.id}`, `${directory}/${objectName(object)}`];

@@ -7,7 +7,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { disk } from '../../../src/journal/storage.js';
 import { NO_EPOCH } from '../../../src/keep/common/log-entries.js';
 import { runSliced } from '../../../src/keep/common/work.js';
-import { Contents } from '../../../src/keep/store/contents.js';
+import { Contents, DamagedReplicaError } from '../../../src/keep/store/contents.js';
 import { loadManifest, saveManifest } from '../../../src/keep/store/manifest.js';
 import { decodeRecords, encodeRecords, type ChangeRecord } from '../../../src/keep/store/records.js';
 import { Store } from '../../../src/keep/store/store.js';
@@ -233,6 +233,25 @@ describe('keep, directory: the store', function () {
       fs.rmSync(directory, { recursive: true });
     });
     await fc.assert(property, { numRuns: 20, seed: 1 });
+  });
+
+  it('reports damage if the flush of a snapshot object fails, so that the flush is not repeated', async () => {
+    const { top } = newPair();
+    const store = new Store(join(top, 'other'));
+    store.contents.write(20, 0, Buffer.from('first'));
+    const handle = await fs.promises.open(top);
+    const prototype = Object.getPrototypeOf(handle) as { sync: () => Promise<void> };
+    const { sync } = prototype;
+    await handle.close();
+    const failure = Object.assign(new Error('EIO: i/o error, fsync'), { code: 'EIO', syscall: 'fsync' });
+    prototype.sync = () => Promise.reject(failure);
+    const result = await saveManifest(join(top, '0.app'), store, NO_EPOCH)
+      .then(({ written }) => written)
+      .catch((error: unknown) => error);
+    prototype.sync = sync;
+    store.reset();
+    expect(result).to.be.instanceOf(DamagedReplicaError);
+    expect(fs.readdirSync(join(top, 'objects'))).to.deep.equal([]);
   });
 
   for (const may_extend_objects of [true, false])
