@@ -55,6 +55,8 @@ export class KeptDatabases {
   #lock: number | undefined;
   /** The fields of the markers that can change during an epoch. */
   #recorded: string | undefined;
+  /** The state directory at the last checkout. A link may lead elsewhere by the end of the epoch. */
+  #epoch_state_path: string | undefined;
   #status: DirectoryStatus | undefined;
   #problem: string | undefined;
 
@@ -156,6 +158,7 @@ export class KeptDatabases {
     filter: Omit<FilterSettings, 'configured_paths'>,
   ): Promise<boolean> {
     this.#problem = this.#recorded = undefined;
+    this.#epoch_state_path = this.#state_path;
     this.#createDirectories();
     return unlessUnavailable(
       this.#options.control.request(method, { ...this.#settings(filter), epoch }),
@@ -199,7 +202,7 @@ export class KeptDatabases {
   /** Call on the primary once the program has exited. It may have outlived the replica process. */
   endEpoch(): void {
     this.#status &&= { ...this.#status, is_ready: false };
-    extendDirectoryMarker(this.#state_path);
+    if (this.#epoch_state_path !== undefined) extendDirectoryMarker(this.#epoch_state_path);
     if (this.#is_last_user) this.record('superseded');
   }
 
@@ -211,7 +214,7 @@ export class KeptDatabases {
     try {
       if (!this.#is_last_user) return;
       for (const path of lock === undefined ? [] : this.paths) await checkpointIfClosed(path);
-      extendDirectoryMarker(this.#state_path);
+      if (this.#epoch_state_path !== undefined) extendDirectoryMarker(this.#epoch_state_path);
       this.record('stopped', copies);
     } finally {
       if (lock !== undefined) closeSync(lock);

@@ -71,6 +71,8 @@ export class KeptDirectory {
   #is_claimed = false;
   /** The state directory as of the last request to the replica process. Finding it reads the mount table. */
   #state_path: string | undefined;
+  /** The state directory at the last promotion. A link may lead elsewhere by the end of the epoch. */
+  #epoch_state_path: string | undefined;
   #may_be_legacy = true;
   #problem: string | undefined;
   #logged: string | undefined;
@@ -246,13 +248,16 @@ export class KeptDirectory {
   async promote(epoch: number): Promise<boolean> {
     this.#problem = undefined;
     if (!this.#has_tree && this.#replicated.length > 0) this.#migrations.add(epoch);
-    return unlessUnavailable(this.#options.control.request('promote', { ...this.#settings, epoch }), false);
+    const settings = this.#settings;
+    this.#epoch_state_path = settings.state_path;
+    return unlessUnavailable(this.#options.control.request('promote', { ...settings, epoch }), false);
   }
 
   /** Call on the primary once the program has exited. The replica process renews the marker, but may have exited first. */
   async endEpoch(is_stalled = false): Promise<void> {
     this.#status &&= { ...this.#status, is_ready: false };
-    if (this.#has_tree && !is_stalled) extendDirectoryMarker(statePathOf(this.path));
+    if (this.#has_tree && !is_stalled && this.#epoch_state_path !== undefined)
+      extendDirectoryMarker(this.#epoch_state_path);
     if (!this.#has_tree && this.#migrations.size >= MAX_MIGRATIONS)
       this.abandonMigration(
         `The copy was interrupted ${MAX_MIGRATIONS} times. If the machines are overloaded, raise --leader-timeout-ms`,

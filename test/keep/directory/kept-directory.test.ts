@@ -15,7 +15,7 @@ const UNPRIVILEGED_UID = 65_534;
 
 /** The node of a machine whose replica process is not running. */
 function nodeOf(
-  { path, replica_dir: directory }: Machine,
+  { path, replica_dir: directory }: Pick<Machine, 'path' | 'replica_dir'>,
   databases: string[] = [],
   is_shared = false,
 ): KeptDirectory {
@@ -134,6 +134,7 @@ describe('keep, directory: the node', () => {
     const { primary } = pair;
     const node = nodeOf(primary);
     node.noteEpochs({ ...NO_EPOCH, has_files: true, is_directory: true, has_tree: true });
+    await node.promote(1);
     await pair.promote();
     await pair.cut();
     await primary.service.release();
@@ -144,5 +145,25 @@ describe('keep, directory: the node', () => {
     await node.endEpoch();
     await primary.follow();
     expect(primary.displaced('discarded')).to.deep.equal({ late: 'never acknowledged' });
+  });
+
+  it("sets aside the user's files if a link is changed back to an earlier directory during an epoch", async () => {
+    const pair = newPair();
+    const [{ primary }, link] = [pair, join(pair.top, 'link')];
+    await pair.promote();
+    await pair.cut();
+    await primary.service.release();
+    const expired = { ...readDirectoryMarker(primary.state), periods: [[0, 1]] };
+    fs.writeFileSync(join(primary.state, 'marker'), JSON.stringify(expired));
+    fs.symlinkSync(fs.mkdtempSync(join(pair.top, 'other-')), link);
+    const node = nodeOf({ path: link, replica_dir: primary.replica_dir });
+    node.noteEpochs({ ...NO_EPOCH, has_files: true, is_directory: true, has_tree: true });
+    await node.promote(2);
+    fs.writeFileSync(primary.at('own'), 'of the user');
+    fs.rmSync(link);
+    fs.symlinkSync(primary.path, link);
+    await node.endEpoch();
+    await primary.follow();
+    expect(primary.displaced('before-1')).to.deep.equal({ own: 'of the user' });
   });
 });

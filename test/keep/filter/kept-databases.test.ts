@@ -1,6 +1,15 @@
 import { expect } from 'chai';
-import { appendFileSync, closeSync, copyFileSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  appendFileSync,
+  closeSync,
+  copyFileSync,
+  existsSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
+import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
 import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
 import { KeptDatabases } from '../../../src/keep/program/kept-databases.js';
 import { freshnessOf, markerPath, writeMarker } from '../../../src/keep/program/marker.js';
@@ -10,7 +19,7 @@ import { needsPython } from '../../support/python.js';
 import { usePair, type Machine } from '../directory/support.js';
 import { encodeChangeset } from '../legacy/encoder.js';
 import { useSqlite } from '../support.js';
-import { databaseOf, promote, withDatabases } from './support.js';
+import { databaseOf, promote, query, withDatabases } from './support.js';
 
 describe("keep, a node's view of the databases of --keep FILE", function () {
   needsPython();
@@ -62,6 +71,38 @@ describe("keep, a node's view of the databases of --keep FILE", function () {
       view.record('running');
       expect((await freshnessOf(link, 0)).type).to.equal('current');
       closeSync(lock);
+    });
+  }
+
+  for (const end of ['endEpoch', 'shutDown'] as const) {
+    it(`sets aside the user's database if a link is changed back to it before ${end}`, async () => {
+      const pair = withDatabases(newPair());
+      const { replica } = pair;
+      const [link, path] = [replica.at('link.db'), databaseOf(replica)];
+      const view = viewOf(replica, [link]);
+      const linkTo = (target: string): void => {
+        rmSync(link, { force: true });
+        symlinkSync(target, link);
+      };
+      const follow = (): Promise<void> => view.poll(true, []).then(() => replica.service.settle());
+      await sqlite.program.run(databaseOf(pair.primary), 'create table t (v)');
+      await promote(pair);
+      linkTo(path);
+      await follow();
+      await replica.service.release();
+      // The node left this path long ago.
+      const marker = { ...readDirectoryMarker(`${path}.paxosd`), periods: [[0, 1]] };
+      writeFileSync(`${path}.paxosd/marker`, JSON.stringify(marker));
+      linkTo(`${path}2`);
+      await view.checkOut('promote', pair.epoch + 1, { needs_fence: false, modes: [] });
+      await sqlite.program.run(path, `insert into t values ('of the user')`);
+      await sqlite.program.close(path);
+      linkTo(path);
+      await view[end]();
+      await follow();
+      expect(existsSync(`${path}.discarded`), 'the file that the next one replaces').to.equal(false);
+      const rows = await query(sqlite.program, pair, `${path}.before-1`, 'select v from t');
+      expect(rows).to.deep.equal(['of the user']);
     });
   }
 
