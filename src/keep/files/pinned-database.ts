@@ -65,7 +65,13 @@ export class PinnedDatabase {
   /** Called every second. The pin prevents the checkpoint at a close, so only the program can limit the WAL. */
   checkGrowth(log: Log): void {
     const [index, before] = [this.#files?.index, this.#backlog_bytes];
-    if (this.#has_warned || index?.refresh() !== true) return;
+    try {
+      if (this.#has_warned || index?.refresh() !== true) return;
+    } catch (error) {
+      // SQLite rebuilds a damaged wal-index. Until then, the other periodic checks must still run.
+      if (error instanceof KeepError) return;
+      throw error;
+    }
     this.#backlog_bytes = (index.frames - index.attempted) * index.pageSize;
     this.#has_warned = before >= LONG_WAL_BYTES && this.#backlog_bytes > before;
     if (!this.#has_warned) return;

@@ -337,6 +337,18 @@ describe('keep, the databases of --keep FILE', function () {
     await sqlite.program.close(path);
   });
 
+  it('reports the status of a directory whose named database has a damaged wal-index', async () => {
+    const pair = newPair();
+    for (const machine of pair.machines) machine.databases = [machine.at('a.db')];
+    await create(databaseOf(pair.primary), 'a');
+    await pair.promote();
+    await pair.cut();
+    await pair.promote(pair.replica);
+    writeFileSync(`${databaseOf(pair.primary)}-shm`, Buffer.alloc(96, 1), { flag: 'r+' });
+    await pair.cut();
+    expect(await pair.primary.service.status({ pids: [], entry: 0 })).to.include({ is_ready: true });
+  });
+
   it('takes neither touch nor a checkpoint for an overwrite', async () => {
     const { pair, path, copy } = await started();
     for (const mode of ['passive', 'truncate', 'restart']) {
