@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
+import { runToEnd } from '../support/process.js';
 
 /**
  * Executes SQL from JSON lines with Python's sqlite3, as an ordinary program that is unaware of the
@@ -127,4 +128,18 @@ export function useSqlite(): Sqlite {
     },
     path: () => join(directory, `${++count}.db`),
   };
+}
+
+/** Exceeds its limit on the file size while a commit to two databases writes the second one. */
+const CRASH_IN_COMMIT = `
+import resource, signal, sqlite3, sys
+signal.signal(signal.SIGXFSZ, signal.SIG_DFL)
+resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000))
+db = sqlite3.connect(sys.argv[1])
+db.execute("attach ? as other", [sys.argv[2]])
+db.executescript("begin; update t set v = 'b'; update other.t set v = randomblob(200000); commit")`;
+
+export async function crashInCommit(...databases: string[]): Promise<void> {
+  await runToEnd(['python3', '-c', CRASH_IN_COMMIT, ...databases]);
 }

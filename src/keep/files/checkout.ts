@@ -40,6 +40,7 @@ import {
   typeOf,
 } from './paths.js';
 import type { KnownFiles } from './state-directory.js';
+import { dropSuperJournal, interruptedJournals } from './super-journals.js';
 import type { Node, Tree } from './tree.js';
 import { isEntryError, Unmovable, UnmovableError } from './unmovable.js';
 
@@ -547,9 +548,14 @@ export class Checkout {
     this.#replace(node);
   }
 
-  /** Gives the directories their exact modes, and the capture the unmovable entries, before the program starts. */
+  /** Prepares the journals, the modes of the directories and the unmovable entries for the program and the capture. */
   restrict(): void {
     this.#unmovable.markAll();
+    for (const id of interruptedJournals(this.#store)) {
+      const node = this.#tree.byId(id);
+      const found = node && this.#tree.locate(node);
+      if (found !== undefined) dropSuperJournal(found.path);
+    }
     const restricted: [Node, number][] = [];
     for (const [id, { type, mode }] of this.#store.table.all()) {
       const node = type === 'directory' && (mode & OWNER_ACCESS) !== OWNER_ACCESS && this.#tree.byId(id);

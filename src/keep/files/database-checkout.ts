@@ -15,8 +15,8 @@ import { KeepError } from '../common/errors.js';
 import type { Work } from '../common/work.js';
 import { isPlaceholder } from '../legacy/placeholder.js';
 import { discardDatabase, discardedPath, removeDatabase, setAsideDatabase } from './set-aside.js';
+import { dropSuperJournal } from './super-journals.js';
 import { haveEqualCommits } from '../sqlite/committed-state.js';
-import { dropSuperJournal } from '../sqlite/database-file.js';
 import { inodeOfDatabase, nameOf, storedFiles, SUFFIXES, type Suffix } from '../store/database-layout.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
@@ -26,7 +26,7 @@ import { DatabaseLock } from './database-lock.js';
 import type { Displaced } from './displaced.js';
 import { FileWriter, MIXED } from './file-writer.js';
 import type { Updater } from './follower.js';
-import { equalsIgnoringCtime, identityOf, shown, stampOf } from './paths.js';
+import { equalsIgnoringCtime, identityOf, shown, stampOf, toBytePath } from './paths.js';
 import type { KnownFiles, MarkerWriter } from './state-directory.js';
 import type { Node } from './tree.js';
 
@@ -266,7 +266,7 @@ export class DatabaseCheckout implements Updater {
     for (const [number, path] of tree.databases.entries()) {
       this.#locks[number]?.excludeOthers();
       rmSync(`${path}-shm`, { force: true });
-      dropSuperJournal(path);
+      dropSuperJournal(toBytePath(`${path}-journal`));
       const node = tree.root.entries?.get(String(number));
       if (this.#store.has_tree || node === undefined) continue;
       // The capture must find the databases of changesets, to give them their names and modes.

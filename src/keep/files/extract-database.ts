@@ -2,12 +2,13 @@ import { closeSync, fsyncSync, openSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Work } from '../common/work.js';
 import { committedBlocks } from '../sqlite/committed-state.js';
-import { dropSuperJournal } from '../sqlite/database-file.js';
 import { writeAt } from '../sqlite/pages.js';
 import { inodeOfDatabase, SUFFIXES } from '../store/database-layout.js';
 import { databaseInode } from '../store/inode-table.js';
 import type { Store } from '../store/store.js';
 import { extractFile, type ExtractOptions } from './extract.js';
+import { toBytePath } from './paths.js';
+import { dropSuperJournal } from './super-journals.js';
 
 /**
  * Writes a database of `--keep FILE` to the new file `target`, with its WAL checkpointed. A rollback journal is
@@ -40,7 +41,7 @@ export function* extractDatabase(
     fsyncSync(fd);
     if (journal === undefined || store.table.get(journal)?.size === 0) return;
     const copy = yield* extractFile(store, journal, `${target}-journal`, {});
-    dropSuperJournal(target);
+    dropSuperJournal(toBytePath(`${target}-journal`));
     fsyncSync(copy);
     closeSync(copy);
   } catch (error) {

@@ -4,7 +4,8 @@ import { tryLink } from '../store/copy.js';
 import { ROOT } from '../store/inode-table.js';
 import type { Store } from '../store/store.js';
 import { copyFromStore, setAttributes } from './file-writer.js';
-import { raw, shown } from './paths.js';
+import { raw, shown, toBytePath } from './paths.js';
+import { dropSuperJournal, interruptedJournals } from './super-journals.js';
 
 export interface ExtractOptions {
   /** Set if the store is deleted afterwards. Its files are then linked instead of copied. */
@@ -25,6 +26,7 @@ export function* writeTree(
   options: ExtractOptions = {},
 ): Work<[path: string, mode: number][]> {
   let done_bytes = 0;
+  const interrupted = interruptedJournals(store);
   const directories = new Map([[ROOT, top]]);
   /** The first name of each file that has several. */
   const linked = new Map<number, string>();
@@ -41,6 +43,7 @@ export function* writeTree(
       } else {
         const fd = yield* extractFile(store, id, raw(path), options);
         try {
+          if (interrupted.has(id)) dropSuperJournal(path);
           setAttributes(fd, inode);
         } finally {
           closeSync(fd);
@@ -67,6 +70,7 @@ export function* writeFlat(
   options: ExtractOptions = {},
 ): Work<Map<string, string>> {
   const files = new Map<string, string>();
+  const interrupted = interruptedJournals(store);
   const directories = new Map([[ROOT, '']]);
   for (const [parent, parent_path] of directories) {
     for (const [name, id] of store.table.get(parent)?.entries ?? []) {
@@ -77,6 +81,7 @@ export function* writeFlat(
       const [, database = '', suffix] = /^(.+)(-wal|-journal)$/s.exec(name) ?? [];
       const owner = store.table.child(parent, database);
       closeSync(yield* extractFile(store, id, path, options));
+      if (interrupted.has(id)) dropSuperJournal(toBytePath(path));
       // A database with several names may have a journal under each.
       const journal = `${top}/${owner}${suffix}`;
       if (owner !== undefined && !existsSync(journal)) linkSync(path, journal);

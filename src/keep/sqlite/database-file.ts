@@ -3,7 +3,6 @@ import { describeError, hasCode } from '../../common/errors.js';
 import { tryLockRange, unlockRange } from '../../journal/native-lock.js';
 import { KeepError } from '../common/errors.js';
 import { ALL_OF_DATABASE, BEFORE_SHARED, SHARED } from './locks.js';
-import { sizeOf } from './paths.js';
 
 /** Offsets in the database header (fileformat2.html, "The Database Header"). Numbers are big-endian. */
 const HEADER = { write_version: 18, read_version: 19, changes: 24, valid_for: 92 } as const;
@@ -11,8 +10,6 @@ const HEADER_BYTES = 100;
 export const MAGIC = 'SQLite format 3\0';
 const ROLLBACK = 1;
 const WAL = 2;
-/** Starts a rollback journal, and follows the name of its super-journal. */
-const JOURNAL_MAGIC = Buffer.from('d9d505f920a163d7', 'hex');
 
 /** SQLite's mechanism for atomic commits. */
 export type JournalMode = 'rollback' | 'wal';
@@ -116,22 +113,4 @@ export function findJournal(path: string): string | undefined {
     closeSync(fd);
     return first[0] !== 0;
   });
-}
-
-/**
- * Makes SQLite roll back an interrupted transaction across attached databases. Each journal then ends with the name
- * of a super-journal, which is not replicated. Without it SQLite would take a partly written file for committed
- * (atomiccommit.html, "Multi-file Commit"). The transaction was not acknowledged, because its end resets the journal.
- */
-export function dropSuperJournal(path: string): void {
-  const offset = sizeOf(`${path}-journal`) - JOURNAL_MAGIC.length;
-  const fd = offset > 0 ? openToUse(`${path}-journal`, constants.O_RDWR) : undefined;
-  if (fd === undefined) return;
-  try {
-    const end = Buffer.alloc(JOURNAL_MAGIC.length);
-    readSync(fd, end, 0, end.length, offset);
-    if (end.equals(JOURNAL_MAGIC)) writeSync(fd, end.fill(0), 0, end.length, offset);
-  } finally {
-    closeSync(fd);
-  }
 }

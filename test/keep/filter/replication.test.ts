@@ -25,24 +25,13 @@ import { LONG_WAL_BYTES } from '../../../src/keep/files/pinned-database.js';
 import { MAX_SET_ASIDE } from '../../../src/keep/files/set-aside.js';
 import { contentPath } from '../../../src/keep/store/contents.js';
 import { inodeOfDatabase } from '../../../src/keep/store/database-layout.js';
-import { runToEnd } from '../../support/process.js';
 import { needsPython } from '../../support/python.js';
 import { usePair, type Machine, type Pair } from '../directory/support.js';
 import { encodeChangeset } from '../legacy/encoder.js';
-import { useSqlite } from '../support.js';
+import { crashInCommit, useSqlite } from '../support.js';
 import { databaseOf, promote, query, withDatabases } from './support.js';
 
 const PAGE_BYTES = 4_096;
-
-/** Exceeds its limit on the file size while a commit to two databases writes the first one. */
-const CRASH_IN_COMMIT = `
-import resource, signal, sqlite3, sys
-signal.signal(signal.SIGXFSZ, signal.SIG_DFL)
-resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000))
-db = sqlite3.connect(sys.argv[1])
-db.execute("attach ? as other", [sys.argv[2]])
-db.executescript("begin; update t set v = randomblob(200000); update other.t set v = 'b'; commit")`;
 
 const failureOf = (work: Promise<unknown>): Promise<string> => work.then(() => 'no failure', describeError);
 
@@ -222,7 +211,7 @@ describe('keep, the databases of --keep FILE', function () {
     for (const path of pair.primary.databases) await create(path, 'a');
     // Encrypted databases are replicated like this, without a switch to WAL mode.
     await pair.promote();
-    await runToEnd(['python3', '-c', CRASH_IN_COMMIT, ...pair.primary.databases]);
+    await crashInCommit(...pair.primary.databases);
     await pair.cut();
     const target = join(pair.top, 'extracted.db');
     const [name = ''] = readdirSync(pair.primary.at('d0')).filter((one) => one.includes('-mj'));

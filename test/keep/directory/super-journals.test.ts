@@ -1,0 +1,55 @@
+import { expect } from 'chai';
+import * as fs from 'node:fs';
+import { join } from 'node:path';
+import { runSliced } from '../../../src/keep/common/work.js';
+import { writeFlat } from '../../../src/keep/files/extract.js';
+import { needsPython } from '../../support/python.js';
+import { crashInCommit, useSqlite } from '../support.js';
+import { usePair } from './support.js';
+
+describe('keep, directory: a transaction across attached databases', () => {
+  needsPython();
+  const newPair = usePair();
+  const sqlite = useSqlite();
+
+  for (const place of ['inside', 'outside'])
+    it(`is rolled back at another path if its super-journal was ${place} the directory`, async () => {
+      const pair = newPair();
+      const { primary, replica } = pair;
+      const main = place === 'inside' ? primary.at('main.db') : join(pair.top, 'main.db');
+      for (const path of [main, primary.at('a.db')]) {
+        await sqlite.program.run(path, 'create table t as select 1 as v');
+        await sqlite.program.close(path);
+      }
+      await pair.promote();
+      await crashInCommit(main, primary.at('a.db'));
+      await pair.replicated();
+      // These paths do not exist on another machine.
+      for (const name of fs.readdirSync(join(main, '..')))
+        if (name.includes('-mj')) fs.renameSync(join(main, '..', name), join(pair.top, 'super-journal'));
+      const flat = await runSliced(writeFlat(replica.replica.store, fs.mkdtempSync(join(pair.top, 'flat-'))));
+      const copies = [...flat].filter(([, name]) => name.endsWith('.db')).map(([path]) => path);
+      const tops = [await pair.exported(), replica.path];
+      await pair.promote(replica);
+      for (const path of [...copies, ...tops.map((top) => join(top, 'a.db'))]) {
+        expect(await sqlite.program.run(path, 'select v from t'), path).to.deep.equal([[1]]);
+        await sqlite.program.close(path);
+      }
+    });
+
+  it('stays committed if its super-journal was deleted', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    for (const name of ['main.db', 'a.db']) {
+      await sqlite.program.run(primary.at(name), 'create table t as select 1 as v');
+      await sqlite.program.close(primary.at(name));
+    }
+    await pair.promote();
+    await crashInCommit(primary.at('main.db'), primary.at('a.db'));
+    for (const name of fs.readdirSync(primary.path)) if (name.includes('-mj')) fs.rmSync(primary.at(name));
+    await pair.replicated();
+    await pair.promote(replica);
+    const journal = fs.readFileSync(replica.at('a.db-journal'));
+    expect(journal.subarray(-8)).to.deep.equal(journal.subarray(0, 8));
+  });
+});
