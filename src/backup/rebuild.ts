@@ -117,7 +117,10 @@ function newestMembers(sources: readonly RecoverySource[]): Membership {
 function acceptedFrom(first: Entry, sources: readonly RecoverySource[]): Decree[] {
   const found: Decree[] = [];
   const states = sources.map(({ state }) => state);
-  const length = Math.max(...states.map(({ acceptor }) => acceptor.length));
+  // A member that caught up has entries for which it never voted.
+  const length = states
+    .flatMap(({ acceptor, learner }) => [acceptor.length, ...learner.chosen.keys().map((at) => at + 1)])
+    .reduce((a, b) => Math.max(a, b));
   for (let at = first; at < length; at = entryOf(at + 1)) {
     const chosen = states.map(({ learner }) => learner.chosen.get(at)).find((decree) => decree !== undefined);
     const votes = states.flatMap(({ acceptor }) => acceptor.accepted.get(at) ?? []);

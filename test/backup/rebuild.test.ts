@@ -10,6 +10,7 @@ import { predecessorsOf, rebuild, recoverLog, type RecoveredLog } from '../../sr
 import { readRecoverySource, type RecoverySource } from '../../src/backup/recovery-source.js';
 import { install } from '../../src/core/safety/installation.js';
 import { decreeOfConfiguration } from '../../src/core/types/configuration.js';
+import { NO_OP } from '../../src/core/types/decree.js';
 import type { Address } from '../../src/core/types/address.js';
 import { agentIndex, entry, round } from '../../src/core/types/ids.js';
 import { firstMembers, type Member } from '../../src/core/types/membership.js';
@@ -58,6 +59,15 @@ describe('recovery during a change of voters', () => {
   it('reports possible loss if the new voters could have continued, and lists the voters', () => {
     expect(left(0, 1)).to.deep.include({ is_all: false, voters: [1, 2, 3, 4], present: [1, 2] });
     expect(left(0)).to.deep.include({ is_all: false, voters: [1, 2, 3], present: [1] });
+  });
+});
+
+describe('recovery from a member that stopped after catching up', () => {
+  it('includes the entries that it fetched without voting, beyond its recorded commit index', () => {
+    const one = source(0);
+    const decree = { ...NO_OP, value: 'fetched' };
+    recover(one.state, { verdict: 'learnt', entry: entry(1), decree, peer: agentIndex(1) });
+    expect(recoverLog([one]).accepted.slice(1)).to.deep.equal([decree]);
   });
 });
 
