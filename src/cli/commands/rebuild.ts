@@ -175,6 +175,8 @@ async function restoreFiles(backup: string, flags: RestoreFlags): Promise<void> 
       ? extractDatabases(replayed, database)
       : extractDirectory(replayed, directory));
   });
+  for (const path of database.filter((one) => existsSync(`${one}-journal`)))
+    report(`Keep ${path}-journal with its database. SQLite needs it to undo an interrupted transaction.`);
   report(`Restored ${targets.join(', ')}.`);
 }
 
