@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import { parseLocation, type S3Location } from '../../src/backup/store/location.js';
 import { openStore } from '../../src/backup/store/open-store.js';
-import { DEFAULT_RETRIES, S3Store } from '../../src/backup/store/s3-store.js';
+import { S3Store } from '../../src/backup/store/s3-store.js';
 import { isSafe, probeStore } from '../../src/cluster/tiebreaker/store-probe.js';
 import { caughtUp, succeed } from '../backup/continuous/support.js';
 import { checkOperations } from '../backup/store-operations.js';
 import { EVERY } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
-import { MINIO, Minio, S3_ENV } from '../support/minio.js';
+import { MINIO, Minio, NO_RETRIES, S3_ENV } from '../support/minio.js';
 import { expectKeys, put } from '../support/restoring.js';
 import { SeaweedFs, WEED } from '../support/seaweedfs.js';
 
@@ -27,7 +27,7 @@ for (const { name, program, start } of EVERY ? SERVERS : []) {
 
     it('stores, lists in pages and deletes objects', () =>
       checkOperations(
-        new S3Store(parseLocation(server!.url('objects')) as S3Location, S3_ENV, DEFAULT_RETRIES, 2),
+        new S3Store(parseLocation(server!.url('objects')) as S3Location, S3_ENV, NO_RETRIES, 2),
       ));
 
     it('rejects a wrong secret', async () => {

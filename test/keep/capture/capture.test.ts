@@ -91,14 +91,10 @@ describe('the capture of a directory, checked at every response', function () {
   describeWithReleases('with release 0.4.0', () => {
     itSlow('detects the known losses', async () => {
       await releaseDirectory('0.4.0');
-      const output = await expectExit(1, [
-        '--release',
-        '0.4.0',
-        '--scenarios',
-        Object.keys(FAULTS_OF_0_4_0).join(','),
-      ]);
-      for (const [scenario, symptom] of Object.entries(FAULTS_OF_0_4_0))
+      for (const [scenario, symptom] of Object.entries(FAULTS_OF_0_4_0)) {
+        const output = await expectExit(1, ['--release', '0.4.0', '--scenarios', scenario]);
         expect(output).to.match(new RegExp(`^VIOLATION scenario ${scenario}:.*\n.*${symptom}`, 'm'));
+      }
     });
   });
 });

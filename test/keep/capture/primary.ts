@@ -1,5 +1,6 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { formatPromotion } from '../../../src/keep/common/log-entries.js';
 import type { DirectoryService } from '../../../src/keep/replica/directory-service.js';
 import type { Replica } from '../../../src/keep/replica/replica.js';
 import { isAttachmentName } from '../../../src/snapshots/attachments.js';
@@ -132,9 +133,7 @@ export class Primary {
   async #promote(): Promise<void> {
     const epoch = ++this.#epoch;
     this.#chunks = 0;
-    this.#append(
-      this.#environment.subject.formatPromotion({ epoch, node: 1, session: 1, is_directory: true }),
-    );
+    this.#append(formatPromotion({ epoch, node: 1, session: 1, is_directory: true }));
     const path = join(this.#top, REPLICATED);
     const paths = { path, configured_path: path, state_path: join(this.#top, STATE), private_paths: [] };
     const settings = {

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
+import type { formatChunk } from '../../../src/keep/common/log-entries.js';
 import type { DirectoryService } from '../../../src/keep/replica/directory-service.js';
 import type { Replica } from '../../../src/keep/replica/replica.js';
 import type { SourcePatch } from '../../support/build-mutant.js';
@@ -12,7 +12,6 @@ export interface Subject {
   readonly Replica: typeof Replica;
   readonly DirectoryService: typeof DirectoryService;
   readonly formatChunk: typeof formatChunk;
-  readonly formatPromotion: typeof formatPromotion;
   /** Release 0.4.0 has none. */
   readonly libc?: object;
 }
