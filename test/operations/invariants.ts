@@ -157,13 +157,17 @@ export async function settledTolerance(deployment: Deployment, reporter: Machine
   const { model } = deployment;
   let reported = -1;
   const read = async (): Promise<number> => (reported = await reportedTolerance(deployment, reporter));
+  // While members run 0.3.0, only they can become the primary.
+  const old = model.members.filter(({ build }) => !build.hasFlag('--keep-ignore')).length;
+  const tolerance =
+    deployment.options.mode === 'keep' && old > 0 ? Math.min(model.tolerance, old - 1) : model.tolerance;
   // A follower of 0.1.0 sends messages only to the leader, so another follower cannot count it.
   if (model.members.some(({ build }) => !build.has_member_commands)) await read();
   else if (model.mistake === undefined)
     await within(
       'recovery',
-      `${reporter.name} does not report that ${model.tolerance} of ${model.members.length} healthy members may fail`,
-      async () => (await read()) >= model.tolerance,
+      `${reporter.name} does not report that ${tolerance} of ${model.members.length} healthy members may fail`,
+      async () => (await read()) >= tolerance,
     );
   else await poll(async () => (await read()) <= model.tolerance, remainingDetectionTime(deployment));
   return reported;
