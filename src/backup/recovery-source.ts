@@ -1,4 +1,5 @@
 import { newAgent, recover, restore } from '../core/agent.js';
+import { install } from '../core/safety/installation.js';
 import { DEFAULT_TIMES, type AgentState } from '../core/state/state.js';
 import { mayBegin, missingSnapshotText } from '../core/types/app-version.js';
 import { JournalSummaryBuilder } from '../core/types/journal-summary.js';
@@ -64,6 +65,7 @@ export async function readRecoverySource(
     const state = initialState(identity);
     const base = await readBase(disk, directory, members);
     const snapshots: string[] = [];
+    let newest: Contents | undefined;
     const faults: string[] = [];
     const verified = new Set<string>();
     for (const name of await namesOfSnapshots(disk, directory, base.first)) {
@@ -76,6 +78,7 @@ export async function readRecoverySource(
       }
       if (base.first > 0 && snapshots.length === 0) restore(state, base.before, contents.snapshot);
       snapshots.push(name);
+      newest = contents;
     }
     if (base.first > 0 && snapshots.length === 0) throw withoutSnapshot(directory, base.first, faults);
     const index = new EntryIndex();
@@ -92,6 +95,11 @@ export async function readRecoverySource(
     };
     const onProgress = progress.of('checking the log');
     await readRecords({ storage: disk, directory, identity, ...contents, onRecord, onProgress });
+    // A node also installs a snapshot that it received just before a crash.
+    if (newest !== undefined && newest.snapshot.entry > state.learner.committed) {
+      install(state, newest.snapshot);
+      snapshots.splice(0, snapshots.length - 1);
+    }
     const reader = new EntryReader(disk, directory, members, index, new Map());
     const read: RecoverySource['read'] = (first, limit = READ_BATCH) => {
       const left = state.learner.committed - first;

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { cp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { itSlow } from '../faults/support/mode.js';
@@ -14,6 +14,7 @@ import {
   addVoter,
   backUp,
   expectFaultTolerance,
+  expectKeys,
   put,
   rebuildAt,
   succeed,
@@ -129,6 +130,43 @@ describe('integration: a rebuilt cluster grows to three voters, and survives a l
       await put(all, [source], 'original');
       await expectGrowth(all, await restored(all, source), 'original');
     });
+  });
+});
+
+describe('integration: recovery from a member that received a snapshot but did not install it', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const cluster = useClusters();
+
+  it('continues after that snapshot, and supersedes its membership', async () => {
+    const all = await cluster({ nodes: 3, app: 'kvapp', flags: ['--snapshot-log-bytes', '4096'] });
+    const { leader, follower } = await all.roles();
+    await follower.kill();
+    await put(all, [leader], 'in the snapshot');
+    const { name } = await all.another();
+    await succeed(leader, 'add', name, '--learner', '--ask', leader.name);
+    await succeed(leader, 'remove', name, '--ask', leader.name);
+    const { chosen } = (await leader.status())!.entries;
+    await eventually('compaction', async () => {
+      await put(all, [leader], 'x'.repeat(500));
+      return ((await leader.status())?.snapshots?.log_from ?? 0) > chosen || undefined;
+    });
+    await Promise.all(all.running.map((node) => node.kill()));
+    const [from, to] = [leader, follower].map(({ directory }) => join(directory, 'snapshots'));
+    await cp(from!, to!, { recursive: true });
+
+    const node = await all.another();
+    const { stderr } = await all.command(
+      'recover',
+      follower.directory,
+      '--listen',
+      node.name,
+      '--data-dir',
+      node.directory,
+    );
+    const [, known = ''] = /--accept-loss (\d+)/.exec(stderr) ?? [];
+    expect(Number(known)).to.be.above(chosen);
+    await rebuildAt(node, 'recover', follower.directory, '--accept-loss', known);
+    await expectKeys(all, [node], 'in the snapshot');
   });
 });
 
