@@ -26,13 +26,15 @@ export function interruptedJournals({ table, contents }: Store): Set<number> {
     for (const [name, id] of entries) {
       const size =
         name.endsWith('-journal') && table.get(id)?.type === 'file' ? (table.get(id)?.size ?? 0) : 0;
-      if (size <= TRAILER_BYTES) continue;
+      if (size <= TRAILER_BYTES || !entries.has(name.slice(0, -'-journal'.length))) continue;
       const length = Math.min(size, PATH_MAX + TRAILER_BYTES);
       const end = contents.read(id, Buffer.alloc(length), size - length);
       if (!end.subarray(-MAGIC.length).equals(MAGIC)) continue;
       const [super_journal, main] =
         SUPER_JOURNAL.exec(end.toString('latin1', 0, length - TRAILER_BYTES)) ?? [];
-      if (super_journal !== undefined && (exists(super_journal) || !exists(main as string))) journals.add(id);
+      // SQLite cannot roll back from a read-only journal.
+      if (super_journal === undefined || ((table.get(id)?.mode ?? 0) & constants.S_IWUSR) === 0) continue;
+      if (exists(super_journal) || !exists(main as string)) journals.add(id);
     }
   }
   return journals;

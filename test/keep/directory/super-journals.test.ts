@@ -37,6 +37,17 @@ describe('keep, directory: a transaction across attached databases', () => {
       }
     });
 
+  it('does not change a file that resembles a journal but has no database', async () => {
+    const pair = newPair();
+    const { replica } = pair;
+    const bytes = Buffer.from('/x.db-mj0123459AB--------\xd9\xd5\x05\xf9\x20\xa1\x63\xd7', 'latin1');
+    await pair.promote();
+    fs.writeFileSync(pair.primary.at('upload-journal'), bytes);
+    await pair.replicated();
+    await pair.promote(replica);
+    expect(fs.readFileSync(replica.at('upload-journal'))).to.deep.equal(bytes);
+  });
+
   it('stays committed if its super-journal was deleted', async () => {
     const pair = newPair();
     const { primary, replica } = pair;
