@@ -116,6 +116,8 @@ export class DirectoryService implements Methods, ReplicaListener {
   #known: KnownFiles = new Map();
   /** Whether those are databases, which a directory that contains them can reuse. */
   #has_known_databases = false;
+  /** The kernel reports a failed writeback once, so no later flush proves that a file is on the disk. */
+  #has_failed_flush = false;
   #onApplied: (() => void) | undefined;
 
   constructor(options: DirectoryServiceOptions) {
@@ -277,12 +279,13 @@ export class DirectoryService implements Methods, ReplicaListener {
       if (follower === undefined && settings.filter !== undefined && replica.epochs.has_files)
         throw new Error('cannot check out the databases: --keep differs from the flags of the other nodes');
       try {
-        if (follower !== undefined) await this.#guard(this.#prepare());
+        if (follower !== undefined) await this.#prepare();
         if (replica.epochs.epoch !== settings.epoch || session !== this.#session || session.primary) break;
         follower?.checkout.restrict(settings.filter?.modes);
         follower?.stop();
         return session;
       } catch (error) {
+        if (error instanceof DamagedReplicaError) this.#options.onDamaged(error);
         if (!(error instanceof KeepError) || error.code !== 'in-use' || performance.now() > end_ms)
           throw error;
       }
@@ -491,7 +494,12 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   #save(session: Session): Promise<void> {
     const { settings, tree, follower } = session;
-    if (!session.is_unsaved || !this.#holds(settings) || follower?.is_ready === false)
+    if (
+      !session.is_unsaved ||
+      this.#has_failed_flush ||
+      !this.#holds(settings) ||
+      follower?.is_ready === false
+    )
       return session.saving ?? Promise.resolve();
     return (session.saving ??= (async () => {
       const now_ms = Date.now();
@@ -503,11 +511,10 @@ export class DirectoryService implements Methods, ReplicaListener {
         session.flushed_ms = now_ms - 2 * TIMESTAMP_MS;
       } catch (error) {
         session.is_unsaved = true;
-        this.#log(
-          'debug',
-          'keep-failed',
-          `cannot save the state of ${settings.path}: ${describeError(error)}`,
-        );
+        this.#has_failed_flush = (error as NodeJS.ErrnoException).syscall === 'fsync';
+        const text = `cannot save the state of ${settings.path}: ${describeError(error)}`;
+        if (this.#has_failed_flush) this.#log('warn', 'keep-failed', `${text}. Check the disk`);
+        else this.#log('debug', 'keep-failed', text);
       }
     })().finally(() => (session.saving = undefined)));
   }

@@ -25,14 +25,14 @@ export async function exportReplica(
   mkdirSync(staging, { recursive: true, mode: 0o700 });
   try {
     const modes = await runSliced(writeTree(replica.store, from, options));
-    await flushFileSystem(staging);
+    if (!(await flushFileSystem(staging))) await flushTree(from);
     const is_new = !existsSync(target);
     if (is_new) renameSync(staging, target);
     else moveEntries(from, to);
     for (const [path, mode] of modes)
       if (is_new || path !== '') chmodSync(raw(to + path), mode);
       else setTopMode(target, mode);
-    await flushFileSystem(target);
+    if (!(await flushFileSystem(target))) await flushFile(target);
     if (is_new) await flushFile(dirname(target));
   } finally {
     rmSync(staging, { recursive: true, force: true });
@@ -54,4 +54,14 @@ function setTopMode(target: string, mode: number): void {
   } catch (error) {
     if (!hasCode(error, 'EPERM')) throw error;
   }
+}
+
+async function flushTree(directory: string): Promise<void> {
+  for (const name of list(directory)) {
+    const path = `${directory}/${name}`;
+    const stats = lstat(path);
+    if (stats?.isDirectory() === true) await flushTree(path);
+    else if (stats?.isFile() === true) await flushFile(raw(path));
+  }
+  await flushFile(raw(directory));
 }
