@@ -231,6 +231,25 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
       await writeThroughAll();
       await expectOneVersion(last);
     });
+
+    itSlow('resumes with all writes once a lost member of 0.3.0 is removed', async () => {
+      const all = await cluster({ nodes: 0, flags: STABLE_PRIMARY_FLAGS });
+      const nodes = await initialized(all, '0.3.0');
+      const programs = new Map((await NotesMachine.on(all)).map((machine) => [machine.node, machine]));
+      const [first, second, last] = nodes;
+      await Promise.all(nodes.map((node) => node.start(...programs.get(node)!.flags())));
+      await primaryAmong(nodes, first);
+      for (const node of [first, second]) await upgrade(node, ...programs.get(node)!.flags());
+      await primaryAmong(nodes, first);
+      await programs.get(first)!.write('before');
+      await last.kill();
+      for (const node of [first, second])
+        await node.until('no primary', ({ kept }) => kept?.runs_on === null);
+      const { code, stderr } = await all.command('remove', last.name, '--ask', first.name);
+      expect(code, stderr).to.equal(0);
+      await primaryAmong([first, second], first);
+      expect(await programs.get(first)!.read()).to.deep.equal(['before']);
+    });
   });
 });
 

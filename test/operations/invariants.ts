@@ -119,7 +119,10 @@ function isOnDisk({ path, marker }: UserFile): boolean {
 /** If `paxosd members` reports that N members may fail, the service survives SIGKILL of N members. */
 async function checkTolerance(deployment: Deployment, random: SeededRandom): Promise<void> {
   const { model, running } = deployment;
-  const candidates = running.filter(({ build }) => build.has_member_commands);
+  const is_mixed = running.some(({ build }) => build === BUILD_UNDER_TEST);
+  const candidates = running.filter(
+    (machine) => machine.build.has_member_commands && !(is_mixed && excludesUpgraded(deployment, machine)),
+  );
   if (candidates.length === 0) return;
   const reporter = random.pick(candidates);
   const may_fail = await settledTolerance(deployment, reporter);
@@ -152,15 +155,18 @@ async function checkTolerance(deployment: Deployment, random: SeededRandom): Pro
   await awaitRecovery(deployment);
 }
 
+/** While a member runs 0.3.0, upgraded nodes cannot become the primary. That member does not know this. */
+function excludesUpgraded({ options }: Deployment, { build }: Machine): boolean {
+  return options.mode === 'keep' && !build.hasFlag('--keep-ignore');
+}
+
 /** Reads `may_fail` once it has had time to reflect the last step. */
 export async function settledTolerance(deployment: Deployment, reporter: Machine): Promise<number> {
   const { model } = deployment;
   let reported = -1;
   const read = async (): Promise<number> => (reported = await reportedTolerance(deployment, reporter));
-  // While members run 0.3.0, only they can become the primary.
-  const old = model.members.filter(({ build }) => !build.hasFlag('--keep-ignore')).length;
-  const tolerance =
-    deployment.options.mode === 'keep' && old > 0 ? Math.min(model.tolerance, old - 1) : model.tolerance;
+  const old = model.members.filter((machine) => excludesUpgraded(deployment, machine)).length;
+  const tolerance = old > 0 ? Math.min(model.tolerance, old - 1) : model.tolerance;
   // A follower of 0.1.0 sends messages only to the leader, so another follower cannot count it.
   if (model.members.some(({ build }) => !build.has_member_commands)) await read();
   else if (model.mistake === undefined)
