@@ -111,8 +111,11 @@ describe(tracedTitle(checkedTitle('faults: process crashes')), function () {
   async function tear(node: TestNode): Promise<void> {
     const file = await lastSegment(node);
     const bytes = await readFile(file);
+    const end = await endOf(file);
+    // An interrupted recovery may have left the previous half.
+    if (bytes.toString('latin1', end - 1, end) !== '\n') return;
     const group = bytes.lastIndexOf(' group ') - CHECKSUM_BYTES + 1;
-    await overwrite(file, await endOf(file), bytes.subarray(group, group + GROUP_HEADER_BYTES / 2));
+    await overwrite(file, end, bytes.subarray(group, group + GROUP_HEADER_BYTES / 2));
   }
 
   // With strace, the next test covers the same cases and more.
