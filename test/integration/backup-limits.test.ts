@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
-import { mkdir, rename, rm, statfs, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { backupOf, caughtUp, succeed } from '../backup/continuous/support.js';
@@ -107,7 +107,10 @@ describe('the limits of a continuous backup', function () {
     await rm(store, { recursive: true });
     await mkdir(store);
     await Promise.all(cluster.nodes.map((one) => start(one)));
-    const { problems } = await caughtUp(await cluster.leader());
-    expect(problems.map(({ text }) => text).join()).to.include('missing or damaged objects');
+    // An empty directory may be the mount point of the backup's disk.
+    await backupOf(await cluster.leader(), 'the problem', ({ problems }) =>
+      problems.some(({ text }) => text.includes(`is missing from ${store}`)),
+    );
+    expect(await readdir(store)).to.deep.equal([]);
   });
 });
