@@ -29,7 +29,13 @@ function scenariosWithKey(language: Language): readonly Scenario[] {
   if (EVERY && language === TYPESCRIPT) return scenarios;
   const eligible = scenarios.filter(({ steps }) => {
     const startsNothing = !steps.some(({ text }) => text.startsWith('run '));
-    return startsNothing && steps.filter(({ text }) => text.endsWith(' connects')).length <= MAX_HANDSHAKES;
+    // A TLS handshake can take longer than the short timeout of a call.
+    const isUntimed = !steps.some(({ text }) => text.includes(' timeout_ms='));
+    return (
+      startsNothing &&
+      isUntimed &&
+      steps.filter(({ text }) => text.endsWith(' connects')).length <= MAX_HANDSHAKES
+    );
   });
   return [...some(SHOWN_WITH_KEY, eligible), ...scenarios.filter(({ title }) => WITH_KEY.has(title))];
 }
