@@ -146,7 +146,12 @@ describe('integration: snapshots with objects', function () {
     await request(all, 'put 1 2500 300');
     await compact(all);
     await follower.start();
-    await follower.until('a third of the objects', () => objectsOf(follower.directory, 1).length > 800);
+    await follower.until(
+      'a third of the objects',
+      () =>
+        readdirSync(objectsPath(follower.directory)).length > 800 &&
+        objectsOf(follower.directory, 1).length > 0,
+    );
     await follower.kill();
     const [first = ''] = objectsOf(follower.directory, 1);
     const { ino } = statSync(first);
