@@ -199,8 +199,10 @@ describe('clients of a cluster with a key', () => {
 
       it('with the read role report the last error of a node that is unresponsive at the timeout', async () => {
         let end = '';
-        // On a busy machine, the timeout may expire before the client has read the error.
-        for (let time_ms = 1000; time_ms < STEP_TIMEOUT_MS && !end.includes('no-leader'); time_ms *= 2) {
+        // On a busy machine, the timeout may expire before the client has read the error. A timeout beyond
+        // that of the handshake would rightly report the missing response.
+        for (let attempt = 0; attempt < 10 && !end.includes('no-leader'); attempt++) {
+          const time_ms = attempt === 0 ? 1000 : 1900;
           const node = await start(lock);
           let visits = 0;
           node.onConnection = (connection) => {
