@@ -127,6 +127,8 @@ class Peer {
   }
 
   async browse(page: Page, port: number, script: string): Promise<string> {
+    // A pending request of the previous page could set the cookies again.
+    await page.goto('about:blank');
     await page.context().clearCookies();
     await page.goto(`http://127.0.0.1:${port}/echo`);
     return page.evaluate<string>(`(async () => { ${BROWSER_PRELUDE} ${script} })()`);
