@@ -48,6 +48,18 @@ describe('keep, directory: a transaction across attached databases', () => {
     expect(fs.readFileSync(replica.at('upload-journal'))).to.deep.equal(bytes);
   });
 
+  it('does not change a read-only journal, which would fail the promotion', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    const bytes = Buffer.from('/x.db-mj0123459AB--------\xd9\xd5\x05\xf9\x20\xa1\x63\xd7', 'latin1');
+    await pair.promote();
+    fs.writeFileSync(primary.at('a.db'), '');
+    fs.writeFileSync(primary.at('a.db-journal'), bytes, { mode: 0o444 });
+    await pair.replicated();
+    await pair.promote(replica);
+    expect(fs.readFileSync(replica.at('a.db-journal'))).to.deep.equal(bytes);
+  });
+
   it('stays committed if its super-journal was deleted', async () => {
     const pair = newPair();
     const { primary, replica } = pair;
