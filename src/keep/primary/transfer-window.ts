@@ -1,7 +1,7 @@
 import { WINDOW_BYTES } from '../files/capture.js';
 
 /** How long the data of one window may delay other responses. */
-const TARGET_MS = 100;
+const TARGET_MS = 200;
 
 /**
  * D6: the amount of data that the log accepts in about TARGET_MS. The time of the fastest round does not count,
