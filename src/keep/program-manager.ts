@@ -347,8 +347,7 @@ export class ProgramManager {
         this.#poller.wake();
         return void this.#send(effect);
       case 'confirmed':
-        this.#epoch?.capture.confirm();
-        return this.#unreplicated.committed();
+        return this.#epoch?.capture.confirm();
       case 'release':
         return this.#gate.release(effect.upto);
       case 'disconnect':

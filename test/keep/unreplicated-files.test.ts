@@ -220,27 +220,6 @@ describe('keep: the warning about unreplicated data', () => {
     expect(lines[0]).to.match(/^notes\/data.db is 5\.0 GiB: /);
   });
 
-  it('is logged for a long transaction with a large WAL', async () => {
-    for (const name of ['data.db', 'log.db']) write(name, 0);
-    write('data.db-wal', 0, 100 * 2 ** 20);
-    unreplicated.started(false);
-    unreplicated.committed();
-    await unreplicated.poll(Date.now());
-    write('data.db-wal', 5_000, 100 * 2 ** 20);
-    await unreplicated.poll(Date.now() + 5_000);
-    write('data.db-wal', 2 * MINUTE_MS, 100 * 2 ** 20);
-    unreplicated.committed();
-    await unreplicated.poll(Date.now() + 2 * MINUTE_MS);
-    expect(lines).to.eql([]);
-    write('data.db-wal', 2 * MINUTE_MS + 5_000, 100 * 2 ** 20);
-    await unreplicated.poll(Date.now() + 2 * MINUTE_MS + 5_000);
-    write('data.db-wal', 4 * MINUTE_MS, 100 * 2 ** 20);
-    await unreplicated.poll(Date.now() + 4 * MINUTE_MS);
-    expect(lines.join()).to.match(
-      /^notes.py has had a transaction open for 1\d\d s: notes\/data.db-wal is 100 MiB$/,
-    );
-  });
-
   it('covers files in existing subdirectories, and names that only start like a database', async () => {
     mkdirSync(file('tenants/eu'), { recursive: true });
     unreplicated.started(false);

@@ -27,12 +27,7 @@ const MAX_WARNINGS = 10;
 /** A program that has not created its database by this time probably uses another path. */
 const NO_DATABASE_MS = 15_000;
 
-const MIB = 2 ** 20;
 const GIB = 2 ** 30;
-
-/** A transaction that is open for this long and has written this much is reported. */
-const LONG_TRANSACTION_MS = 60_000;
-const LARGE_WAL_BYTES = 64 * MIB;
 
 /** A database of this size takes long to rebuild after a reboot. */
 const LARGE_BYTES = 4 * GIB;
@@ -60,10 +55,6 @@ export interface UnreplicatedFilesOptions {
 interface Database {
   readonly file: string;
   readonly name: string;
-  /** When an uncommitted write was first seen; undefined if there is none. */
-  open_ms: number | undefined;
-  /** The modification time of the WAL at the last confirmed commit. */
-  written_ms: number;
 }
 
 /**
@@ -102,14 +93,14 @@ export class UnreplicatedFiles {
     // With `--keep DIR`, a pattern such as `/var` refers to the top of the directory.
     const excluded = directory === undefined ? ignored : withoutParentsOf([directory], ignored);
     this.#own = [...files, ...excluded].flatMap((file) => [file, tryResolveLinks(file)]);
-    this.#databases = (directory === undefined ? files : []).map((file, i) => {
-      return { file, name: names[i] ?? file, open_ms: undefined, written_ms: 0 };
-    });
+    this.#databases = (directory === undefined ? files : []).map((file, i) => ({
+      file,
+      name: names[i] ?? file,
+    }));
     if (is_first && this.#started_ms === 0)
       log('info', 'keep-calls', `email and other outbound calls of ${run} do not wait for replication`);
     // Files that the first start creates count, although the program is restarted afterwards.
     if (!is_first || this.#started_ms === 0) this.#started_ms = Date.now();
-    this.committed();
     this.#timer = setInterval(() => void this.poll(Date.now()), SCAN_MS).unref();
   }
 
@@ -117,21 +108,10 @@ export class UnreplicatedFiles {
     clearInterval(this.#timer);
   }
 
-  /** The log has all that the program had committed. */
-  committed(): void {
-    for (const database of this.#databases) {
-      const wal = `${database.file}-wal`;
-      database.open_ms = undefined;
-      database.written_ms = statOf(wal)?.mtimeMs ?? 0;
-      this.#warnings.delete(wal);
-    }
-  }
-
   async poll(now_ms: number): Promise<void> {
     for (const database of this.#databases) {
       this.#checkExists(database, now_ms);
       this.#checkSize(database);
-      this.#checkTransaction(database, now_ms);
     }
     if (now_ms < this.#next_scan_ms) return;
     const start_ms = performance.now();
@@ -192,19 +172,6 @@ export class UnreplicatedFiles {
     this.#warn(
       `${file} is large`,
       `${name} is ${(bytes / GIB).toFixed(1)} GiB: after a reboot a node rebuilds its replica, which takes seconds for each GiB`,
-    );
-  }
-
-  #checkTransaction(database: Database, now_ms: number): void {
-    const { file, name } = database;
-    const wal = statOf(`${file}-wal`);
-    if (wal === undefined || wal.size < LARGE_WAL_BYTES || wal.mtimeMs <= database.written_ms) return;
-    database.open_ms ??= now_ms;
-    const open_ms = wal.mtimeMs - database.open_ms;
-    if (open_ms < LONG_TRANSACTION_MS) return;
-    this.#warn(
-      `${file}-wal`,
-      `${this.#options.run} has had a transaction open for ${Math.round(open_ms / 1_000)} s: ${name}-wal is ${Math.round(wal.size / MIB)} MiB`,
     );
   }
 
