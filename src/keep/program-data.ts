@@ -10,7 +10,7 @@ import type { Candidates } from './primary/candidates.js';
 import { databasesIn, hasOtherFiles, type ProgramState } from './primary/state-machine.js';
 import { DatabaseNames } from './program/database-names.js';
 import { InitialDatabases } from './program/initial-database.js';
-import { KeptDatabases } from './program/kept-databases.js';
+import { KeptDatabases, type KeptDatabasesOptions } from './program/kept-databases.js';
 import { KeptDirectory, unlessUnavailable, type KeptDirectoryOptions } from './program/kept-directory.js';
 import type { EpochState, Marker } from './program/marker.js';
 import type { Program } from './program/supervisor.js';
@@ -73,19 +73,7 @@ export class ProgramData {
     const control = (this.control = new ControlClient(replica_dir, log));
     this.#options = options;
     this.names = new DatabaseNames(replica_dir, names);
-    this.#directory =
-      directory &&
-      new KeptDirectory({
-        ...directory,
-        databases: paths,
-        is_shared,
-        replica_dir,
-        control,
-        cluster,
-        isOwn,
-        log,
-      });
-    this.#databases = new KeptDatabases({
+    const common: KeptDatabasesOptions = {
       databases: paths,
       is_shared,
       replica_dir,
@@ -95,7 +83,9 @@ export class ProgramData {
       isAlone: () => peers()?.voters === 1,
       epoch: () => this.#epochs.epoch,
       log,
-    });
+    };
+    this.#directory = directory && new KeptDirectory({ ...directory, ...common });
+    this.#databases = new KeptDatabases(common);
     this.#eligibility = new Eligibility({ ports, databases: () => this.#active_databases, program, log });
     this.#volumes = new VolumeMonitor({ volumes: () => this.#listVolumes(), log });
   }
@@ -171,9 +161,9 @@ export class ProgramData {
     return true;
   }
 
-  /** Records the state of the epoch next to the databases, for `paxosd copy`. */
+  /** Records the state of the epoch for `paxosd copy`. */
   record(state: EpochState): void {
-    if (!this.#is_directory && !this.#volumes.is_stalled) this.#databases.record(state);
+    if (!this.#volumes.is_stalled) void this.lockable.record(state);
   }
 
   /** A migration to a directory that has not completed is not repeated, because it interrupts the service. */
@@ -189,7 +179,13 @@ export class ProgramData {
   /** As `release`, on the primary. `stopped`: the node shuts down, and no other has taken over. */
   async endEpoch(state: 'stopped' | 'superseded'): Promise<void> {
     const { is_stalled } = this.#volumes;
-    if (this.#is_directory) return this.#directory?.endEpoch(is_stalled);
+    if (this.#is_directory) {
+      await Promise.all([
+        is_stalled ? undefined : this.#directory?.record(state),
+        this.#directory?.endEpoch(is_stalled),
+      ]);
+      return;
+    }
     if (!is_stalled && state === 'stopped') return this.#databases.shutDown();
     if (!is_stalled) this.#databases.endEpoch();
     await this.release();

@@ -63,6 +63,9 @@ describe('integration: --keep DIR', function () {
         ) || undefined,
     );
     expect((await primary.node.status())?.kept?.bytes).to.be.above(6 * MIB);
+    const copyFrom = ({ path }: FilesMachine) => all.command('copy', join(path, 'data.db'), `${path}.copy`);
+    expect(await copyFrom(primary)).to.include({ code: 0, stderr: '' });
+    expect(await copyFrom(replica)).to.include({ code: 1 });
     for (const { path } of machines) expect(readdirSync(`${path}.paxosd`)).to.not.include('before-1');
   });
 

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { closeSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { freshnessOf } from '../../src/keep/program/freshness.js';
 import {
-  freshnessOf,
   markerPath,
   openLocked,
   SharedLock,

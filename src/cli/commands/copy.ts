@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { freshnessOf } from '../../keep/program/marker.js';
+import { freshnessOf } from '../../keep/program/freshness.js';
 import { backUpDatabase } from '../../keep/sqlite/online-backup.js';
 import { standardError } from '../../cluster/common/output.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -42,7 +42,11 @@ export function addCopy(program: Command): void {
           `cannot copy ${database}: ${freshness.reason}, so the file may be stale. ${ON_PRIMARY}, or add --allow-stale`,
         );
       const bytes = await backUpDatabase(database, file);
-      if (freshness.type !== 'current')
+      if (freshness.type === 'unknown')
+        standardError.write(
+          `paxosd: warning: cannot read whether ${database} is on the primary. On a replica, the copy may be stale or corrupt. Run the command as the node's user\n`,
+        );
+      else if (freshness.type !== 'current')
         standardError.write(
           `paxosd: warning: ${database} is not on a running primary. The copy lacks any writes that another node has accepted since\n`,
         );

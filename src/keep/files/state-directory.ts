@@ -20,12 +20,16 @@ import type { Node, Tree } from './tree.js';
 /** The name of the state directory if it is inside the replicated directory. */
 export const INNER_STATE = '.paxosd';
 
+export function possibleStatePaths(directory: string): [inner: string, outer: string] {
+  return [join(directory, INNER_STATE), `${directory}.paxosd`];
+}
+
 /**
  * Returns the directory for a node's files that must be on the same file system as `directory`. It is next to
  * it if possible, because some programs require an empty directory or publish everything in it.
  */
 export function statePathOf(directory: string): string {
-  const [inner, outer] = [join(directory, INNER_STATE), `${directory}.paxosd`];
+  const [inner, outer] = possibleStatePaths(directory);
   if (existsSync(inner) || isMountPoint(directory)) return inner;
   try {
     if (statSync(dirname(directory)).dev !== statSync(directory).dev) return inner;

@@ -30,14 +30,7 @@ import {
 import { bytesWithJournals, discardedPath, setAsidePaths } from '../files/set-aside.js';
 import { CopyMonitor } from './copy-monitor.js';
 
-export interface KeptDatabasesOptions extends Pick<
-  KeptDirectoryOptions,
-  'databases' | 'is_shared' | 'replica_dir' | 'control' | 'cluster' | 'isOwn' | 'log'
-> {
-  /** Whether the cluster has one voter. */
-  readonly isAlone: () => boolean;
-  readonly epoch: () => number;
-}
+export type KeptDatabasesOptions = Omit<KeptDirectoryOptions, 'path' | 'patterns' | 'is_source'>;
 
 /**
  * The node's view of the databases of `--keep FILE`. The replica process reads and writes them.

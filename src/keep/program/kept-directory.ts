@@ -30,7 +30,15 @@ import { resolveLinks } from '../sqlite/paths.js';
 import { JOURNALS } from '../store/database-layout.js';
 import { unescapePattern, whyInvalidPatterns } from './ignore-flag.js';
 import { isDirectory, whyUnsupported } from './keep-paths.js';
-import { ensureDirectory, markerPath, openLocked } from './marker.js';
+import {
+  ensureDirectory,
+  markerPath,
+  openLocked,
+  readMarker,
+  replaceMarker,
+  rolePath,
+  type EpochState,
+} from './marker.js';
 import { discardedPath, MAX_SET_ASIDE } from '../files/set-aside.js';
 import { CopyMonitor } from './copy-monitor.js';
 import type { Volume } from './volume-monitor.js';
@@ -50,6 +58,9 @@ export interface KeptDirectoryOptions {
   /** This node's journal and commit index, and whether a marker refers to a part of the log that it has. */
   readonly cluster: () => { readonly journal: string; readonly entry: number };
   readonly isOwn: (marker: { readonly journal: string; readonly entry: number }) => boolean;
+  /** Whether the cluster has one voter. */
+  readonly isAlone: () => boolean;
+  readonly epoch: () => number;
   readonly log: Log;
 }
 
@@ -57,6 +68,8 @@ export interface KeptDirectoryOptions {
 const MAX_SEARCHED = 1_000;
 /** A migration is abandoned after this many interrupted copies, because each pauses the service. */
 const MAX_MIGRATIONS = 3;
+
+const START_LOCK = 'program.lock';
 
 /** The node's view of the directory of `--keep DIR`. The replica process reads and writes its files. */
 export class KeptDirectory {
@@ -73,6 +86,9 @@ export class KeptDirectory {
   #state_path: string | undefined;
   /** The state directory at the last promotion. A link may lead elsewhere by the end of the epoch. */
   #epoch_state_path: string | undefined;
+  /** The fields of the role marker that can change during an epoch. */
+  #recorded: string | undefined;
+  #recording = Promise.resolve();
   #may_be_legacy = true;
   #problem: string | undefined;
   #logged: string | undefined;
@@ -161,8 +177,12 @@ export class KeptDirectory {
     return [INNER_STATE, ...inside.map((one) => relative(path, one))];
   }
 
+  get #excluded(): [patterns: string[], private_paths: string[]] {
+    return [this.patterns.map(loggedPattern), this.#private_paths.map(toBytePath)];
+  }
+
   get #rules(): IgnoreRules {
-    return new IgnoreRules(this.patterns.map(loggedPattern), this.#private_paths.map(toBytePath));
+    return new IgnoreRules(...this.#excluded);
   }
 
   /** Returns why the node must not start with this directory, or undefined. */
@@ -218,7 +238,7 @@ export class KeptDirectory {
 
   /** The start lock, which the program's processes inherit. See `KeptDatabases`. */
   get lock_path(): string {
-    return join(this.#stateDirectory(), 'program.lock');
+    return join(this.#stateDirectory(), START_LOCK);
   }
 
   lock(): number | undefined {
@@ -246,11 +266,36 @@ export class KeptDirectory {
 
   /** Resolves to false if the replica is not in `epoch`. */
   async promote(epoch: number): Promise<boolean> {
-    this.#problem = undefined;
+    this.#problem = this.#recorded = undefined;
     if (!this.#has_tree && this.#replicated.length > 0) this.#migrations.add(epoch);
     const settings = this.#settings;
     this.#epoch_state_path = settings.state_path;
     return unlessUnavailable(this.#options.control.request('promote', { ...settings, epoch }), false);
+  }
+
+  /**
+   * Records whether the directory has the cluster's current data; a shared one always has. The write is
+   * asynchronous, so that a frozen volume does not block the node. After a failure, the next call repeats it.
+   */
+  record(state: EpochState): Promise<void> {
+    const [{ cluster, epoch, isAlone, is_shared }, state_path] = [this.#options, this.#state_path];
+    if (!this.#has_tree || is_shared || state_path === undefined) return this.#recording;
+    const is_only_copy = isAlone();
+    if (this.#recorded === `${state} ${is_only_copy}`) return this.#recording;
+    this.#recorded = `${state} ${is_only_copy}`;
+    const marker = { ...cluster(), epoch: epoch(), state, is_only_copy, lock: START_LOCK };
+    return (this.#recording = this.#recording
+      .then(() => replaceMarker(rolePath(state_path), { ...marker, excluded: this.#excluded }))
+      .catch(() => (this.#recorded = undefined)));
+  }
+
+  async #follow(): Promise<void> {
+    const settings = this.#settings;
+    // The marker may have been deleted, or a link changed.
+    if (readMarker(rolePath(settings.state_path))?.state !== 'replica') this.#recorded = undefined;
+    const recording = this.record('replica');
+    // The request must not wait for the marker, because it could then follow a promotion.
+    await this.#options.control.request('follow', settings).finally(() => recording);
   }
 
   /** Call on the primary once the program has exited. The replica process renews the marker, but may have exited first. */
@@ -290,7 +335,7 @@ export class KeptDirectory {
         // A directory that cannot be read must not be taken for an empty one.
         this.#has_files = true;
         this.#has_files = hasFiles(toBytePath(this.path), this.#rules, this.#replicated.map(toBytePath));
-      } else if (is_replica && !is_shared) await control.request('follow', this.#settings);
+      } else if (is_replica && !is_shared) await this.#follow();
       if (!needs_status) return void (this.#problem = undefined);
       this.#status = await control.request('status', { pids: pids(), entry: cluster().entry });
       this.#problem = this.#status.problem;

@@ -9,11 +9,10 @@ import {
   statSync,
   writeSync,
 } from 'node:fs';
-import { setTimeout as pause } from 'node:timers/promises';
+import { rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { tryLock, tryLockRange } from '../../journal/native-lock.js';
-import { isPlaceholder } from '../legacy/placeholder.js';
 import { openToUse } from '../sqlite/database-file.js';
-import { resolveLinks } from '../sqlite/paths.js';
 import type { DatabaseFiles } from '../sqlite/committed-state.js';
 
 /**
@@ -35,9 +34,11 @@ export interface Marker {
    * Whether no other path can have a newer working file: there is one voter, or all nodes share this path.
    */
   readonly is_only_copy: boolean;
-  /** The node's lock file, which is the marker of the first database. */
+  /** The node's lock file: the marker of the first database, or a name in the state directory of `--keep DIR`. */
   readonly lock: string;
   readonly file?: StoppedFile | undefined;
+  /** In the marker of a directory: the arguments of the `IgnoreRules` for the files that it does not cover. */
+  readonly excluded?: readonly [patterns: readonly string[], private_paths: readonly string[]];
 }
 
 /** After a shutdown: the stamps of a database and its WAL, and their copies in the store. */
@@ -54,6 +55,11 @@ export const MARKER_MODE = 0o644;
 
 export function markerPath(database: string): string {
   return `${database}.held`;
+}
+
+/** All databases of `--keep DIR` share the marker of this path in its state directory. */
+export function rolePath(state_path: string): string {
+  return join(state_path, 'role');
 }
 
 /** On a frozen volume `mkdir` blocks even if the directory exists. */
@@ -101,6 +107,13 @@ export function writeMarker(database: string, marker: Marker): void {
   }
 }
 
+/** Replaces a marker that is not a lock file. */
+export async function replaceMarker(path: string, marker: Marker): Promise<void> {
+  const draft = `${markerPath(path)}.new`;
+  await writeFile(draft, `${JSON.stringify(marker)}\n`, { mode: MARKER_MODE });
+  await rename(draft, markerPath(path));
+}
+
 /** A lock that shows whether other processes hold it too. */
 export class SharedLock {
   readonly #fd: number;
@@ -122,52 +135,6 @@ export class SharedLock {
 }
 
 /**
- * Whether a working file has the cluster's current data. `last-known`: it had them when its node was stopped.
- */
-export type Freshness =
-  | { readonly type: 'current' | 'last-known' | 'replica' }
-  | { readonly type: 'stale'; readonly reason: string };
-
-/** A primary releases the lock while it restarts the program, and may miss a few confirmations. */
-const SETTLE_MS = 2_000;
-const RETRY_MS = 50;
-
-/** Checks the working file at `path` before it is exported. A database that no node has used is current. */
-export async function freshnessOf(path: string, settle_ms = SETTLE_MS): Promise<Freshness> {
-  const database = resolveLinks(path);
-  const end_ms = performance.now() + settle_ms;
-  for (;;) {
-    const freshness = freshnessNow(database);
-    if (freshness.type !== 'stale' || performance.now() >= end_ms) return freshness;
-    await pause(RETRY_MS);
-  }
-}
-
-function freshnessNow(database: string): Freshness {
-  const stale = (reason: string): Freshness => ({ type: 'stale', reason });
-  const marker = readMarker(database);
-  if (marker?.state === 'replica' || isPlaceholder(database)) return { type: 'replica' };
-  if (marker === undefined) {
-    // The marker of 0.3.0 has no state, and only that of the first database is locked.
-    const is_used = (statSync(markerPath(database), { throwIfNoEntry: false })?.size ?? 0) > 0;
-    return { type: !is_used || isLocked(markerPath(database)) ? 'current' : 'last-known' };
-  }
-  if (marker.is_only_copy && marker.state !== 'superseded') return { type: 'current' };
-  switch (marker.state) {
-    case 'running':
-      return isLocked(marker.lock)
-        ? { type: 'current' }
-        : stale('the program is not running on this machine');
-    case 'unconfirmed':
-      return stale('this node has lost contact with the majority');
-    case 'superseded':
-      return stale('this node is no longer the primary');
-    case 'stopped':
-      return { type: 'last-known' };
-  }
-}
-
-/**
  * Whether another node replicates `database`: it holds the lock, or has updated the marker since `since_ms`.
  * The marker alone proves nothing, because it outlives its node. `own` are the databases of this node.
  */
@@ -182,7 +149,7 @@ export function isUsedByOtherNode(database: string, since_ms: number, own: reado
   }
 }
 
-function isLocked(path: string): boolean {
+export function isLocked(path: string): boolean {
   const fd = openToUse(path, constants.O_RDONLY);
   if (fd === undefined) return false;
   try {

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { NO_EPOCH } from '../../../src/keep/common/log-entries.js';
 import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
 import { DirectoryCapture } from '../../../src/keep/primary/directory-capture.js';
+import { freshnessOf } from '../../../src/keep/program/freshness.js';
 import { KeptDirectory } from '../../../src/keep/program/kept-directory.js';
 import type { CutRequest } from '../../../src/keep/files/capture.js';
 import { ControlClient } from '../../../src/keep/replica/control.js';
@@ -18,6 +19,7 @@ function nodeOf(
   { path, replica_dir: directory }: Pick<Machine, 'path' | 'replica_dir'>,
   databases: string[] = [],
   is_shared = false,
+  patterns: string[] = [],
 ): KeptDirectory {
   const log = (): void => undefined;
   return new KeptDirectory({
@@ -25,12 +27,14 @@ function nodeOf(
     replica_dir: directory,
     log,
     databases,
-    patterns: [],
+    patterns,
     is_source: false,
     is_shared,
     control: new ControlClient(directory, log),
     cluster: () => ({ journal: 'j', entry: 0 }),
     isOwn: () => true,
+    isAlone: () => false,
+    epoch: () => 1,
   });
 }
 
@@ -50,6 +54,56 @@ describe('keep, directory: the node', () => {
     await poll;
     fs.chmodSync(primary.at('uploads'), 0o700);
     expect(node.report).to.equal('files');
+  });
+
+  describe('the freshness of a database in the directory', () => {
+    async function following() {
+      const { primary, top } = newPair();
+      const node = nodeOf(primary, [], false, ['cache/']);
+      node.noteEpochs({ ...NO_EPOCH, has_files: true, has_tree: true });
+      await node.poll(true, () => []);
+      const typeOf = async (name = 'a/data.db') => (await freshnessOf(primary.at(name), 0)).type;
+      return { node, top, typeOf, state: dirname(node.lock_path) };
+    }
+
+    it('follows the role of the node', async () => {
+      const { node, typeOf } = await following();
+      const types = [await typeOf()];
+      const lock = node.lock()!;
+      for (const state of ['unconfirmed', 'superseded', 'stopped', 'running'] as const) {
+        await node.record(state);
+        types.push(await typeOf());
+      }
+      fs.closeSync(lock);
+      types.push(await typeOf());
+      expect(types).to.deep.equal(['replica', 'stale', 'stale', 'last-known', 'current', 'stale']);
+    });
+
+    it('is current on a replica if the database is not replicated', async () => {
+      const { typeOf } = await following();
+      for (const name of ['cache/a/data.db', '.paxosd/before-1/data.db', '../data.db'])
+        expect(await typeOf(name), name).to.equal('current');
+    });
+
+    it('is unknown while the marker is torn, which a replica repairs', async () => {
+      const { node, typeOf, state } = await following();
+      fs.truncateSync(join(state, 'role.held'), 5);
+      expect(await typeOf()).to.equal('unknown');
+      await node.poll(true, () => []);
+      expect(await typeOf()).to.equal('replica');
+    });
+
+    it('is unknown to a user who cannot search the state directory', async () => {
+      const { top, typeOf, state } = await following();
+      fs.chmodSync(top, 0o755);
+      fs.chmodSync(state, 0);
+      const is_root = process.geteuid?.() === 0;
+      if (is_root) process.seteuid?.(UNPRIVILEGED_UID);
+      const type = typeOf();
+      if (is_root) process.seteuid?.(0);
+      fs.chmodSync(state, 0o700);
+      expect(await type).to.equal('unknown');
+    });
   });
 
   for (const is_shared of [false, true])

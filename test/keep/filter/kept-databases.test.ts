@@ -12,7 +12,8 @@ import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entri
 import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
 import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
 import { KeptDatabases } from '../../../src/keep/program/kept-databases.js';
-import { freshnessOf, markerPath, writeMarker } from '../../../src/keep/program/marker.js';
+import { freshnessOf } from '../../../src/keep/program/freshness.js';
+import { markerPath, writeMarker } from '../../../src/keep/program/marker.js';
 import type { ControlClient, Methods } from '../../../src/keep/replica/control.js';
 import { stampAt } from '../../../src/keep/sqlite/paths.js';
 import { needsPython } from '../../support/python.js';

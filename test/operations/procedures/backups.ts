@@ -6,7 +6,7 @@ import { Violation, within } from '../harness/violation.js';
 import { checkInvariants } from '../invariants.js';
 import { INITIAL_MEMBERS } from './installation.js';
 import { addMember } from './membership.js';
-import { isHealthy, isHealthyDatabase, isInstalled, pickSignal, type Procedure } from './procedure.js';
+import { isHealthy, isHealthySqlite, isInstalled, pickSignal, type Procedure } from './procedure.js';
 
 const backup: Procedure = {
   name: 'backup',
@@ -111,7 +111,7 @@ const recover: Procedure = {
 /** `paxosd copy` must work on the primary. On a replica it must fail or export current data. */
 const copy: Procedure = {
   name: 'copy',
-  precondition: isHealthyDatabase,
+  precondition: isHealthySqlite,
   async run(deployment) {
     const copyFrom = async (machine: Machine): Promise<boolean> => {
       const acknowledged = [...deployment.model.acknowledged];
