@@ -119,7 +119,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-failed': 'An operation needed to run the program failed, or its start timed out.',
   'keep-follows': 'Another node is the primary, and this node has a replica.',
   'keep-foreign': "Another process listens on the program's port. Stop it.",
-  'keep-full': "The database's disk is full. The program fails over if another node has space.",
+  'keep-full':
+    'The volume of `--keep` or of the data directory is full. The program fails over if another node has space.',
   'keep-check-failed': 'One health check of the program failed.',
   'keep-healthy': 'The health check passes again.',
   'keep-unhealthy': 'The program is unhealthy, and is restarted or fails over.',
@@ -130,8 +131,9 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
     'A process of the program belongs to another user, so the node cannot pause or kill it.',
   'keep-lost':
     'Commits could not be captured, or a database was overwritten. The program restarts from the replica.',
-  'keep-not': 'The program wrote a file that is not replicated.',
-  'keep-room': "The database's disk has free space again, or could not be checked.",
+  'keep-not':
+    'The program wrote a file that is not replicated, or a `--keep` database is missing or very large.',
+  'keep-room': 'A volume has free space again, or could not be checked.',
   'keep-ineligible': 'This node cannot become the primary, for the reason given.',
   'keep-proxy-address':
     'A proxy port is reachable from other machines, and the program sees every client as localhost.',

@@ -77,7 +77,7 @@ This page is [generated](../CONTRIBUTING.md#generated-files) from the source. Se
 
 ${metricTable()}
 
-### SQLite replication
+### Replicated programs
 
 Present with \`--keep\`.
 

@@ -68,7 +68,7 @@ export function addBackup(program: Command): void {
         'check',
       ),
     )
-    .option('--timeline <id>', 'timeline to check (default: the one written last)')
+    .option('--timeline <id>', 'timeline to check (default: the latest; required during a conflict)')
     .addOption(backupKeyOption())
     .option('--app <command>', 'with --check: also replay a continuous backup with this application')
     .option(

@@ -293,10 +293,10 @@ function keptProgram({ status, kept }: MetricSources): Metric[] {
       'Current epoch of the managed program; it increases whenever a primary is promoted.',
       kept.epoch,
     ),
-    gauge('kept_bytes', "Size of this node's replica of the program's database.", kept.bytes),
+    gauge('kept_bytes', "Size of this node's replica of the program's files.", kept.bytes),
     gauge(
       'kept_wal_bytes',
-      "Size of the program's -wal file, which grows while a transaction or reader stays open.",
+      'Size of the -wal files of --keep FILE on the primary, which grow while a transaction or reader stays open; 0 with --keep DIR.',
       kept.wal_bytes,
     ),
     gauge(
