@@ -69,7 +69,13 @@ export class ObjectWriter {
     this.#checksum.add(bytes);
     if (this.#unflushed_bytes < FLUSH_INTERVAL_BYTES) return;
     this.#unflushed_bytes = 0;
-    await file.datasync();
+    await file.datasync().catch((error: unknown) => this.#discard(error));
+  }
+
+  /** The kernel reports a failed writeback once, so a resumed download would take the file for durable. */
+  async #discard(flush_error: unknown): Promise<never> {
+    await removeIfExists(this.storage, this.#partial);
+    throw flush_error;
   }
 
   async #create(): Promise<StorageFile> {
@@ -93,7 +99,7 @@ export class ObjectWriter {
       await this.write(bytes);
       if (this.#file_bytes < this.offset) await writeFully(file, Buffer.alloc(1), this.offset - 1);
       is_intact = this.#checksum.checksum === this.object.checksum;
-      if (is_intact) await flush?.(file);
+      if (is_intact) await flush?.(file).catch((error: unknown) => this.#discard(error));
     } finally {
       await this.close();
     }
@@ -106,7 +112,7 @@ export class ObjectWriter {
   async publish(is_durable: boolean): Promise<void> {
     const file = is_durable ? undefined : await this.storage.open(this.#partial, 'write');
     try {
-      await file?.sync();
+      await file?.sync().catch((error: unknown) => this.#discard(error));
     } finally {
       await file?.close();
     }
