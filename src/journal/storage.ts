@@ -203,6 +203,12 @@ class DiskFile implements StorageFile {
   }
 }
 
+/**
+ * `syncfs` reports a failed writeback once, even to a caller that flushes other files. After that, only the
+ * `fsync` of the affected file reports it.
+ */
+let has_failed_syncfs = false;
+
 /** The real file system. */
 export const disk: Storage = {
   async open(path, mode) {
@@ -247,8 +253,11 @@ export const disk: Storage = {
     return bavail * bsize;
   },
   // Node.js has no `syncfs`, but coreutils and BusyBox do.
-  syncFileSystem: (path) =>
-    new Promise((resolve) => execFile('sync', ['-f', path], (error) => resolve(!error))),
+  async syncFileSystem(path) {
+    const error = await new Promise((resolve) => execFile('sync', ['-f', path], resolve));
+    has_failed_syncfs ||= error !== null;
+    return !has_failed_syncfs;
+  },
   allocatedBytes: async (path) => allocatedBytes(await stat(path)),
 };
 
