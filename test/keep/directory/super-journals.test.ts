@@ -3,6 +3,7 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { runSliced } from '../../../src/keep/common/work.js';
 import { writeFlat } from '../../../src/keep/files/extract.js';
+import { ROOT } from '../../../src/keep/store/inode-table.js';
 import { needsPython } from '../../support/python.js';
 import { crashInCommit, useSqlite } from '../support.js';
 import { usePair } from './support.js';
@@ -58,6 +59,21 @@ describe('keep, directory: a transaction across attached databases', () => {
     await pair.replicated();
     await pair.promote(replica);
     expect(fs.readFileSync(replica.at('a.db-journal'))).to.deep.equal(bytes);
+  });
+
+  it('requests a rebuild of the store if a promotion finds a journal damaged there', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    await pair.promote();
+    // A directory of this size is not scrubbed before its promotion.
+    fs.writeFileSync(primary.at('a.db'), '');
+    fs.truncateSync(primary.at('a.db'), 33 * 2 ** 20);
+    fs.writeFileSync(primary.at('a.db-journal'), 'x'.repeat(512));
+    await pair.replicated();
+    const { table, contents } = replica.replica.store;
+    fs.truncateSync(contents.path(table.child(ROOT, 'a.db-journal')!));
+    expect(await pair.promote(replica).catch(String)).to.include('it is truncated');
+    expect(replica.damage.join()).to.include('it is truncated');
   });
 
   it('stays committed if its super-journal was deleted', async () => {
