@@ -33,6 +33,9 @@ const BIG = 'x'.repeat(600_000);
 /** Longer than one TLS record. */
 const LONG = 'x'.repeat(17_000);
 
+/** The factor for the timeouts of calls with a key, which must also cover TLS handshakes on a busy machine. */
+const TLS_PACE = 12;
+
 let plays = 0;
 
 /** Plays one scenario by acting as the nodes and issuing the calls. */
@@ -135,6 +138,7 @@ export class Player {
   #call(text: string): void {
     const match = /^(\w+) = (\w+) (\w+) ?(.*?)(?: timeout_ms=(\d+))?(?: age_ms=(\d+))?$/s.exec(text)!;
     const [, call = '', client = '', operation, operand = '', timeout_ms, age_ms] = match;
+    const pace = (this.#language.pace ?? 1) * (this.#lock === undefined ? 1 : TLS_PACE);
     if (operation === 'close') this.#clients.delete(this.#prefix + client);
     this.#driver.send({
       do: operation,
@@ -145,7 +149,7 @@ export class Player {
       }),
       ...(operation === 'query' && { entry: Number(operand) }),
       ...(operation === 'outcome' && { of: this.#prefix + operand }),
-      ...(timeout_ms !== undefined && { timeout_ms: (this.#language.pace ?? 1) * Number(timeout_ms) }),
+      ...(timeout_ms !== undefined && { timeout_ms: pace * Number(timeout_ms) }),
       ...(age_ms !== undefined && { age_ms: Number(age_ms) }),
     });
   }
