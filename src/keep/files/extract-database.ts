@@ -1,8 +1,11 @@
-import { closeSync, fsyncSync, openSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { randomUUID } from 'node:crypto';
+import { closeSync, fsyncSync, lstatSync, openSync, renameSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { KeepError } from '../common/errors.js';
 import type { Work } from '../common/work.js';
 import { committedBlocks } from '../sqlite/committed-state.js';
 import { writeAt } from '../sqlite/pages.js';
+import { tryLink } from '../store/copy.js';
 import { inodeOfDatabase, SUFFIXES } from '../store/database-layout.js';
 import { databaseInode } from '../store/inode-table.js';
 import type { Store } from '../store/store.js';
@@ -12,7 +15,8 @@ import { dropSuperJournal } from './super-journals.js';
 
 /**
  * Writes a database of `--keep FILE` to the new file `target`, with its WAL checkpointed. A rollback journal is
- * written next to it, for SQLite to apply. `scratch` is a directory for temporary files.
+ * written next to it, for SQLite to apply. `scratch` is a directory for temporary files. `target` appears
+ * only when it and its journal are durable.
  */
 export function* extractDatabase(
   store: Store,
@@ -23,7 +27,8 @@ export function* extractDatabase(
 ): Work {
   const [main, wal, journal] = SUFFIXES.map((suffix) => inodeOfDatabase(store, number, suffix));
   const files = { main: join(scratch, `database-${number}`), wal: join(scratch, `database-${number}-wal`) };
-  const fd = openSync(target, 'wx', 0o600);
+  const draft = join(dirname(target), `.paxosd-restore-${randomUUID()}`);
+  const fd = openSync(draft, 'wx', 0o600);
   try {
     // During an epoch for changesets, the table is empty.
     const is_changeset = store.table.size === 0 && store.contents.sizeOf(databaseInode(number)) > 0;
@@ -39,16 +44,39 @@ export function* extractDatabase(
       yield;
     }
     fsyncSync(fd);
-    if (journal === undefined || store.table.get(journal)?.size === 0) return;
-    const copy = yield* extractFile(store, journal, `${target}-journal`, {});
-    dropSuperJournal(toBytePath(`${target}-journal`));
-    fsyncSync(copy);
-    closeSync(copy);
-  } catch (error) {
-    rmSync(target);
-    throw error;
+    if (journal !== undefined && store.table.get(journal)?.size !== 0) {
+      const copy = yield* extractFile(store, journal, `${draft}-journal`, {});
+      dropSuperJournal(toBytePath(`${draft}-journal`));
+      flushAndClose(copy);
+      // SQLite would apply the journal to another database of this name.
+      requireAbsent(target);
+      publish(`${draft}-journal`, `${target}-journal`);
+    }
+    publish(draft, target);
   } finally {
     closeSync(fd);
-    for (const path of Object.values(files)) rmSync(path, { force: true });
+    for (const path of [files.main, files.wal, draft, `${draft}-journal`]) rmSync(path, { force: true });
+  }
+}
+
+/** A link never replaces a file, but some file systems have none. */
+function publish(draft: string, target: string): void {
+  if (!tryLink(draft, target)) {
+    requireAbsent(target);
+    renameSync(draft, target);
+  }
+  flushAndClose(openSync(dirname(target), 'r'));
+}
+
+function requireAbsent(path: string): void {
+  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined)
+    throw new KeepError('exists', `cannot restore: ${path} exists. Choose another name, or move it away`);
+}
+
+function flushAndClose(fd: number): void {
+  try {
+    fsyncSync(fd);
+  } finally {
+    closeSync(fd);
   }
 }

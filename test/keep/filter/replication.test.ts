@@ -389,6 +389,25 @@ describe('keep, the databases of --keep FILE', function () {
     expect(await values(pair, target)).to.deep.equal(['a', 'b']);
   });
 
+  it('gives an extracted database its name only when it is complete', async () => {
+    const { pair } = await started();
+    const target = join(pair.top, 'extracted.db');
+    const work = extractDatabase(pair.replica.replica.store, 0, target, pair.top, {});
+    while (work.next().done !== true) expect(existsSync(target)).to.equal(false);
+    expect(await values(pair, target)).to.deep.equal(['a', 'b']);
+  });
+
+  it('does not replace a file that has appeared during an extraction', async () => {
+    const { pair } = await started();
+    const [target, before] = [join(pair.top, 'extracted.db'), readdirSync(pair.top)];
+    const work = extractDatabase(pair.replica.replica.store, 0, target, pair.top, {});
+    work.next();
+    writeFileSync(target, 'other');
+    expect(() => [...work]).to.throw('exists');
+    expect(readFileSync(target, 'utf8')).to.equal('other');
+    expect(readdirSync(pair.top)).to.have.members([...before, 'extracted.db']);
+  });
+
   it('sends no database again when a directory is added, and sets none aside', async () => {
     const { pair, path, copy } = await started();
     await run(path, 'insert into t values (randomblob(200000))');
