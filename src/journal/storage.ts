@@ -51,7 +51,11 @@ export interface Storage {
   readNow?(path: string, buffer: Uint8Array): number;
   /** The space available on the file system of `path`. If absent, it is unlimited. */
   freeBytes?(path: string): Promise<number>;
-  /** Makes all files on the file system of `path` durable. Resolves to false if it cannot. */
+  /**
+   * Writes back all files on the file system of `path`, which makes their flushes cheap. Resolves to false if it
+   * cannot. Only the flush of a file is certain to report its failure: another process may receive that of the
+   * file system, and Linux before 5.8 reports none.
+   */
   syncFileSystem?(path: string): Promise<boolean>;
   /** The size of a file without its holes. If absent, files have none. */
   allocatedBytes?(path: string): Promise<number>;

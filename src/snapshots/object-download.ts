@@ -236,8 +236,8 @@ export class ObjectDownload {
 
   async #publishBatch(): Promise<void> {
     const writers = this.#batch?.splice(0) ?? [];
-    const is_durable = writers.length > 0 && (await this.storage.syncFileSystem?.(this.directory)) === true;
+    if (writers.length > 0) await this.storage.syncFileSystem?.(this.directory);
     while (writers.length > 0)
-      await Promise.all(writers.splice(0, CONCURRENT_FLUSHES).map((writer) => writer.publish(is_durable)));
+      await Promise.all(writers.splice(0, CONCURRENT_FLUSHES).map((writer) => writer.publish()));
   }
 }

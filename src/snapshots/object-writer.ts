@@ -104,17 +104,17 @@ export class ObjectWriter {
       await this.close();
     }
     if (!is_intact) await removeIfExists(this.storage, this.#partial);
-    else if (flush !== undefined) await this.publish(true);
+    else if (flush !== undefined) await this.storage.rename(this.#partial, this.#path);
     return is_intact;
   }
 
-  /** Gives a committed object its name. The caller flushes the directory. */
-  async publish(is_durable: boolean): Promise<void> {
-    const file = is_durable ? undefined : await this.storage.open(this.#partial, 'write');
+  /** Flushes a committed object and gives it its name. The caller flushes the directory. */
+  async publish(): Promise<void> {
+    const file = await this.storage.open(this.#partial, 'write');
     try {
-      await file?.sync().catch((error: unknown) => this.#discard(error));
+      await file.sync().catch((error: unknown) => this.#discard(error));
     } finally {
-      await file?.close();
+      await file.close();
     }
     await this.storage.rename(this.#partial, this.#path);
   }

@@ -13,7 +13,7 @@ function failingOnce(failing: string): Storage {
   let has_failed = false;
   return {
     ...disk,
-    syncFileSystem: () => Promise.resolve(false),
+    syncFileSystem: () => Promise.resolve(true),
     open: async (path, mode) => {
       const sync = (): Promise<void> => {
         if (has_failed || path !== failing) return Promise.resolve();

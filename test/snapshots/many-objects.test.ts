@@ -20,7 +20,7 @@ describe('a download of many small snapshot objects', () => {
   afterEach(() => fs.rmSync(top, { recursive: true }));
 
   for (const can_sync of [true, false])
-    it(`names them only after a flush of ${can_sync ? 'the file system' : 'each, if that of the file system fails'}`, async () => {
+    it(`names them only after a flush of each, if that of the file system ${can_sync ? 'succeeds' : 'fails'}`, async () => {
       const durable = new Set<string>();
       let single_flushes = 0;
       const storage: Storage = {
@@ -33,10 +33,7 @@ describe('a download of many small snapshot objects', () => {
           };
           return Object.assign(await disk.open(path, mode), { sync });
         },
-        syncFileSystem: (directory) => {
-          for (const name of can_sync ? fs.readdirSync(directory) : []) durable.add(join(directory, name));
-          return Promise.resolve(can_sync);
-        },
+        syncFileSystem: () => Promise.resolve(can_sync),
         rename: (from, to) =>
           durable.has(from) ? disk.rename(from, to) : Promise.reject(new Error('not durable')),
       };
@@ -44,6 +41,6 @@ describe('a download of many small snapshot objects', () => {
         ({ names, onBytes }) => onBytes(Buffer.concat(names.map(() => bytes))),
       ]);
       expect(fs.readdirSync(top)).to.have.members(objects.map(objectName));
-      expect(single_flushes).to.equal(can_sync ? 0 : objects.length);
+      expect(single_flushes).to.equal(objects.length);
     });
 });

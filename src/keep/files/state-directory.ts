@@ -213,7 +213,8 @@ export async function saveKnownFiles(
   const draft = join(state_path, 'known.new');
   await rm(draft, { force: true });
   await writeFile(draft, piecesOf(lines()), { flag: 'wx', mode: 0o600 });
-  await flushFiles(state_path, unflushed, (node) => raw(tree.pathOf(node) ?? ''));
+  // Opening every file would overflow the inotify queue.
+  await flushFiles(state_path, unflushed, (node) => raw(tree.pathOf(node) ?? ''), true);
   await flushFile(draft);
   await rename(draft, join(state_path, 'known'));
 }

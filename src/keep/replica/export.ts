@@ -5,7 +5,7 @@ import { KeepError } from '../common/errors.js';
 import { runSliced } from '../common/work.js';
 import { writeTree, type ExtractOptions } from '../files/extract.js';
 import { list, lstat, raw, shown, toBytePath } from '../files/paths.js';
-import { flushFile, flushFileSystem } from '../store/flush.js';
+import { flushEach, flushFile, flushFileSystem } from '../store/flush.js';
 import type { Replica } from './replica.js';
 
 /**
@@ -25,7 +25,9 @@ export async function exportReplica(
   mkdirSync(staging, { recursive: true, mode: 0o700 });
   try {
     const modes = await runSliced(writeTree(replica.store, from, options));
-    if (!(await flushFileSystem(staging))) await flushTree(from);
+    const is_written = await flushFileSystem(staging);
+    // A file whose mode denies reading can be flushed only with its file system.
+    await flushEach([...flushablePaths(from)], raw, is_written ? 'EACCES' : undefined);
     const is_new = !existsSync(target);
     if (is_new) renameSync(staging, target);
     else moveEntries(from, to);
@@ -56,12 +58,12 @@ function setTopMode(target: string, mode: number): void {
   }
 }
 
-async function flushTree(directory: string): Promise<void> {
+function* flushablePaths(directory: string): Generator<string> {
   for (const name of list(directory)) {
     const path = `${directory}/${name}`;
     const stats = lstat(path);
-    if (stats?.isDirectory() === true) await flushTree(path);
-    else if (stats?.isFile() === true) await flushFile(raw(path));
+    if (stats?.isDirectory() === true) yield* flushablePaths(path);
+    else if (stats?.isFile() === true) yield path;
   }
-  await flushFile(raw(directory));
+  yield directory;
 }

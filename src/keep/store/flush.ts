@@ -2,23 +2,45 @@ import { open } from 'node:fs/promises';
 import { hasCode } from '../../common/errors.js';
 import { disk } from '../../journal/storage.js';
 
-/** Beyond this many files, flushing their whole file system is faster than flushing each. */
+/** Beyond this many files, it is faster to flush their whole file system first. */
 const MAX_SINGLE_FLUSHES = 200;
 
-/** Makes files durable. All are on the file system of `directory`. Those deleted meanwhile are skipped. */
+/** The file system combines concurrent flushes. */
+const CONCURRENT_FLUSHES = 3;
+
+/**
+ * Makes files durable. All are on the file system of `directory`. Those deleted meanwhile are skipped. For
+ * `is_redundant` files, which scrubbing compares with another copy, the flush of the file system suffices.
+ */
 export async function flushFiles<T>(
   directory: string,
   files: readonly T[],
   pathOf: (file: T) => string | Buffer,
+  is_redundant = false,
 ): Promise<void> {
-  if (files.length > MAX_SINGLE_FLUSHES && (await flushFileSystem(directory))) return;
-  for (const file of files) {
-    try {
-      await flushFile(pathOf(file));
-    } catch (error) {
-      if (!hasCode(error, 'ENOENT')) throw error;
+  if (files.length > MAX_SINGLE_FLUSHES && (await flushFileSystem(directory)) && is_redundant) return;
+  await flushEach(files, pathOf, 'ENOENT');
+}
+
+/** Skips the files that fail with `skipped_code`. */
+export async function flushEach<T>(
+  files: readonly T[],
+  pathOf: (file: T) => string | Buffer,
+  skipped_code: string | undefined,
+): Promise<void> {
+  const [queue, errors] = [files.values(), [] as NodeJS.ErrnoException[]];
+  const work = async (): Promise<void> => {
+    for (const file of queue) {
+      await flushFile(pathOf(file)).catch((error: unknown) => {
+        if (skipped_code === undefined || !hasCode(error, skipped_code)) errors.push(error as Error);
+      });
+      if (errors.length > 0) return;
     }
-  }
+  };
+  await Promise.all(Array.from({ length: CONCURRENT_FLUSHES }, work));
+  // A failed writeback is reported once, so no other error may hide it.
+  const error = errors.find(({ syscall }) => syscall === 'fsync') ?? errors[0];
+  if (error !== undefined) throw error;
 }
 
 export async function flushFile(path: string | Buffer): Promise<void> {
