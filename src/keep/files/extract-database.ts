@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { closeSync, fsyncSync, lstatSync, openSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { hasCode } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
 import type { Work } from '../common/work.js';
 import { committedBlocks } from '../sqlite/committed-state.js';
@@ -65,7 +66,12 @@ function publish(draft: string, target: string): void {
     requireAbsent(target);
     renameSync(draft, target);
   }
-  flushAndClose(openSync(dirname(target), 'r'));
+  try {
+    flushAndClose(openSync(dirname(target), 'r'));
+  } catch (error) {
+    // A directory that is writable but not readable cannot be flushed.
+    if (!hasCode(error, 'EACCES')) throw error;
+  }
 }
 
 function requireAbsent(path: string): void {

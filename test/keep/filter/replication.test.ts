@@ -397,6 +397,23 @@ describe('keep, the databases of --keep FILE', function () {
     expect(await values(pair, target)).to.deep.equal(['a', 'b']);
   });
 
+  it('extracts a database into a directory that is writable but not readable', async () => {
+    const { pair } = await started();
+    const drop = join(pair.top, 'drop');
+    mkdirSync(drop);
+    chmodSync(pair.top, 0o755);
+    chmodSync(drop, 0o333);
+    const is_root = process.geteuid?.() === 0;
+    if (is_root) process.seteuid?.(65_534);
+    try {
+      Array.from(extractDatabase(pair.replica.replica.store, 0, join(drop, 'data.db'), drop, {}));
+    } finally {
+      if (is_root) process.seteuid?.(0);
+      chmodSync(drop, 0o700);
+    }
+    expect(await values(pair, join(drop, 'data.db'))).to.deep.equal(['a', 'b']);
+  });
+
   it('does not replace a file that has appeared during an extraction', async () => {
     const { pair } = await started();
     const [target, before] = [join(pair.top, 'extracted.db'), readdirSync(pair.top)];
