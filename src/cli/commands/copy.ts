@@ -44,11 +44,11 @@ export function addCopy(program: Command): void {
       const bytes = await backUpDatabase(database, file);
       if (freshness.type === 'unknown')
         standardError.write(
-          `paxosd: warning: cannot read whether ${database} is on the primary. On a replica, the copy may be stale or corrupt. Run the command as the node's user\n`,
+          `paxosd: warning: cannot check that ${database} is current: ${freshness.reason}. A copy from a replica may be stale or corrupt\n`,
         );
       else if (freshness.type !== 'current')
         standardError.write(
-          `paxosd: warning: ${database} is not on a running primary. The copy lacks any writes that another node has accepted since\n`,
+          `paxosd: warning: ${database} is not on a running primary. The copy lacks any writes that another node has accepted since, and one from a replica may be corrupt\n`,
         );
       print(`copied ${database} to ${file}: ${sizeText(bytes)}\n`);
     });

@@ -20,6 +20,9 @@ import type { Node, Tree } from './tree.js';
 /** The name of the state directory if it is inside the replicated directory. */
 export const INNER_STATE = '.paxosd';
 
+/** The file in the state directory that a node locks while it runs. */
+export const NODE_LOCK = 'node.lock';
+
 export function possibleStatePaths(directory: string): [inner: string, outer: string] {
   return [join(directory, INNER_STATE), `${directory}.paxosd`];
 }

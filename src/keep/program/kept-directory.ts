@@ -16,6 +16,7 @@ import {
   INNER_STATE,
   isLegacyMarker,
   limitDirectoryMarker,
+  NODE_LOCK,
   readDirectoryMarker,
   statePathOf,
 } from '../files/state-directory.js';
@@ -205,7 +206,7 @@ export class KeptDirectory {
 
   #claim(): string | undefined {
     const state_path = this.#stateDirectory();
-    const lock = join(state_path, 'node.lock');
+    const lock = join(state_path, NODE_LOCK);
     // The checkout restores the owner's access to a directory whose replicated mode denies it.
     const is_repairable =
       statSync(this.path).uid === process.getuid?.() && existsSync(join(state_path, 'marker'));

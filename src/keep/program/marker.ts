@@ -50,7 +50,7 @@ interface StoppedFile {
   readonly is_logged?: boolean;
 }
 
-/** Any user who can read the database can run `paxosd copy`, which reads the marker. */
+/** Any user who can open the database can run `paxosd copy`, which reads the marker. */
 export const MARKER_MODE = 0o644;
 
 export function markerPath(database: string): string {

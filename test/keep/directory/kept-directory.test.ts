@@ -76,7 +76,7 @@ describe('keep, directory: the node', () => {
       }
       fs.closeSync(lock);
       types.push(await typeOf());
-      expect(types).to.deep.equal(['replica', 'stale', 'stale', 'last-known', 'current', 'stale']);
+      expect(types).to.deep.equal(['stale', 'stale', 'stale', 'last-known', 'current', 'stale']);
     });
 
     it('is current on a replica if the database is not replicated', async () => {
@@ -85,12 +85,19 @@ describe('keep, directory: the node', () => {
         expect(await typeOf(name), name).to.equal('current');
     });
 
+    it('is unknown if no node holds the directory', async () => {
+      const { typeOf, state } = await following();
+      fs.writeFileSync(join(state, 'unlocked'), '');
+      fs.renameSync(join(state, 'unlocked'), join(state, 'node.lock'));
+      expect(await typeOf()).to.equal('unknown');
+    });
+
     it('is unknown while the marker is torn, which a replica repairs', async () => {
       const { node, typeOf, state } = await following();
       fs.truncateSync(join(state, 'role.held'), 5);
       expect(await typeOf()).to.equal('unknown');
       await node.poll(true, () => []);
-      expect(await typeOf()).to.equal('replica');
+      expect(await typeOf()).to.equal('stale');
     });
 
     it('is unknown to a user who cannot search the state directory', async () => {
