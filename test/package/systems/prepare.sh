@@ -7,6 +7,10 @@ mkdir -p "$1"
 cache=$(realpath "$1")
 shift
 
+# Parallel test files need the same parts.
+exec 9>"$cache/lock"
+flock 9
+
 # Builds a part under a temporary name, so that an interrupted build is never used.
 need() {
   [ ! -e "$cache/$1" ] || return 0
