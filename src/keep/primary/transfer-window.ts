@@ -1,7 +1,10 @@
 import { WINDOW_BYTES } from '../files/capture.js';
 
-/** How long the data of one window may delay other responses. */
-const TARGET_MS = 200;
+/**
+ * How long the data of one window may delay other responses. A chunk has up to two windows, and must be accepted
+ * within the freeze timeout of 300 ms, or the primary reports that it is not serving.
+ */
+const TARGET_MS = 100;
 
 /**
  * D6: the amount of data that the log accepts in about TARGET_MS. The time of the fastest round does not count,

@@ -131,10 +131,10 @@ describe('the transfer window', () => {
     return [window.bytes, window.bytes / bytes_per_ms];
   }
 
-  it('has the data of about 200 ms', () => expect(settle(1, 20_000)[1]).to.be.closeTo(200, 5));
+  it('has the data of about 100 ms', () => expect(settle(1, 20_000)[1]).to.be.closeTo(100, 5));
 
   it('is not reduced by the round trips of a distant cluster', () =>
-    expect(settle(150, 10_000)[1]).to.be.above(400));
+    expect(settle(150, 10_000)[1]).to.be.above(300));
 
   it('stays within its limits', () =>
     expect([settle(1, 10)[0], settle(1, 1e9)[0]]).to.deep.equal([WINDOW_BYTES.min, WINDOW_BYTES.max]));
