@@ -46,7 +46,7 @@ async function expectStatusAndMetrics(machines: readonly NotesMachine[]): Promis
   }
   const primary = await servingMachine(machines);
   const own = [...(await getText(primary, '/metrics')).matchAll(/^# TYPE (paxosd_kept_\w+) (\w+)/gm)];
-  const table = tableRows(section(readText('docs/metrics-and-log-codes.md'), '### SQLite replication'));
+  const table = tableRows(section(readText('docs/metrics-and-log-codes.md'), '### Replicated programs'));
   expect(table.map(([name = '', type]) => [codeSpans(name)[0], type])).to.have.deep.members(
     own.map(([, name, type]) => [name, type]),
   );
