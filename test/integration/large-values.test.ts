@@ -18,6 +18,7 @@ describe('integration: values of 1 MiB', function () {
     const written = ['first', 'second', 'third'].map(named);
     const { follower: absent } = await all.roles();
     expect((await client.request('small')).value).to.equal('small');
+    await all.settled(all.nodes, 1);
     const answers = await Promise.all(written.map((value) => client.request(value)));
     expect(answers.map(({ value }, i) => value === written[i])).to.eql([true, true, true]);
     await absent.kill();
@@ -51,6 +52,9 @@ describe('integration: values of 1 MiB', function () {
       const all = await cluster({ nodes: 3, app: TEST_APP });
       const client = all.client({ timeout_ms: 30_000 });
       const value = 'x'.repeat(MAX_VALUE_COST - 100);
+      await client.request('small');
+      // The leader accepts a large value only after every member has greeted it.
+      await all.settled(all.nodes, 1);
       const answer = await client.request(value);
       expect(answer.value.endsWith(value) && answer.value.length > value.length).to.equal(true);
       const leader = await all.leader();

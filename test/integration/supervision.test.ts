@@ -7,7 +7,7 @@ import { isStopped, processInfo } from '../../src/process/processes.js';
 import { itSlow } from '../faults/support/mode.js';
 import { programCommand } from '../operations/harness/services.js';
 import { useClusters } from '../support/cluster-hooks.js';
-import type { Cluster } from '../support/cluster.js';
+import { STABLE_PRIMARY_FLAGS, type Cluster } from '../support/cluster.js';
 import { eventually, gone, isOnPath, paxosd, runToEnd, type Program } from '../support/process.js';
 import { ProgramMachine, startAll } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
@@ -184,7 +184,7 @@ describe('integration: supervision and administration', function () {
   );
 
   itSlow('aborts a command that keeps writing, so that a switchover completes', async () => {
-    const all = await cluster({ nodes: 3, starting: [] });
+    const all = await cluster({ nodes: 3, starting: [], flags: STABLE_PRIMARY_FLAGS });
     const machines = await startMachines(all);
     const first = await firstPrimary(machines);
     const script = `import sqlite3
