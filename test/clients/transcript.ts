@@ -35,6 +35,8 @@ const LONG = 'x'.repeat(17_000);
 
 /** The factor for the timeouts of calls with a key, which must also cover TLS handshakes on a busy machine. */
 const TLS_PACE = 12;
+/** Those timeouts must still expire before the client abandons an unresponsive node. */
+const TLS_SILENCE_MS = 12_000;
 
 let plays = 0;
 
@@ -129,6 +131,7 @@ export class Player {
       ...(id !== '' && { session: { id: Number(id), no: Number(no) } }),
       // A long default keeps the client from trying other nodes in parallel on a slow machine.
       beside_ms: Number(options.get('beside_ms') ?? STEP_TIMEOUT_MS),
+      ...(this.#lock && { silence_ms: TLS_SILENCE_MS }),
       ...(options.has('silence_ms') && { silence_ms: Number(options.get('silence_ms')) }),
       ...(options.has('timeout_ms') && { timeout_ms: Number(options.get('timeout_ms')) }),
     });
