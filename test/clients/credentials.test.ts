@@ -1,5 +1,6 @@
-import { mkdirSync, readFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readFileSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
+import { dirname } from 'node:path';
 import { once } from 'node:events';
 import { expect } from 'chai';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
@@ -22,16 +23,27 @@ const TOKEN_REQUIRED =
 /** The system CA bundle on Debian. */
 const BUNDLE = '/etc/ssl/certs/ca-certificates.crt';
 
+/** Newer releases of OpenSSL print this line despite `-quiet`. */
+const VERBOSE_OPENSSL = `#!/bin/sh
+[ "$1" != s_client ] || echo 'Connecting to 127.0.0.1' >&2
+PATH=\${PATH#*:}
+exec openssl "$@"
+`;
+
 describe('clients of a cluster with a key', () => {
   for (const language of some(3, LANGUAGES)) {
     describeLanguage(language, () => {
       const { warm_up = 1 } = language;
       const itIfFirst = language === TYPESCRIPT ? it : itSlow;
       let lock: TestCredentials;
+      let path: string;
       let cleanups: (() => unknown)[] = [];
 
       before(() => {
         lock = new TestCredentials();
+        const openssl = lock.write('openssl', VERBOSE_OPENSSL);
+        chmodSync(openssl, 0o755);
+        path = `${dirname(openssl)}:${process.env['PATH']}`;
       });
       afterEach(async () => {
         for (const end of cleanups.reverse()) await end();
@@ -45,7 +57,7 @@ describe('clients of a cluster with a key', () => {
         return node;
       };
       const run = (...args: readonly (string | number)[]): RunningProgram => {
-        const program = new RunningProgram(language, 'kvclient', args.map(String));
+        const program = new RunningProgram(language, 'kvclient', args.map(String), { PATH: path });
         cleanups.push(() => program.kill());
         return program;
       };

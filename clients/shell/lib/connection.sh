@@ -12,7 +12,7 @@ _paxosd_now() {
   [[ -n ${EPOCHREALTIME:-} ]] && REPLY=$((10#${EPOCHREALTIME//[!0-9]/} / 1000)) || REPLY=$(date +%s%3N)
 }
 
-# Starts connecting to HOST:PORT. $_paxosd_is_there is set when the first input arrives.
+# Starts connecting to HOST:PORT. $_paxosd_is_there is set when the first input arrives from the node.
 _paxosd_connect() {
   _paxosd_disconnect
   local host=${1%:*} port=${1##*:}
@@ -145,8 +145,9 @@ _paxosd_receive() {
       paxosd_text=${paxosd_text:-the node closed the connection}
       return 2
     fi
-    paxosd_rest=$_paxosd_line _paxosd_line='' _paxosd_is_there=1
+    paxosd_rest=$_paxosd_line _paxosd_line=''
     [[ $paxosd_rest == *'{'* ]] || _paxosd_explain
+    [[ -z $paxosd_rest ]] || _paxosd_is_there=1
   done
   paxosd_parse "$paxosd_rest" && return
   paxosd_text="invalid message from the node: not a JSON object"
@@ -159,8 +160,7 @@ _paxosd_explain() {
     'addresses: '*)
       _paxosd_addresses=${paxosd_rest#*: }
       # shellcheck disable=SC2086 # one argument for each address
-      _paxosd_note_others "${_paxosd_server##*:}" ${_paxosd_addresses#* }
-      _paxosd_is_there=0 ;;
+      _paxosd_note_others "${_paxosd_server##*:}" ${_paxosd_addresses#* } ;;
     *'verify error:num=9:'* | *'verify error:num=10:'*)
       paxosd_text="the node's certificate is expired or not yet valid; check the system clock" ;;
     *'verify error:'*)
@@ -174,8 +174,7 @@ _paxosd_explain() {
       paxosd_text="TLS handshake failed: the node has no key and needs no client file, or this is not a paxosd node" ;;
     # Bash prints two errors, of which the first is clearer.
     *'/connection.sh: '*)
-      paxosd_text=${paxosd_text:-${paxosd_rest##*: }${_paxosd_addresses:+ (${_paxosd_addresses// /, })}}
-      _paxosd_is_there=0 ;;
+      paxosd_text=${paxosd_text:-${paxosd_rest##*: }${_paxosd_addresses:+ (${_paxosd_addresses// /, })}} ;;
     *) [[ -n $_paxosd_file ]] || return 0 ;; # not from the relay
   esac
   paxosd_rest=''
