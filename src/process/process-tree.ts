@@ -26,8 +26,10 @@ export class ProcessTree {
   #ids: Set<number>;
   /** These processes are not examined again, so a scan costs little more than listing `/proc`. */
   #unrelated: Set<number>;
-  /** A process has no environment during its exec, so it is examined twice before it counts as unrelated. */
+  /** A process is examined twice before it counts as unrelated, because its parent may be found late. */
   #examined = new Set<number>();
+  /** Whether the last scan may have missed a member, because a process has no environment during its exec. */
+  is_inconclusive = false;
 
   constructor(options: ProcessTreeOptions) {
     this.#options = options;
@@ -73,8 +75,10 @@ export class ProcessTree {
       if (this.#belongs(info)) {
         members.set(info.pid, info);
         this.#ids.add(info.pid);
-      } else others.add(info.pid);
+      } else if (info.image !== undefined && info.image === processInfo(info.pid)?.image)
+        others.add(info.pid);
     }
+    this.is_inconclusive = members.size + others.size < candidates.length;
     const sessions = [...members.values()].map(({ session }) => session).filter((id) => this.#ids.has(id));
     this.#ids = new Set([...sessions, ...members.keys()]);
     this.#members = members;

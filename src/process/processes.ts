@@ -4,10 +4,20 @@ import { hasCode } from '../common/errors.js';
 /** Reads the state of processes from `/proc`. A process may exit at any point, and then has no state. */
 
 /** The fields of `/proc/PID/stat` that follow the command name. */
-const STAT = { state: 0, parent: 1, session: 3, flags: 6, threads: 17, started: 19 } as const;
+const STAT = {
+  state: 0,
+  parent: 1,
+  session: 3,
+  flags: 6,
+  threads: 17,
+  started: 19,
+  code: 23,
+  stack: 25,
+} as const;
 
 /** The kernel sets this flag before it closes the files of a process. */
 const PF_EXITING = 0x4;
+const PF_KTHREAD = 0x200000;
 
 export interface ProcessInfo {
   readonly pid: number;
@@ -19,6 +29,8 @@ export interface ProcessInfo {
   readonly started: number;
   readonly is_stopped: boolean;
   readonly is_exiting: boolean;
+  /** The addresses of its code and stack. Undefined during an exec, until the environment is in place. */
+  readonly image: string | undefined;
 }
 
 /** Returns undefined if the process has exited. */
@@ -35,6 +47,8 @@ export function processInfo(pid: number): ProcessInfo | undefined {
   const state = fields[STAT.state];
   // A process also appears as a zombie if only its first thread has exited.
   if (end < 0 || state === 'X' || (state === 'Z' && Number(fields[STAT.threads]) <= 1)) return undefined;
+  const flags = Number(fields[STAT.flags]);
+  const is_in_exec = fields[STAT.code] === '0' && (flags & (PF_EXITING | PF_KTHREAD)) === 0;
   return {
     pid,
     command: stat.slice(stat.indexOf('(') + 1, end),
@@ -42,7 +56,8 @@ export function processInfo(pid: number): ProcessInfo | undefined {
     session: Number(fields[STAT.session]),
     started: Number(fields[STAT.started]),
     is_stopped: state === 'T',
-    is_exiting: (Number(fields[STAT.flags]) & PF_EXITING) !== 0,
+    is_exiting: (flags & PF_EXITING) !== 0,
+    image: is_in_exec ? undefined : `${fields[STAT.code]} ${fields[STAT.stack]}`,
   };
 }
 

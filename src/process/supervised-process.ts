@@ -15,6 +15,9 @@ export const STOP_GRACE_MS = 2000;
 const SCAN_MS = 500;
 const EXIT_SCAN_MS = 10;
 
+/** Bounds the wait for a daemon, because unrelated processes can make every scan inconclusive. */
+const MAX_INCONCLUSIVE_SCANS = 50;
+
 /** How long output is still read after the exit, in case an unknown process keeps the pipes open. */
 const OUTPUT_DRAIN_MS = 1_000;
 
@@ -77,6 +80,7 @@ export class SupervisedProcess {
   #is_suspended = false;
   /** The exit of the first process. */
   #exit: ProcessExit | undefined;
+  #inconclusive_scans = 0;
   #has_warned = false;
   #onExited: (exit: ProcessExit) => void = () => undefined;
   #onDrained: () => void = () => undefined;
@@ -219,8 +223,14 @@ export class SupervisedProcess {
     clearTimeout(this.#scanTimer);
     const is_alive = this.#state === 'killed' ? this.#tree.kill() : this.#scan().length > 0;
     this.#checkPermissions();
-    if (!is_alive && this.#exit !== undefined) return this.#finish(this.#exit);
-    this.#scanTimer = setTimeout(() => this.#poll(), this.#state === 'running' ? SCAN_MS : EXIT_SCAN_MS);
+    const may_have_daemon =
+      !is_alive &&
+      this.is_detached &&
+      this.#tree.is_inconclusive &&
+      this.#inconclusive_scans++ < MAX_INCONCLUSIVE_SCANS;
+    if (!is_alive && !may_have_daemon && this.#exit !== undefined) return this.#finish(this.#exit);
+    const delay_ms = this.#state === 'running' && !may_have_daemon ? SCAN_MS : EXIT_SCAN_MS;
+    this.#scanTimer = setTimeout(() => this.#poll(), delay_ms);
   }
 
   #pollGroup(group: number): void {

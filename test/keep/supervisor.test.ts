@@ -92,6 +92,19 @@ describe('keep, the supervisor', () => {
     });
   }
 
+  (isOnPath('setsid') ? it : it.skip)('finds a daemon that is in an exec when its parent exits', async () => {
+    const script = join(directory, 'daemon');
+    writeFileSync(script, '[ -n "$1" ] || { echo; exec >/dev/null; }\nexec /bin/sh "$0" again\n');
+    for (let run = 0; run < 20; run++) {
+      await start(`sh -c '(setsid sh ${script} 2>/dev/null &) | read line'`);
+      await until('the daemon', () => ended.length > 0 || (program.is_detached && program.pids().length > 0));
+      expect(ended).to.deep.equal([]);
+      program.kill();
+      await end();
+      ended = [];
+    }
+  });
+
   for (const [name, wrap] of Object.entries(WRAPPERS)) {
     const is_runnable = isOnPath('setsid') && (CAN_SWITCH_USERS || !name.startsWith('su'));
     (is_runnable ? describe : describe.skip)(`a program started through ${name}`, () => {
