@@ -34,7 +34,8 @@ def stop(*_):
 signal.signal(signal.SIGTERM, stop)
 server = socket.create_server(('127.0.0.1', 0))
 with open('listening', 'w') as file: print(os.getpid(), server.getsockname()[1], file=file)
-time.sleep(120)
+# Python handles a signal that arrives just before a sleep only after it.
+for _ in range(2400): time.sleep(0.05)
 `;
 
 const CAN_SWITCH_USERS = process.getuid?.() === 0 && isOnPath('su');
