@@ -41,6 +41,8 @@ export class Follower {
   #pass: Promise<void> | undefined;
   #passed_ms = -Infinity;
   /** Whether the directory has been equal to the store at least once. */
+  #was_complete = false;
+  /** Whether a promotion would examine only the latest changes. */
   is_ready = false;
   /** Why the last pass failed. */
   problem: string | undefined;
@@ -106,7 +108,9 @@ export class Follower {
     if (!this.checkout.has_all_names) return;
     // Not earlier: after a failed write, a pass succeeds that only schedules the file's replacement.
     this.problem = undefined;
-    this.is_ready = true;
+    // The first pass causes an event for each file that it writes, so the next one examines them all again.
+    this.is_ready ||= this.#was_complete || this.checkout.is_current;
+    this.#was_complete = true;
     known.clear();
     marker.coverAll();
   }
