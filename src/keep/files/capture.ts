@@ -626,13 +626,12 @@ export class Capture {
     const path = node && tree.pathOf(node);
     // Only the frames of a WAL are replicated, not the leftovers behind them.
     if (node === undefined || path === undefined || this.#context.databases.of(node)?.wal === node) return;
-    const isQuiet = (): boolean =>
-      this.#cut === undefined &&
-      this.#is_applied &&
-      !tree.dirty_files.has(node) &&
-      !this.#context.silent.has(node);
+    const isQuiet = (): boolean => {
+      if (this.#cut !== undefined || !this.#is_applied) return false;
+      this.#open.drain();
+      return !tree.dirty_files.has(node) && !this.#context.silent.has(node);
+    };
     if (!(yield* differs(path, this.#options.store, id, isQuiet))) return;
-    this.#open.drain();
     const found = isQuiet() && this.#open.isSettled(node) ? tree.locate(node) : undefined;
     if (found !== undefined && stampOf(found.stats) === node.stamp) {
       if (!this.#was_read.has(node))

@@ -51,7 +51,8 @@ export function* differs(
       const length = Math.min(PIECE_BYTES, size - offset);
       if (length <= 0) return false;
       const bytes = store.contents.read(id, stored.subarray(0, length), offset);
-      if (isComparable() && !readAt(fd, local.subarray(0, length), offset).equals(bytes)) return true;
+      const is_different = isComparable() && !readAt(fd, local.subarray(0, length), offset).equals(bytes);
+      if (is_different && isComparable()) return true;
       offset = nextRead(bytes, offset, size, seek);
       yield;
     }

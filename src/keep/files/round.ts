@@ -200,7 +200,6 @@ export class Round {
     const compareAll = (source: Source): Work<BigIntStats> => this.#compareAll(wal, source);
     const is_read = yield* this.#read(wal, function* (source) {
       const compare: Compare = (range, size, onBytes) => reader.compare(source, size, range, onBytes);
-      tracker.is_current = false;
       const stats = open.mayHaveWriter(main) ? yield* tracker.scan(source.fd, compare) : undefined;
       // Without a watch on both files, a scan proves nothing about later writes.
       if (stats !== undefined && open.isTracked(wal)) return stats;

@@ -3,6 +3,7 @@ import type { Work } from '../common/work.js';
 import { FrameChain } from '../sqlite/frame-chain.js';
 import { FRAME, FRAME_HEADER_BYTES, frameOffset, WAL_HEADER_BYTES } from '../sqlite/wal-frames.js';
 import { WalIndex, type Sums } from '../sqlite/wal-index.js';
+import { awaitTick } from './file-system.js';
 import { openFile, readAt } from './paths.js';
 
 /** Offsets in the WAL header. The first salt is incremented at each reset. */
@@ -10,6 +11,9 @@ const HEADER = { magic: 0, page_size: 8, salts: 16 } as const;
 const LITTLE_ENDIAN_MAGIC = 0x377f0682;
 
 const FRAMES_PER_STEP = 128;
+
+/** A writer may be paused or killed during a reset, so a scan waits at most this many clock ticks for it. */
+const MAX_RESET_TICKS = 25;
 
 export type Range = readonly [start: number, end: number];
 
@@ -68,7 +72,10 @@ export class WalTracker {
   #is_complete = false;
   /** Whether each commit frame is one commit. Without powersafe overwrite, SQLite repeats it as padding. */
   #is_counting = true;
-  /** Whether a scan has seen the WAL as it was last read. The reader clears this before it reads the WAL. */
+  /**
+   * Whether the last reading of the WAL was a successful scan. The reader clears this otherwise. An abandoned scan
+   * does not count: the WAL stays marked, so another reading precedes the next cut.
+   */
   is_current = false;
 
   constructor(index_path: () => string) {
@@ -82,14 +89,42 @@ export class WalTracker {
 
   /** Compares the frames that may have changed. Returns undefined if the WAL must be compared in full. */
   *scan(fd: number, compare: Compare): Work<BigIntStats | undefined> {
-    const [before, sample] = [this.#verified, this.#sample()];
+    const [before, first] = [this.#verified, yield* this.#sampleAfterReset(fd)];
+    const stats = first && (yield* this.#scanBetween(before, first, fd, compare));
+    if (stats !== undefined) return stats;
+    // After a reset during the scan, the frames that follow `before` are usually still in the file.
+    const is_reset = this.#sample()?.salts !== first?.salts;
+    const second = is_reset ? yield* this.#sampleAfterReset(fd) : undefined;
+    if (second === undefined || second.salts === first?.salts) return undefined;
+    return yield* this.#scanBetween(before, second, fd, compare);
+  }
+
+  /** A reset changes the wal-index first. This waits briefly for the WAL's header to follow. */
+  *#sampleAfterReset(fd: number): Work<Sample | undefined> {
+    for (let ticks = 0; ; ticks++) {
+      const sample = this.#sample();
+      if (sample?.salts === this.#verified?.salts || sample === undefined) return sample;
+      const salts = readAt(fd, this.#header, 0).readBigUInt64LE(HEADER.salts);
+      if (ticks === MAX_RESET_TICKS || salts === 0n || !follows(salts, sample.salts)) return sample;
+      awaitTick();
+      yield;
+    }
+  }
+
+  *#scanBetween(
+    before: Sample | undefined,
+    sample: Sample,
+    fd: number,
+    compare: Compare,
+  ): Work<BigIntStats | undefined> {
     // The size must include every frame that the sample counts.
     const stats = fstatSync(fd, { bigint: true });
     const size = Number(stats.size);
-    const page_size = sample && this.#pageSizeIf(fd, sample);
-    if (sample === undefined || page_size === undefined) return undefined;
+    const page_size = this.#pageSizeIf(fd, sample);
+    if (page_size === undefined) return undefined;
     const is_same = before?.salts === sample.salts && before.frames <= sample.frames;
-    const is_next = before !== undefined && page_size === this.#page_size && follows(before, sample);
+    const is_next =
+      before !== undefined && page_size === this.#page_size && follows(before.salts, sample.salts);
     const rest = is_next ? yield* this.#readHeaders(fd, size, before, this.#pages) : undefined;
     this.#page_size = page_size;
     const pages = is_same ? this.#pages : new Pages();
@@ -200,9 +235,9 @@ function isPageSize(bytes: number): boolean {
   return bytes >= 512 && bytes <= 65_536 && (bytes & (bytes - 1)) === 0;
 }
 
-/** Whether exactly one reset lies between two samples. */
-function follows(before: Sample, after: Sample): boolean {
-  const counterOf = ({ salts }: Sample): number => {
+/** Whether exactly one reset lies between two pairs of salts. */
+function follows(before: bigint, after: bigint): boolean {
+  const counterOf = (salts: bigint): number => {
     const bytes = Buffer.alloc(8);
     bytes.writeBigUInt64LE(salts);
     return bytes.readUInt32BE();

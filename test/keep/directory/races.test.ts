@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { FileReader } from '../../../src/keep/files/file-reader.js';
 import { stopStamp } from '../../../src/keep/files/program-files.js';
 import { WalTracker } from '../../../src/keep/files/wal-tracker.js';
+import { FrameChain } from '../../../src/keep/sqlite/frame-chain.js';
+import { WalIndex } from '../../../src/keep/sqlite/wal-index.js';
 import { eventually } from '../../support/process.js';
 import { needsPython } from '../../support/python.js';
 import { usePair, type Pair } from './support.js';
@@ -116,6 +118,79 @@ describe('keep, directory: writes at chosen steps of a cut', () => {
     run(
       `assert sqlite3.connect('${await pair.exported()}/db').execute('select sum(n) from a').fetchall() == [(3,)]`,
     );
+  });
+
+  describe('compares only the checkpointed pages of a database', () => {
+    const isWal = ({ path }: { path: string }): boolean => path.endsWith('-wal');
+
+    /** `race` must insert a row into each of the tables `a`, `b` and `c`, by the end of the next cut. */
+    function itNarrows(title: string, race: (pair: Pair, sql: (script: string) => void) => unknown): void {
+      it(title, async () => {
+        const pair = newPair();
+        await pair.promote();
+        const run = startProgram(pair, cleanUps);
+        const sql = (script: string): void => run(`db.executescript('${script}')`);
+        run(`db = sqlite3.connect('db', isolation_level=None)`);
+        sql('create table pad as select randomblob(2000000); pragma journal_mode=wal');
+        for (const table of ['a', 'b', 'c']) {
+          sql(`create table ${table}(n)`);
+          await pair.cut();
+        }
+        const { contents } = pair.primary.replica.store;
+        const [database] = [...contents.all()].find(([, { size }]) => size > 2_000_000)!;
+        await race(pair, sql);
+        let is_padding_read = false;
+        const read = contents.read.bind(contents);
+        contents.read = (id, buffer, offset) => {
+          is_padding_read ||= id === database && offset === 2 ** 20;
+          return read(id, buffer, offset);
+        };
+        for (let i = 0; i < 2; i++) await pair.cut();
+        expect(is_padding_read).to.equal(false);
+        const copy = `sqlite3.connect('${await pair.exported()}/db')`;
+        run(`assert ${copy}.execute('select count(*) from a, b, c').fetchall() == [(1,)]`);
+      });
+    }
+
+    itNarrows('if the WAL is reset while it is read', (_, sql) => {
+      sql('insert into a values(1)');
+      const reset = (): void =>
+        sql('insert into b values(1); pragma wal_checkpoint; insert into c values(1)');
+      after(FileReader.prototype, 'compare', reset, isWal);
+    });
+
+    itNarrows('if a reset has changed the wal-index but not yet the WAL', (pair, sql) => {
+      const path = pair.primary.at('db-wal');
+      sql('insert into a values(1); insert into b values(1); pragma wal_checkpoint');
+      const before = fs.readFileSync(path);
+      sql('insert into c values(1)');
+      const reset = fs.readFileSync(path);
+      fs.writeFileSync(path, before, { flag: 'r+' });
+      const complete = (): void => fs.writeFileSync(path, reset, { flag: 'r+' });
+      after(WalIndex.prototype, 'refresh', () => after(WalIndex.prototype, 'refresh', complete));
+    });
+
+    itNarrows('if a round is abandoned while it reads the WAL', async (pair, sql) => {
+      sql('insert into a values(1)');
+      process.kill(pair.pids[0]!, 'SIGSTOP');
+      await eventually('the stop', () => stopStamp(pair.pids));
+      let is_reading = false;
+      after(FrameChain.prototype, 'add', () => ((is_reading = true), spend(60)));
+      const request = { has_output: true, paused: pair.pids, is_held: false };
+      await eventually(
+        'the scan',
+        async () => (await pair.primary.service.cut(request), is_reading || undefined),
+      );
+      process.kill(pair.pids[0]!, 'SIGCONT');
+      sql('insert into b values(1); pragma wal_checkpoint; insert into c values(1)');
+    });
+
+    itNarrows('if scrubbing reads it during a checkpoint', async (pair, sql) => {
+      sql('insert into a values(1); insert into b values(1)');
+      for (let i = 0; i < 2; i++) await pair.cut();
+      sql('pragma wal_checkpoint; insert into c values(1)');
+      Array.from(pair.primary.service.scrubAll());
+    });
   });
 
   it('compares a mapped file again if the program was resumed and stopped between two requests', async () => {
