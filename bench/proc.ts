@@ -21,6 +21,11 @@ export function cpu_us(pid: number, with_children = false): number {
   }
 }
 
+/** The cumulative time for which the machine's processors were idle while a process waited for a disk. */
+export function ioWait_us(): number {
+  return (Number(readFileSync('/proc/stat', 'latin1').split(/ +/)[5]) * US_PER_S) / TICKS_PER_S;
+}
+
 /** These processes and all their descendants. */
 export function descendants(roots: readonly number[]): number[] {
   const parents = allProcesses().map((pid) => [pid, processInfo(pid)?.parent] as const);

@@ -1,5 +1,5 @@
 import { readFileSync, statfsSync } from 'node:fs';
-import { cpu_us, descendants, rss_bytes } from '../proc.js';
+import { cpu_us, descendants, ioWait_us, rss_bytes } from '../proc.js';
 import { pause } from '../wait.js';
 
 /** What an operation has cost in all child processes of the benchmark. */
@@ -41,10 +41,11 @@ function totals(): { cpu_ms: number; written_bytes: number } {
 
 /** Waits for the end of background work, such as snapshots and the update of the replicas' directories. */
 export async function untilQuiet(): Promise<void> {
+  const busy_ms = (): number => totals().cpu_ms + ioWait_us() / 1000;
   for (let quiet = 0, i = 0; quiet < 2 && i < QUIET.samples; i++) {
-    const before_ms = totals().cpu_ms;
+    const before_ms = busy_ms();
     await pause(QUIET.sample_ms);
-    quiet = totals().cpu_ms - before_ms < QUIET.cores * QUIET.sample_ms ? quiet + 1 : 0;
+    quiet = busy_ms() - before_ms < QUIET.cores * QUIET.sample_ms ? quiet + 1 : 0;
   }
 }
 

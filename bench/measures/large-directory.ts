@@ -9,7 +9,7 @@ import { PROGRAM } from '../kept/cluster.js';
 import { DirectoryCluster, LONG_TIMEOUT_MS, paxosd, run, type Member } from '../kept/directory-cluster.js';
 import { bytesBelow, digestBelow, writeRandomFile } from '../kept/files.js';
 import { ProgramClient } from '../kept/program-client.js';
-import { freeBytes, measureUsage, type Usage } from '../kept/usage.js';
+import { freeBytes, measureUsage, untilQuiet, type Usage } from '../kept/usage.js';
 import { freePorts } from '../ports.js';
 import { figure, quantile } from '../stats.js';
 import { BenchError, until } from '../wait.js';
@@ -27,8 +27,10 @@ const TRANSACTION_MB = 20;
 const DISK_FACTOR = 6.5;
 const DISK_RESERVE_BYTES = GB;
 
-/** Enough for several checkpoints of the database. */
+/** Per client. Enough for several checkpoints of the database. */
 const MAX_WRITES = 2_000;
+/** Concurrent writes reach checkpoints and resets of the WAL while a cut is reading it. */
+const CLIENTS = 16;
 
 /** Prints the number of small writes, and a hash of the large rows. */
 const DESCRIBE_DATABASE = `
@@ -39,6 +41,7 @@ print(db.execute("select count(*) from notes").fetchone()[0], digest.hexdigest()
 
 type Stage =
   | 'adoption'
+  | 'concurrent writes'
   | 'writes'
   | 'failover'
   | 'writes after failover'
@@ -50,7 +53,7 @@ type Stage =
 export const largeDirectory: Measure = {
   name: 'large-directory',
   title: 'Large directories',
-  steps: ({ directory }) => 15 * directory.large_gb.length,
+  steps: ({ directory }) => 17 * directory.large_gb.length,
   async run(context) {
     const rows: string[][] = [];
     for (const gb of context.scale.directory.large_gb) {
@@ -106,10 +109,14 @@ class SizeRun {
     await run('sync', ['-f', first.home]);
     await cluster.start();
     await this.#stage('adoption', () => cluster.serving());
+    const isReady = async (): Promise<true | undefined> =>
+      ((await second.node.status())?.kept?.problem === null && isComplete(second.home, bytes)) || undefined;
+    await until('a ready replica', LONG_TIMEOUT_MS, isReady);
+    await untilQuiet();
+    await this.#writeTo('concurrent writes', first, CLIENTS);
     await this.#writeTo('writes', first);
     if ((await cluster.serving()) !== first)
       throw new BenchError('the primary has changed during the adoption');
-    await until('a complete replica', LONG_TIMEOUT_MS, () => isComplete(second.home, bytes) || undefined);
     await first.node.end('SIGKILL');
     await this.#stage('failover', () => cluster.serving(second));
     await this.#writeTo('writes after failover', second);
@@ -135,19 +142,21 @@ class SizeRun {
     this.context.step(row.join(' | '));
   }
 
-  #writeTo(name: Stage, { front }: Member): Promise<void> {
+  async #writeTo(name: Stage, { front }: Member, clients = 1): Promise<void> {
     const times: number[] = [];
     const write = async (): Promise<void> => {
       const client = await ProgramClient.open(front);
-      const end_ms = performance.now() + 2 * this.context.scale.measure_ms;
+      const end_ms = performance.now() + 6 * this.context.scale.measure_ms;
       do times.push(await client.ask('write'));
-      while (times.length < MAX_WRITES && performance.now() < end_ms);
-      this.#writes += times.length;
+      while (times.length < clients * MAX_WRITES && performance.now() < end_ms);
       client.close();
     };
-    return this.#stage(name, write, () =>
-      [0.5, 0.99, 1].map((share) => figure(quantile(times, share))).join(', '),
+    await this.#stage(
+      name,
+      () => Promise.all(Array.from({ length: clients }, write)),
+      () => [0.5, 0.99, 1].map((share) => figure(quantile(times, share))).join(', '),
     );
+    this.#writes += times.length;
   }
 
   async #compare(home: string, original: string): Promise<void> {
