@@ -178,7 +178,7 @@ describe('bench', function () {
   itSlow('takes a large file and a directory through every path, and finds them unchanged', async () => {
     const text = await report({ only: ['bulk', 'large-directory'] });
     expect(text.match(/^\| (upload|adoption|catch-up|restore) \| [\d,.]*[1-9]/gm), text).to.have.length(4);
-    expect(text.match(/^\| 0\.002 \| [a-z ]+ \| [\d,.]*[1-9]/gm), text).to.have.length(7);
+    expect(text.match(/^\| 0\.002 \| [a-z ]+ \| [\d,.]*[1-9]/gm), text).to.have.length(8);
   });
 
   itSlow('reports the cost of a backup, which uploads nothing while idle', async () => {
