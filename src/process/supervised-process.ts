@@ -223,6 +223,7 @@ export class SupervisedProcess {
     clearTimeout(this.#scanTimer);
     const is_alive = this.#state === 'killed' ? this.#tree.kill() : this.#scan().length > 0;
     this.#checkPermissions();
+    if (is_alive) this.#inconclusive_scans = 0;
     const may_have_daemon =
       !is_alive &&
       this.is_detached &&

@@ -14,6 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { taggedFor, newProcessTag } from '../../src/process/process-tags.js';
+import { ProcessTree } from '../../src/process/process-tree.js';
 import { isStopped, openFilesOf } from '../../src/process/processes.js';
 import { PortOwner } from '../../src/keep/program/port-owner.js';
 import type { Supervision } from '../../src/keep/program/supervision.js';
@@ -104,6 +105,24 @@ describe('keep, the supervisor', () => {
       await end();
       ended = [];
     }
+  });
+
+  (isOnPath('setsid') ? it : it.skip)('limits only consecutive scans that miss a daemon', async () => {
+    await start(`sh -c 'setsid sleep 600 >/dev/null 2>&1 &'`);
+    await until('the daemon', () => program.is_detached && program.pids().length > 0);
+    const scan = Reflect.get(ProcessTree.prototype, 'scan');
+    let scans = 0;
+    ProcessTree.prototype.scan = function () {
+      if (++scans % 30 === 0) return scan.call(this);
+      this.is_inconclusive = true;
+      return [];
+    };
+    try {
+      await until('the scans', () => ended.length > 0 || scans >= 60);
+    } finally {
+      ProcessTree.prototype.scan = scan;
+    }
+    expect(ended).to.deep.equal([]);
   });
 
   for (const [name, wrap] of Object.entries(WRAPPERS)) {
