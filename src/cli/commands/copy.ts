@@ -11,7 +11,8 @@ const EXAMPLES = `
 Examples:
   paxosd copy notes/data.db monday.db
 
-Copy a replicated database (--keep) on the primary, which "paxosd members" shows. On any other node the command fails.
+Copy a replicated database (--keep) on the primary, which "paxosd members" shows. Elsewhere the command fails, or
+may only warn if the node is not running.
 
 The copy contains every transaction that was committed when the command started. It does not need SQLite, and it works with
 encrypted databases. The program keeps running; its writers wait only if the database is not in WAL mode.
