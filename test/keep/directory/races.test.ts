@@ -175,7 +175,10 @@ describe('keep, directory: writes at chosen steps of a cut', () => {
       process.kill(pair.pids[0]!, 'SIGSTOP');
       await eventually('the stop', () => stopStamp(pair.pids));
       let is_reading = false;
-      after(FrameChain.prototype, 'add', () => ((is_reading = true), spend(60)));
+      after(FrameChain.prototype, 'add', () => {
+        is_reading = true;
+        spend(60);
+      });
       const request = { has_output: true, paused: pair.pids, is_held: false };
       await eventually(
         'the scan',
