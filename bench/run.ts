@@ -99,13 +99,22 @@ export async function runBench(options: BenchOptions): Promise<string> {
   const shared = await open(options, directory, progress);
   try {
     const sections: Section[] = [];
-    for (const measure of measures) sections.push(await measure.run(shared.context));
+    const report = (): Promise<string> =>
+      writeReport(
+        options.out_dir,
+        headText(options, shared.context.baseline, directory, unavailable),
+        sections,
+      );
+    for (const measure of measures) {
+      sections.push(await measure.run(shared.context));
+      // A later measurement may fail after an hour.
+      await report();
+    }
     await shared.close();
     if (shared.context.profile_dir !== undefined) {
       sections.push(await profileSection(shared.context.profile_dir, shared.loaded_ms()));
     }
-    const head = headText(options, shared.context.baseline, directory, unavailable);
-    return await writeReport(options.out_dir, head, sections);
+    return await report();
   } finally {
     await shared.close();
     progress.end();
