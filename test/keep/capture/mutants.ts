@@ -14,12 +14,12 @@ const FIND_UNREPORTED = 'this.#findSilent(changed, others);';
 const READ_WALS = 'for (const database of wals) yield* this.#readWal(';
 const NO_MAPS: SourcePatch = [FIND_UNREPORTED, ''];
 
-const SAMPLE_INDEX = 'const [before, sample] = [this.#verified, this.#sample()];';
+const SAMPLE_INDEX = 'const sample = this.#sample();';
 const EARLY_SIZE: readonly SourcePatch[] = [
-  [SAMPLE_INDEX, `const early = fstatSync(fd, { bigint: true }); ${SAMPLE_INDEX}`],
+  [SAMPLE_INDEX, `this.early = fstatSync(fd, { bigint: true }); ${SAMPLE_INDEX}`],
   [
     'const stats = fstatSync(fd, { bigint: true });\n    const size =',
-    'const stats = early;\n    const size =',
+    'const stats = this.early;\n    const size =',
   ],
 ];
 const NO_CHAIN: SourcePatch = [' || !chain.endsIn(sample.sums)', ''];
