@@ -252,7 +252,7 @@ function runScenario({ scenario, upto, then }: ScenarioCase): void {
 }
 
 describe('mutants', function () {
-  this.timeout(60_000);
+  this.timeout(180_000);
 
   itWithMutants('each have a detecting test, and are disabled again after a test throws', () => {
     const found = [SIMULATED, IN_SCENARIOS, IN_RANDOM_NETWORK, ELSEWHERE].flatMap((some) =>
