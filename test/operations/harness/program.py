@@ -8,6 +8,7 @@ program.py DATABASE serve PORT   POST /ID inserts a row; GET / returns all IDs a
 program.py DATABASE insert ID    inserts a row and exits, like an administrative command
 program.py DATABASE uploads      creates that directory
 program.py DATABASE list         prints all IDs as JSON
+program.py DATABASE rows         also prints those without their file, for a copy of only the database
 """
 
 import hashlib
@@ -79,6 +80,8 @@ class Handler(BaseHTTPRequestHandler):
 
 if COMMAND == "list":
     print(json.dumps(list_ids()))
+elif COMMAND == "rows":
+    print(json.dumps(execute("select id from writes")))
 elif COMMAND == "uploads":
     UPLOADS.mkdir()
 else:

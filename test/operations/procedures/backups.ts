@@ -117,7 +117,7 @@ const copy: Procedure = {
       const acknowledged = [...deployment.model.acknowledged];
       const file = deployment.newPath('copy');
       if ((await deployment.attempt('copy', machine.database, file)).code !== 0) return false;
-      const { code, stdout } = await deployment.run(programCommand(file, 'list'));
+      const { code, stdout } = await deployment.run(programCommand(file, 'rows'));
       const rows = new Set(code === 0 ? (JSON.parse(stdout) as string[]) : []);
       const missing = acknowledged.filter((id) => !rows.has(id)).length;
       if (missing === 0) return true;
