@@ -17,6 +17,20 @@ const storeOf = ({ options }: Deployment): string => join(options.directory, 'co
 const isEnabled = ({ common_flags }: Deployment): boolean => common_flags['--backup-to'] !== undefined;
 const isBackedUp = (deployment: Deployment): boolean => isHealthy(deployment) && isEnabled(deployment);
 
+/**
+ * Waits until the store has the entries that are chosen now. While clients write, the lag never reaches 0 if an
+ * upload takes longer than the interval between two writes.
+ */
+async function awaitUploadDuringWrites(deployment: Deployment): Promise<void> {
+  let chosen: number | undefined;
+  await within('procedure', 'the backup makes no progress', async () => {
+    const status = await deployment.status(await deployment.primary());
+    if (status?.backup === undefined) return false;
+    chosen ??= status.entries.chosen;
+    return status.backup.uploaded >= chosen;
+  });
+}
+
 /** Waits until the primary reports that the store has every chosen entry. Returns the timeline. */
 function awaitUpload(deployment: Deployment): Promise<string> {
   return within('procedure', 'the backup does not catch up', async () => {
@@ -51,7 +65,7 @@ const enableBackup: Procedure = {
       await deployment.restart([machine]);
       await within('recovery', `${machine.name} does not become ready`, () => machine.isReady());
     }
-    await awaitUpload(deployment);
+    await awaitUploadDuringWrites(deployment);
   },
 };
 
