@@ -44,6 +44,7 @@ describe('keep: the warning about unreplicated data', () => {
       await use();
     } finally {
       program.kill();
+      await once(program, 'exit');
     }
   }
 
@@ -101,6 +102,26 @@ describe('keep: the warning about unreplicated data', () => {
     } finally {
       other.kill();
     }
+  });
+
+  it('omits a file that only another process has open for writing, until it changes without that', async () => {
+    const names = (): string[] => lines.map((line) => line.split(' ')[0]!).toSorted();
+    for (const name of ['tee.out', 'shared', 'read-only.db']) write(name);
+    writeFileSync(file('second.db'), 'SQLite format 3\0');
+    write('second.db-wal');
+    unreplicated.started(false);
+    utimesSync(file('second.db'), 0, 0);
+    const warned = ['notes/read-only.db', 'notes/second.db-wal', 'notes/shared'];
+    await withOpen(['tee.out', 'shared', 'read-only.db', 'second.db-wal'], '.', () =>
+      withOpen(['shared'], '.', () => unreplicated.poll(Date.now())),
+    );
+    expect(names()).to.eql(warned);
+    for (const name of ['data.db', 'log.db']) write(name);
+    await unreplicated.poll(Date.now() + 100 * MINUTE_MS);
+    expect(names()).to.eql(warned);
+    write('tee.out', MINUTE_MS);
+    await unreplicated.poll(Date.now() + 200 * MINUTE_MS);
+    expect(names()).to.eql([...warned, 'notes/tee.out']);
   });
 
   for (const cwd of ['project', 'elsewhere']) {

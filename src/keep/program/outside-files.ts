@@ -45,14 +45,39 @@ export function isRedirectedOutput(path: string): boolean {
   return allProcesses().some((pid) => [1, 2].some((fd) => linkTarget(`/proc/${pid}/fd/${fd}`) === file));
 }
 
+/**
+ * Whether another process has a file open for writing, as in `paxosd start | tee FILE`, and none of `pids` has it
+ * open. A database never counts, because a program may open it for each request.
+ */
+export async function isWrittenByOthers(path: string, pids: readonly number[]): Promise<boolean> {
+  const file = tryResolveLinks(path);
+  if (isDatabase(toBytePath(databaseOf(file)))) return false;
+  let count = 0;
+  for (const pid of new Set([...pids, ...allProcesses().toReversed()])) {
+    for (const name of await readdir(`/proc/${pid}/fd`).catch((): string[] => [])) {
+      if (++count > MAX_DESCRIPTORS) return false;
+      const descriptor = `/proc/${pid}/fd/${name}`;
+      if (linkTarget(descriptor) !== file) continue;
+      if (pids.includes(pid)) return false;
+      if (await isWritable(descriptor).catch(() => false)) return true;
+    }
+  }
+  return false;
+}
+
+/** The mode of the link is the access mode of the descriptor. */
+async function isWritable(descriptor: string): Promise<boolean> {
+  return ((await lstat(descriptor)).mode & 0o200) !== 0;
+}
+
+const databaseOf = (path: string): string => path.replace(/-(wal|shm|journal)$/, '');
+
 async function writtenFile(descriptor: string, kind: FileKind): Promise<string | undefined> {
   try {
     const path = await readlink(descriptor);
-    // The mode of the link is the access mode of the descriptor.
-    if (!path.startsWith('/') || isTransient(path) || ((await lstat(descriptor)).mode & 0o200) === 0)
-      return undefined;
+    if (!path.startsWith('/') || isTransient(path) || !(await isWritable(descriptor))) return undefined;
     if (!(await lstat(path)).isFile()) return undefined;
-    const database = path.replace(/-(wal|shm|journal)$/, '');
+    const database = databaseOf(path);
     if (isDatabase(toBytePath(database))) return database;
     return kind === 'databases' || TEMPORARY.test(path) ? undefined : path;
   } catch {
