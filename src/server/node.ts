@@ -600,6 +600,10 @@ export class Node implements StatusSource {
       handover: this.#members.handover,
       attachments: this.#recovered.snapshots.attachments,
       journal: identity.journal,
+      applied: () => {
+        const { summary } = this.#recovered.application;
+        return 'next' in summary ? summary.next : null;
+      },
       conditions: () => this.#conditions,
       servers: () => clientServers(this.#listener.address, state),
       credentials: async () => (await pass?.path()) ?? '',

@@ -105,22 +105,27 @@ describe('keep, candidates for primary', () => {
     }
   });
 
-  it('logs no warning about the first start on a node that joins a running cluster', () => {
+  it('logs why the first start waits, unless this replica is merely behind the log', () => {
     const members = [
       { ...PRIMARY, node: 1, runs: 0, idle_ms: 0, directory: 'empty' },
       { ...PRIMARY, idle_ms: 0 },
     ];
-    const peers = { self: 1, leader_timeout_ms: 400, voters: 2, members, primary: members[1] };
-    const logged: string[] = [];
-    const now = performance.now.bind(performance);
-    const candidates = new Candidates(peers as unknown as ReplicationPeers, (_, code) => logged.push(code));
-    performance.now = () => now() + 600_000;
-    try {
-      expect(candidates.eligible(NO_EPOCH)).to.deep.equal([]);
-    } finally {
-      Reflect.deleteProperty(performance, 'now');
-    }
-    expect(logged).to.deep.equal([]);
+    const loggedWith = (state: object): string[] => {
+      const peers = { self: 1, leader_timeout_ms: 400, voters: 2, members, ...state };
+      const logged: string[] = [];
+      const now = performance.now.bind(performance);
+      const candidates = new Candidates(peers as unknown as ReplicationPeers, (_, code) => logged.push(code));
+      performance.now = () => now() + 600_000;
+      try {
+        expect(candidates.eligible(NO_EPOCH)).to.deep.equal([]);
+      } finally {
+        Reflect.deleteProperty(performance, 'now');
+      }
+      return logged;
+    };
+    expect(loggedWith({ primary: members[1] }), 'joining a running cluster').to.deep.equal([]);
+    expect(loggedWith({ is_replaying: true }), 'after a restart of all nodes').to.deep.equal([]);
+    expect(loggedWith({})).to.deep.equal(['keep-waits']);
   });
 
   it('waits longer for the source of a migration, until its directory is committed', () => {

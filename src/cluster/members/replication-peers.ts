@@ -40,6 +40,8 @@ export interface ReplicationPeersOptions {
   readonly attachments: Pick<AttachmentStore, 'release' | 'releaseAll'>;
   /** The name of this node's journal. */
   readonly journal: string;
+  /** The number of entries sent to the replica process; null if it is not connected. */
+  readonly applied: () => number | null;
   /** The conditions of this node. */
   readonly conditions: () => readonly BlockingCondition[];
   readonly handover: Pick<Members['handover'], 'transfer' | 'is_in_progress'>;
@@ -220,6 +222,11 @@ export class ReplicationPeers {
   /** The number of entries that this node knows to be chosen. */
   get committed(): number {
     return this.#options.state.learner.committed;
+  }
+
+  /** Whether the replica process is still receiving chosen entries. */
+  get is_replaying(): boolean {
+    return (this.#options.applied() ?? Infinity) < this.committed;
   }
 
   /** Why this node's replica cannot be promoted now; undefined if it can. */

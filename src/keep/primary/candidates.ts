@@ -96,8 +96,7 @@ export class Candidates {
         ? adopting
         : voters
       : this.#firstPrimaries(voters, is_first_directory);
-    // While another node runs the program, this replica is merely behind.
-    this.#logWait(typeof suitable === 'string' && this.#peers.primary === undefined ? suitable : undefined);
+    this.#logWait(typeof suitable === 'string' && !this.#is_behind ? suitable : undefined);
     if (typeof suitable === 'string') return [];
     const { self } = this.#peers;
     const rank = ({ node, problem }: ReplicationMember): number =>
@@ -113,6 +112,11 @@ export class Candidates {
       )
       .toSorted((a, b) => rank(a) - rank(b) || a.behind - b.behind || a.node - b.node)
       .map(({ node, session }) => ({ node, session, ...(isDirectory(node) && { is_directory: true }) }));
+  }
+
+  /** Whether the log may already have the first start, although this replica has not applied it. */
+  get #is_behind(): boolean {
+    return this.#peers.primary !== undefined || this.#peers.is_replaying;
   }
 
   /** Whether a member may run a release that replicates `--keep FILE` with changesets. */
