@@ -5,6 +5,7 @@ import type { Deployment } from './harness/deployment.js';
 import { BUILD_UNDER_TEST } from './harness/builds.js';
 import { names, type Machine } from './harness/machine.js';
 import type { UserFile } from './harness/model.js';
+import { SqliteService } from './harness/services.js';
 import { DETECTION_TIMEOUT_MS } from './harness/timeouts.js';
 import { poll, Violation, within } from './harness/violation.js';
 
@@ -30,10 +31,23 @@ export async function awaitRecovery(deployment: Deployment): Promise<void> {
     return;
   }
   for (const machine of model.healthy)
-    await within('recovery', `${machine.name} is configured correctly but does not become ready`, () => {
-      if (!machine.running) throw new Violation('recovery', `${machine.name} exited unexpectedly`);
-      return machine.isReady();
-    });
+    await within(
+      'recovery',
+      `${machine.name} is configured correctly but does not become ready`,
+      async () => {
+        if (!machine.running) throw new Violation('recovery', `${machine.name} exited unexpectedly`);
+        if (await machine.isReady()) return true;
+        return (await onlyForwards(deployment, machine)) && deployment.write(machine);
+      },
+    );
+}
+
+/** With `--keep FILE`, a node of an earlier release is not ready once an upgraded one is the primary (docs/operate.md). */
+async function onlyForwards(deployment: Deployment, { build }: Machine): Promise<boolean> {
+  const { service } = deployment;
+  if (build === BUILD_UNDER_TEST || !(service instanceof SqliteService) || service.kept !== 'database')
+    return false;
+  return (await deployment.findPrimary())?.build === BUILD_UNDER_TEST;
 }
 
 function remainingDetectionTime({ model }: Deployment): number {
