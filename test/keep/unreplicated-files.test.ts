@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  lutimesSync,
   mkdirSync,
   openSync,
   closeSync,
@@ -44,7 +45,6 @@ describe('keep: the warning about unreplicated data', () => {
       await use();
     } finally {
       program.kill();
-      await once(program, 'exit');
     }
   }
 
@@ -104,24 +104,31 @@ describe('keep: the warning about unreplicated data', () => {
     }
   });
 
-  it('omits a file that only another process has open for writing, until it changes without that', async () => {
-    const names = (): string[] => lines.map((line) => line.split(' ')[0]!).toSorted();
-    for (const name of ['tee.out', 'shared', 'read-only.db']) write(name);
-    writeFileSync(file('second.db'), 'SQLite format 3\0');
-    write('second.db-wal');
+  it('omits the output of tee, but not a file that another process merely has open', async () => {
+    const tee = spawn('tee', [file('node.out')]);
+    try {
+      tee.stdin.write('started');
+      await once(tee.stdout, 'data');
+      unreplicated.started(false);
+      for (const name of ['node.out', 'upload']) write(name);
+      await withOpen(['upload'], '.', () => {
+        pids = [];
+        return unreplicated.poll(Date.now());
+      });
+      expect(lines).to.eql(['notes/upload is not replicated: after a failover it is missing or outdated']);
+    } finally {
+      tee.kill();
+    }
+  });
+
+  it('continues the search after an entry that is not a regular file', async () => {
     unreplicated.started(false);
-    utimesSync(file('second.db'), 0, 0);
-    const warned = ['notes/read-only.db', 'notes/second.db-wal', 'notes/shared'];
-    await withOpen(['tee.out', 'shared', 'read-only.db', 'second.db-wal'], '.', () =>
-      withOpen(['shared'], '.', () => unreplicated.poll(Date.now())),
-    );
-    expect(names()).to.eql(warned);
-    for (const name of ['data.db', 'log.db']) write(name);
-    await unreplicated.poll(Date.now() + 100 * MINUTE_MS);
-    expect(names()).to.eql(warned);
-    write('tee.out', MINUTE_MS);
-    await unreplicated.poll(Date.now() + 200 * MINUTE_MS);
-    expect(names()).to.eql([...warned, 'notes/tee.out']);
+    symlinkSync(directory, file('link'));
+    const later = new Date(Date.now() + MINUTE_MS);
+    lutimesSync(file('link'), later, later);
+    write('upload');
+    await unreplicated.poll(Date.now());
+    expect(lines.map((line) => line.split(' ')[0])).to.have.members(['notes/link', 'notes/upload']);
   });
 
   for (const cwd of ['project', 'elsewhere']) {

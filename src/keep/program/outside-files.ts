@@ -2,7 +2,7 @@ import { statSync, type Stats } from 'node:fs';
 import { lstat, readdir, readlink } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { allProcesses, linkTarget } from '../../process/processes.js';
+import { allProcesses, linkTarget, openFilesOf } from '../../process/processes.js';
 import { isDatabase } from '../files/ignore.js';
 import { isWithin, toBytePath } from '../files/paths.js';
 import { tryResolveLinks } from '../sqlite/paths.js';
@@ -39,45 +39,28 @@ export async function filesOpenForWriting(pids: readonly number[], kind: FileKin
   return files;
 }
 
-/** Whether a file is the standard output or standard error of any process, as after `paxosd start > FILE`. */
+/**
+ * Whether a file receives the output of any process, as after `paxosd start > FILE` or `| tee FILE`. Other
+ * descriptors prove nothing, because the program may write the same file.
+ */
 export function isRedirectedOutput(path: string): boolean {
   const file = tryResolveLinks(path);
-  return allProcesses().some((pid) => [1, 2].some((fd) => linkTarget(`/proc/${pid}/fd/${fd}`) === file));
+  return allProcesses().some((pid) => outputsOf(pid).includes(file));
 }
 
-/**
- * Whether another process has a file open for writing, as in `paxosd start | tee FILE`, and none of `pids` has it
- * open. A database never counts, because a program may open it for each request.
- */
-export async function isWrittenByOthers(path: string, pids: readonly number[]): Promise<boolean> {
-  const file = tryResolveLinks(path);
-  if (isDatabase(toBytePath(databaseOf(file)))) return false;
-  let count = 0;
-  for (const pid of new Set([...pids, ...allProcesses().toReversed()])) {
-    for (const name of await readdir(`/proc/${pid}/fd`).catch((): string[] => [])) {
-      if (++count > MAX_DESCRIPTORS) return false;
-      const descriptor = `/proc/${pid}/fd/${name}`;
-      if (linkTarget(descriptor) !== file) continue;
-      if (pids.includes(pid)) return false;
-      if (await isWritable(descriptor).catch(() => false)) return true;
-    }
-  }
-  return false;
+function outputsOf(pid: number): string[] {
+  if (linkTarget(`/proc/${pid}/exe`).endsWith('/tee')) return openFilesOf(pid) ?? [];
+  return [1, 2].map((fd) => linkTarget(`/proc/${pid}/fd/${fd}`));
 }
-
-/** The mode of the link is the access mode of the descriptor. */
-async function isWritable(descriptor: string): Promise<boolean> {
-  return ((await lstat(descriptor)).mode & 0o200) !== 0;
-}
-
-const databaseOf = (path: string): string => path.replace(/-(wal|shm|journal)$/, '');
 
 async function writtenFile(descriptor: string, kind: FileKind): Promise<string | undefined> {
   try {
     const path = await readlink(descriptor);
-    if (!path.startsWith('/') || isTransient(path) || !(await isWritable(descriptor))) return undefined;
+    // The mode of the link is the access mode of the descriptor.
+    if (!path.startsWith('/') || isTransient(path) || ((await lstat(descriptor)).mode & 0o200) === 0)
+      return undefined;
     if (!(await lstat(path)).isFile()) return undefined;
-    const database = databaseOf(path);
+    const database = path.replace(/-(wal|shm|journal)$/, '');
     if (isDatabase(toBytePath(database))) return database;
     return kind === 'databases' || TEMPORARY.test(path) ? undefined : path;
   } catch {

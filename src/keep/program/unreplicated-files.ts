@@ -9,7 +9,6 @@ import {
   filesOpenForWriting,
   isRedirectedOutput,
   isTransient,
-  isWrittenByOthers,
   lastWriteOf,
   projectDirectory,
   statOf,
@@ -72,8 +71,6 @@ export class UnreplicatedFiles {
   readonly #warnings = new Map<string, string>();
   /** The files that were found to be redirected output, which a shell has opened and not the program. */
   readonly #outputs = new Set<string>();
-  /** The modification time of each file when another process was last found writing it. */
-  readonly #foreign_ms = new Map<string, number>();
   #started_ms = 0;
   #timer: NodeJS.Timeout | undefined;
   #next_scan_ms = 0;
@@ -148,7 +145,8 @@ export class UnreplicatedFiles {
   }
 
   #warnFile(subject: string, path: string, name: string): void {
-    if (this.#warnings.has(subject) || this.#isOutput(path)) return;
+    if (this.#warnings.has(subject) || this.#outputs.has(path)) return;
+    if (isRedirectedOutput(path)) return void this.#outputs.add(path);
     const remedy = this.#directory ? `. Move it into ${this.#directory}, or add it to --keep-ignore` : '';
     this.#warn(subject, `${name} is not replicated: after a failover it is missing or outdated${remedy}`);
   }
@@ -204,25 +202,10 @@ export class UnreplicatedFiles {
           return;
         }
         if (entry.isDirectory()) directories.push(path);
-        else if (await this.#mayHaveWritten(path))
+        else if (((await lstat(path).catch(() => undefined))?.mtimeMs ?? 0) > this.#started_ms)
           this.#warnFile(subject, path, join(named, relative(root, path)));
       }
     }
-  }
-
-  /** Linux does not record who wrote a file, so a change counts unless another writer is found. */
-  async #mayHaveWritten(path: string): Promise<boolean> {
-    const modified_ms = (await lstat(path).catch(() => undefined))?.mtimeMs ?? 0;
-    if (modified_ms <= this.#started_ms || modified_ms === this.#foreign_ms.get(path)) return false;
-    if (this.#isOutput(path)) return false;
-    if (!(await isWrittenByOthers(path, this.#options.pids()))) return true;
-    this.#foreign_ms.set(path, modified_ms);
-    return false;
-  }
-
-  #isOutput(path: string): boolean {
-    if (!this.#outputs.has(path) && isRedirectedOutput(path)) this.#outputs.add(path);
-    return this.#outputs.has(path);
   }
 
   #isOwn(path: string): boolean {
