@@ -209,10 +209,9 @@ const editWhileStopped: Procedure = {
       DETECTION_TIMEOUT_MS,
     );
     // A change within seconds after a crash is documented to count as the program's own.
-    const marker =
-      readDirectoryMarker(`${resolveLinks(primary.database)}.paxosd`) ??
-      readDirectoryMarker(statePathOf(dirname(primary.database)));
-    const until_ms = marker?.periods.at(-1)?.[1] ?? 0;
+    // After a migration to --keep DIR, both markers exist.
+    const states = [`${resolveLinks(primary.database)}.paxosd`, statePathOf(dirname(primary.database))];
+    const until_ms = Math.max(...states.map((state) => readDirectoryMarker(state)?.periods.at(-1)?.[1] ?? 0));
     await within('procedure', 'the marker does not expire', () => Date.now() > until_ms + TICK_MS);
     await insertByHand(deployment, primary, deployment.model.addUserFile(primary.database));
     recordEditedDatabase(deployment, primary);
