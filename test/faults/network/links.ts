@@ -1,8 +1,10 @@
 import { expect } from 'chai';
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodeKvRequest } from '../../../clients/typescript/index.js';
+import { readCredentials } from '../../../src/keys/credentials.js';
+import { Load } from '../../../tools/load/load.js';
 import type { TestNode } from '../../support/cluster.js';
-import { PAXOSD, Program } from '../../support/process.js';
+import { eventually } from '../../support/process.js';
 import { seededRandom } from '../support/random.js';
 import { expectConsistent, load, sameLog } from '../support/load.js';
 import { slowRows, deep } from '../support/mode.js';
@@ -22,14 +24,32 @@ const SHORT_LEADER_TIMEOUT = ['--heartbeat-ms', '50', '--leader-timeout-ms', '25
 const SMALL_MTU_BYTES = 576;
 
 /** 500 requests in flight, so that a batch spans several packets. */
-const HEAVY_LOAD = ['--clients', '10', '--in-flight', '50', '--seconds', String(deep(6, 60))];
-const IN_FLIGHT = 500;
+const HEAVY_LOAD = { clients: 10, in_flight: 50, value_bytes: 64, warm_up_ms: 0, measure_ms: Infinity };
+
+/** Twice the requests in flight, so that each stage requires new commits. */
+const STAGE_RESPONSES = 1_000;
+const STAGES_AFTER_KILL = deep(10, 500);
 
 /** Close to the maximum value size. */
 const LARGE_LENGTH = 60_000;
 
 async function round(node: TestNode): Promise<number> {
   return (await node.until('its status', () => true)).promised_round;
+}
+
+/** Kills `leader` under load, and stops the load when the other nodes have served their stages. */
+async function killDuring(heavy: Load, leader: TestNode): Promise<void> {
+  const stage = async (): Promise<void> => {
+    const goal = heavy.sample().answered + STAGE_RESPONSES;
+    await eventually(`${goal} responses`, () => heavy.sample().answered >= goal || undefined);
+  };
+  try {
+    await stage();
+    await leader.kill();
+    for (let i = 0; i < STAGES_AFTER_KILL; i++) await stage();
+  } finally {
+    heavy.stop();
+  }
 }
 
 export const rows: Rows = slowRows<Rows>({
@@ -63,28 +83,10 @@ export const rows: Rows = slowRows<Rows>({
       const { all, network } = await start({ nodes: 3, app: 'kvapp', flags: STABLE_LEADER_FLAGS });
       const leader = await all.leader();
       await network.loseFragments();
-      const addresses = all.nodes.map(({ name }) => name);
-      const bench = new Program('load', [
-        process.execPath,
-        PAXOSD,
-        'bench',
-        ...addresses,
-        ...HEAVY_LOAD,
-        '--json',
-      ]);
-      const { entries } = await leader.until(
-        'many committed entries',
-        ({ entries: { chosen } }) => chosen > 2 * IN_FLIGHT,
-      );
-      await leader.kill();
-      const { code } = await bench.ended;
-      expect(code, bench.stderr).to.equal(0);
-      const { totals } = JSON.parse(bench.stdout) as { totals: { answered: number; unanswered: number } };
+      const servers = all.nodes.map(({ address, port }) => ({ address, port }));
+      const heavy = new Load({ ...HEAVY_LOAD, servers }, await readCredentials(undefined));
+      const [{ totals }] = await Promise.all([heavy.run(), killDuring(heavy, leader)]);
       expect(totals.unanswered).to.equal(0);
-      expect(
-        totals.answered,
-        'responses, which must exceed the killed leader’s committed and in-flight entries',
-      ).to.be.above(entries.chosen + IN_FLIGHT);
       expect((await sameLog(all)).length).to.be.at.least(totals.answered);
     },
   'row 26: values of 60,000 bytes commit with an MTU of 576 bytes': async ({ start }) => {
