@@ -159,7 +159,8 @@ async function checkTolerance(deployment: Deployment, random: SeededRandom): Pro
     `${reporter.name} reported that ${may_fail} may fail, but the service is down without [${names(victims)}]`,
     async () => {
       for (const machine of await readyMembers(deployment)) if (await deployment.write(machine)) return true;
-      return may_fail === 0 && (await reportedTolerance(deployment, reporter)) < 0;
+      if (may_fail > 0) return false;
+      return (await reportedTolerance(deployment, reporter)) < 0 || reportsFullQuorum(deployment, reporter);
     },
   );
   if (victims.length === 0) return;
@@ -167,6 +168,16 @@ async function checkTolerance(deployment: Deployment, random: SeededRandom): Pro
   await checkData(deployment);
   await deployment.start(victims);
   await awaitRecovery(deployment);
+}
+
+/**
+ * Voters with full volumes are still a quorum, so `may_fail` is 0, but they cannot store an attachment. The status must
+ * then report this (docs/troubleshoot.md).
+ */
+async function reportsFullQuorum({ model, token }: Deployment, reporter: Machine): Promise<boolean> {
+  if (model.tolerance >= 0) return false;
+  const { body } = await reporter.request('/cluster', { token });
+  return body.includes('full and the other voters are no quorum');
 }
 
 /** While a member runs 0.3.0, upgraded nodes cannot become the primary. That member does not know this. */

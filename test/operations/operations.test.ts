@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { tmpdir } from 'node:os';
 import { itSlow } from '../faults/support/mode.js';
+import { whyNoMounts } from '../faults/support/small-disk.js';
 import { MINIO } from '../support/minio.js';
 import type { Program } from '../support/process.js';
 import { needsPython } from '../support/python.js';
@@ -57,6 +58,11 @@ const TIEBREAKER_SEEDS = [
 ];
 const PAIR_SEEDS = [...WITNESS_SEEDS, ...(MINIO === undefined ? [] : TIEBREAKER_SEEDS)];
 
+const MOUNT_SEEDS =
+  whyNoMounts() === undefined
+    ? [{ seed: 2, steps: ['install', 'full-replica-disks', 'correct-mistake'] }]
+    : [];
+
 describe('operations: reported status matches behavior', function () {
   this.timeout(TIMEOUT_MS);
   needsPython();
@@ -64,7 +70,7 @@ describe('operations: reported status matches behavior', function () {
   beforeEach(() => (cleanup = new AbortController()));
   afterEach(() => cleanup.abort());
 
-  for (const one of [...SEEDS, ...SLOW_SEEDS, ...PAIR_SEEDS]) {
+  for (const one of [...SEEDS, ...SLOW_SEEDS, ...PAIR_SEEDS, ...MOUNT_SEEDS]) {
     const { seed, steps = [] } = one;
     (SEEDS.includes(one) ? it : itSlow)(`seed ${seed}: ${steps.join(', ')}`, async () => {
       const options = { seed, steps, length: steps.length, has_releases: false };

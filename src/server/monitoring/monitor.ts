@@ -15,15 +15,13 @@ import type { DiskSpace, SelfReport } from './cluster-view.js';
 import { expose } from './exposition.js';
 import { History } from './history.js';
 import { metricsOf } from './metrics.js';
+import { isDiskFull } from './problems.js';
 import { Stopwatch } from './stopwatch.js';
 import { StatusCollector } from './status-collector.js';
 import type { Condition } from '../../cluster/common/condition.js';
 import { atEveryTick } from '../../common/ticks.js';
 
 const TICK_MS = 1_000;
-
-/** With less free space than this, the data volume counts as full. */
-const MIN_FREE_BYTES = 1024 * 1024;
 
 /** The window over which the slowest flush is reported. */
 const FLUSH_S = 60;
@@ -91,7 +89,7 @@ export class Monitor {
 
   /** Whether the volume of the data directory was full at the last tick. */
   get is_disk_full(): boolean {
-    return this.#disk !== null && this.#disk.size_bytes > 0 && this.#disk.free_bytes < MIN_FREE_BYTES;
+    return isDiskFull(this.#disk);
   }
 
   /** Returns the cluster view as JSON. */

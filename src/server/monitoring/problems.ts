@@ -10,12 +10,15 @@ import { AGREEMENT_MS } from '../../app/time/cluster-clock.js';
 import { callProblems } from '../../app/calls/format.js';
 import { list as listed } from '../../cluster/members/plan.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import type { SelfReport, Problem } from './cluster-view.js';
+import type { DiskSpace, SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
 
 /** Warn below this fraction of free space, because a full disk stops the node. */
 const MIN_FREE_SHARE = 0.1;
+
+/** With less free space than this, the data volume counts as full. */
+const MIN_FREE_BYTES = 1024 * 1024;
 
 /** A new leader needs several consecutive flushes before its first heartbeat. */
 const TIMEOUT_PER_FLUSH = 5;
@@ -39,6 +42,7 @@ export function problemsOf(findings: ProblemInputs): Problem[] {
   return [
     ...pairProblem(list),
     ...(list.pair?.state === 'waiting' ? [] : withoutLeader(list)),
+    ...withoutSpace(findings),
     ...withoutProgram(findings),
     ...withoutEligibleReplica(list),
     ...failingCheck(list),
@@ -78,6 +82,22 @@ function withoutLeader({ leader, may_fail }: MemberList): Problem[] {
   if (leader !== null) return [];
   const advice = 'An election takes less than a second. If this persists, check the nodes’ logs.';
   return [{ text: 'The cluster has no leader, so requests are waiting.', advice }];
+}
+
+export function isDiskFull(disk: DiskSpace | null | undefined): boolean {
+  return disk ? disk.size_bytes > 0 && disk.free_bytes < MIN_FREE_BYTES : false;
+}
+
+/** A voter with a full disk counts as reachable, but votes only for entries that fit into its preallocated journal. */
+function withoutSpace({ list, reports }: ProblemInputs): Problem[] {
+  const voters = list.members.filter(({ role }) => role === 'voter');
+  const full = voters
+    .filter(({ id, presence }) => presence === 'here' && isDiskFull(reports.get(id)?.disk))
+    .map(({ id }) => ({ member: id }));
+  if (full.length === 0 || list.answering - full.length >= quorumSize(voters.length)) return [];
+  const are = full.length === 1 ? 'is' : 'are';
+  const text = `${theDisks(full)} ${are} full and the other voters are no quorum, so requests can block.`;
+  return [{ text, advice: 'Free disk space. Blocked requests then resume or can be retried.' }];
 }
 
 /** Reports a managed program that is not running. Nodes with the same reason are listed together. */

@@ -246,7 +246,18 @@ const runByHand: Procedure = {
   },
 };
 
-function fullDisk(name: string, volume: 'node_volume' | 'program_volume'): Procedure {
+type VolumeName = 'node_volume' | 'program_volume';
+
+function fill(deployment: Deployment, machines: readonly Machine[], volume: VolumeName): void {
+  deployment.trace(`fill the ${volume} of ${names(machines)}`);
+  deployment.model.recordMistake(machines, () => {
+    for (const machine of machines) machine[volume].free();
+    return Promise.resolve();
+  });
+  for (const machine of machines) machine[volume].fill();
+}
+
+function fullDisk(name: string, volume: VolumeName): Procedure {
   const isApplicable = volume === 'program_volume' ? isHealthySqlite : isHealthy;
   return {
     name,
@@ -255,17 +266,29 @@ function fullDisk(name: string, volume: 'node_volume' | 'program_volume'): Proce
       const machines = random.chance(0.4)
         ? [await deployment.primary()]
         : await someReplicas(deployment, random);
-      deployment.trace(`fill the ${volume} of ${names(machines)}`);
-      deployment.model.recordMistake(machines, () => {
-        for (const machine of machines) machine[volume].free();
-        return Promise.resolve();
-      });
-      for (const machine of machines) machine[volume].fill();
+      fill(deployment, machines, volume);
       // A write that reaches a full disk may fail; the checks begin once paxosd has had time to react.
       await poll(async () => !(await machines[0]!.isReady()), DETECTION_TIMEOUT_MS);
     },
   };
 }
+
+/** Forces the case that `full-node-disk` reaches by chance: an attachment that no replica can store. */
+const fullReplicaDisks: Procedure = {
+  name: 'full-replica-disks',
+  weight: 0,
+  precondition: (deployment) => isHealthySqlite(deployment) && deployment.options.can_mount,
+  async run(deployment) {
+    const primary = await deployment.primary();
+    const replicas = deployment.running.filter((machine) => machine !== primary);
+    fill(deployment, replicas, 'node_volume');
+    await within(
+      'procedure',
+      'large writes are acknowledged although no replica can store them',
+      async () => !(await deployment.write(primary)),
+    );
+  },
+};
 
 /** Corrects the outstanding mistake. The cluster must then return to full health. */
 export const correctMistake: Procedure = {
@@ -288,5 +311,6 @@ export const MISTAKES: readonly Procedure[] = [
   runByHand,
   fullDisk('full-program-disk', 'program_volume'),
   fullDisk('full-node-disk', 'node_volume'),
+  fullReplicaDisks,
   correctMistake,
 ];

@@ -225,6 +225,18 @@ describe('monitoring: StatusCollector', () => {
     expect((await collectorWith({}).collect()).kept).to.equal(null);
   });
 
+  it('reports first that the quorum depends on a full disk', async () => {
+    const full = (member: number): string =>
+      JSON.stringify(reportOf(member, { disk: { free_bytes: 0, size_bytes: 2 ** 30 } }));
+    const first = async (...args: Parameters<typeof collectorWith>): Promise<string | undefined> =>
+      (await collectorWith(...args).collect()).troubles[0]?.text;
+    expect(await first({ 2: full(2), 3: full(3) }, { may_fail: 0 })).to.equal(
+      'The disks of nodes 2 and 3 are full and the other voters are no quorum, so requests can block.',
+    );
+    expect(await first({ 2: full(2) }, { answering: 2, may_fail: 0 })).to.include('node 2 is full');
+    expect(await first({ 2: full(2) }, { may_fail: 0 })).to.not.include('quorum');
+  });
+
   it('reports each problem with a command to resolve it', async () => {
     const slow = { flush_ms: 300, differs_at: 7, disk: { free_bytes: 2 ** 20, size_bytes: 2 ** 30 } };
     const wrong = collectorWith({ 2: JSON.stringify(reportOf(2, slow)) });
