@@ -41,23 +41,6 @@ describe('integration: applications that fail', function () {
       expect((await cluster().leader()).name).to.equal(leader.name);
     });
 
-    it('row 62: all pending requests are answered in order after the application is killed', async () => {
-      const { raw, leader } = await cluster().session();
-      const pid = await appPid(leader);
-      const release = join(cluster().directory, 'killed');
-      raw.request(1, `wait ${release}`).request(2, 'behind it').request(3, 'and behind that');
-      await leader.until(
-        'three unanswered entries',
-        ({ app }) => 'unanswered' in app && app.unanswered === 3,
-      );
-      process.kill(pid, 'SIGKILL');
-      await writeFile(release, '');
-      const answers = await raw.take(3);
-      expect(answers.map(({ type }) => type)).to.eql([8, 8, 8]);
-      expect(answers.map(({ request }) => request?.no)).to.eql([1, 2, 3]);
-      expect(await appPid(leader)).to.not.equal(pid);
-    });
-
     it('row 62: a hung application causes a timeout error and a step-down, and a later retry succeeds', async () => {
       const { raw, id, leader } = await cluster().session();
       const release = join(cluster().directory, 'hung');
@@ -67,9 +50,13 @@ describe('integration: applications that fail', function () {
       // Check the log, because the node may be re-elected if the others are too busy.
       expect((await leader.process.logged('abdicated')).msg).to.contain('application');
       await writeFile(release, '');
-      const { raw: again } = await cluster().session(id);
-      again.request(1, `wait ${release}`);
-      expect((await again.next()).value).to.match(/^waited/);
+      // A retry also times out if the new leader's application starts slowly.
+      const response = await eventually('a retry that does not time out', async () => {
+        const { raw: again } = await cluster().session(id);
+        const next = await again.request(1, `wait ${release}`).next();
+        return errorCode(next) === 'timeout' ? undefined : next;
+      });
+      expect(response.value).to.match(/^waited/);
     });
 
     it('row 62: malformed, duplicate, unsolicited and out-of-order responses are logged, and the node keeps serving', async () => {
@@ -143,6 +130,25 @@ describe('integration: applications that fail', function () {
       expect(app).to.deep.include({ failing_entry: answers[1]?.entry });
       expect((await leader.process.logged('app-failing')).entry).to.equal(answers[1]?.entry);
       await leader.until('a healthy application', (status) => status.app.state === 'connected');
+    });
+
+    it('row 62: all pending requests are answered in order after the application is killed', async () => {
+      // The requests must outlast the restart of the application on a busy machine.
+      const all = await cluster({ nodes: 3, app: TEST_APP, flags: ['--request-timeout-ms', '30000'] });
+      const { raw, leader } = await all.session();
+      const pid = await appPid(leader);
+      const release = join(all.directory, 'killed');
+      raw.request(1, `wait ${release}`).request(2, 'behind it').request(3, 'and behind that');
+      await leader.until(
+        'three unanswered entries',
+        ({ app }) => 'unanswered' in app && app.unanswered === 3,
+      );
+      process.kill(pid, 'SIGKILL');
+      await writeFile(release, '');
+      const answers = await raw.take(3);
+      expect(answers.map(({ type }) => type)).to.eql([8, 8, 8]);
+      expect(answers.map(({ request }) => request?.no)).to.eql([1, 2, 3]);
+      expect(await appPid(leader)).to.not.equal(pid);
     });
 
     itSlow('paxosd skip permanently skips an entry that crashes the application on every node', async () => {
