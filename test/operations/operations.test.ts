@@ -58,10 +58,11 @@ const TIEBREAKER_SEEDS = [
 ];
 const PAIR_SEEDS = [...WITNESS_SEEDS, ...(MINIO === undefined ? [] : TIEBREAKER_SEEDS)];
 
-const MOUNT_SEEDS =
-  whyNoMounts() === undefined
-    ? [{ seed: 2, steps: ['install', 'full-replica-disks', 'correct-mistake'] }]
-    : [];
+const FULL_DISK_SEEDS = [
+  { seed: 2, steps: ['install', 'full-replica-disks', 'correct-mistake'] },
+  ...(MINIO === undefined ? [] : [{ seed: 1, steps: ['install-tiebreaker', 'full-disk-in-pair'] }]),
+];
+const MOUNT_SEEDS = whyNoMounts() === undefined ? FULL_DISK_SEEDS : [];
 
 describe('operations: reported status matches behavior', function () {
   this.timeout(TIMEOUT_MS);

@@ -103,14 +103,14 @@ export class MembershipChanges {
     const { state, peers, journal } = this.#options;
     const index = indexOf(member);
     if (index === state.config.self) return { answers: true, journal };
-    const { is_present, behind, witness } = peers.peerState(index);
+    const { is_present, behind, witness, ineligible } = peers.peerState(index);
     // An older release does not report its progress, so being reachable is enough.
     const answers = is_present && (behind ?? 0) < CAUGHT_UP_ENTRIES;
     return {
       answers,
       is_unreachable: !is_present,
       is_witness: witness === true,
-      on_hold: this.#options.whyNotReadmit?.(member),
+      on_hold: ineligible?.code === 'disk-full' ? ineligible.text : this.#options.whyNotReadmit?.(member),
       journal: peers.journalOf(index),
       too_old: answers ? this.#whyIncompatible(index) : undefined,
     };

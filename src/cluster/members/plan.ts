@@ -14,7 +14,7 @@ export interface Condition {
   readonly is_unreachable?: boolean;
   /** Why its release cannot process the log; absent if it can. */
   readonly too_old?: string | undefined;
-  /** Why it is not readmitted yet after a demotion; absent if it may be. */
+  /** Why it is not promoted to a voter yet; absent if it may be. */
   readonly on_hold?: string | undefined;
   readonly is_witness?: boolean;
 }
@@ -68,7 +68,7 @@ function copying({ id, address }: Member, { too_old, on_hold, is_unreachable, jo
   if (is_unreachable === true)
     return { kind: 'wait', why: `member ${id} ${state}; start it at ${formatAddress(address)}` };
   if (too_old !== undefined) return { kind: 'wait', why: `member ${id} cannot become a voter: ${too_old}` };
-  if (on_hold !== undefined) return { kind: 'wait', why: `member ${id} is not readmitted yet: ${on_hold}` };
+  if (on_hold !== undefined) return { kind: 'wait', why: `member ${id} is not promoted yet: ${on_hold}` };
   return {
     kind: 'wait',
     why: `member ${id} is catching up with the log; it becomes a voter when it has finished`,

@@ -183,10 +183,12 @@ export class Tiebreaker {
   whyNotReadmit(member: Member): string | undefined {
     const { state, peers } = this.#options;
     if (member.demoted_ms === undefined) return undefined;
-    const { ineligible } = peers.peerState(indexOf(member));
+    const { ineligible, committed = 0 } = peers.peerState(indexOf(member));
     if (ineligible?.code === 'stopping') return ineligible.text;
     if (this.#new_marker !== undefined && this.#membership.voters.length === 1)
       return 'the tiebreaker is being replaced';
+    // A small lag is no evidence: the member may be unable to store the very entry that caused its demotion.
+    if (committed < this.#applied.committed) return `it has not stored entry ${committed} yet`;
     const seconds = Math.ceil((this.#readmission.remaining * state.config.leader_timeout_ms) / 1000);
     return seconds > 0 ? `it must stay reachable for another ${seconds} s` : undefined;
   }

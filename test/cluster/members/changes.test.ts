@@ -3,6 +3,7 @@ import { newAgent } from '../../../src/core/agent.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import type { AgentIndex } from '../../../src/core/types/ids.js';
 import { changeMembers, type Member } from '../../../src/core/types/membership.js';
+import type { Condition } from '../../../src/cluster/common/condition.js';
 import { MembershipChanges } from '../../../src/cluster/members/changes.js';
 import { accepted, accepted_at, config, decree, promise } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
@@ -18,6 +19,7 @@ function changesOf(
   state: AgentState,
   present: readonly number[],
   dispatch = (): void => undefined,
+  ineligible?: Condition,
 ): MembershipChanges {
   return new MembershipChanges({
     state,
@@ -29,7 +31,7 @@ function changesOf(
         idle_ms: 0,
         behind: 0,
         release: undefined,
-        ineligible: undefined,
+        ineligible,
         version: undefined,
       }),
       journalOf: () => '',
@@ -122,6 +124,18 @@ describe('membership changes', () => {
       ok: false,
       text: 'there is no member 5; the members are 1, 2, 3 and 4',
     });
+  });
+
+  it('do not promote a member whose disk is full', () => {
+    const { state } = new OneAgent(0, 3).lead();
+    const { next, members } = state.learner.membership;
+    const joining: Member = { id: next, address: NEW_ADDRESS, journal: '', role: 'joining' };
+    state.learner.membership = changeMembers(state.learner.membership, {
+      next: next + 1,
+      members: [...members, joining],
+    })!;
+    const changes = changesOf(state, [1, 2, 3], undefined, { code: 'disk-full', text: 'its disk is full' });
+    expect(changes.blocked_by).to.equal('member 4 is not promoted yet: its disk is full');
   });
 
   it('are incomplete while the leader still commits with the previous voters', () => {

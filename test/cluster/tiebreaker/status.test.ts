@@ -5,6 +5,7 @@ import { markerKey } from '../../../src/cluster/tiebreaker/claim.js';
 import { bucketDigest } from '../../../src/cluster/tiebreaker/pair-status.js';
 import type { TiebreakerStore } from '../../../src/cluster/tiebreaker/store-probe.js';
 import { Tiebreaker } from '../../../src/cluster/tiebreaker/tiebreaker.js';
+import { entry } from '../../../src/core/types/ids.js';
 import { OneAgent } from '../../support/one-agent.js';
 
 const PRESENT: PeerState = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, idle_ms: 0 };
@@ -55,7 +56,7 @@ function setUp(peer: PeerState, sync_problem?: string) {
       await turn();
     }
   };
-  return { tiebreaker, world, claims, run };
+  return { state, tiebreaker, world, claims, run };
 }
 
 describe("the tiebreaker's status", () => {
@@ -70,6 +71,19 @@ describe("the tiebreaker's status", () => {
     expect(tiebreaker.report.problem).to.include('connection reset');
     await run(3_000);
     expect(tiebreaker.report.problem).to.equal('');
+  });
+
+  it('delays a readmission until the member has the entries before its demotion', async () => {
+    const { state, tiebreaker, world, run } = setUp({ ...PRESENT, committed: entry(7), behind: 2 });
+    state.learner.committed = entry(9);
+    const demoted = { ...state.learner.membership.members[1]!, demoted_ms: 1 };
+    await run(200);
+    expect(tiebreaker.whyNotReadmit(demoted)).to.include('entry 7');
+    // Later entries do not count, because a member under load always lacks some.
+    state.learner.committed = entry(20);
+    world.peer = { ...PRESENT, committed: entry(9), behind: 11 };
+    await run(200);
+    expect(tiebreaker.whyNotReadmit(demoted)).to.equal(undefined);
   });
 
   it('is unprotected while --backup-sync would block the survivor', async () => {

@@ -163,6 +163,34 @@ const growToThree: Procedure = {
   },
 };
 
+/** The primary continues alone, also after a restart, while the replica cannot store an attachment. */
+const fullDisk: Procedure = {
+  name: 'full-disk-in-pair',
+  weight: 0,
+  suits_pair: true,
+  precondition: (deployment) =>
+    isPair(deployment) &&
+    !deployment.model.pair?.witness &&
+    deployment.options.mode === 'keep' &&
+    deployment.options.can_mount,
+  async run(deployment) {
+    const primary = await deployment.primary();
+    const { node_volume } = (await deployment.replicas())[0]!;
+    node_volume.fill();
+    // Every tenth write is an attachment.
+    for (let i = 0; i < 50; i++)
+      await within('recovery', 'the full replica blocks writes', () => deployment.write(primary));
+    await within('procedure', 'the full replica does not stay demoted', async () => {
+      const { body } = await primary.request('/cluster', { token: deployment.token });
+      return body.includes('has run alone') && body.includes('not promoted yet: its data volume is full');
+    });
+    await deployment.stop([primary], 'SIGKILL');
+    await deployment.start([primary]);
+    await within('recovery', 'the primary does not continue alone', () => deployment.write(primary));
+    node_volume.free();
+  },
+};
+
 export const PAIRS: readonly Procedure[] = [
   installTiebreaker,
   installWitness,
@@ -171,4 +199,5 @@ export const PAIRS: readonly Procedure[] = [
   replaceMachine,
   restartWitness,
   growToThree,
+  fullDisk,
 ];
