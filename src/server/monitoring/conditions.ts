@@ -109,9 +109,10 @@ function addReplacementConditions(state: AgentState, inputs: ConditionInputs, ad
   const serve: Activity[] = is_leader ? [] : ['serve'];
   // A leader whose application is merely busy still counts.
   const lead: Activity[] = is_leader && has_ready_app ? [] : ['lead'];
+  // First, because a greeting has only one condition, and peers must not rely on this node's vote.
+  add(inputs.is_disk_full === true && CONDITIONS.disk_full, ...serve, 'lead', 'stay-leader');
   add(state.config.is_witness === true && CONDITIONS.witness, 'lead');
   add(state.catchup.installs && CONDITIONS.receiving, 'lead');
-  add(inputs.is_disk_full === true && CONDITIONS.disk_full, ...serve, 'lead', 'stay-leader');
   if (!runsActiveVersion(state))
     add(
       { code: 'app-standby', text: `version ${state.clients.answers.version ?? ''} is on standby` },

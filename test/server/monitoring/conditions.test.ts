@@ -142,6 +142,18 @@ describe('the conditions of a node', () => {
     expect(decided('leading with a hanging application')).to.include(hanging);
   });
 
+  it('reveal the full disk of a witness, and of a node that receives a snapshot', () => {
+    const changes: NonNullable<Case['change']>[] = [
+      (state) => void Object.assign(state.config, { is_witness: true }),
+      (state) => void Object.assign(state.catchup, { installs: true }),
+    ];
+    for (const change of changes)
+      expect(decide(original, original, { change, inputs: { is_disk_full: true } })).to.include({
+        may_fail: 0,
+        lead: 'disk-full',
+      });
+  });
+
   it('make a leader without an application unready once the log has an active version', () => {
     const change = (state: AgentState): void => {
       state.learner.active_version = { version: 'v1', at: entry(0) };
