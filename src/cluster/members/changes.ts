@@ -179,7 +179,7 @@ export class MembershipChanges {
     const previous = list(electorate.voters.map((voter) => voter + 1));
     return {
       in_progress: 'the new voters have not elected a leader yet',
-      blocked_by: `until they do, writes are committed by a majority of the previous voters: ${previous}`,
+      blocked_by: `until the new voters elect a leader, writes are committed by a majority of the previous voters: ${previous}`,
     };
   }
 

@@ -77,6 +77,8 @@ export class Tiebreaker {
   #known: Findings = { generation: -1, marker: undefined, checked_ms: -Infinity };
   /** The last membership that was seen, and the commit index at that time. */
   #applied = { no: -1, committed: 0 };
+  /** The commit index when the demoted member was last unable to follow the log. */
+  #missed = 0;
   /** A marker that is stored in the bucket but not logged yet. */
   #new_marker: string | undefined;
   #is_checking = false;
@@ -187,8 +189,9 @@ export class Tiebreaker {
     if (ineligible?.code === 'stopping') return ineligible.text;
     if (this.#new_marker !== undefined && this.#membership.voters.length === 1)
       return 'the tiebreaker is being replaced';
-    // A small lag is no evidence: the member may be unable to store the very entry that caused its demotion.
-    if (committed < this.#applied.committed) return `it has not stored entry ${committed} yet`;
+    // A small lag is no evidence: the member may be unable to store the next entry.
+    if (committed < Math.max(this.#applied.committed, this.#missed))
+      return `it has not stored entry ${committed} yet; if this persists, check its log`;
     const seconds = Math.ceil((this.#readmission.remaining * state.config.leader_timeout_ms) / 1000);
     return seconds > 0 ? `it must stay reachable for another ${seconds} s` : undefined;
   }
@@ -261,7 +264,7 @@ export class Tiebreaker {
     const { state, peers, now_ms, log } = this.#options;
     this.#detector.tick(this.#peer);
     const demoted = this.#membership.members.find(({ demoted_ms }) => demoted_ms !== undefined);
-    if (demoted !== undefined) this.#readmission.onDemotedTick(peers.peerState(indexOf(demoted)));
+    if (demoted !== undefined) this.#onDemotedTick(peers.peerState(indexOf(demoted)));
     else if (!isUsingClaim(state)) this.#readmission.onUndemotedTick();
     if (!this.#is_checking && now_ms() - this.#findings.checked_ms >= this.#check_interval_ms)
       void this.#check(this.#findings);
@@ -272,6 +275,13 @@ export class Tiebreaker {
       log('info', 'tiebreaker-usable', `the tiebreaker ${this.#bucket.url} is usable again`);
     else log('error', 'tiebreaker-unusable', `cannot use the tiebreaker ${this.#bucket.url}: ${problem}`);
     this.#logged_problem = problem;
+  }
+
+  #onDemotedTick(peer: PeerState): void {
+    const code = peer.ineligible?.code;
+    if (!peer.is_present || code === 'stopping' || code === 'snapshot-receiving')
+      this.#missed = this.#options.state.learner.committed;
+    this.#readmission.onDemotedTick(peer);
   }
 
   /** Evaluated at each tick, because an abandoned claim can fail after the last check has succeeded. */

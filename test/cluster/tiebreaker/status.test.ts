@@ -86,6 +86,27 @@ describe("the tiebreaker's status", () => {
     expect(tiebreaker.whyNotReadmit(demoted)).to.equal(undefined);
   });
 
+  const ABSENCES: Record<string, Partial<PeerState>> = {
+    unreachable: { is_present: false },
+    stopping: { ineligible: { code: 'stopping', text: '' } },
+    'receiving a snapshot': { ineligible: { code: 'snapshot-receiving', text: '' } },
+  };
+  for (const [name, absence] of Object.entries(ABSENCES))
+    it(`delays a readmission until the member has the entries that it missed while ${name}`, async () => {
+      const { state, tiebreaker, world, run } = setUp({ ...PRESENT, ...absence });
+      const { membership } = state.learner;
+      const demoted = { ...membership.members[1]!, role: 'joining', demoted_ms: 1 } as const;
+      state.learner.membership = { ...membership, members: [membership.members[0]!, demoted] };
+      await run(200);
+      state.learner.committed = entry(20);
+      await run(200);
+      world.peer = { ...PRESENT, committed: entry(15), behind: 5 };
+      await run(200);
+      expect(tiebreaker.whyNotReadmit(demoted) ?? '').to.include('entry 15');
+      world.peer = { ...PRESENT, committed: entry(20), behind: 0 };
+      expect(tiebreaker.whyNotReadmit(demoted)).to.equal(undefined);
+    });
+
   it('is unprotected while --backup-sync would block the survivor', async () => {
     const report = { bucket: bucketDigest('s3://test'), problem: '', claimed: 0 };
     const { tiebreaker, run } = setUp({ ...PRESENT, tiebreaker: report }, 'the backup is failing');
