@@ -116,6 +116,10 @@ describe('integration: --keep DIR', function () {
       readdirSync(store).find((id) => statSync(join(store, id)).size === MIB),
     );
     await eventually('the directory', () => existsSync(join(second.path, 'secret')) || undefined);
+    // The first scrub follows a start by ten seconds, and the next by ten minutes.
+    await second.node.process.end('SIGTERM');
+    await second.start();
+    await second.node.process.logged('app-attached');
     flipBit(join(store, large), 1_000);
     await eventually('the repair', () => second.node.output.includes('its checksum is wrong') || undefined);
     await eventually(
