@@ -30,7 +30,7 @@ export function figure(value: number): string {
 
 /** Formats as `median (min–max)`, or as one number for a single round. */
 export function spreadText({ median, min, max }: Spread): string {
-  return min === max ? figure(median) : `${figure(median)} (${figure(min)}–${figure(max)})`;
+  return Object.is(min, max) ? figure(median) : `${figure(median)} (${figure(min)}–${figure(max)})`;
 }
 
 /** Formats the median and range of a figure over the rounds. */

@@ -181,7 +181,9 @@ describe('bench', function () {
     expect(text.match(/^\| 0\.002 \| [a-z ]+ \| [\d,.]*[1-9]/gm), text).to.have.length(8);
   });
 
-  itSlow('reports the cost of a backup, which uploads nothing while idle', async () => {
+  itSlow('reports the cost of a backup, which uploads nothing while idle', async function () {
+    // It needs about 90 s of CPU time, and shares the cores with other tests.
+    this.timeout(3 * TIMEOUT_MS);
     const text = await report({ only: ['backup', 'backup-memory'] });
     expect(text).to.match(/cost, % .*\n.*(\n\| [^|]+(\| -?[\d,.]+ [^|]*){3}\|){2}/);
     expect(text.match(/^\| [\d.]+ (\| [\d,.]*[1-9][\d,.]* ){2}\| 0 \|$/gm), text).to.have.length(1);
