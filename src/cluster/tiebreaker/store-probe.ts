@@ -26,8 +26,9 @@ export async function probeStore(
 ): Promise<StoreProperties> {
   const keys = Array.from({ length: ROUNDS }, (_, round) => `tiebreaker/probe/${name}-${round}`);
   const rounds = await Promise.all(keys.map((key) => probeKey(store, key, options)));
-  // The credentials need no permission to delete.
-  void Promise.allSettled(keys.map((key) => store.delete(key, options)));
+  // The credentials need no permission to delete. MinIO can deny a PUT that overlaps the deletion of the last
+  // object in its prefix, so the caller's requests wait.
+  await Promise.allSettled(keys.map((key) => store.delete(key, options)));
   const conditions = rounds.map(({ condition }) => condition);
   const properties: StoreProperties = {
     condition: conditions.find((condition) => condition !== 'atomic') ?? 'atomic',

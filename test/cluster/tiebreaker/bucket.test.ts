@@ -129,4 +129,17 @@ describe("the tiebreaker's store", () => {
     expect(() => openTiebreakerStore(true, '/mnt/backup')).to.throw('a directory cannot be used');
     expect(() => openTiebreakerStore(true, undefined)).to.throw('add --backup-to');
   });
+
+  it('receives no further request until the deletions of the probe have ended', async () => {
+    const { store } = storeWith('atomic');
+    let pending = 0;
+    const slowDelete = async (): Promise<void> => {
+      pending++;
+      await new Promise((resolve) => setImmediate(resolve));
+      pending--;
+      throw new Error('AccessDenied');
+    };
+    await probeStore({ ...store, delete: slowDelete }, 'p', {});
+    expect(pending).to.equal(0);
+  });
 });
