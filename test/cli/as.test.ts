@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
 import { FakeNode } from '../clients/fake-node.js';
-import { LANGUAGES } from '../clients/languages.js';
+import { useLanguages } from '../clients/languages.js';
 import { RunningProgram } from '../clients/programs.js';
 import { freePorts } from '../support/cluster-ports.js';
 import type { Program } from '../support/process.js';
@@ -21,6 +21,7 @@ const TOKEN_REQUIRED =
 describe('paxosd --as', function () {
   this.timeout(90_000);
   const { path, launch } = useSandbox();
+  const languages = useLanguages();
   let base = 0;
   let cluster: Program;
   /** The combined output of all commands. */
@@ -121,7 +122,7 @@ describe('paxosd --as', function () {
       await put('one');
       process.kill(Number(leaders()[0]![2]), 'SIGKILL');
       await put('two');
-      for (const language of LANGUAGES.filter(({ missing }) => missing === undefined)) {
+      for (const language of languages) {
         const args = ['--as', await fileOf('read'), servers, 'get', '7'];
         const end = await new RunningProgram(language, 'kvclient', args).ended();
         expect(end, language.name).to.deep.equal({ code: 0, stdout: 'two\n', stderr: '' });

@@ -15,6 +15,7 @@ import {
   PROJECT,
   PYTHON,
   TYPESCRIPT,
+  useLanguages,
   type Language,
   type Program,
 } from './languages.js';
@@ -168,13 +169,14 @@ describe('the key-value application', () => {
 });
 
 describe('the state of the key-value application', () => {
+  const present = useLanguages();
+
   it('can be saved in one language and loaded in the next', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'paxosd-state-'));
     const node = await FakeNode.start();
     const keys = ['a', '', '@', '*', 'x]y', '__proto__', 'é"\\ $(id) \u0000\ud800 \u2028😀'];
     const request = { id: 1, no: 1 };
     try {
-      const present = LANGUAGES.filter(({ missing }) => missing === undefined);
       for (const [i, language] of [...present, TYPESCRIPT].entries()) {
         const program = new RunningProgram(language, 'kvapp', [
           '-paxos_addr=127.0.0.1',

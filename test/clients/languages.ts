@@ -105,18 +105,23 @@ export const SHELL: Language = {
 
 export const LANGUAGES: readonly Language[] = [TYPESCRIPT, PYTHON, ...NATIVE, JAVA, SHELL];
 
+/** Returns the installed languages and builds them before the suite, outside the timeout of any test. */
+export function useLanguages(languages = LANGUAGES): readonly Language[] {
+  const installed = languages.filter(({ missing }) => missing === undefined);
+  before(function () {
+    this.timeout(BUILD_TIMEOUT_MS);
+    for (const { prepare } of installed) prepare?.();
+  });
+  return installed;
+}
+
 /** `describe` for one language, skipped with the reason if its tools are missing. */
 export function describeLanguage(language: Language, body: () => void): void {
-  const { name, missing, prepare } = language;
+  const { name, missing } = language;
   if (missing !== undefined) describe.skip(`${name} (${missing})`, body);
   else {
     describe(name, () => {
-      if (prepare !== undefined) {
-        before(function () {
-          this.timeout(BUILD_TIMEOUT_MS);
-          prepare();
-        });
-      }
+      useLanguages([language]);
       body();
     });
   }

@@ -3,8 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodeKvRequest, type KvRequest } from '../../clients/typescript/index.js';
-import { LANGUAGES, type Language } from '../clients/languages.js';
-import { BUILD_TIMEOUT_MS } from '../clients/native.js';
+import { LANGUAGES, useLanguages, type Language } from '../clients/languages.js';
 import { Driver } from '../clients/programs.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
@@ -31,7 +30,6 @@ function kvappOf(language: Language): string {
   return words.map((word) => `'${word}'`).join(' ');
 }
 
-const here = LANGUAGES.filter(({ missing }) => missing === undefined);
 const absent = LANGUAGES.filter(({ missing }) => missing !== undefined).map(({ missing }) => missing);
 const note = absent.length === 0 ? '' : ` (without some: ${absent.join(', ')})`;
 
@@ -83,10 +81,7 @@ class Load {
 describe(`integration: every language${note}`, function () {
   this.timeout(TIMEOUT_MS);
   const cluster = useClusters();
-  before(function () {
-    this.timeout(BUILD_TIMEOUT_MS);
-    for (const { prepare } of here) prepare?.();
-  });
+  const installed = useLanguages();
   const { PAXOSD_CLIENT } = process.env;
   afterEach(() => {
     if (PAXOSD_CLIENT === undefined) delete process.env['PAXOSD_CLIENT'];
@@ -104,7 +99,7 @@ describe(`integration: every language${note}`, function () {
     const flags = ['--key', key, '--plain', 'all', '--anonymous', 'write', '--app-on', 'all'];
     const start: Start = (node) => {
       // Each node runs the application in another language, and all must return identical responses.
-      const language = here.at(-1 - (all.nodes.indexOf(node) % here.length))!;
+      const language = installed.at(-1 - (all.nodes.indexOf(node) % installed.length))!;
       return node.start(...flags, '--app', kvappOf(language));
     };
     await Promise.all(all.nodes.map(start));
@@ -115,7 +110,7 @@ describe(`integration: every language${note}`, function () {
     'executes each request once across leader kills, with and without a key, and the applications agree',
     async () => {
       const { all, credentials, start } = await openCluster();
-      const loads = here.flatMap((language) => [
+      const loads = installed.flatMap((language) => [
         new Load(language, all),
         new Load(language, all, credentials),
       ]);
@@ -143,7 +138,7 @@ describe(`integration: every language${note}`, function () {
   );
 
   itSlow('can continue from the state of another language in a rolling application upgrade', async () => {
-    const [first, ...others] = here;
+    const [first, ...others] = installed;
     const versionOf = (language: Language): string[] => [
       ...['--app', kvappOf(language)],
       ...['--app-version', language.name],
@@ -166,7 +161,7 @@ describe(`integration: every language${note}`, function () {
       await isActive(language);
       const latest = await execute({ op: 'get', key: 'latest' });
       expect(latest, `the initial state of ${language.name}`).to.equal(
-        `{"ok":true,"value":"${here[i]!.name}"}`,
+        `{"ok":true,"value":"${installed[i]!.name}"}`,
       );
       expect(await put(language.name)).to.equal(`{"ok":true,"value":"${language.name}"}`);
     }
