@@ -269,7 +269,8 @@ function receivePrepare(agent: AgentState, out: Outbox, from: AgentIndex, m: Pre
     return out.ignore('outranked-prepare', 'ignoring a Prepare below the round of this candidate', { from });
   }
   if (onPrepare(agent, out, from, m) !== undefined) return sendNack(agent, out, from, m);
-  if (is_new) election.onPromiseGiven(agent, out, from, m.round);
+  if (is_new) election.onPromiseGiven(agent, out, from, m);
+  else election.onRepeatedPrepare(agent, out, from, m);
 }
 
 function receivePromise(agent: AgentState, out: Outbox, from: AgentIndex, m: Promise): void {
@@ -470,6 +471,7 @@ function onTimer(agent: AgentState, out: Outbox, timer: TimerName): void {
     case 'prepare':
       if (agent.proposer.candidate === undefined) return;
       proposer.sendPrepares(agent, out);
+      proposer.announceProgress(agent.proposer.candidate, out);
       return out.setTimer('prepare', agent.config.retransmit_ms);
     case 'accept':
       if (agent.proposer.term === undefined) return;

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 
 import { ownRound } from '../../src/core/liveness/election.js';
 import type { TimerName } from '../../src/core/types/event.js';
+import { FIRST_CHECK_ENTRY } from '../../src/core/types/limits.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { DEFAULT_TIMES } from '../../src/core/state/state.js';
 import {
@@ -140,6 +141,16 @@ describe('core, election (spec.md, "Liveness")', () => {
       expect(set(one.message(0, prepare(0, 3)), 'leader')).to.equal(undefined);
       expect(one.message(2, prepare(0, 5)).sent(MessageType.Nack)).to.have.length(1);
       expect(one.timer('leader').message(2, prepare(0, 5)).sent(MessageType.Promise)).to.have.length(1);
+    });
+
+    it('extends the timeout only for a candidate that requests a higher entry than before', () => {
+      const one = new OneAgent(1).message(0, prepare(0, 3));
+      const restarts = (e: number): boolean => set(one.message(0, prepare(e, 3)), 'leader') !== undefined;
+      expect([5, 5, 4, FIRST_CHECK_ENTRY, 6].map(restarts)).to.deep.equal([true, false, false, false, true]);
+      one.message(0, heartbeat(0, 3));
+      expect(restarts(7), 'after the election').to.equal(false);
+      one.campaign();
+      expect(restarts(8), 'during its own campaign').to.equal(false);
     });
 
     it('does not redirect clients to a candidate before its first Heartbeat', () => {

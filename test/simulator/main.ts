@@ -34,7 +34,7 @@ interface Options {
   readonly open?: boolean;
 }
 
-/** Seeds that exceed the guaranteed five seconds are reported. */
+/** Seeds with a slower election are reported. They fail only at LIVENESS_LIMIT_MS. */
 const SLOW_HEALING_MS = 5_000;
 
 /** Trace lines printed for a failing run. */

@@ -1,4 +1,6 @@
 import type { AgentIndex, Round } from '../types/ids.js';
+import { isLeadershipCheck } from '../types/limits.js';
+import type { Prepare } from '../types/message.js';
 import type { Outbox } from '../state/outbox.js';
 import type { AgentState } from '../state/state.js';
 import type { ElectionState } from '../state/election-state.js';
@@ -115,17 +117,28 @@ export function onLeaderMessage(agent: ElectionContext, out: Outbox, from: Agent
   out.setTimer('leader', config.leader_timeout_ms);
 }
 
-/** After a promise, gives the candidate one leader timeout, once per round, to establish itself as leader. */
-export function onPromiseGiven(agent: ElectionContext, out: Outbox, to: AgentIndex, round: Round): void {
+/** After a promise, gives the candidate one leader timeout to establish itself as leader. */
+export function onPromiseGiven(agent: ElectionContext, out: Outbox, to: AgentIndex, m: Prepare): void {
   const { election, config } = agent;
-  if (election.promised === round) return;
-  election.promised = round;
+  election.promised = m.round;
+  election.prepared_entry = m.entry;
   const was_known = election.confirmed;
   election.leader = to;
   election.confirmed = false;
   out.clearTimer('election');
   out.setTimer('leader', config.leader_timeout_ms);
   if (was_known) out.push({ type: 'follow', leader: undefined });
+}
+
+/**
+ * Gives the candidate another leader timeout if it names a higher entry than before, which shows that it is
+ * receiving reports. Long reports would otherwise be interrupted by the next campaign indefinitely.
+ */
+export function onRepeatedPrepare(agent: ElectionContext, out: Outbox, from: AgentIndex, m: Prepare): void {
+  const { election, proposer } = agent;
+  if (election.confirmed || proposer.candidate !== undefined || isLeadershipCheck(m.entry)) return;
+  if (election.promised === m.round && m.entry > (election.prepared_entry ?? Infinity))
+    onPromiseGiven(agent, out, from, m);
 }
 
 /** Forgets the leader and schedules an election after a random delay. */

@@ -104,6 +104,19 @@ export function sendPrepares(agent: ProposerContext, out: Outbox): void {
   }
 }
 
+/**
+ * While a report that the quorum needs is partly received, keeps the voters with complete reports from starting
+ * their own campaigns. Each gets a Prepare for an entry beyond its log, which rises only as the reports grow.
+ */
+export function announceProgress(candidate: Candidate, out: Outbox): void {
+  const { round, first, reports, complete, electorate } = candidate;
+  const waiting = [...reports].filter(([voter]) => hasVoteOf(complete, electorate, voter));
+  if (candidate.own_promise !== undefined || waiting.length === reports.size) return;
+  const received = [...reports.values()].reduce((sum, { missing }) => sum + missing - first, 0);
+  for (const [to, { missing }] of waiting)
+    out.send(to, prepareOf({ entry: entryOf(missing + received), round }, electorate), true);
+}
+
 function sendPrepare(out: Outbox, to: AgentIndex, candidate: Candidate): void {
   const { round, first, reports } = candidate;
   const known = reports.get(to);

@@ -1,4 +1,4 @@
-import type { AgentIndex, Round } from '../types/ids.js';
+import type { AgentIndex, Entry, Round } from '../types/ids.js';
 
 /** A leadership transfer in progress (spec.md, "Leadership transfer"). Immutable. */
 export interface Handover {
@@ -19,11 +19,10 @@ export interface ElectionState {
    * leader.
    */
   confirmed: boolean;
-  /**
-   * The round of the last promise that started the leader timer, so that a duplicate Prepare does not restart
-   * it.
-   */
+  /** The round of the last promise that started the leader timer. */
   promised: Round | undefined;
+  /** The highest entry of a Prepare in that round. Only a higher one restarts the timer. */
+  prepared_entry: Entry | undefined;
   /** Campaigns that failed since there was a live leader. Each doubles the election delay. */
   failures: number;
   /** The transfer that this agent started as leader, until the next leader is known. */
@@ -47,6 +46,7 @@ export function newElection(): ElectionState {
     leader: undefined,
     confirmed: false,
     promised: undefined,
+    prepared_entry: undefined,
     failures: 0,
     handover: undefined,
     renews: undefined,
