@@ -1,8 +1,10 @@
 import { expect } from 'chai';
 import type { Event } from '../../src/core/types/event.js';
+import { withMutant } from '../../tools/mutants/switches.js';
 import { Random } from '../simulator/world/random.js';
 import { Schedule } from '../simulator/world/schedule.js';
 import { acceptRequest, agent, decree } from '../support/make.js';
+import { itWithMutants, loadMutantTests } from '../support/mutants.js';
 import { OneAgent } from '../support/one-agent.js';
 
 const ROUND_TRIP_MS = 40;
@@ -12,16 +14,18 @@ const ENTRIES_PER_BATCH = 4;
 
 /**
  * Runs the survivors of a leader failure in virtual time. `tails` has each survivor's number of uncommitted
- * entries. Returns the duration of the election, or Infinity if there is no leader after a minute.
+ * entries, of which the first `holes` were not accepted. Returns the duration of the election, or Infinity if there
+ * is no leader after a minute.
  */
-function electionTime(voters: number, tails: readonly number[], seed: number): number {
+function electionTime(voters: number, tails: readonly number[], seed: number, holes = 0): number {
   const schedule = new Schedule();
   const random = new Random(seed);
   const timers = new Map<string, object>();
   const old_leader = voters - 1;
   const survivors = tails.map((tail, self) => {
     const one = new OneAgent(self, voters);
-    for (let e = 0; e < tail; e++) one.message(old_leader, acceptRequest(e, old_leader, decree(VALUE, 1, e)));
+    for (let e = holes; e < tail; e++)
+      one.message(old_leader, acceptRequest(e, old_leader, decree(VALUE, 1, e)));
     return one;
   });
 
@@ -49,7 +53,7 @@ function electionTime(voters: number, tails: readonly number[], seed: number): n
   return Infinity;
 }
 
-describe('an election whose reports take longer than the maximum back-off (spec.md, "Liveness")', () => {
+describe('an election with long reports (spec.md, "Liveness")', () => {
   for (const [voters, tails] of [
     [3, [1000, 1000]],
     [5, [1000, 1000, 1000]],
@@ -62,4 +66,12 @@ describe('an election whose reports take longer than the maximum back-off (spec.
         expect(electionTime(voters, tails, seed), `seed ${seed}`).to.be.below(2 * transfer_ms);
     });
   }
+
+  itWithMutants('needs no retransmission for each hole', () => {
+    const run = (): number => electionTime(3, [100, 100], 1, 99);
+    expect(run()).to.be.below(1_000);
+    expect(withMutant('holes_unreported', run)).to.be.above(5_000);
+  });
 });
+
+await loadMutantTests(import.meta.url);

@@ -23,13 +23,10 @@ const SCENARIOS = urlOf('test/scenarios/');
 const CANDIDATES = 100;
 
 /**
- * The kind of failure that the simulator reports for each mutant. Three need a specific plan:
+ * The kind of failure that the simulator reports for each mutant. Two need a specific plan:
  *
  * `taken_taken_for_above` requires colliding rounds. Its plan gives one node a member list with an extra address
  * (`strange_lists`).
- *
- * `holes_unreported` only costs a round trip per hole. Its plan leaves many holes in two followers without a leader, so
- * that each starts a new election before the other has finished reporting, indefinitely.
  *
  * `accept_over_chosen` affects the journal, not the votes: a peer is streamed the latest acceptance of an entry. Its
  * plan delivers a deposed leader's request late to an agent that has learned another value without a higher promise,
@@ -55,7 +52,6 @@ const SIMULATED: Readonly<Partial<Record<Mutant, string>>> = {
   reply_before_fsync: '6 chosen',
   omitted_read_as_none: '5 safe',
   length_read_as_empty: '5 safe',
-  holes_unreported: 'liveness',
   base_of_now: '10 recovery',
   installed_before_base: '3 durable',
   snapshot_not_durable: '3 durable',
@@ -194,6 +190,7 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   claim_deleted: 'test/simulator/pair.test.ts',
   spent_claim_stays: 'test/simulator/pair.test.ts',
   sole_voter_must_be_armed: 'test/simulator/pair.test.ts',
+  holes_unreported: 'test/core/long-campaign.test.ts',
   skip_past_executed: 'test/core/skips.test.ts',
   last_change_counts: 'test/simulator/model-checker/members.test.ts',
   time_goes_back: 'test/net/app-stream.test.ts',
