@@ -279,7 +279,7 @@ export class Tiebreaker {
 
   #onDemotedTick(peer: PeerState): void {
     const code = peer.ineligible?.code;
-    if (!peer.is_present || code === 'stopping' || code === 'snapshot-receiving')
+    if (!peer.is_present || code === 'stopping' || code === 'snapshot-receiving' || code === 'disk-full')
       this.#missed = this.#options.state.learner.committed;
     this.#readmission.onDemotedTick(peer);
   }

@@ -89,6 +89,7 @@ describe("the tiebreaker's status", () => {
   const ABSENCES: Record<string, Partial<PeerState>> = {
     unreachable: { is_present: false },
     stopping: { ineligible: { code: 'stopping', text: '' } },
+    'its disk was full': { ineligible: { code: 'disk-full', text: '' } },
     'receiving a snapshot': { ineligible: { code: 'snapshot-receiving', text: '' } },
   };
   for (const [name, absence] of Object.entries(ABSENCES))
