@@ -471,7 +471,6 @@ function onTimer(agent: AgentState, out: Outbox, timer: TimerName): void {
     case 'prepare':
       if (agent.proposer.candidate === undefined) return;
       proposer.sendPrepares(agent, out);
-      proposer.announceProgress(agent.proposer.candidate, out);
       return out.setTimer('prepare', agent.config.retransmit_ms);
     case 'accept':
       if (agent.proposer.term === undefined) return;

@@ -17,15 +17,20 @@ const ENTRIES_PER_BATCH = 4;
  * entries, of which the first `holes` were not accepted. Returns the duration of the election, or Infinity if there
  * is no leader after a minute.
  */
-function electionTime(voters: number, tails: readonly number[], seed: number, holes = 0): number {
+function electionTime(
+  voters: number,
+  tails: readonly number[],
+  { seed = 1, holes = 0, bytes_per_ms = Infinity },
+): number {
   const schedule = new Schedule();
   const random = new Random(seed);
   const timers = new Map<string, object>();
-  const old_leader = voters - 1;
+  /** When each survivor's incoming link has transmitted its queue. */
+  const idle_at_ms = tails.map(() => 0);
   const survivors = tails.map((tail, self) => {
     const one = new OneAgent(self, voters);
-    for (let e = holes; e < tail; e++)
-      one.message(old_leader, acceptRequest(e, old_leader, decree(VALUE, 1, e)));
+    const old_leader = (self + 1) % voters;
+    for (let e = holes; e < tail; e++) one.message(old_leader, acceptRequest(e, 0, decree(VALUE, 1, e)));
     return one;
   });
 
@@ -33,7 +38,10 @@ function electionTime(voters: number, tails: readonly number[], seed: number, ho
     for (const effect of survivors[self]?.step(event).effects ?? []) {
       if (effect.type === 'send') {
         const { to, message } = effect;
-        schedule.after(ROUND_TRIP_MS / 2, () => deliver(to, { type: 'message', from: agent(self), message }));
+        const bytes = 'roundvalue' in message ? message.roundvalue.value.length : 0;
+        idle_at_ms[to] = Math.max(idle_at_ms[to] ?? 0, schedule.now_ms) + bytes / bytes_per_ms;
+        const delay_ms = idle_at_ms[to] - schedule.now_ms + ROUND_TRIP_MS / 2;
+        schedule.after(delay_ms, () => deliver(to, { type: 'message', from: agent(self), message }));
       } else if (effect.type === 'clear-timer') {
         timers.delete(`${self} ${effect.timer}`);
       } else if (effect.type === 'set-timer') {
@@ -63,12 +71,35 @@ describe('an election with long reports (spec.md, "Liveness")', () => {
     it(`succeeds with ${voters} voters whose survivors have ${tails.join(', ')} uncommitted entries`, () => {
       const transfer_ms = (Math.max(...tails) / ENTRIES_PER_BATCH) * ROUND_TRIP_MS;
       for (let seed = 1; seed <= 3; seed++)
-        expect(electionTime(voters, tails, seed), `seed ${seed}`).to.be.below(2 * transfer_ms);
+        expect(electionTime(voters, tails, { seed }), `seed ${seed}`).to.be.below(2 * transfer_ms);
+    });
+  }
+
+  for (const [voters, alive] of [
+    [3, 3],
+    [5, 4],
+  ] as const) {
+    it(`succeeds with ${alive} of ${voters} voters, where simultaneous campaigns split the promises`, () => {
+      const tails = Array.from({ length: alive }, () => 400);
+      for (let seed = 1; seed <= 30; seed++)
+        expect(electionTime(voters, tails, { seed }), `seed ${seed}`).to.be.below(8_000);
+    });
+  }
+
+  for (const voters of [3, 5]) {
+    it(`does not saturate a link of 8 Mbit/s with retransmissions among ${voters} voters`, () => {
+      const [tail, bytes_per_ms] = [200, 1_000];
+      const tails = Array.from({ length: voters - 1 }, () => tail);
+      const transfer_ms = ((voters - 2) * tail * VALUE.length) / bytes_per_ms;
+      for (let seed = 1; seed <= 5; seed++)
+        expect(electionTime(voters, tails, { seed, bytes_per_ms }), `seed ${seed}`).to.be.below(
+          2 * transfer_ms,
+        );
     });
   }
 
   itWithMutants('needs no retransmission for each hole', () => {
-    const run = (): number => electionTime(3, [100, 100], 1, 99);
+    const run = (): number => electionTime(3, [100, 100], { holes: 99 });
     expect(run()).to.be.below(1_000);
     expect(withMutant('holes_unreported', run)).to.be.above(5_000);
   });

@@ -13,6 +13,7 @@ import {
 import { assertInvariant } from '../state/invariants.js';
 import { isKnownChosen, learnChosen } from './learner.js';
 import {
+  BUSY_PROMISE_BYTES,
   MAX_ENTRIES_IN_FLIGHT,
   MAX_LARGE_LENGTH_IN_FLIGHT,
   MAX_PROMISE_BYTES,
@@ -26,6 +27,7 @@ import {
   MessageType,
   type Accepted,
   type AcceptRequest,
+  type Prepare,
   type Promise,
   type RoundValue,
   unusedIds,
@@ -82,6 +84,7 @@ export function startCampaign(agent: ProposerContext, out: Outbox, is_claim = fa
     against: NO_VOTES,
     own_promise: undefined,
     progress: false,
+    received_cost: undefined,
   };
   out.persist({ verdict: 'used', round, entry: first });
   sendPrepares(agent, out);
@@ -90,31 +93,36 @@ export function startCampaign(agent: ProposerContext, out: Outbox, is_claim = fa
 
 /**
  * Sends Prepare to each voter whose report is incomplete and that has not refused, naming the first missing
- * entry.
+ * entry. A campaign that is collecting long reports differs as described in spec.md, "Liveness".
  */
 export function sendPrepares(agent: ProposerContext, out: Outbox): void {
   const { config, proposer } = agent;
   const { candidate } = proposer;
   if (candidate === undefined) return;
-  const { electorate, complete, against } = candidate;
+  const { electorate, complete, against, reports } = candidate;
+  const is_collecting =
+    candidate.own_promise === undefined &&
+    [...reports.keys()].some((voter) => !hasVoteOf(complete, electorate, voter));
+  const is_link_busy = is_collecting && (candidate.received_cost ?? 0) >= BUSY_PROMISE_BYTES;
+  candidate.received_cost = undefined;
   for (const to of electorate.voters) {
-    if (to === config.self || hasVoteOf(complete, electorate, to) || hasVoteOf(against, electorate, to))
-      continue;
-    sendPrepare(out, to, candidate);
+    if (to === config.self) continue;
+    const known = reports.get(to);
+    const is_complete = hasVoteOf(complete, electorate, to);
+    if (is_collecting && known !== undefined && (is_complete || is_link_busy))
+      out.send(to, keepaliveFor(candidate, known), true);
+    else if (!is_complete && (is_collecting || !hasVoteOf(against, electorate, to)))
+      sendPrepare(out, to, candidate);
   }
 }
 
 /**
- * While a report that the quorum needs is partly received, keeps the voters with complete reports from starting
- * their own campaigns. Each gets a Prepare for an entry beyond its log, which rises only as the reports grow.
+ * A Prepare that keeps a voter from starting its own campaign. The entry is beyond the voter's log, so that the
+ * response is short, and it rises only as the reports grow.
  */
-export function announceProgress(candidate: Candidate, out: Outbox): void {
-  const { round, first, reports, complete, electorate } = candidate;
-  const waiting = [...reports].filter(([voter]) => hasVoteOf(complete, electorate, voter));
-  if (candidate.own_promise !== undefined || waiting.length === reports.size) return;
+function keepaliveFor({ round, first, reports, electorate }: Candidate, known: Report): Prepare {
   const received = [...reports.values()].reduce((sum, { missing }) => sum + missing - first, 0);
-  for (const [to, { missing }] of waiting)
-    out.send(to, prepareOf({ entry: entryOf(missing + received), round }, electorate), true);
+  return prepareOf({ entry: entryOf(Math.max(known.length, known.missing) + received), round }, electorate);
 }
 
 function sendPrepare(out: Outbox, to: AgentIndex, candidate: Candidate): void {
@@ -168,7 +176,9 @@ export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex,
   const length = Math.max(m.length, accepted_here ? m.entry + 1 : 0);
   reported.length = Math.max(reported.length, length);
   if (m.committed > reported.committed) reported.committed = m.committed;
-  if (is_new && m.entry !== reported.requested) reported.extra_cost += promiseCost(m.roundvalue.value);
+  const cost = m.entry < length ? promiseCost(m.roundvalue.value) : 0;
+  if (is_new && m.entry !== reported.requested) reported.extra_cost += cost;
+  candidate.received_cost = (candidate.received_cost ?? 0) + cost;
 
   recountComplete(candidate);
   // One Prepare yields at most MAX_PROMISE_BYTES, so request the rest of a long tail immediately.

@@ -33,6 +33,8 @@ export interface Candidate {
   own_promise: Position | undefined;
   /** Whether the campaign has made progress since the `try` timer last fired. */
   progress: boolean;
+  /** The size of the Promises received since the last retransmission, if any, including duplicates. */
+  received_cost: number | undefined;
 }
 
 /** One acceptor's report for the candidate's round. */

@@ -83,7 +83,7 @@ export function settle(agent: AgentState, bounds: Bounds, sees_disk: boolean): A
 }
 
 function settleCandidate(candidate: Candidate): Candidate {
-  return { ...candidate, progress: false };
+  return { ...candidate, progress: false, received_cost: undefined };
 }
 
 /**
