@@ -20,7 +20,7 @@ const ENTRIES_PER_BATCH = 4;
 function electionTime(
   voters: number,
   tails: readonly number[],
-  { seed = 1, holes = 0, bytes_per_ms = Infinity },
+  { seed = 1, holes = 0, loss = 0, bytes_per_ms = Infinity },
 ): number {
   const schedule = new Schedule();
   const random = new Random(seed);
@@ -37,6 +37,7 @@ function electionTime(
   function deliver(self: number, event: Event): void {
     for (const effect of survivors[self]?.step(event).effects ?? []) {
       if (effect.type === 'send') {
+        if (loss > 0 && random.chance(loss)) continue;
         const { to, message } = effect;
         const bytes = 'roundvalue' in message ? message.roundvalue.value.length : 0;
         idle_at_ms[to] = Math.max(idle_at_ms[to] ?? 0, schedule.now_ms) + bytes / bytes_per_ms;
@@ -97,6 +98,11 @@ describe('an election with long reports (spec.md, "Liveness")', () => {
         );
     });
   }
+
+  it('succeeds although a tenth of the messages is lost', () => {
+    for (let seed = 1; seed <= 5; seed++)
+      expect(electionTime(5, [600, 600, 600], { seed, loss: 0.1 }), `seed ${seed}`).to.be.below(45_000);
+  });
 
   itWithMutants('needs no retransmission for each hole', () => {
     const run = (): number => electionTime(3, [100, 100], { holes: 99 });

@@ -100,20 +100,27 @@ export function sendPrepares(agent: ProposerContext, out: Outbox): void {
   const { candidate } = proposer;
   if (candidate === undefined) return;
   const { electorate, complete, against, reports } = candidate;
+  const is_link_busy = (candidate.received_cost ?? 0) >= BUSY_PROMISE_BYTES;
+  candidate.received_cost = undefined;
+  if (is_link_busy) candidate.has_long_reports = true;
   const is_collecting =
+    candidate.has_long_reports === true &&
     candidate.own_promise === undefined &&
     [...reports.keys()].some((voter) => !hasVoteOf(complete, electorate, voter));
-  const is_link_busy = is_collecting && (candidate.received_cost ?? 0) >= BUSY_PROMISE_BYTES;
-  candidate.received_cost = undefined;
   for (const to of electorate.voters) {
     if (to === config.self) continue;
     const known = reports.get(to);
     const is_complete = hasVoteOf(complete, electorate, to);
-    if (is_collecting && known !== undefined && (is_complete || is_link_busy))
-      out.send(to, keepaliveFor(candidate, known), true);
-    else if (!is_complete && (is_collecting || !hasVoteOf(against, electorate, to)))
-      sendPrepare(out, to, candidate);
+    const is_excluded = !is_collecting && hasVoteOf(against, electorate, to);
+    const is_arriving = is_link_busy && known !== undefined && !hasGap(known);
+    if (!is_complete && !is_excluded && !is_arriving) sendPrepare(out, to, candidate);
+    if (is_collecting && known !== undefined) out.send(to, keepaliveFor(candidate, known), true);
   }
+}
+
+/** Whether a later entry has arrived before the first missing one, which was therefore probably lost. */
+function hasGap({ values, missing, length }: Report): boolean {
+  return [...values.keys()].some((entry) => entry > missing && entry < length);
 }
 
 /**

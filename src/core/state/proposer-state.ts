@@ -35,6 +35,8 @@ export interface Candidate {
   progress: boolean;
   /** The size of the Promises received since the last retransmission, if any, including duplicates. */
   received_cost: number | undefined;
+  /** Set once `received_cost` has reached BUSY_PROMISE_BYTES. */
+  has_long_reports?: true;
 }
 
 /** One acceptor's report for the candidate's round. */
