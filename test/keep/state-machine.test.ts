@@ -70,6 +70,25 @@ describe('keep, the state machine of the primary', () => {
     expect(apply(state, responded('{"counts":2}'))).to.deep.equal([{ type: 'start' }]);
   });
 
+  it('defers a poll that becomes due before the files are prepared', () => {
+    const due: Input = { type: 'timer', timer: 'poll' };
+    const state = running();
+    const effects = apply(
+      state,
+      { type: 'epoch', epochs: { ...MINE, epoch: 2 } },
+      due,
+      { type: 'ended' },
+      due,
+      { type: 'unprepared', epoch: 2 },
+      due,
+      { type: 'timer', timer: 'prepare' },
+    );
+    expect(effects.map(({ type }) => type)).to.deep.equal(['disconnect', 'kill', 'prepare', 'prepare']);
+    expect(apply(state, { type: 'prepared', epoch: 2 })).to.deep.equal([{ type: 'poll', request_id: 3 }]);
+    apply(state, polled());
+    expect(apply(state, responded('{"counts":2}'))).to.deep.equal([{ type: 'start' }]);
+  });
+
   it('releases only the output that preceded the poll', () => {
     const state = running();
     expect(apply(state, output(1))).to.deep.equal([{ type: 'poll', request_id: 3 }]);

@@ -417,6 +417,8 @@ function advancePrimary(state: ProgramState, out: ProgramEffect[]): void {
     primary.stage = 'preparing';
     out.push({ type: 'prepare', epoch: primary.epoch, is_first: primary.is_first });
   }
+  // There is no capture to respond to a poll yet, but its first notice can overtake the end of the preparation.
+  if (primary.stage === 'waiting' || primary.stage === 'preparing' || primary.stage === 'unprepared') return;
   if (primary.target !== undefined) leave(state, out, primary);
   if (
     primary.round === undefined &&
