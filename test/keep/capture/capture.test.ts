@@ -46,6 +46,7 @@ async function expectViolation(scenario: string, args: readonly string[]): Promi
 }
 
 const skip_reasons = new Map(FILE_SYSTEMS.map((file_system) => [file_system, whyUnavailable(file_system)]));
+const mutant_file_system = fileSystemForMutants(skip_reasons.get('ext4') === undefined);
 
 /** Defines a test with the arguments that select a file system, or a skipped one with the reason. */
 function itOn(
@@ -77,7 +78,7 @@ describe('the capture of a directory, checked at every response', function () {
   itSlow('passes every pair of a state and a step', () => expectExit(0, ['--scenarios', 'pairs']));
   itSlow('passes seeds 101-200', () => expectExit(0, ['--seeds', '101-200']));
 
-  for (const [name, { scenario, file_system = fileSystemForMutants() }] of Object.entries(CAPTURE_MUTANTS)) {
+  for (const [name, { scenario, file_system = mutant_file_system }] of Object.entries(CAPTURE_MUTANTS)) {
     if (scenario !== undefined)
       itOn(file_system, `detects ${name}`, (args) => expectViolation(scenario, ['--mistake', name, ...args]));
     else

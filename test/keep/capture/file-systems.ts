@@ -34,9 +34,12 @@ export function mounted(
 
 const [EXT4_MAGIC, XFS_MAGIC] = [0xef53, 0x58465342];
 
-/** Returns ext4 unless TMPDIR is as good. On tmpfs and overlayfs, the capture's additional checks hide mutants. */
-export function fileSystemForMutants(): FileSystem | undefined {
-  return [EXT4_MAGIC, XFS_MAGIC].includes(statfsSync(tmpdir()).type) ? undefined : 'ext4';
+/**
+ * Prefers a private ext4 to that of TMPDIR. There, the `sync -f` of a parallel test write-protects mapped pages, which
+ * hides mutants, as the capture's additional checks on tmpfs and overlayfs do.
+ */
+export function fileSystemForMutants(can_mount: boolean): FileSystem | undefined {
+  return can_mount || ![EXT4_MAGIC, XFS_MAGIC].includes(statfsSync(tmpdir()).type) ? 'ext4' : undefined;
 }
 
 /** Returns undefined if the file system can be mounted. */

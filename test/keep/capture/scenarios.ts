@@ -20,16 +20,17 @@ function sequence(setup: string, ...commands: readonly string[]): Scenario {
 const OPEN_FILE = 'f = create(8192)';
 const CLOSED_FILE = `${OPEN_FILE}; close(f)`;
 const SHORT_MAPPING = 'store(f, 0); unmap(f)';
+const STORES_AROUND_MPROTECT = [
+  'store(f, 0); protect(f, linux.READ)',
+  'protect(f, linux.READ_WRITE); store(f, 0)',
+];
 
 export const SCENARIOS = {
   short_mapping: sequence(CLOSED_FILE, SHORT_MAPPING),
   long_mapping: sequence(CLOSED_FILE, 'store(f, 0)', 'store(f, 0)', 'store(f, 0)'),
   read_then_store: sequence(OPEN_FILE, `map(f); load(f); ${SHORT_MAPPING}`),
-  mprotect: sequence(
-    CLOSED_FILE,
-    'store(f, 0); protect(f, linux.READ)',
-    'protect(f, linux.READ_WRITE); store(f, 0)',
-  ),
+  /** Repeated, because any writeback between the two commands makes the second store visible. */
+  mprotect: sequence(CLOSED_FILE, ...Array.from({ length: 10 }, () => STORES_AROUND_MPROTECT).flat()),
   link_and_unlink: sequence(
     CLOSED_FILE,
     'fd_of(f); link(f.path, f"{home}/new"); unlink(f.path); f.name = "new"',
