@@ -31,17 +31,24 @@ export interface Route {
 
 export type Routes = Readonly<Record<string, Route>>;
 
+/** The authorization of one request. */
+export interface ClientAccess {
+  /** Whether the request has a token that the node verifies. A node without a key verifies none. */
+  readonly has_token: boolean;
+  /** Returns the error response if the client lacks the role now, and undefined otherwise. */
+  readonly refusalTo: (role: Role) => Answer | undefined;
+}
+
 /** Serves the paths whose requests have a body or wait for the cluster. */
 export interface RequestRoutes {
   /** Its paths, as spelled in docs/openapi.json. */
   readonly paths: readonly string[];
   serves(path: string): boolean;
-  /** `refusalTo` returns the error response if the client lacks a role, and undefined otherwise. */
   answer(
     request: IncomingMessage,
     response: ServerResponse,
     path: string,
-    refusalTo: (role: Role) => Answer | undefined,
+    client: ClientAccess,
   ): Promise<Answer>;
   /** Fails all pending requests. */
   close(): void;

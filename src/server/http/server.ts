@@ -8,7 +8,7 @@ import { isLocal } from '../../net/common/hosts.js';
 import type { Log } from '../../common/logging.js';
 import { HttpAddressError } from '../../cluster/common/options.js';
 import { HttpConnections } from './connections.js';
-import { TokenCheck } from './token-check.js';
+import { bearerToken, TokenCheck } from './token-check.js';
 import { whyNotFromPage, whyNotUnderName } from './cross-site.js';
 import { allowed, json, type Answer, type RequestRoutes, type Route, type Routes } from './routes.js';
 
@@ -103,7 +103,10 @@ async function answerTo(
   const [path = '', query] = url.split('?', 2);
   if (requests?.serves(path) === true)
     return requests
-      .answer(request, response, path, (role) => check?.refusalTo(request, role))
+      .answer(request, response, path, {
+        has_token: check !== undefined && bearerToken(headers) !== undefined,
+        refusalTo: (role) => check?.refusalTo(request, role),
+      })
       .catch((error: unknown) =>
         json(500, { error: `the request failed with an internal error: ${(error as Error).message}` }),
       );

@@ -1,4 +1,4 @@
-import type { IncomingMessage, Server } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { Access, OVER_TLS } from '../../net/common/access.js';
 import { AuthListener, type IncomingConnection } from '../../net/common/auth-listener.js';
@@ -51,7 +51,7 @@ export class TokenCheck {
     if (incoming?.is_plain !== false && this.#guard.plain !== 'all' && !isLocal(socket))
       return json(403, { error: OVER_TLS });
     const access = new Access(this.#guard);
-    const [, token] = /^Bearer +(\S+)$/i.exec(headers.authorization ?? '') ?? [];
+    const token = bearerToken(headers);
     const denial = token === undefined ? undefined : access.show(token);
     if (denial !== undefined) return unknown(denial);
     if (access.whyNotAs(open_to) !== undefined) return unknown(TOKEN_REQUIRED);
@@ -62,6 +62,10 @@ export class TokenCheck {
   close(): void {
     this.#auth_listener.close();
   }
+}
+
+export function bearerToken({ authorization = '' }: IncomingHttpHeaders): string | undefined {
+  return /^Bearer +(\S+)$/i.exec(authorization)?.[1];
 }
 
 function unknown(error: string): Answer {

@@ -297,6 +297,8 @@ describe('server: requests over HTTP', () => {
       throw new DefiniteError('no-leader', 'why', { id: 0, no: 0, value });
     };
     expect((await send('GET', '/reads/a', { headers })).status).to.equal(503);
+    const resumed = await send('GET', '/reads/a', { headers: { ...headers, 'last-event-id': '0' } });
+    expect(resumed.status, 'a client that reconnects after an event of the empty log').to.equal(200);
     const foreign = { ...headers, origin: 'http://evil.example' };
     expect((await send('GET', '/reads/a', { headers: foreign })).status).to.equal(403);
   });
@@ -397,6 +399,7 @@ describe('server: requests over HTTP', () => {
       { 'sec-fetch-site': 'same-site', origin: `http://${own}` },
       { host: `evil.example:${port}`, origin: `http://evil.example:${port}` },
       { host: `evil.example:${port}` },
+      { host: `evil.example:${port}`, authorization: 'Bearer pxt1' },
     ];
     for (const headers of cross_origin)
       for (const [method, path] of ALL)
@@ -413,6 +416,31 @@ describe('server: requests over HTTP', () => {
     ];
     for (const headers of same_origin)
       expect((await send('POST', '/requests', { body: 'v', headers: headers ?? {} })).status).to.equal(200);
+  });
+
+  it('checks the host name of an anonymous request, whatever its Authorization header', async () => {
+    await serving({ guard: testGuard({ anonymous: 'write' }) });
+    const headers = { host: 'evil.example', authorization: 'Basic eDp5' };
+    expect((await send('POST', '/requests', { body: 'v', headers })).status).to.equal(403);
+    expect(submitted).to.eql([]);
+  });
+
+  it('ends an event stream instead of sending an event once its token has expired', async () => {
+    const keyed = testGuard();
+    await serving({ guard: keyed });
+    const token = tokenFor(keyed, 'read', 'billing', keyed.time_ms / 1000 + 60);
+    reply = (value) => {
+      if (value === 'a2') keyed.time_ms += 61_000;
+      return initial(value);
+    };
+    const headers = { accept: 'text/event-stream', authorization: `Bearer ${token}` };
+    const response = await fetch(`http://${LOOPBACK}:${port}/reads/a`, { headers });
+    let received = '';
+    for await (const chunk of response.body!) {
+      received += Buffer.from(chunk as Uint8Array).toString();
+      expect(received).to.not.include('id: 2');
+    }
+    expect(received).to.include('id: 1\n');
   });
 
   it('rejects requests unless the node was started with --http-requests', async () => {

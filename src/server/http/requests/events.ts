@@ -19,9 +19,9 @@ export function wantsEvents(accept: string | undefined): boolean {
   return accept !== undefined && /\btext\/event-stream\b/i.test(accept);
 }
 
-/** Parses Last-Event-ID, which a reconnecting browser sends, as an entry; 0 if it is absent. */
-export function lastEntry(header: string | string[] | undefined): number | Refused {
-  if (header === undefined || header === '') return 0;
+/** Parses Last-Event-ID, which a reconnecting browser sends, as an entry; null if it is absent. */
+export function lastEntry(header: string | string[] | undefined): number | null | Refused {
+  if (header === undefined || header === '') return null;
   const entry = /^\d{1,16}$/.test(String(header)) ? Number(header) : Number.NaN;
   if (Number.isSafeInteger(entry)) return entry;
   return refused(400, 'malformed', 'last-event-id: expected the integer ID of an event from this cluster');

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Answer as Reply, News, RequestError } from 'paxosd/client';
 import type { Role } from '../../../keys/roles.js';
-import { allowed, type Answer, type RequestRoutes } from '../routes.js';
+import { allowed, type Answer, type ClientAccess, type RequestRoutes } from '../routes.js';
 import { Bodies } from './body.js';
 import type { Right } from './node-credentials.js';
 import { eventStream, lastEntry, NO_EVENTS, wantsEvents, type WatchUpdate } from './events.js';
@@ -35,8 +35,8 @@ interface RequestContext {
   readonly signal: AbortSignal;
   /** Registers the request as an event stream. Returns the reason if there is no room for it. */
   readonly openStream: () => string | undefined;
-  /** Set for a watch: the entry of the last event that the client received, or 0. */
-  readonly since: number | Refused | undefined;
+  /** Set for a watch: the entry of the last event that the client received, or null if it has none. */
+  readonly since: number | null | Refused | undefined;
 }
 
 interface Action {
@@ -93,7 +93,7 @@ export class RequestHandler implements RequestRoutes {
     request: IncomingMessage,
     response: ServerResponse,
     path: string,
-    refusalTo: (role: Role) => Answer | undefined,
+    { has_token, refusalTo }: ClientAccess,
   ): Promise<Answer> {
     const as_text = wantsText(request.headers.accept);
     const method = request.method === 'HEAD' ? 'GET' : (request.method ?? '');
@@ -102,7 +102,7 @@ export class RequestHandler implements RequestRoutes {
     const refusal = refusalTo(action?.role ?? 'read');
     if (refusal !== undefined) return write(asRefusal(refusal), as_text);
     if (action === undefined) return write(wrongMethod(method, actions), as_text);
-    const denial = this.#denialOf(request);
+    const denial = this.#denialOf(request, has_token);
     if (denial !== undefined) return write(refused(403, 'not-allowed', denial), as_text);
     const { forwarder } = this.#options;
     if (forwarder === undefined) return write(CLOSED, as_text);
@@ -124,7 +124,9 @@ export class RequestHandler implements RequestRoutes {
       const since = is_watch ? lastEntry(request.headers['last-event-id']) : undefined;
       const openStream = (): string | undefined => this.#options.streams.add(gone);
       const context = { forwarder, body, key, name, right, signal: gone.signal, openStream, since };
-      return write(await action.act(context), as_text);
+      const answer = write(await action.act(context), as_text);
+      if (typeof answer.body === 'string') return answer;
+      return { ...answer, body: takeWhile(answer.body, () => refusalTo(action.role) === undefined) };
     } finally {
       this.#open--;
     }
@@ -135,11 +137,11 @@ export class RequestHandler implements RequestRoutes {
   }
 
   /**
-   * Applies the cross-site checks. A request with a token cannot come from another site's page, so its host
-   * name is not checked.
+   * Applies the cross-site checks. A request with a verified token cannot come from another site's page, so its
+   * host name is not checked.
    */
-  #denialOf({ headers }: IncomingMessage): string | undefined {
-    const names = headers.authorization === undefined ? this.#options.names() : undefined;
+  #denialOf({ headers }: IncomingMessage, has_token: boolean): string | undefined {
+    const names = has_token ? undefined : this.#options.names();
     return whyNotFromPage(headers) ?? (names && whyNotUnderName(headers.host, names));
   }
 }
@@ -149,6 +151,17 @@ function find(path: string): { actions: Readonly<Record<string, Action>>; name: 
   const place = directory === '' ? path : directory;
   const actions = Object.hasOwn(ACTIONS, place) ? ACTIONS[place] : undefined;
   return actions === undefined || place.endsWith('/') !== (name !== '') ? undefined : { actions, name };
+}
+
+/** Ends a stream that has outlived its token, which can expire or be revoked. */
+async function* takeWhile(
+  chunks: Iterable<string> | AsyncIterable<string>,
+  isAuthorized: () => boolean,
+): AsyncGenerator<string, void> {
+  for await (const chunk of chunks) {
+    if (!isAuthorized()) return;
+    yield chunk;
+  }
 }
 
 /** Converts an authorization failure to the error format of requests. */
@@ -201,15 +214,15 @@ async function readName(context: RequestContext): Promise<Outcome> {
  * status. A reconnecting client always gets 200, because browsers stop reconnecting after an error status.
  */
 async function watch(
-  { forwarder, right, signal, openStream, since = 0 }: RequestContext,
+  { forwarder, right, signal, openStream, since = null }: RequestContext,
   value: string,
   read: (event: News) => WatchUpdate | undefined,
 ): Promise<Outcome> {
-  if (typeof since !== 'number') return since;
+  if (since !== null && typeof since !== 'number') return since;
   const full = openStream();
-  if (full !== undefined) return since > 0 ? { stream: NO_EVENTS } : refused(503, 'overloaded', full);
-  const all = forwarder.watch(value, right, signal, since);
-  if (since > 0) {
+  if (full !== undefined) return since !== null ? { stream: NO_EVENTS } : refused(503, 'overloaded', full);
+  const all = forwarder.watch(value, right, signal, since ?? 0);
+  if (since !== null) {
     const restart = (): AsyncIterable<News> => forwarder.watch(value, right, signal, 0);
     return { stream: eventStream(mapUpdates(unlessRestored(all, restart), read)) };
   }
