@@ -4,13 +4,16 @@ import { once } from 'node:events';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Server } from 'node:tls';
 import { ClientFile } from '../../clients/typescript/credentials.js';
+import { openStore } from '../../src/backup/store/open-store.js';
 import { readCredentials } from '../../src/keys/credentials.js';
 import { dial } from '../../src/net/common/dial.js';
+import { ping } from '../../src/server/backup/ping.js';
 import { LOOPBACK } from '../support/cluster-ports.js';
 import { TestCredentials } from '../support/credentials.js';
+import { NO_RETRIES, S3_ENV } from '../support/minio.js';
 import { withoutTlsVerification } from './guards.js';
 
-/* guards.ts covers connections between agents. There is no other TLS client. */
+/* guards.ts covers connections between agents, and test/cli/post.test.ts covers outbound calls. */
 describe('keys, with NODE_TLS_REJECT_UNAUTHORIZED=0', () => {
   const [ours, theirs] = [new TestCredentials(), new TestCredentials()];
   const servers: Server[] = [];
@@ -50,4 +53,15 @@ describe('keys, with NODE_TLS_REJECT_UNAUTHORIZED=0', () => {
         expect(await endOf(await call(file, await portOf(theirs)))).to.match(/^(CERT|UNABLE|SELF_SIGNED)_/);
       }));
   }
+
+  it('the S3 client still verifies the certificate of the endpoint', () =>
+    withoutTlsVerification(async () => {
+      const url = `s3://bucket/prefix?endpoint=https://${LOOPBACK}:${await portOf(theirs)}`;
+      expect(await openStore(url, S3_ENV, NO_RETRIES).get('key').catch(String)).to.match(/certificate/);
+    }));
+
+  it('--backup-ping still verifies the certificate of the monitor', () =>
+    withoutTlsVerification(async () => {
+      expect(await ping(`https://${LOOPBACK}:${await portOf(theirs)}/`)).to.match(/CERT|UNABLE|SELF_SIGNED/);
+    }));
 });

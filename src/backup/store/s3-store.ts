@@ -304,6 +304,8 @@ function exchange(
       method,
       headers,
       signal,
+      // Overrides NODE_TLS_REJECT_UNAUTHORIZED.
+      rejectUnauthorized: true,
       // MinIO closes the connection after a 412 without announcing it, which would fail the next request.
       // A retry avoids the idle connections too, because they may have failed for the same reason.
       ...((is_retry || 'if-none-match' in headers) && { agent: false }),

@@ -21,6 +21,7 @@ import { UploadLag } from './lag.js';
 import { MemberSettings } from './member-settings.js';
 import { noteAtStart, readBackupNote, writeBackupNote, type BackupNote } from './note.js';
 import type { BackupOptions } from '../../cluster/common/backup-options.js';
+import { ping } from './ping.js';
 import { VERIFICATION_DIRECTORY, type BackupProgress, type UploaderReport } from './protocol.js';
 import { DAY_MS, spanText, TIMELINE_PROBLEMS, type BackupProblem, type BackupStatus } from './status.js';
 import { StoreCheck } from './store-check.js';
@@ -483,14 +484,9 @@ export class NodeBackup {
       this.#uploader !== undefined && this.#progress.timeline !== '' && this.#logged.length === 0;
     if (url === undefined || !is_healthy || now_ms - this.#pinged_ms < PING_MS) return;
     this.#pinged_ms = now_ms;
-    // The URL usually contains a secret, so it is never logged.
-    const warn = (cause: string): void =>
-      this.#node.log('warn', 'backup-ping', `cannot request --backup-ping: ${cause}`);
-    fetch(url, { signal: AbortSignal.timeout(LAST_UPLOAD_MS), redirect: 'manual' })
-      .then(async (response) => {
-        await response.body?.cancel();
-        if (!response.ok) warn(`HTTP ${response.status}`);
-      })
-      .catch(() => warn('no response'));
+    void ping(url).then((cause) => {
+      if (cause !== undefined)
+        this.#node.log('warn', 'backup-ping', `cannot request --backup-ping: ${cause}`);
+    });
   }
 }
