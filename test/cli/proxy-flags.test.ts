@@ -7,6 +7,7 @@ import {
   proxySettings,
   type ProxyFlags,
 } from '../../src/cli/arguments/proxy-flags.js';
+import { stopWait_ms } from '../../src/cli/cluster/supervised.js';
 
 const FRONTS = [{ port: 3000 }, { port: 2222 }];
 
@@ -18,6 +19,12 @@ function parse(line: string): ProxyFlags {
 }
 
 describe('the flags of the proxy', () => {
+  it('extend the time after which paxosd cluster kills a stopping node', () => {
+    const front = [{ listen: { address: '127.0.0.1', port: '3000' }, port: 8000 }];
+    expect(stopWait_ms({ front, frontDrainMs: 60_000, frontWaitMs: 1000 })).to.be.above(121_000);
+    expect(stopWait_ms({}), 'without a proxy').to.equal(0);
+  });
+
   it('default to TCP mode without trusted hosts', () => {
     expect(proxySettings(parse(''))).to.deep.equal({
       modes: [undefined, undefined],

@@ -31,7 +31,7 @@ export interface ClusterOptions {
   readonly extra_args: readonly string[];
   readonly endpoints: ClusterEndpoints;
   readonly restart: boolean;
-  /** The time that a node may wait for its program or its running calls, which is added to `STOP_GRACE_MS`. */
+  /** The time that a node may wait for its program, clients or calls, which is added to `STOP_GRACE_MS`. */
   readonly stop_wait_ms?: number;
   /** Receives the nodes' log lines, each prefixed with the node's port. */
   readonly onLogLine: (line: string) => void;

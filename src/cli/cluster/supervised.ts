@@ -1,5 +1,6 @@
 import { DRAIN_TIMEOUT_MS } from '../../app/calls/calls.js';
 import type { NodeFlags } from '../arguments/node-flags.js';
+import { proxySettings, type ProxyFlags } from '../arguments/proxy-flags.js';
 import { programStop_ms } from '../arguments/supervision-flags.js';
 import { Exit } from '../terminal/failure.js';
 import type { Progress } from '../terminal/progress-text.js';
@@ -34,12 +35,17 @@ export function asReport(message: unknown): NodeReport | undefined {
 /** Shutdown timeout of an orphaned node, which has no parent to kill it if it hangs. */
 const ORPHAN_GRACE_MS = 10_000;
 
-/** Returns how long a stopping node may wait for its program or for its running calls. */
+/** What a node with a proxy may wait for its switchover and its peers, besides the proxy's own timeouts. */
+const SWITCHOVER_GRACE_MS = 15_000;
+
+/** Returns how long a stopping node may wait for its program, its proxy's clients or its running calls. */
 export function stopWait_ms(
-  flags: Parameters<typeof programStop_ms>[0] & Pick<NodeFlags, 'call' | 'callOnce'>,
+  flags: Parameters<typeof programStop_ms>[0] & ProxyFlags & Pick<NodeFlags, 'call' | 'callOnce'>,
 ): number {
   const has_calls = flags.call !== undefined || flags.callOnce !== undefined;
-  return programStop_ms(flags) + (has_calls ? DRAIN_TIMEOUT_MS : 0);
+  const { modes, wait_ms, drain_ms } = proxySettings(flags);
+  const proxy_ms = modes.length > 0 ? SWITCHOVER_GRACE_MS + wait_ms + 2 * drain_ms : 0;
+  return programStop_ms(flags) + proxy_ms + (has_calls ? DRAIN_TIMEOUT_MS : 0);
 }
 
 /** Calls `stop` when the cluster command exits for any reason, so that no node outlives it. */
