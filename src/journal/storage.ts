@@ -15,13 +15,14 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs';
-import { lstat, mkdir, readdir, rename, stat, statfs, unlink } from 'node:fs/promises';
+import { lstat, mkdir, readdir, rename, stat, unlink } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import writeFileAtomic from 'write-file-atomic';
 import { JournalError } from './journal-error.js';
 import { describeError, hasCode } from '../common/errors.js';
 import { allocatedBytes, nextData } from '../common/holes.js';
+import { volumeSpace } from '../common/volume-space.js';
 
 /**
  * The file operations of the journal. Tests replace them to inject failures and to track what is durable. All
@@ -253,8 +254,7 @@ export const disk: Storage = {
     }
   },
   async freeBytes(path) {
-    const { bavail, bsize } = await statfs(path);
-    return bavail * bsize;
+    return (await volumeSpace(path)).free_bytes;
   },
   // Node.js has no `syncfs`, but coreutils and BusyBox do.
   async syncFileSystem(path) {
