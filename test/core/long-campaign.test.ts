@@ -104,6 +104,33 @@ describe('an election with long reports (spec.md, "Liveness")', () => {
       expect(electionTime(5, [600, 600, 600], { seed, loss: 0.1 }), `seed ${seed}`).to.be.below(45_000);
   });
 
+  it('asks a voter for the lost end of a batch while the report of another has a lasting gap', () => {
+    const agents = [0, 1, 2].map((self) => new OneAgent(self, 3));
+    const [candidate, ...voters] = agents as [OneAgent, ...OneAgent[]];
+    for (const voter of voters)
+      for (let e = 0; e < 8; e++) voter.message(0, acceptRequest(e, 0, decree('v'.repeat(10_000), 1, e)));
+    for (const one of agents) one.timer('leader');
+    let lost_ends = 0;
+    function deliverFrom(from: number): void {
+      for (const effect of agents[from]!.effects) {
+        if (effect.type !== 'send' || candidate.state.proposer.term !== undefined) continue;
+        const { to, message } = effect;
+        const entry = 'roundvalue' in message ? message.entry : undefined;
+        if ((from === 1 && entry === 1) || (from === 2 && entry === 7 && lost_ends++ === 0)) continue;
+        agents[to]!.message(from, message);
+        deliverFrom(to);
+      }
+    }
+    candidate.timer('election');
+    deliverFrom(0);
+    expect(candidate.state.proposer.term).to.equal(undefined);
+    for (let interval = 0; interval < 2; interval++) {
+      candidate.timer('prepare');
+      deliverFrom(0);
+    }
+    expect(candidate.state.proposer.term).to.not.equal(undefined);
+  });
+
   itWithMutants('needs no retransmission for each hole', () => {
     const run = (): number => electionTime(3, [100, 100], { holes: 99 });
     expect(run()).to.be.below(1_000);

@@ -185,7 +185,8 @@ export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex,
   if (m.committed > reported.committed) reported.committed = m.committed;
   const cost = m.entry < length ? promiseCost(m.roundvalue.value) : 0;
   if (is_new && m.entry !== reported.requested) reported.extra_cost += cost;
-  candidate.received_cost = (candidate.received_cost ?? 0) + cost;
+  // A gap is requested at every interval, so the duplicates after it must not delay the other voters.
+  if (is_new || m.entry <= reported.missing) candidate.received_cost = (candidate.received_cost ?? 0) + cost;
 
   recountComplete(candidate);
   // One Prepare yields at most MAX_PROMISE_BYTES, so request the rest of a long tail immediately.
