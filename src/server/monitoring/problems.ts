@@ -94,7 +94,8 @@ function withoutSpace({ list, reports }: ProblemInputs): Problem[] {
   const full = voters
     .filter(({ id, presence }) => presence === 'here' && isDiskFull(reports.get(id)?.disk))
     .map(({ id }) => ({ member: id }));
-  if (full.length === 0 || list.answering - full.length >= quorumSize(voters.length)) return [];
+  const quorum = quorumSize(voters.length);
+  if (list.answering < quorum || list.answering - full.length >= quorum) return [];
   const are = full.length === 1 ? 'is' : 'are';
   const text = `${theDisks(full)} ${are} full and the other voters are no quorum, so requests can block.`;
   return [{ text, advice: 'Free disk space. Blocked requests then resume or can be retried.' }];

@@ -235,6 +235,8 @@ describe('monitoring: StatusCollector', () => {
     );
     expect(await first({ 2: full(2) }, { answering: 2, may_fail: 0 })).to.include('node 2 is full');
     expect(await first({ 2: full(2) }, { may_fail: 0 })).to.not.include('quorum');
+    const alone = await collectorWith({ 2: full(2) }, { answering: 1, may_fail: -1 }).collect();
+    expect(JSON.stringify(alone.troubles), 'space cannot restore a quorum').to.not.include('then resume');
   });
 
   it('reports each problem with a command to resolve it', async () => {
