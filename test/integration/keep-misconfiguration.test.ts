@@ -1,6 +1,8 @@
 import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { copyFileSync, cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { useClusters } from '../support/cluster-hooks.js';
@@ -77,6 +79,19 @@ db.close()`);
       'import sqlite3, sys\nsqlite3.connect(sys.argv[1] + ".edited").backup(sqlite3.connect(sys.argv[1]))';
     execFileSync('python3', ['-c', restore, one.path]);
     expect(await one.rows()).to.deep.equal(['monday', 'tuesday', 'offline']);
+  });
+
+  it('stops without waiting for a program that cannot start because its port is in use', async () => {
+    const one = await singleMachine();
+    const other = createServer((socket) => socket.destroy()).listen(one.port, one.node.address);
+    try {
+      await once(other, 'listening');
+      await one.start('--stop-timeout-ms', '600000');
+      await eventually('the error', () => one.logged('keep-failed').includes('listens on port') || undefined);
+      expect(await one.node.process.end('SIGTERM')).to.include({ code: 0 });
+    } finally {
+      other.close();
+    }
   });
 
   it('fails at the first start, with advice, if the program cannot work in WAL mode', async () => {

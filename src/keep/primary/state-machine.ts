@@ -418,13 +418,18 @@ function advancePrimary(state: ProgramState, out: ProgramEffect[]): void {
     out.push({ type: 'prepare', epoch: primary.epoch, is_first: primary.is_first });
   }
   // There is no capture to respond to a poll yet, but its first notice can overtake the end of the preparation.
-  if (primary.stage === 'waiting' || primary.stage === 'preparing' || primary.stage === 'unprepared') return;
+  if (!isPrepared(primary)) return;
   if (primary.target !== undefined) leave(state, out, primary);
   if (
     primary.round === undefined &&
     (primary.stage === 'confirming' || primary.is_due || hasBufferedOutput(primary))
   )
     poll(state, out, primary);
+}
+
+/** Whether the epoch has its capture. Before that, its program has not run. */
+export function isPrepared({ stage }: PrimaryState): boolean {
+  return stage !== 'waiting' && stage !== 'preparing' && stage !== 'unprepared';
 }
 
 /** Prepares a switchover: stops the program, then replicates its remaining commits. */
