@@ -15,14 +15,13 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs';
-import { lstat, mkdir, readdir, rename, stat, unlink } from 'node:fs/promises';
+import { lstat, mkdir, readdir, rename, stat, statfs, unlink } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import writeFileAtomic from 'write-file-atomic';
 import { JournalError } from './journal-error.js';
 import { describeError, hasCode } from '../common/errors.js';
 import { allocatedBytes, nextData } from '../common/holes.js';
-import { volumeSpace } from '../common/volume-space.js';
 
 /**
  * The file operations of the journal. Tests replace them to inject failures and to track what is durable. All
@@ -254,7 +253,8 @@ export const disk: Storage = {
     }
   },
   async freeBytes(path) {
-    return (await volumeSpace(path)).free_bytes;
+    const { bavail, bsize } = await statfs(path);
+    return bavail * bsize;
   },
   // Node.js has no `syncfs`, but coreutils and BusyBox do.
   async syncFileSystem(path) {

@@ -1,7 +1,7 @@
+import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import { volumeSpace } from '../../common/volume-space.js';
 
 const MIB = 2 ** 20;
 
@@ -11,7 +11,9 @@ const RECOVERED_BYTES = 64 * MIB;
 
 /** Returns the free space on the volume of `file`. */
 export async function freeBytes(file: string): Promise<number> {
-  return (await volumeSpace(dirname(file))).free_bytes;
+  const { bavail, bfree, bsize } = await statfs(dirname(file));
+  // Many file systems reserve blocks for root.
+  return (process.getuid?.() === 0 ? bfree : bavail) * bsize;
 }
 
 /** Monitors the free space for one database. */

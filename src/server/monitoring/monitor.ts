@@ -1,3 +1,4 @@
+import { statfs } from 'node:fs/promises';
 import { isBehind } from '../../core/liveness/catchup.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
@@ -19,7 +20,6 @@ import { Stopwatch } from './stopwatch.js';
 import { StatusCollector } from './status-collector.js';
 import type { Condition } from '../../cluster/common/condition.js';
 import { atEveryTick } from '../../common/ticks.js';
-import { volumeSpace } from '../../common/volume-space.js';
 
 const TICK_MS = 1_000;
 
@@ -180,6 +180,11 @@ export class Monitor {
   }
 
   async #measureDisk(): Promise<void> {
-    this.#disk = await volumeSpace(this.#options.data_dir).catch(() => null);
+    try {
+      const { bavail, blocks, bsize } = await statfs(this.#options.data_dir);
+      this.#disk = { free_bytes: bavail * bsize, size_bytes: blocks * bsize };
+    } catch {
+      this.#disk = null;
+    }
   }
 }
