@@ -21,7 +21,7 @@ import {
   hasOutputSincePoll,
   isFailing,
   isLeaving,
-  isPrepared,
+  isStarting,
   newProgramState,
   step,
   timeoutsFor,
@@ -300,12 +300,13 @@ export class ProgramManager {
   async #moveTo(to: Member): Promise<void> {
     const until_ms = performance.now() + this.#program.stop_timeout_ms + LEAVE_MS;
     const { primary } = this.#state;
-    // A stopping node abandons the preparation, and without a successor nothing else would end the epoch.
+    // Without a successor, a stopping node has no reason to finish a preparation or the first copy.
     const is_last = this.#is_stopping && to.node === this.#state.node;
     const hasLeft = (): boolean =>
       primary === undefined ||
       this.#state.primary !== primary ||
-      (this.#state.program === 'none' && (!this.#has_majority || (is_last && !isPrepared(primary))));
+      (this.#state.program === 'none' &&
+        (!this.#has_majority || (is_last && isStarting(this.#state, primary))));
     this.#dispatch({ type: 'move', to });
     while (!hasLeft() && performance.now() < until_ms) await pause(WAIT_MS);
   }

@@ -81,18 +81,28 @@ db.close()`);
     expect(await one.rows()).to.deep.equal(['monday', 'tuesday', 'offline']);
   });
 
-  it('stops without waiting for a program that cannot start because its port is in use', async () => {
-    const one = await singleMachine();
-    const other = createServer((socket) => socket.destroy()).listen(one.port, one.node.address);
-    try {
-      await once(other, 'listening');
-      await one.start('--stop-timeout-ms', '600000');
-      await eventually('the error', () => one.logged('keep-failed').includes('listens on port') || undefined);
-      expect(await one.node.process.end('SIGTERM')).to.include({ code: 0 });
-    } finally {
-      other.close();
-    }
-  });
+  for (const kept of ['database', 'directory']) {
+    it(`stops without waiting for a program whose port is in use, with a ${kept}`, async () => {
+      const one = await singleMachine();
+      editByHand(one.path, 'create table t (v)');
+      const other = createServer((socket) => socket.destroy()).listen(one.port, one.node.address);
+      try {
+        await once(other, 'listening');
+        const flags = one.flags(kept === 'database' ? one.path : `${one.directory}/`);
+        await one.node.start(...flags, '--stop-timeout-ms', '600000');
+        await eventually(
+          'the reason',
+          () => one.node.process.stderr.includes('listens on port') || undefined,
+        );
+        expect(await one.node.process.end('SIGTERM')).to.include({ code: 0 });
+        other.close();
+        await one.node.start(...flags);
+        expect(await one.rows()).to.deep.equal([]);
+      } finally {
+        other.close();
+      }
+    });
+  }
 
   it('fails at the first start, with advice, if the program cannot work in WAL mode', async () => {
     const one = await singleMachine();

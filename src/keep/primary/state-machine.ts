@@ -428,8 +428,13 @@ function advancePrimary(state: ProgramState, out: ProgramEffect[]): void {
 }
 
 /** Whether the epoch has its capture. Before that, its program has not run. */
-export function isPrepared({ stage }: PrimaryState): boolean {
+function isPrepared({ stage }: PrimaryState): boolean {
   return stage !== 'waiting' && stage !== 'preparing' && stage !== 'unprepared';
+}
+
+/** Whether the primary is not prepared, or is still copying the initial files to the log. */
+export function isStarting({ epochs }: ProgramState, primary: PrimaryState): boolean {
+  return !isPrepared(primary) || (primary.stage === 'confirming' && !epochs.has_files);
 }
 
 /** Prepares a switchover: stops the program, then replicates its remaining commits. */
