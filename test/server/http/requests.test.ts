@@ -103,9 +103,12 @@ describe('server: requests over HTTP', () => {
     async *watch(value, right, signal, since) {
       submitted.push([{ [right]: value }, since]);
       if (since > 100) throw new DefiniteError('not-known-chosen', 'why', { id: 0, no: 0, value });
-      for (const entry of [since + 1, since + 2]) yield { value: reply(`${value}${entry}`).value, entry };
-      await new Promise((resolve) => signal.addEventListener('abort', resolve));
-      submitted.push('gone');
+      try {
+        for (const entry of [since + 1, since + 2]) yield { value: reply(`${value}${entry}`).value, entry };
+        await new Promise((resolve) => signal.addEventListener('abort', resolve));
+      } finally {
+        submitted.push('gone');
+      }
     },
     newSession: () => answer(undefined, '').then(({ id }) => id),
     close: () => undefined,
@@ -441,6 +444,7 @@ describe('server: requests over HTTP', () => {
       expect(received).to.not.include('id: 2');
     }
     expect(received).to.include('id: 1\n');
+    expect(submitted, 'the watch is released').to.include('gone');
   });
 
   it('rejects requests unless the node was started with --http-requests', async () => {

@@ -45,10 +45,10 @@ async function* events(
   answers: AsyncIterator<WatchUpdate>,
   first: WatchUpdate | undefined,
 ): AsyncGenerator<string, void> {
-  // The first chunk also flushes the headers.
-  yield first === undefined ? KEEP_ALIVE : eventOf(first);
-  let next = answers.next();
   try {
+    // The first chunk also flushes the headers.
+    yield first === undefined ? KEEP_ALIVE : eventOf(first);
+    let next = answers.next();
     for (;;) {
       const update = await within(next, KEEP_ALIVE_MS);
       if (update === undefined) yield KEEP_ALIVE;
@@ -60,6 +60,9 @@ async function* events(
     }
   } catch {
     // The client reconnects and then receives the error.
+  } finally {
+    // Not awaited: a pending `next` settles only when the response is closed.
+    answers.return?.().catch(() => undefined);
   }
 }
 
