@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
+import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 
@@ -145,7 +145,8 @@ describeWithMinio('continuous backup of running nodes', function () {
       (one) => one.verified_at_ms !== null || one.problems.length > 0,
     );
     expect(problems).to.deep.equal([]);
-    await pinged;
+    const [request] = (await pinged) as [IncomingMessage];
+    expect(request.headers['user-agent']).to.match(/^paxosd\//);
     monitor.close();
     expect(await succeed('status', node.http_port, '--verbose')).to.match(
       /^Backup: .*verified \d+ s ago.*Backup to s3:.*Restorable\sfrom\s2/ms,
