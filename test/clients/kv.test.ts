@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { decodeKvAnswer, encodeKvRequest, KvStore } from '../../clients/typescript/index.js';
 import { splitWords } from '../../clients/typescript/args.js';
 import { EVERY, some } from '../faults/support/mode.js';
-import { FakeNode, type FakeConnection } from './fake-node.js';
+import { FakeNode, STEP_TIMEOUT_MS, type FakeConnection } from './fake-node.js';
 import {
   describeLanguage,
   itOf,
@@ -296,13 +296,22 @@ describe('the key-value command', () => {
 
       it('accepts trailing options, and prints a retry command that preserves the arguments', async () => {
         const args = ['--', `127.0.0.1:${node.port}`, 'put', 'k', '--timeout-ms', '1'];
-        const unresponsive = kvclient(language, ['--timeout-ms', '300', ...args]);
-        const first = await node.accept();
-        await first.receive();
-        first.send({ type: 10, request: { id: 65_537, no: 1 } });
-        const { code, stderr } = await unresponsive.ended();
-        expect(code).to.equal(4);
+        node.onConnection = (connection): void => {
+          const openSession = (): void => connection.send({ type: 10, request: { id: 65_537, no: 1 } });
+          connection.receive().then(openSession, () => undefined);
+        };
+        // On a busy machine, a short timeout expires before the request is sent, which has exit code 3 or 5.
+        let [code, stderr] = [3 as number | null, ''];
+        for (
+          let timeout_ms = 300;
+          (code === 3 || code === 5) && timeout_ms < STEP_TIMEOUT_MS;
+          timeout_ms *= 4
+        )
+          ({ code, stderr } = await kvclient(language, ['--timeout-ms', `${timeout_ms}`, ...args]).ended());
+        expect(code, stderr).to.equal(4);
         expect(stderr).to.include(` --ask 65537:1 ${args.join(' ')}\n`);
+        await node.stop();
+        node = await FakeNode.start();
         const again = kvclient(language, [String(node.port), 'put', 'k', 'v', '--ask', '65537:1']);
         expect(await (await node.accept()).receive()).to.deep.equal({
           type: 11,
