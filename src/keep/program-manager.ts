@@ -19,9 +19,9 @@ import {
   hasFailed,
   hasOtherFiles,
   hasOutputSincePoll,
+  isAbandoned,
   isFailing,
   isLeaving,
-  isStarting,
   newProgramState,
   step,
   timeoutsFor,
@@ -300,14 +300,11 @@ export class ProgramManager {
   async #moveTo(to: Member): Promise<void> {
     const until_ms = performance.now() + this.#program.stop_timeout_ms + LEAVE_MS;
     const { primary } = this.#state;
-    // Without a successor, a stopping node has no reason to finish a preparation or the first copy.
-    const is_last = this.#is_stopping && to.node === this.#state.node;
     const hasLeft = (): boolean =>
       primary === undefined ||
       this.#state.primary !== primary ||
-      (this.#state.program === 'none' &&
-        (!this.#has_majority || (is_last && isStarting(this.#state, primary))));
-    this.#dispatch({ type: 'move', to });
+      (this.#state.program === 'none' && (!this.#has_majority || isAbandoned(primary)));
+    this.#dispatch({ type: 'move', to, is_shutdown: this.#is_stopping && to.node === this.#state.node });
     while (!hasLeft() && performance.now() < until_ms) await pause(WAIT_MS);
   }
 

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { NO_EPOCH, formatPromotion, formatEpochCheck } from '../../src/keep/common/log-entries.js';
 import {
+  isAbandoned,
   isFailing,
   isLeaving,
   newProgramState,
@@ -377,5 +378,47 @@ describe('keep, the state machine of the primary', () => {
     expect(apply(state, responded())).to.deep.equal([{ type: 'confirmed' }, { type: 'poll', request_id: 6 }]);
     expect(apply(state, polled())).to.deep.equal([{ type: 'disconnect' }]);
     expect(isLeaving(state)).to.equal(false);
+  });
+
+  describe('at a shutdown during the first copy', () => {
+    const shutdown: Input = { type: 'move', to: { node: 1, session: 7 }, is_shutdown: true };
+
+    /** Returns the state of a primary with a pending poll for its initial files. */
+    function copying(): ProgramState {
+      const state = newProgramState(1);
+      const epochs = { ...MINE, has_files: false };
+      apply(
+        state,
+        { type: 'session', session: 7 },
+        { type: 'epoch', epochs },
+        { type: 'prepared', epoch: 1 },
+      );
+      return state;
+    }
+
+    it('waits for the pending round, which may complete the copy', () => {
+      const state = copying();
+      for (const event of [shutdown, polled(1), responded(), { type: 'ended' } as const]) {
+        apply(state, event);
+        expect(isAbandoned(state.primary!)).to.equal(false);
+      }
+      apply(state, polled());
+      expect(state.primary).to.equal(undefined);
+    });
+
+    it('starts no further round', () => {
+      const state = copying();
+      apply(state, shutdown, (request_id) => ({
+        type: 'polled',
+        request_id,
+        parts: 1,
+        is_latest: false,
+        is_partial: true,
+      }));
+      expect(apply(state, responded(), { type: 'timer', timer: 'poll' })).to.deep.equal([
+        { type: 'confirmed' },
+      ]);
+      expect(isAbandoned(state.primary!)).to.equal(true);
+    });
   });
 });

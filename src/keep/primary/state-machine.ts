@@ -34,7 +34,8 @@ import {
  * - `answered`, `failed`: the outcome of an `request_id`, `send` or `call`. A failed request may have taken effect,
  *   or may do so later. `is_latest` is as above.
  * - `move`: switch over to `to` with all commits, without waiting for a failover timeout. If `to` is this
- *   node, the program stops in the same way and no node is promoted.
+ *   node, the program stops in the same way and no node is promoted. `is_shutdown`: this node stops without a
+ *   successor, and need not finish a preparation or the first copy. See `isAbandoned`.
  * - `convert`: the epoch is for changesets, which only earlier releases write. Promote this node in one for a directory.
  * - `restart`: stop the running program and start it again in the same epoch. This does not count as a
  *   failure.
@@ -68,7 +69,7 @@ export type ProgramEvent =
       readonly is_latest: boolean;
     }
   | { readonly type: 'failed'; readonly request_id: number }
-  | { readonly type: 'move'; readonly to: Member }
+  | { readonly type: 'move'; readonly to: Member; readonly is_shutdown?: boolean }
   | { readonly type: 'convert' }
   | { readonly type: 'restart' }
   | { readonly type: 'lost-track' }
@@ -188,6 +189,8 @@ type EarlyCheck = number | 'confirmed' | undefined;
 export interface PrimaryState {
   readonly epoch: number;
   readonly is_first: boolean;
+  /** Whether the log has yet to accept the last chunk of the initial files. */
+  is_copying: boolean;
   stage: Stage;
   /** The sequence number of the last accepted chunk. */
   no: number;
@@ -207,6 +210,8 @@ export interface PrimaryState {
   is_frozen: boolean;
   /** The target of a requested switchover. */
   target: Member | undefined;
+  /** Whether the node stops without a successor. */
+  is_shutdown: boolean;
 }
 
 export interface ProgramState {
@@ -300,7 +305,9 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
       if (primary !== undefined) out.push({ type: 'set-timer', timer: 'poll', after_ms: POLL_INTERVAL_MS });
       return;
     case 'move':
-      if (primary !== undefined) primary.target = event.to;
+      if (primary === undefined) return;
+      primary.target = event.to;
+      primary.is_shutdown ||= event.is_shutdown === true;
       return;
     case 'convert':
       if (primary?.stage === 'preparing' && state.call === undefined)
@@ -341,6 +348,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
   state.primary = {
     epoch: epochs.epoch,
     is_first: !epochs.has_files,
+    is_copying: !epochs.has_files,
     stage: 'waiting',
     no: 0,
     output: 0,
@@ -352,6 +360,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     input_check: undefined,
     is_frozen: false,
     target: undefined,
+    is_shutdown: false,
   };
 }
 
@@ -418,7 +427,7 @@ function advancePrimary(state: ProgramState, out: ProgramEffect[]): void {
     out.push({ type: 'prepare', epoch: primary.epoch, is_first: primary.is_first });
   }
   // There is no capture to respond to a poll yet, but its first notice can overtake the end of the preparation.
-  if (!isPrepared(primary)) return;
+  if (!isPrepared(primary) || isAbandoned(primary)) return;
   if (primary.target !== undefined) leave(state, out, primary);
   if (
     primary.round === undefined &&
@@ -432,9 +441,12 @@ function isPrepared({ stage }: PrimaryState): boolean {
   return stage !== 'waiting' && stage !== 'preparing' && stage !== 'unprepared';
 }
 
-/** Whether the primary is not prepared, or is still copying the initial files to the log. */
-export function isStarting({ epochs }: ProgramState, primary: PrimaryState): boolean {
-  return !isPrepared(primary) || (primary.stage === 'confirming' && !epochs.has_files);
+/**
+ * Whether a shutdown need not wait for the end of the epoch. The first copy is abandoned only between rounds: a
+ * pending round may complete it, and the marker must then record the files so that an offline edit is detected.
+ */
+export function isAbandoned(primary: PrimaryState): boolean {
+  return primary.is_shutdown && (!isPrepared(primary) || (primary.is_copying && primary.round === undefined));
 }
 
 /** Prepares a switchover: stops the program, then replicates its remaining commits. */
@@ -464,6 +476,7 @@ function isStaging({ parts, is_partial }: Polled): boolean {
 }
 
 function startProgram(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
+  primary.is_copying = false;
   primary.stage = hasFailed(state) ? 'resting' : 'running';
   if (primary.stage === 'resting') return;
   state.program = 'running';
