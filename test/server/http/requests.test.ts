@@ -22,6 +22,7 @@ import { PAGE_ROUTES, stateRoutes, viewRoutes } from '../../../src/server/http/n
 import { serveHttp, type HttpServer } from '../../../src/server/http/server.js';
 import type { AgentStatus } from '../../../src/server/monitoring/status.js';
 import { fakeRemoteAddress, testGuard, tokenFor, type TestGuard } from '../../net/guarded-port.js';
+import { eventually } from '../../support/process.js';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 
 interface Described {
@@ -428,24 +429,21 @@ describe('server: requests over HTTP', () => {
     expect(submitted).to.eql([]);
   });
 
-  it('ends an event stream instead of sending an event once its token has expired', async () => {
-    const keyed = testGuard();
-    await serving({ guard: keyed });
-    const token = tokenFor(keyed, 'read', 'billing', keyed.time_ms / 1000 + 60);
-    reply = (value) => {
-      if (value === 'a2') keyed.time_ms += 61_000;
-      return initial(value);
-    };
-    const headers = { accept: 'text/event-stream', authorization: `Bearer ${token}` };
-    const response = await fetch(`http://${LOOPBACK}:${port}/reads/a`, { headers });
-    let received = '';
-    for await (const chunk of response.body!) {
-      received += Buffer.from(chunk as Uint8Array).toString();
-      expect(received).to.not.include('id: 2');
-    }
-    expect(received).to.include('id: 1\n');
-    expect(submitted, 'the watch is released').to.include('gone');
-  });
+  for (const expiry of [1, 2]) {
+    it(`ends an event stream and releases its watch if its token expires before event ${expiry}`, async () => {
+      const keyed = testGuard();
+      await serving({ guard: keyed });
+      const token = tokenFor(keyed, 'read', 'billing', keyed.time_ms / 1000 + 60);
+      reply = (value) => {
+        if (value === `a${expiry}`) keyed.time_ms += 61_000;
+        return initial(value);
+      };
+      const headers = { accept: 'text/event-stream', authorization: `Bearer ${token}` };
+      const response = await fetch(`http://${LOOPBACK}:${port}/reads/a`, { headers });
+      expect((await response.text()).match(/^id: .*/gm) ?? []).to.eql(['id: 1'].slice(0, expiry - 1));
+      await eventually('the release of the watch', () => submitted.includes('gone') || undefined);
+    });
+  }
 
   it('rejects requests unless the node was started with --http-requests', async () => {
     await serving({ closed: true });

@@ -1,3 +1,4 @@
+import { addAbortListener } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Answer as Reply, News, RequestError } from 'paxosd/client';
 import type { Role } from '../../../keys/roles.js';
@@ -228,6 +229,8 @@ async function watch(
   }
   try {
     const first = await all.next();
+    // A generator that has not started, such as that of `mapUpdates`, does not pass `return` on to its source.
+    addAbortListener(signal, () => void all.return().catch(() => undefined));
     if (first.done === true)
       return signal.aborted
         ? refused(503, 'no-leader', 'this node has no contact with a leader; retry at another node')
