@@ -1,9 +1,27 @@
 import { expect } from 'chai';
+import { join } from 'node:path';
 import { DiskSpace } from '../../src/keep/program/disk-space.js';
+import { useSandbox } from '../cli/support.js';
+import { runToEnd } from '../support/process.js';
+import { PROJECT } from '../support/project.js';
+import { mounted, whyUnavailable } from './capture/file-systems.js';
 
 const MIB = 2 ** 20;
 
+/** Fills the volume up to its reserved blocks, and prints whether it counts as full. */
+const FILL_SCRIPT = `
+  import { execFileSync } from 'node:child_process';
+  import { statfsSync } from 'node:fs';
+  const [, module, volume] = process.argv;
+  const { bavail, bsize } = statfsSync(volume);
+  execFileSync('fallocate', ['--length', String(bavail * bsize), volume + '/filler']);
+  const space = new (await import(module)).DiskSpace(volume + '/data.db', () => undefined);
+  await space.poll();
+  console.log(JSON.stringify(space.is_full));`;
+
 describe('keep, the free space for a database', () => {
+  const { path } = useSandbox();
+
   it('is reported as exhausted before the disk is full, and as available only well above that threshold', async () => {
     const codes: string[] = [];
     let free_bytes = 100 * MIB;
@@ -30,5 +48,17 @@ describe('keep, the free space for a database', () => {
     );
     await space.poll();
     expect(space.is_full).to.equal(false);
+  });
+
+  const title = 'excludes the blocks that ext4 reserves, also for root';
+  const skip_reason = whyUnavailable('ext4');
+  if (skip_reason !== undefined) return void it.skip(`${title} (${skip_reason})`);
+
+  it(title, async () => {
+    const module = join(PROJECT, 'dist/src/keep/program/disk-space.js');
+    const node = [process.execPath, '--input-type=module', '--eval', FILL_SCRIPT, module, path('volume')];
+    const { code, stdout, stderr } = await runToEnd(mounted('ext4', path('.'), node).flat());
+    expect(code, stderr).to.equal(0);
+    expect(stdout.trim()).to.equal('true');
   });
 });

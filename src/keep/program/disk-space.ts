@@ -9,11 +9,13 @@ const MIB = 2 ** 20;
 export const MIN_FREE_BYTES = 8 * MIB;
 const RECOVERED_BYTES = 64 * MIB;
 
-/** Returns the free space on the volume of `file`. */
+/**
+ * Returns the free space on the volume of `file`, without reserved blocks. On ext4, `bfree` includes some that not
+ * even root can use.
+ */
 export async function freeBytes(file: string): Promise<number> {
-  const { bavail, bfree, bsize } = await statfs(dirname(file));
-  // Many file systems reserve blocks for root.
-  return (process.getuid?.() === 0 ? bfree : bavail) * bsize;
+  const { bavail, bsize } = await statfs(dirname(file));
+  return bavail * bsize;
 }
 
 /** Monitors the free space for one database. */
