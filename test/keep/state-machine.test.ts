@@ -406,7 +406,7 @@ describe('keep, the state machine of the primary', () => {
       expect(state.primary).to.equal(undefined);
     });
 
-    it('starts no further round', () => {
+    it('does not wait for a partial round, and starts no further one', () => {
       const state = copying();
       apply(state, shutdown, (request_id) => ({
         type: 'polled',
@@ -415,6 +415,7 @@ describe('keep, the state machine of the primary', () => {
         is_latest: false,
         is_partial: true,
       }));
+      expect(isAbandoned(state.primary!)).to.equal(true);
       expect(apply(state, responded(), { type: 'timer', timer: 'poll' })).to.deep.equal([
         { type: 'confirmed' },
       ]);

@@ -442,11 +442,13 @@ function isPrepared({ stage }: PrimaryState): boolean {
 }
 
 /**
- * Whether a shutdown need not wait for the end of the epoch. The first copy is abandoned only between rounds: a
- * pending round may complete it, and the marker must then record the files so that an offline edit is detected.
+ * Whether a shutdown need not wait for the end of the epoch. It waits for a round that may complete the first
+ * copy, because the marker must then record the files so that an offline edit is detected.
  */
 export function isAbandoned(primary: PrimaryState): boolean {
-  return primary.is_shutdown && (!isPrepared(primary) || (primary.is_copying && primary.round === undefined));
+  const { is_shutdown, is_copying, round } = primary;
+  const may_complete = round !== undefined && !(round.type === 'send' && round.is_partial);
+  return is_shutdown && (!isPrepared(primary) || (is_copying && !may_complete));
 }
 
 /** Prepares a switchover: stops the program, then replicates its remaining commits. */
