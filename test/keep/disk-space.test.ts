@@ -8,16 +8,16 @@ import { mounted, whyUnavailable } from './capture/file-systems.js';
 
 const MIB = 2 ** 20;
 
-/** Fills the volume up to its reserved blocks, and prints whether it counts as full. */
+/** Fills the volume up to its reserved blocks, then allocates and prints the reported free space. */
 const FILL_SCRIPT = `
   import { execFileSync } from 'node:child_process';
   import { statfsSync } from 'node:fs';
   const [, module, volume] = process.argv;
   const { bavail, bsize } = statfsSync(volume);
   execFileSync('fallocate', ['--length', String(bavail * bsize), volume + '/filler']);
-  const space = new (await import(module)).DiskSpace(volume + '/data.db', () => undefined);
-  await space.poll();
-  console.log(JSON.stringify(space.is_full));`;
+  const free_bytes = await (await import(module)).freeBytes(volume + '/data.db');
+  execFileSync('fallocate', ['--length', String(free_bytes + 1), volume + '/data.db']);
+  console.log(String(free_bytes));`;
 
 describe('keep, the free space for a database', () => {
   const { path } = useSandbox();
@@ -50,7 +50,7 @@ describe('keep, the free space for a database', () => {
     expect(space.is_full).to.equal(false);
   });
 
-  const title = 'excludes the blocks that ext4 reserves, also for root';
+  const title = 'includes only those reserved blocks of ext4 that root can use';
   const skip_reason = whyUnavailable('ext4');
   if (skip_reason !== undefined) return void it.skip(`${title} (${skip_reason})`);
 
@@ -59,6 +59,6 @@ describe('keep, the free space for a database', () => {
     const node = [process.execPath, '--input-type=module', '--eval', FILL_SCRIPT, module, path('volume')];
     const { code, stdout, stderr } = await runToEnd(mounted('ext4', path('.'), node).flat());
     expect(code, stderr).to.equal(0);
-    expect(stdout.trim()).to.equal('true');
+    expect(Number(stdout)).to.be.above(MIB);
   });
 });

@@ -9,13 +9,14 @@ const MIB = 2 ** 20;
 export const MIN_FREE_BYTES = 8 * MIB;
 const RECOVERED_BYTES = 64 * MIB;
 
-/**
- * Returns the free space on the volume of `file`, without reserved blocks. On ext4, `bfree` includes some that not
- * even root can use.
- */
+/** The free blocks of ext4 include up to this many that it reserves for itself, and that not even root can use. */
+const EXT4_RESERVED_BLOCKS = 4096;
+
+/** Returns the free space on the volume of `file`. */
 export async function freeBytes(file: string): Promise<number> {
-  const { bavail, bsize } = await statfs(dirname(file));
-  return bavail * bsize;
+  const { bavail, bfree, bsize } = await statfs(dirname(file));
+  // Many file systems reserve blocks for root.
+  return (process.getuid?.() === 0 ? Math.max(bavail, bfree - EXT4_RESERVED_BLOCKS) : bavail) * bsize;
 }
 
 /** Monitors the free space for one database. */
