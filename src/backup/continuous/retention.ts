@@ -4,7 +4,7 @@ import type { History } from './history.js';
 import { infoKey, type Base } from './layout.js';
 import type { Catalog } from './restore-point.js';
 import { getManifest } from './snapshot-files.js';
-import { areRelated, isComplete } from './succession.js';
+import { areRelated, isComplete, recordShorterCopies } from './succession.js';
 
 /** Merged segments stay this long, so that a running restore rarely has to list again. */
 const MERGED_GRACE_MS = 3_600_000;
@@ -37,6 +37,7 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
   await removal;
   const oldest = oldestNeeded(history, now_ms, retain_ms);
   if (oldest === undefined) return;
+  await recordShorterCopies(archive, history, catalog.histories.filter(isComplete));
   const isOlder = ({ entry }: { readonly entry: number }): boolean => entry < oldest.entry;
   // Manifests are deleted first, so an interrupted run leaves no manifest without its chunks.
   await remove(archive, timeline.snapshots, timeline.snapshots.filter(isOlder));

@@ -6,8 +6,8 @@ import { DAY_MS } from '../../server/backup/status.js';
 import type { Archive } from './archive.js';
 import { DamagedObject } from './envelope.js';
 import { isFork, segmentAt, type History } from './history.js';
-import type { Timeline } from './layout.js';
-import { getSegment, timeOfLine } from './segment.js';
+import { infoKey, type Timeline, type TimelineInfo } from './layout.js';
+import { getSegment, timeOfLine, type SegmentContents } from './segment.js';
 
 /** In format 1, a history that was written this shortly before the last write of a later timeline is its rival. */
 const RIVAL_MS = DAY_MS;
@@ -51,10 +51,32 @@ async function outruns(archive: Archive, later: History, old: History): Promise<
   if (info?.rivals === undefined || id === other.id) return false;
   if (info.rivals.includes(other.id) || other.info?.rivals?.includes(id)) return false;
   if ((await writerOf(archive, old)) !== info.origin) return false;
-  const end = (await writerOf(archive, later)) === info.origin ? later.end : (info.barrier ?? 0);
-  if (old.end > end || (old.end === end && other.id > id)) return false;
+  if (old.end > later.end || (old.end === later.end && other.id > id)) return false;
+  // A restored cluster may have continued `later` anywhere after its barrier.
+  const is_one_log = old.end <= (info.barrier ?? 0) || (await writerOf(archive, later)) === info.origin;
   // A new cluster at the same addresses has the same origin.
-  return areRelated(later.timeline, other) || sharesLastTimestamp(archive, later, old);
+  return (is_one_log && areRelated(later.timeline, other)) || sharesTail(archive, later, old);
+}
+
+/** Lists the shorter copies of `later` as replaced by it. Call before the segments that prove this are deleted. */
+export async function recordShorterCopies(
+  archive: Archive,
+  later: History,
+  histories: readonly History[],
+): Promise<void> {
+  const { timeline } = later;
+  if (timeline.info?.format !== 2) return;
+  for (const old of histories) {
+    // `replaces` would also cover the other branches of a timeline.
+    const is_only = histories.every((one) => one === old || one.timeline !== old.timeline);
+    if (!is_only || replaces(timeline, old) || !(await outruns(archive, later, old))) continue;
+    const info: TimelineInfo = {
+      ...timeline.info,
+      replaces: { ...timeline.info.replaces, [old.timeline.id]: old.end },
+    };
+    await archive.putJson(infoKey(timeline.id), info);
+    timeline.info = info;
+  }
 }
 
 /** Whether one timeline descends from the other, or both from a third. */
@@ -64,15 +86,22 @@ export function areRelated(one: Timeline, other: Timeline): boolean {
   return lineOf(other).some((id) => line.has(id));
 }
 
-async function sharesLastTimestamp(archive: Archive, later: History, old: History): Promise<boolean> {
+/** Whether `later` has the entries of `old` from its last timestamp on. A timestamp also identifies the log before it. */
+async function sharesTail(archive: Archive, later: History, old: History): Promise<boolean> {
+  let own: SegmentContents | undefined;
   try {
     for (const segment of old.path.toReversed()) {
       const { lines } = await getSegment(archive, segment);
-      const offset = lines.findLastIndex((line) => timeOfLine(line) !== undefined);
-      if (offset < 0) continue;
-      const entry = segment.first + offset;
-      const own = segmentAt(later, entry);
-      return own !== undefined && (await getSegment(archive, own)).lines[entry - own.first] === lines[offset];
+      for (const [offset, line] of [...lines.entries()].toReversed()) {
+        const entry = segment.first + offset;
+        if (own === undefined || entry < own.segment.first) {
+          const covering = segmentAt(later, entry);
+          if (covering === undefined) return false;
+          own = await getSegment(archive, covering);
+        }
+        if (own.lines[entry - own.segment.first] !== line) return false;
+        if (timeOfLine(line) !== undefined) return true;
+      }
     }
   } catch (error) {
     if (!(error instanceof DamagedObject)) throw error;

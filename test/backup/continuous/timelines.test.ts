@@ -232,6 +232,49 @@ describe('continuous backup: timelines', () => {
         expect(await restored().catch(describeError)).to.include(is_same_cluster ? 'abc' : CONFLICT);
       });
 
+    describe("after a deposed leader's first timeline has grown beyond its successor's barrier", () => {
+      let deposed: FakeNode;
+
+      beforeEach(async () => {
+        deposed = new FakeNode((store = new MemoryStore()), root);
+        const deliver = await delaySegment(() => deposed.upload('a'));
+        node = deposed.clone();
+        await node.upload();
+        deliver();
+        deposed.log = [...node.log];
+      });
+
+      it('is kept when a restored cluster continues it', async () => {
+        await deposed.upload('b');
+        node.log = [...deposed.log];
+        await node.upload('c');
+        node = await node.replacement();
+        await node.upload('d');
+        expect([timelines(), await restored()]).to.deep.equal([2, 'abcd']);
+      });
+
+      it('is in conflict if the restored cluster lacks those entries', async () => {
+        node = await node.replacement();
+        await node.upload('c', 'd');
+        await deposed.upload('b');
+        expect(timelines()).to.equal(2);
+        expect(await failure(restored())).to.include(CONFLICT);
+      });
+
+      it('is kept when its own copy of those entries has expired', async () => {
+        await deposed.upload('b');
+        node.log = [...deposed.log];
+        await node.upload('c');
+        for (let day = 0; day < 12; day++) {
+          await node.upload('x');
+          await node.maintain(DAY_MS);
+        }
+        expect([node.uploader.conflict, await restored()]).to.deep.equal(['', `abc${'x'.repeat(12)}`]);
+        await deposed.upload('y');
+        expect(await failure(restored()), 'after it has grown again').to.include(CONFLICT);
+      });
+    });
+
     it('is not taken from an older timeline if the description of the newest is lost', async () => {
       await node.upload('a');
       await node.uploader.restart();
