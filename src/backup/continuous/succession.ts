@@ -19,7 +19,12 @@ export function isComplete({ timeline, end }: History): boolean {
 
 /** Whether `timeline` replaces `old`. It does not if `old` has grown since, because its cluster still ran. */
 export function replaces({ info }: Timeline, old: History): boolean {
-  return old.end <= (info?.replaces?.[old.timeline.id] ?? -1);
+  return old.end <= (info?.replaces?.[old.timeline.id] ?? -1) || info?.copies?.includes(headOf(old)) === true;
+}
+
+/** Identifies a history's entries, unlike its end, which another branch may also have. */
+function headOf({ timeline, path }: History): string {
+  return `${timeline.id}.${path.at(-1)?.after}`;
 }
 
 export function supersedes(later: History, old: History): boolean {
@@ -52,13 +57,13 @@ async function outruns(archive: Archive, later: History, old: History): Promise<
   if (info.rivals.includes(other.id) || other.info?.rivals?.includes(id)) return false;
   if ((await writerOf(archive, old)) !== info.origin) return false;
   if (old.end > later.end || (old.end === later.end && other.id > id)) return false;
-  // A restored cluster may have continued `later` anywhere after its barrier.
-  const is_one_log = old.end <= (info.barrier ?? 0) || (await writerOf(archive, later)) === info.origin;
-  // A new cluster at the same addresses has the same origin.
-  return (is_one_log && areRelated(later.timeline, other)) || sharesTail(archive, later, old);
+  // A snapshot may hide the entries below the barrier. A new cluster at the same addresses has the same origin.
+  return (
+    (old.end <= (info.barrier ?? 0) && areRelated(later.timeline, other)) || sharesTail(archive, later, old)
+  );
 }
 
-/** Lists the shorter copies of `later` as replaced by it. Call before the segments that prove this are deleted. */
+/** Sets `TimelineInfo.copies` of `later`. Call before the segments that prove this are deleted. */
 export async function recordShorterCopies(
   archive: Archive,
   later: History,
@@ -67,13 +72,10 @@ export async function recordShorterCopies(
   const { timeline } = later;
   if (timeline.info?.format !== 2) return;
   for (const old of histories) {
-    // `replaces` would also cover the other branches of a timeline.
-    const is_only = histories.every((one) => one === old || one.timeline !== old.timeline);
-    if (!is_only || replaces(timeline, old) || !(await outruns(archive, later, old))) continue;
-    const info: TimelineInfo = {
-      ...timeline.info,
-      replaces: { ...timeline.info.replaces, [old.timeline.id]: old.end },
-    };
+    if (replaces(timeline, old) || !(await outruns(archive, later, old))) continue;
+    // The record is permanent, so it must rest on intact segments.
+    if (!(await sharesTail(archive, later, old))) continue;
+    const info: TimelineInfo = { ...timeline.info, copies: [...(timeline.info.copies ?? []), headOf(old)] };
     await archive.putJson(infoKey(timeline.id), info);
     timeline.info = info;
   }
@@ -86,9 +88,14 @@ export function areRelated(one: Timeline, other: Timeline): boolean {
   return lineOf(other).some((id) => line.has(id));
 }
 
-/** Whether `later` has the entries of `old` from its last timestamp on. A timestamp also identifies the log before it. */
+/**
+ * Whether `later` has the entries of `old` from its last timestamp below the barrier of `later`, which identifies the
+ * log before it. Later timestamps prove nothing, because another cluster may have continued either timeline.
+ */
 async function sharesTail(archive: Archive, later: History, old: History): Promise<boolean> {
+  const barrier = later.timeline.info?.barrier ?? 0;
   let own: SegmentContents | undefined;
+  let has_timestamp = false;
   try {
     for (const segment of old.path.toReversed()) {
       const { lines } = await getSegment(archive, segment);
@@ -100,9 +107,12 @@ async function sharesTail(archive: Archive, later: History, old: History): Promi
           own = await getSegment(archive, covering);
         }
         if (own.lines[entry - own.segment.first] !== line) return false;
-        if (timeOfLine(line) !== undefined) return true;
+        if (timeOfLine(line) === undefined) continue;
+        if (entry < barrier) return true;
+        has_timestamp = true;
       }
     }
+    return has_timestamp;
   } catch (error) {
     if (!(error instanceof DamagedObject)) throw error;
   }

@@ -261,6 +261,30 @@ describe('continuous backup: timelines', () => {
         expect(await failure(restored())).to.include(CONFLICT);
       });
 
+      it('is in conflict if only the last timestamp and entry are equal', async () => {
+        node = await node.replacement();
+        const { time_ms } = store;
+        await node.upload('c', 'z', 'd');
+        store.time_ms = time_ms;
+        await deposed.upload('b', 'z');
+        expect(await failure(restored())).to.include(CONFLICT);
+      });
+
+      it('is in conflict if another branch of that timeline arrives after the expiry', async () => {
+        await deposed.upload();
+        const clone = deposed.clone();
+        const deliver = await delaySegment(() => clone.upload('y'));
+        await deposed.upload('b', 'c', 'd');
+        node.log = [...deposed.log];
+        for (let day = 0; day < 12; day++) {
+          await node.upload('x');
+          await node.maintain(DAY_MS);
+        }
+        expect(await restored()).to.include('abcd');
+        deliver();
+        expect(await failure(restored())).to.include(CONFLICT);
+      });
+
       it('is kept when its own copy of those entries has expired', async () => {
         await deposed.upload('b');
         node.log = [...deposed.log];
@@ -353,6 +377,16 @@ describe('continuous backup: timelines', () => {
       await node.upload('b');
       await replacement.upload('x');
       expect(replacement.uploader.conflict).to.include(node.timeline);
+      expect(await failure(restored())).to.include(CONFLICT);
+    });
+
+    it('reports a clone that continues the previous timeline beyond the barrier', async () => {
+      await node.upload('a');
+      const clone = node.clone();
+      await clone.upload();
+      await node.uploader.restart();
+      await clone.upload('x', 'y');
+      await node.upload('b', 'c', 'd');
       expect(await failure(restored())).to.include(CONFLICT);
     });
 
