@@ -390,6 +390,32 @@ describe('continuous backup: timelines', () => {
       expect(await failure(restored())).to.include(CONFLICT);
     });
 
+    it('keeps those of a restored cluster whose last segment is damaged during retention', async () => {
+      const age = async (days: number): Promise<void> => {
+        for (let day = 0; day < days; day++) {
+          await node.upload('x');
+          await node.maintain(DAY_MS);
+        }
+      };
+      await node.upload('a');
+      const [replacement, name] = [await node.replacement(), node.timeline!];
+      await replacement.upload();
+      await node.uploader.restart();
+      await node.upload('c');
+      await age(4);
+      const known = store.keys('/log/');
+      await replacement.upload('b');
+      const key = store.keys('/log/').find((one) => !known.includes(one))!;
+      await age(7);
+      const body = store.objects.get(key)!;
+      store.objects.set(key, Buffer.from('damaged'));
+      await node.maintain(2 * HOUR_MS);
+      store.objects.set(key, body);
+      await age(6);
+      expect(await failure(restored())).to.include(CONFLICT);
+      expect(await restored({ name })).to.equal('ab');
+    });
+
     it('reports a replaced cluster that continues to write', async () => {
       const at_ms = await node.upload('a');
       await node.upload('b');
