@@ -91,6 +91,7 @@ export function areRelated(one: Timeline, other: Timeline): boolean {
 /**
  * Whether `later` has the entries of `old` from its last timestamp below the barrier of `later`, which identifies the
  * log before it. Later timestamps prove nothing, because another cluster may have continued either timeline.
+ * If `old` has no such timestamp, all of its entries must match, and include a timestamp.
  */
 async function sharesTail(archive: Archive, later: History, old: History): Promise<boolean> {
   const barrier = later.timeline.info?.barrier ?? 0;
