@@ -52,8 +52,8 @@ export interface TimelineInfo extends ClusterDescription {
   readonly barrier?: number;
   /** The timelines that this one replaces, each with the end of its log at that time. */
   readonly replaces?: Readonly<Record<string, number>>;
-  /** The histories that were proven to be shorter copies of its log, as `TIMELINE.HASH` of their last entry. */
-  readonly copies?: readonly string[];
+  /** The histories that it replaces, as `TIMELINE.HASH` of their last entry. Retention adds shorter copies of its log. */
+  readonly heads?: readonly string[];
   /** The timelines that it does not replace, because they had entries that its cluster lacked. */
   readonly rivals?: readonly string[];
 }

@@ -1,10 +1,10 @@
 import { DAY_MS } from '../../server/backup/status.js';
 import { prefetch, type Archive } from './archive.js';
 import type { History } from './history.js';
-import { infoKey, type Base } from './layout.js';
+import { infoKey, type Base, type Timeline } from './layout.js';
 import type { Catalog } from './restore-point.js';
 import { getManifest } from './snapshot-files.js';
-import { areRelated, isComplete, recordShorterCopies } from './succession.js';
+import { isComplete, recordShorterCopies } from './succession.js';
 
 /** Merged segments stay this long, so that a running restore rarely has to list again. */
 const MERGED_GRACE_MS = 3_600_000;
@@ -72,6 +72,13 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
       await remove(archive, list, [...list]);
     await archive.delete(infoKey(other.id));
   }
+}
+
+/** Whether one timeline descends from the other, or both from a third. */
+function areRelated(one: Timeline, other: Timeline): boolean {
+  const lineOf = ({ id, info }: Timeline): string[] => [id, ...(info?.ancestors ?? [])];
+  const line = new Set(lineOf(one));
+  return lineOf(other).some((id) => line.has(id));
 }
 
 /** The newest verified base that is older than the retention period plus a day, as are all bases before it. */

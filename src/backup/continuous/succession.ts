@@ -5,7 +5,7 @@
 import { DAY_MS } from '../../server/backup/status.js';
 import type { Archive } from './archive.js';
 import { DamagedObject } from './envelope.js';
-import { isFork, segmentAt, type History } from './history.js';
+import { isFork, pathsOf, segmentAt, type History } from './history.js';
 import { infoKey, type Timeline, type TimelineInfo } from './layout.js';
 import { getSegment, timeOfLine, type SegmentContents } from './segment.js';
 
@@ -17,13 +17,26 @@ export function isComplete({ timeline, end }: History): boolean {
   return end >= (timeline.info?.barrier ?? timeline.info?.before.at(-1)?.entry ?? 0);
 }
 
-/** Whether `timeline` replaces `old`. It does not if `old` has grown since, because its cluster still ran. */
+/** Whether `timeline` replaces `old`. It does not if `old` has grown or branched off since, because a cluster still ran. */
 export function replaces({ info }: Timeline, old: History): boolean {
-  return old.end <= (info?.replaces?.[old.timeline.id] ?? -1) || info?.copies?.includes(headOf(old)) === true;
+  // The name of a branch is not a timeline's id, so only its head can match.
+  return old.end <= (info?.replaces?.[old.name] ?? -1) || info?.heads?.includes(headOf(old)) === true;
+}
+
+/** The fields of a timeline that replaces `timelines` in their current state. */
+export function replacing(timelines: readonly Timeline[]): Pick<TimelineInfo, 'replaces' | 'heads'> {
+  const endOf = ({ segments }: Timeline): number =>
+    segments.reduce((most, { end }) => Math.max(most, end), 0);
+  return {
+    replaces: Object.fromEntries(timelines.map((one) => [one.id, endOf(one)])),
+    heads: timelines.flatMap((timeline) =>
+      pathsOf(timeline.segments).map((path) => headOf({ timeline, path })),
+    ),
+  };
 }
 
 /** Identifies a history's entries, unlike its end, which another branch may also have. */
-function headOf({ timeline, path }: History): string {
+function headOf({ timeline, path }: Pick<History, 'timeline' | 'path'>): string {
   return `${timeline.id}.${path.at(-1)?.after}`;
 }
 
@@ -49,7 +62,7 @@ export async function latestAmong(archive: Archive, histories: readonly History[
 
 /**
  * Whether `old` is a shorter copy of the log of `later`. The upload of a deposed leader can arrive after its successor
- * has started another timeline.
+ * has started another timeline. Only the entries prove this, because a clone has the same origin and ancestors.
  */
 async function outruns(archive: Archive, later: History, old: History): Promise<boolean> {
   const [{ id, info }, other] = [later.timeline, old.timeline];
@@ -57,13 +70,10 @@ async function outruns(archive: Archive, later: History, old: History): Promise<
   if (info.rivals.includes(other.id) || other.info?.rivals?.includes(id)) return false;
   if ((await writerOf(archive, old)) !== info.origin) return false;
   if (old.end > later.end || (old.end === later.end && other.id > id)) return false;
-  // A snapshot may hide the entries below the barrier. A new cluster at the same addresses has the same origin.
-  return (
-    (old.end <= (info.barrier ?? 0) && areRelated(later.timeline, other)) || sharesTail(archive, later, old)
-  );
+  return sharesTail(archive, later, old);
 }
 
-/** Sets `TimelineInfo.copies` of `later`. Call before the segments that prove this are deleted. */
+/** Adds the shorter copies of `later` to its `TimelineInfo.heads`. Call before the segments that prove this are deleted. */
 export async function recordShorterCopies(
   archive: Archive,
   later: History,
@@ -73,19 +83,10 @@ export async function recordShorterCopies(
   if (timeline.info?.format !== 2) return;
   for (const old of histories) {
     if (replaces(timeline, old) || !(await outruns(archive, later, old))) continue;
-    // The record is permanent, so it must rest on intact segments.
-    if (!(await sharesTail(archive, later, old))) continue;
-    const info: TimelineInfo = { ...timeline.info, copies: [...(timeline.info.copies ?? []), headOf(old)] };
+    const info: TimelineInfo = { ...timeline.info, heads: [...(timeline.info.heads ?? []), headOf(old)] };
     await archive.putJson(infoKey(timeline.id), info);
     timeline.info = info;
   }
-}
-
-/** Whether one timeline descends from the other, or both from a third. */
-export function areRelated(one: Timeline, other: Timeline): boolean {
-  const lineOf = ({ id, info }: Timeline): string[] => [id, ...(info?.ancestors ?? [])];
-  const line = new Set(lineOf(one));
-  return lineOf(other).some((id) => line.has(id));
 }
 
 /**

@@ -23,7 +23,7 @@ import { readCatalog, type Catalog } from './restore-point.js';
 import { planUpload, type NewTimeline, type Resumption } from './resume.js';
 import { putSegment, readLocal, SEGMENT_BYTES, type Position } from './segment.js';
 import { uploadSnapshot, type Manifest, type SnapshotUpload } from './snapshot-files.js';
-import { isComplete } from './succession.js';
+import { isComplete, replacing } from './succession.js';
 
 /** Bounds the size of `timeline.json`. */
 const MAX_ANCESTORS = 10_000;
@@ -87,7 +87,7 @@ export class Uploader {
     if (rival === undefined) return '';
     const others = more.length > 0 ? `, like ${more.length} more,` : '';
     return (
-      `a restore needs --timeline: timeline ${rival}${others} has writes that this cluster lacks. Restore that ` +
+      `a restore needs --timeline: timeline ${rival}${others} may have writes that this cluster lacks. Restore that ` +
       'timeline, or stop its cluster and move its directory out of the store'
     );
   }
@@ -188,7 +188,8 @@ export class Uploader {
       needed: isComplete(history) ? path.at(-1)?.first : undefined,
     };
     if (info?.format !== 1) return cursor;
-    cursor.raised = { ...info, format: 2, replaces: endsOf(timelines, [id, ...rivals]), rivals };
+    const replaced = timelines.filter((one) => one.id !== id && !rivals.includes(one.id));
+    cursor.raised = { ...info, format: 2, ...replacing(replaced), rivals };
     // Release 0.4.0 would restore this cluster's entries with the description of the first cluster.
     if (info.origin !== (await this.source.cluster()).origin) await this.#raiseFormat(cursor);
     return cursor;
@@ -205,14 +206,13 @@ export class Uploader {
     const { committed: barrier, time_ms } = await source.state();
     const earlier = parent === undefined ? [] : [...(parent.info?.ancestors ?? []), parent.id];
     const ancestors = earlier.filter((id) => timelines.some((one) => one.id === id)).slice(-MAX_ANCESTORS);
-    const replaces = endsOf(timelines, rivals);
     const info: TimelineInfo = {
       format: 2,
       ...(await source.cluster()),
       reason,
       ancestors,
       barrier,
-      replaces,
+      ...replacing(timelines.filter(({ id }) => !rivals.includes(id))),
       rivals,
     };
     const timeline = { ...emptyTimeline(newTimelineId(time_ms)), info };
@@ -303,13 +303,4 @@ function limitAttachments(batch: LoggedLines): { lines: readonly string[]; attac
       return { lines: batch.lines.slice(0, attachment.entry + 1 - batch.first), attachments };
   }
   return { lines: batch.lines, attachments };
-}
-
-/** The value of `TimelineInfo.replaces`. */
-function endsOf(timelines: readonly Timeline[], except: readonly string[]): Record<string, number> {
-  const endOf = ({ segments }: Timeline): number =>
-    segments.reduce((most, { end }) => Math.max(most, end), 0);
-  return Object.fromEntries(
-    timelines.filter(({ id }) => !except.includes(id)).map((one) => [one.id, endOf(one)]),
-  );
 }

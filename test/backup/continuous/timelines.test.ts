@@ -222,6 +222,17 @@ describe('continuous backup: timelines', () => {
       expect([timelines(), node.uploader.conflict, await restored()]).to.deep.equal([3, '', 'abc']);
     });
 
+    it('is in conflict until the operator decides if a snapshot hides the entries of a delayed upload', async () => {
+      const name = node.timeline!;
+      const deliver = await delaySegment(() => node.upload('a'));
+      node.first = (await node.save()).entry;
+      await node.upload('b');
+      deliver();
+      expect(await failure(restored())).to.include(CONFLICT);
+      remove(name);
+      expect(await restored()).to.equal('ab');
+    });
+
     for (const is_same_cluster of [true, false])
       it(`is ${is_same_cluster ? 'kept' : 'in conflict'} when the first upload of ${is_same_cluster ? 'a deposed leader' : 'another cluster at the same address'} arrives late`, async () => {
         node = new FakeNode((store = new MemoryStore()), root);
@@ -389,6 +400,46 @@ describe('continuous backup: timelines', () => {
       await node.upload('b', 'c', 'd');
       expect(await failure(restored())).to.include(CONFLICT);
     });
+
+    for (const is_hidden of [false, true])
+      it(`reports a clone that continues the previous timeline below the ${is_hidden ? 'snapshot' : 'barrier'}`, async () => {
+        await node.upload('a');
+        const [clone, name] = [node.clone(), node.timeline!];
+        await clone.upload();
+        store.fault = (operation, key) =>
+          operation === 'put' && key.startsWith(name) ? 'refused' : undefined;
+        node.write('b', 'c', 'd');
+        if (is_hidden) await node.save();
+        await node.uploader.restart();
+        store.fault = () => undefined;
+        await node.upload();
+        await clone.upload('x');
+        expect(await failure(restored())).to.include(CONFLICT);
+        for (let round = 0; round < 2; round++) await node.maintain(9 * DAY_MS);
+        expect(node.uploader.conflict).to.include(name);
+        expect(await restored({ name })).to.equal('ax');
+      });
+
+    for (const how of ['restart', 'restore'])
+      it(`reports a clone that adds a shorter branch to a timeline that a ${how} has replaced`, async () => {
+        await node.upload('a');
+        const [clone, name] = [node.clone(), node.timeline!];
+        await clone.upload();
+        const at_ms = await node.upload('b', 'c');
+        await node.upload('d');
+        if (how === 'restart') await node.uploader.restart();
+        else node = await node.replacement({ at_ms });
+        await node.upload('e');
+        await clone.upload('x');
+        expect(await failure(restored())).to.include(CONFLICT);
+        for (let round = 0; round < 2; round++) await node.maintain(9 * DAY_MS);
+        expect(node.uploader.conflict).to.include(name);
+        const branch = (await readCatalog(node.archive)).latest.find(({ timeline }) => timeline.id === name)!;
+        // The operator decides.
+        node = await clone.replacement({ name: branch.name });
+        await node.upload('y');
+        expect([node.uploader.conflict, await restored()]).to.deep.equal(['', 'axy']);
+      });
 
     it('keeps those of a restored cluster whose last segment is damaged during retention', async () => {
       const age = async (days: number): Promise<void> => {
