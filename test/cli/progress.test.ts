@@ -94,7 +94,7 @@ describe('the progress display', () => {
       'recovering: reading the journal: 8 MiB of 100 MiB, 8 %, 23 s left',
       'recovering: reading the journal: 48 MiB of 100 MiB, 48 %, 13 s left',
       'recovering: reading the journal: 88 MiB of 100 MiB, 88 %, 3 s left',
-      'recovering: reading the journal: finished after 25 s',
+      'recovering: reading the journal: ended after 25 s',
     ]);
   });
 

@@ -109,7 +109,7 @@ export function barOn(bottom: StatusLine, columns: () => number): Display {
   });
 }
 
-/** Logs progress once a task proves slow, periodically after that, and on completion. */
+/** Logs progress once a task proves slow, periodically after that, and when it ends, complete or not. */
 export function linesIn(log: Log): Display {
   let next_ms = LOGGED_AFTER_MS;
   return {
@@ -126,7 +126,7 @@ export function linesIn(log: Log): Display {
       const is_known = next_ms > LOGGED_AFTER_MS;
       next_ms = LOGGED_AFTER_MS;
       if (is_known)
-        log('info', task.code ?? 'progress', `${task.what}: finished after ${durationText(elapsed_ms)}`);
+        log('info', task.code ?? 'progress', `${task.what}: ended after ${durationText(elapsed_ms)}`);
     },
   };
 }
