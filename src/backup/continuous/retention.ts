@@ -1,10 +1,10 @@
 import { DAY_MS } from '../../server/backup/status.js';
 import { prefetch, type Archive } from './archive.js';
 import type { History } from './history.js';
-import { infoKey, type Base, type Timeline } from './layout.js';
+import { infoKey, type Base } from './layout.js';
 import type { Catalog } from './restore-point.js';
 import { getManifest } from './snapshot-files.js';
-import { isComplete, recordShorterCopies } from './succession.js';
+import { areRelated, isComplete, recordShorterCopies } from './succession.js';
 
 /** Merged segments stay this long, so that a running restore rarely has to list again. */
 const MERGED_GRACE_MS = 3_600_000;
@@ -36,7 +36,8 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
   if (retain_ms === Infinity) return removal.catch(() => undefined);
   await removal;
   const oldest = oldestNeeded(history, now_ms, retain_ms);
-  if (oldest === undefined) return;
+  // During a conflict, the old segments of this timeline may be the only evidence of it.
+  if (oldest === undefined || catalog.latest.some((one) => one.timeline !== timeline)) return;
   await recordShorterCopies(archive, history, catalog.histories.filter(isComplete));
   const isOlder = ({ entry }: { readonly entry: number }): boolean => entry < oldest.entry;
   // Manifests are deleted first, so an interrupted run leaves no manifest without its chunks.
@@ -60,25 +61,26 @@ export async function expire(archive: Archive, options: RetentionOptions): Promi
     if (key !== undefined && unused.size > 0)
       for (const chunk of (await getManifest(archive, key)).chunks) unused.delete(chunk.key);
   await remove(archive, timeline.chunks, [...unused.values()]);
-  // Only a timeline that supersedes all others makes them redundant.
-  if (catalog.latest.some((one) => one.timeline !== timeline)) return;
   for (const other of catalog.timelines) {
     const last_ms = other.segments.reduce((most, { time_ms }) => Math.max(most, time_ms), other.started_ms);
     if (other === timeline || last_ms > oldest.time_ms) continue;
-    const is_complete = catalog.histories.some((one) => one.timeline === other && isComplete(one));
-    const is_aborted = !is_complete && other.info?.origin === timeline.info?.origin;
+    const histories = catalog.histories.filter((one) => one.timeline === other);
+    const is_aborted = !histories.some(isComplete) && other.info?.origin === timeline.info?.origin;
     if (!is_aborted && !areRelated(timeline, other)) continue;
-    for (const list of [other.snapshots, other.segments, other.attachments, other.chunks, other.verified])
+    await remove(archive, other.snapshots, [...other.snapshots]);
+    // Each history keeps its head to the end, or the remains of an interrupted run would look like a new branch.
+    for (const kept of [histories.flatMap(({ path }) => path), histories.map(({ path }) => path.at(-1))]) {
+      const needed = new Set(kept);
+      await remove(
+        archive,
+        other.segments,
+        other.segments.filter((one) => !needed.has(one)),
+      );
+    }
+    for (const list of [other.segments, other.attachments, other.chunks, other.verified])
       await remove(archive, list, [...list]);
     await archive.delete(infoKey(other.id));
   }
-}
-
-/** Whether one timeline descends from the other, or both from a third. */
-function areRelated(one: Timeline, other: Timeline): boolean {
-  const lineOf = ({ id, info }: Timeline): string[] => [id, ...(info?.ancestors ?? [])];
-  const line = new Set(lineOf(one));
-  return lineOf(other).some((id) => line.has(id));
 }
 
 /** The newest verified base that is older than the retention period plus a day, as are all bases before it. */

@@ -55,14 +55,17 @@ export async function latestAmong(archive: Archive, histories: readonly History[
   const left = histories.filter((old) => !histories.some((later) => supersedes(later, old)));
   if (left.length < 2) return left;
   const latest = new Set(left);
+  // A copy of a superseded history is as obsolete as that history.
   for (const old of left)
-    for (const later of left) if (await outruns(archive, later, old)) latest.delete(old);
+    for (const later of histories)
+      if (latest.has(old) && !supersedes(old, later) && (await outruns(archive, later, old)))
+        latest.delete(old);
   return [...latest];
 }
 
 /**
  * Whether `old` is a shorter copy of the log of `later`. The upload of a deposed leader can arrive after its successor
- * has started another timeline. Only the entries prove this, because a clone has the same origin and ancestors.
+ * has started another timeline.
  */
 async function outruns(archive: Archive, later: History, old: History): Promise<boolean> {
   const [{ id, info }, other] = [later.timeline, old.timeline];
@@ -70,7 +73,11 @@ async function outruns(archive: Archive, later: History, old: History): Promise<
   if (info.rivals.includes(other.id) || other.info?.rivals?.includes(id)) return false;
   if ((await writerOf(archive, old)) !== info.origin) return false;
   if (old.end > later.end || (old.end === later.end && other.id > id)) return false;
-  return sharesTail(archive, later, old);
+  const tail = await compareTail(archive, later, old);
+  if (tail !== 'hidden') return tail === 'equal';
+  // A clone has the same origin and ancestors, but a deposed leader has no write from after the barrier.
+  const is_earlier = old.end <= (info.barrier ?? 0) && old.last_ms <= later.timeline.started_ms;
+  return is_earlier && areRelated(later.timeline, other);
 }
 
 /** Adds the shorter copies of `later` to its `TimelineInfo.heads`. Call before the segments that prove this are deleted. */
@@ -83,18 +90,32 @@ export async function recordShorterCopies(
   if (timeline.info?.format !== 2) return;
   for (const old of histories) {
     if (replaces(timeline, old) || !(await outruns(archive, later, old))) continue;
+    // The record is permanent, so it must rest on a comparison.
+    if ((await compareTail(archive, later, old)) !== 'equal') continue;
     const info: TimelineInfo = { ...timeline.info, heads: [...(timeline.info.heads ?? []), headOf(old)] };
     await archive.putJson(infoKey(timeline.id), info);
     timeline.info = info;
   }
 }
 
+/** Whether one timeline descends from the other, or both from a third. */
+export function areRelated(one: Timeline, other: Timeline): boolean {
+  const lineOf = ({ id, info }: Timeline): string[] => [id, ...(info?.ancestors ?? [])];
+  const line = new Set(lineOf(one));
+  return lineOf(other).some((id) => line.has(id));
+}
+
 /**
  * Whether `later` has the entries of `old` from its last timestamp below the barrier of `later`, which identifies the
  * log before it. Later timestamps prove nothing, because another cluster may have continued either timeline.
- * If `old` has no such timestamp, all of its entries must match, and include a timestamp.
+ * If `old` has no such timestamp, all of its entries must match, and include a timestamp. The result is `hidden` if
+ * the entries that both have match, but are too few.
  */
-async function sharesTail(archive: Archive, later: History, old: History): Promise<boolean> {
+async function compareTail(
+  archive: Archive,
+  later: History,
+  old: History,
+): Promise<'equal' | 'different' | 'hidden' | 'damaged'> {
   const barrier = later.timeline.info?.barrier ?? 0;
   let own: SegmentContents | undefined;
   let has_timestamp = false;
@@ -105,20 +126,20 @@ async function sharesTail(archive: Archive, later: History, old: History): Promi
         const entry = segment.first + offset;
         if (own === undefined || entry < own.segment.first) {
           const covering = segmentAt(later, entry);
-          if (covering === undefined) return false;
+          if (covering === undefined) return 'hidden';
           own = await getSegment(archive, covering);
         }
-        if (own.lines[entry - own.segment.first] !== line) return false;
+        if (own.lines[entry - own.segment.first] !== line) return 'different';
         if (timeOfLine(line) === undefined) continue;
-        if (entry < barrier) return true;
+        if (entry < barrier) return 'equal';
         has_timestamp = true;
       }
     }
-    return has_timestamp;
+    return has_timestamp ? 'equal' : 'hidden';
   } catch (error) {
     if (!(error instanceof DamagedObject)) throw error;
   }
-  return false;
+  return 'damaged';
 }
 
 /** The `origin` of the cluster that uploaded the last intact segment. */

@@ -33,14 +33,33 @@ describe('continuous backup: timelines', () => {
 
   /** Runs `work`, whose next upload of a segment times out. Returns a function that delivers that upload. */
   async function delaySegment(work: () => Promise<unknown>): Promise<() => void> {
-    const known = store.keys('/log/');
     store.fault = (operation, key) => (operation === 'put' && key.includes('/log/') ? 'lost' : undefined);
-    expect(await failure(work())).to.include('cannot put');
+    const key = await addedSegment(async () => expect(await failure(work())).to.include('cannot put'));
     store.fault = () => undefined;
-    const key = store.keys('/log/').find((one) => !known.includes(one))!;
     const body = store.objects.get(key)!;
     store.objects.delete(key);
     return () => void store.objects.set(key, body);
+  }
+
+  async function addedSegment(work: () => Promise<unknown>): Promise<string> {
+    const known = store.keys('/log/');
+    await work();
+    return store.keys('/log/').find((one) => !known.includes(one))!;
+  }
+
+  async function age(days: number): Promise<void> {
+    for (let day = 0; day < days; day++) {
+      await node.upload('x');
+      await node.maintain(DAY_MS);
+    }
+  }
+
+  /** Exceeds the retention period. The first deletion of each key fails. */
+  async function expireWithFailure(keys: readonly string[]): Promise<void> {
+    const pending = new Set(keys);
+    store.fault = (operation, key) => (operation === 'delete' && pending.delete(key) ? 'refused' : undefined);
+    await age(14);
+    expect([...pending]).to.deep.equal([]);
   }
 
   beforeEach(async () => {
@@ -222,15 +241,42 @@ describe('continuous backup: timelines', () => {
       expect([timelines(), node.uploader.conflict, await restored()]).to.deep.equal([3, '', 'abc']);
     });
 
-    it('is in conflict until the operator decides if a snapshot hides the entries of a delayed upload', async () => {
-      const name = node.timeline!;
+    it('is kept if a snapshot hides the entries of a delayed upload', async () => {
       const deliver = await delaySegment(() => node.upload('a'));
       node.first = (await node.save()).entry;
       await node.upload('b');
       deliver();
-      expect(await failure(restored())).to.include(CONFLICT);
-      remove(name);
-      expect(await restored()).to.equal('ab');
+      expect([timelines(), await restored()]).to.deep.equal([2, 'ab']);
+    });
+
+    it("is kept if the expiry of a deposed leader's late segments is interrupted", async () => {
+      const deposed = node;
+      node = Object.assign(deposed.clone(), { was_interrupted: true });
+      const late: string[] = [];
+      for (const value of 'ab') {
+        await node.upload(value);
+        deposed.log = [...node.log];
+        late.push(await addedSegment(() => deposed.upload()));
+      }
+      await expireWithFailure(late.slice(0, 1));
+      expect([timelines(), node.uploader.conflict]).to.deep.equal([1, '']);
+    });
+
+    it('is kept if the expiry of rejected branches is interrupted', async () => {
+      const clone = node.clone();
+      await clone.upload();
+      const inner: string[] = [];
+      for (const [one, value] of [
+        [node, 'a'],
+        [clone, 'x'],
+      ] as const) {
+        inner.push(await addedSegment(() => one.upload(value)));
+        await one.upload(value);
+      }
+      const [branch] = (await readCatalog(node.archive)).latest;
+      node = await node.replacement({ name: branch!.name });
+      await expireWithFailure(inner);
+      expect([timelines(), node.uploader.conflict]).to.deep.equal([1, '']);
     });
 
     for (const is_same_cluster of [true, false])
@@ -264,6 +310,17 @@ describe('continuous backup: timelines', () => {
         expect([timelines(), await restored()]).to.deep.equal([2, 'abcd']);
       });
 
+      it('is kept when the successor loses a later segment', async () => {
+        await deposed.upload('b');
+        node.log = [...deposed.log];
+        await node.upload('c');
+        const lost = await addedSegment(() => node.upload('d'));
+        await node.upload('e');
+        remove(lost);
+        await node.uploader.relist();
+        expect([reason(), node.uploader.conflict, await restored()]).to.deep.equal(['damaged', '', 'abcde']);
+      });
+
       it('is in conflict if the restored cluster lacks those entries', async () => {
         node = await node.replacement();
         await node.upload('c', 'd');
@@ -287,10 +344,7 @@ describe('continuous backup: timelines', () => {
         const deliver = await delaySegment(() => clone.upload('y'));
         await deposed.upload('b', 'c', 'd');
         node.log = [...deposed.log];
-        for (let day = 0; day < 12; day++) {
-          await node.upload('x');
-          await node.maintain(DAY_MS);
-        }
+        await age(12);
         expect(await restored()).to.include('abcd');
         deliver();
         expect(await failure(restored())).to.include(CONFLICT);
@@ -300,10 +354,7 @@ describe('continuous backup: timelines', () => {
         await deposed.upload('b');
         node.log = [...deposed.log];
         await node.upload('c');
-        for (let day = 0; day < 12; day++) {
-          await node.upload('x');
-          await node.maintain(DAY_MS);
-        }
+        await age(12);
         expect([node.uploader.conflict, await restored()]).to.deep.equal(['', `abc${'x'.repeat(12)}`]);
         await deposed.upload('y');
         expect(await failure(restored()), 'after it has grown again').to.include(CONFLICT);
@@ -410,12 +461,14 @@ describe('continuous backup: timelines', () => {
           operation === 'put' && key.startsWith(name) ? 'refused' : undefined;
         node.write('b', 'c', 'd');
         if (is_hidden) await node.save();
+        else clone.write('x');
         await node.uploader.restart();
         store.fault = () => undefined;
         await node.upload();
-        await clone.upload('x');
+        if (is_hidden) clone.write('x');
+        await clone.upload();
         expect(await failure(restored())).to.include(CONFLICT);
-        for (let round = 0; round < 2; round++) await node.maintain(9 * DAY_MS);
+        await age(14);
         expect(node.uploader.conflict).to.include(name);
         expect(await restored({ name })).to.equal('ax');
       });
@@ -442,21 +495,13 @@ describe('continuous backup: timelines', () => {
       });
 
     it('keeps those of a restored cluster whose last segment is damaged during retention', async () => {
-      const age = async (days: number): Promise<void> => {
-        for (let day = 0; day < days; day++) {
-          await node.upload('x');
-          await node.maintain(DAY_MS);
-        }
-      };
       await node.upload('a');
       const [replacement, name] = [await node.replacement(), node.timeline!];
       await replacement.upload();
       await node.uploader.restart();
       await node.upload('c');
       await age(4);
-      const known = store.keys('/log/');
-      await replacement.upload('b');
-      const key = store.keys('/log/').find((one) => !known.includes(one))!;
+      const key = await addedSegment(() => replacement.upload('b'));
       await age(7);
       const body = store.objects.get(key)!;
       store.objects.set(key, Buffer.from('damaged'));
@@ -543,10 +588,7 @@ describe('continuous backup: timelines', () => {
       const at_ms = await node.upload('a');
       await node.maintain();
       node.skew_ms = 0;
-      for (let day = 0; day < 12; day++) {
-        await node.upload('x');
-        await node.maintain(DAY_MS);
-      }
+      await age(12);
       expect(node.uploader.progress?.verified_ms).to.equal(store.time_ms);
       expect(await failure(restored({ at_ms: at_ms + DAY_MS }))).to.include('does not reach back');
     });
