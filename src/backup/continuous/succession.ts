@@ -55,11 +55,12 @@ export async function latestAmong(archive: Archive, histories: readonly History[
   const left = histories.filter((old) => !histories.some((later) => supersedes(later, old)));
   if (left.length < 2) return left;
   const latest = new Set(left);
-  // A copy of a superseded history is as obsolete as that history.
   for (const old of left)
-    for (const later of histories)
-      if (latest.has(old) && !supersedes(old, later) && (await outruns(archive, later, old)))
-        latest.delete(old);
+    for (const later of histories) {
+      if (!latest.has(old) || supersedes(old, later)) continue;
+      // A proven copy of a superseded history is as obsolete as that history.
+      if (await (left.includes(later) ? outruns : isProvenCopy)(archive, later, old)) latest.delete(old);
+    }
   return [...latest];
 }
 
@@ -80,6 +81,11 @@ async function outruns(archive: Archive, later: History, old: History): Promise<
   return is_earlier && areRelated(later.timeline, other);
 }
 
+/** Like `outruns`, but accepts no hidden entries. */
+async function isProvenCopy(archive: Archive, later: History, old: History): Promise<boolean> {
+  return (await outruns(archive, later, old)) && (await compareTail(archive, later, old)) === 'equal';
+}
+
 /** Adds the shorter copies of `later` to its `TimelineInfo.heads`. Call before the segments that prove this are deleted. */
 export async function recordShorterCopies(
   archive: Archive,
@@ -89,9 +95,7 @@ export async function recordShorterCopies(
   const { timeline } = later;
   if (timeline.info?.format !== 2) return;
   for (const old of histories) {
-    if (replaces(timeline, old) || !(await outruns(archive, later, old))) continue;
-    // The record is permanent, so it must rest on a comparison.
-    if ((await compareTail(archive, later, old)) !== 'equal') continue;
+    if (replaces(timeline, old) || !(await isProvenCopy(archive, later, old))) continue;
     const info: TimelineInfo = { ...timeline.info, heads: [...(timeline.info.heads ?? []), headOf(old)] };
     await archive.putJson(infoKey(timeline.id), info);
     timeline.info = info;

@@ -473,6 +473,22 @@ describe('continuous backup: timelines', () => {
         expect(await restored({ name })).to.equal('ax');
       });
 
+    it("reports a clone's delayed upload that only a replaced timeline hides", async () => {
+      await node.upload('a');
+      const clone = node.clone();
+      await clone.upload();
+      const deliver = await delaySegment(() => clone.upload('x'));
+      node.write('b', 'c');
+      node.first = (await node.save()).entry;
+      await node.upload();
+      const at_ms = await node.upload('d');
+      await node.upload('e');
+      node = await node.replacement({ at_ms });
+      await node.upload('f');
+      deliver();
+      expect(await failure(restored())).to.include(CONFLICT);
+    });
+
     for (const how of ['restart', 'restore'])
       it(`reports a clone that adds a shorter branch to a timeline that a ${how} has replaced`, async () => {
         await node.upload('a');
