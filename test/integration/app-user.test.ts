@@ -12,8 +12,9 @@ describe('integration: an application that runs as another user', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const cluster = useClusters();
   const [command = '', ...words] = AS_OTHER_USER;
+  // The checkout or Node.js may be installed in root's home directory.
   const is_possible =
-    process.getuid?.() === 0 && spawnSync(command, [...words, 'test', '-r', APP]).status === 0;
+    process.getuid?.() === 0 && spawnSync(command, [...words, process.execPath, '--check', APP]).status === 0;
 
   (is_possible ? it : it.skip)(
     'saves and loads snapshots without access to the files of the node (as root)',
