@@ -51,7 +51,11 @@ export function describeSystems(title: string, body: () => void): void {
     (cgroupRoot() === undefined ? 'cgroup2' : undefined);
   if (missing !== undefined) return void describe.skip(`${title} (skipped: needs ${missing})`, body);
   describe(title, function () {
-    this.timeout(STEP_TIMEOUT_MS).bail(true);
+    this.timeout(STEP_TIMEOUT_MS);
+    // In a parallel run, `bail` would also cancel all other files.
+    beforeEach(function () {
+      if (this.currentTest?.parent?.tests.some(({ state }) => state === 'failed') === true) this.skip();
+    });
     body();
   });
 }
