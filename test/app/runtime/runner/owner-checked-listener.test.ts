@@ -53,7 +53,8 @@ describe('the owner of a loopback connection', () => {
 describe('an application that runs as another user', () => {
   const is_root = process.getuid?.() === 0;
   const OTHER_UID = 65_534;
-  const CLIENT = `require('node:net').connect(PORT, '127.0.0.1').on('error', () => 0).end('{"type":${MessageType.ClientApp}}\\n')`;
+  // The client changes its own user, because Node.js may be installed where only root can run it.
+  const CLIENT = `process.setuid(${OTHER_UID}); require('node:net').connect(PORT, '127.0.0.1').on('error', () => 0).end('{"type":${MessageType.ClientApp}}\\n')`;
 
   for (const [app_user, expected] of [
     [String(OTHER_UID), ['message', 'ended']],
@@ -77,12 +78,7 @@ describe('an application that runs as another user', () => {
       );
       const code = CLIENT.replace('PORT', listener.address.port);
       // The process keeps its socket open until the listener closes it, so that its owner can be found.
-      const other = spawn(process.execPath, ['-e', code], {
-        uid: OTHER_UID,
-        gid: OTHER_UID,
-        cwd: '/',
-        stdio: 'ignore',
-      });
+      const other = spawn(process.execPath, ['-e', code], { stdio: 'ignore' });
       await Promise.all([once(other, 'close'), closed.next()]);
       expect(events).to.eql(expected);
       await listener.close(0);
