@@ -231,7 +231,10 @@ export class Candidates {
   /** Logs a new primary and transfers leadership to it, because each response waits for the leader. */
   followPrimary(epochs: Epochs): void {
     const { self, leads, committed } = this.#peers;
-    const serving = this.#reachable().find(({ runs }) => runs > 0);
+    // A former primary that was paused reports its epoch until it has read the log.
+    const serving = this.#reachable()
+      .toSorted((a, b) => b.runs - a.runs)
+      .find(({ runs }) => runs > 0);
     if (serving !== undefined) this.#notePrimary(serving);
     const now_ms = performance.now();
     if (!leads || committed !== this.#progress?.committed) this.#progress = { committed, at_ms: now_ms };
