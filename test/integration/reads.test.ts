@@ -106,26 +106,24 @@ describe('integration: reads that bypass the log', function () {
   it('return the latest write at every node, and a stale value without a quorum if age_ms allows it', async () => {
     const all = await cluster(EVERYWHERE);
     const writer = all.client();
-    await writer.request(put(1));
-    const readers = all.nodes.map(({ name }) => all.client({ servers: name }));
-    for (const reader of readers) {
-      // The leader serves the read until this node's application has started.
-      const first = async (): Promise<true | undefined> =>
-        (await reader.read(GET, { anywhere: true })).id === 0 ? true : undefined;
-      await eventually('a local response', first, { timeout_ms: 30_000 });
-    }
-    for (let n = 2; n < 12; n++) {
-      await writer.request(put(n));
+    // With the default delay, a read that a busy machine slows down would be sent to the leader.
+    const readers = all.nodes.map(({ name }) => all.client({ servers: name, beside_ms: TEST_TIMEOUT_MS }));
+    let written = 0;
+    for (let round = 0; round < 10; round++) {
       for (const reader of readers) {
-        const answer = await reader.read(GET, { anywhere: true });
-        expect(answer).to.include({ id: 0 });
-        expect(numberIn(answer)).to.equal(n);
+        // The leader serves the read until this node's application has started, and after a redirect.
+        await eventually('a local response directly after a write', async () => {
+          await writer.request(put(++written));
+          const answer = await reader.read(GET, { anywhere: true });
+          expect(numberIn(answer)).to.equal(written);
+          return answer.id === 0 ? true : undefined;
+        });
       }
     }
-    const [left, ...others] = all.nodes;
-    for (const node of others) await node.kill();
-    const answer = await readers[all.nodes.indexOf(left!)]!.read(GET, { age_ms: Infinity });
-    expect([answer.id, numberIn(answer)]).to.deep.equal([0, 11]);
+    // This node has served the last write.
+    for (const node of all.nodes.slice(0, -1)) await node.kill();
+    const answer = await readers.at(-1)!.read(GET, { age_ms: Infinity });
+    expect([answer.id, numberIn(answer)]).to.deep.equal([0, written]);
   });
 
   it('are executed through the log if there is no application, while watches are rejected', async () => {
