@@ -49,25 +49,29 @@ describe('keep, candidates for primary', () => {
     expect(given).to.deep.equal([2]);
   });
 
-  it('ignores a former primary that resumes and still reports its epoch', () => {
-    const events: unknown[] = [];
-    const members = [PRIMARY, { ...PRIMARY, node: 3, runs: 4 }].map((one) => ({ ...one, idle_ms: 0 }));
-    const handLeadTo = (node: number): Promise<void> => Promise.resolve(void events.push(node));
-    const peers = { self: 3, leads: true, leader_timeout_ms: 250, committed: 0, members, handLeadTo };
-    const candidates = new Candidates(
-      peers as unknown as ReplicationPeers,
-      (_, code) => void events.push(code),
-    );
-    try {
-      for (const now_ms of [0, 3_000]) {
-        performance.now = () => now_ms;
-        candidates.followPrimary(NO_EPOCH);
+  for (const [title, runs, epoch] of [
+    ['its successor serves, and the local replica lags', 4, 3],
+    ['its successor is still starting', 0, 4],
+  ] as const)
+    it(`ignores a former primary that resumes and reports its epoch while ${title}`, () => {
+      const events: unknown[] = [];
+      const members = [PRIMARY, { ...PRIMARY, node: 3, runs }].map((one) => ({ ...one, idle_ms: 0 }));
+      const handLeadTo = (node: number): Promise<void> => Promise.resolve(void events.push(node));
+      const peers = { self: 3, leads: true, leader_timeout_ms: 250, committed: 0, members, handLeadTo };
+      const candidates = new Candidates(
+        peers as unknown as ReplicationPeers,
+        (_, code) => void events.push(code),
+      );
+      try {
+        for (const now_ms of [0, 3_000]) {
+          performance.now = () => now_ms;
+          candidates.followPrimary({ ...NO_EPOCH, epoch, node: epoch === PRIMARY.runs ? 2 : 3 });
+        }
+      } finally {
+        Reflect.deleteProperty(performance, 'now');
       }
-    } finally {
-      Reflect.deleteProperty(performance, 'now');
-    }
-    expect(events).to.deep.equal([]);
-  });
+      expect(events).to.deep.equal([]);
+    });
 
   it('transfers the leadership to a primary that cannot reach the log, once the log is idle', () => {
     const transfers = (

@@ -204,12 +204,15 @@ export class ProgramWatch {
 
 /** Returns the reachable member that runs the latest epoch. An unreachable one may have a stale report. */
 export function primaryAmong(members: readonly ReplicationMember[]): ReplicationMember | undefined {
-  return members
-    .filter(({ runs, is_present }) => runs > 0 && is_present)
-    .reduce<ReplicationMember | undefined>(
-      (best, one) => (one.runs > (best?.runs ?? 0) ? one : best),
-      undefined,
-    );
+  return latestPrimary(members.filter(({ is_present }) => is_present));
+}
+
+/** Returns the member that reports running the program in the latest epoch, if any does. */
+export function latestPrimary(members: readonly ReplicationMember[]): ReplicationMember | undefined {
+  return members.reduce<ReplicationMember | undefined>(
+    (best, one) => (one.runs > (best?.runs ?? 0) ? one : best),
+    undefined,
+  );
 }
 
 function movedFrom(

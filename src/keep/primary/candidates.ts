@@ -7,7 +7,7 @@ import { hasDirectory, type Epochs } from '../common/log-entries.js';
 import type { Upstream } from '../proxy/router.js';
 import { timeoutsFor, type Member } from './state-machine.js';
 import { directorySources, wantsDirectory } from './directory-source.js';
-import type { ReplicationMember } from '../../cluster/members/program-status.js';
+import { latestPrimary, type ReplicationMember } from '../../cluster/members/program-status.js';
 
 /**
  * The minimum time between an election or a failed attempt and the transfer of leadership to the primary. A
@@ -219,9 +219,7 @@ export class Candidates {
   /** Returns the route to a proxy port on the primary, if that is another node. */
   proxyOfPrimary(front: number): Upstream | undefined {
     const { self, members } = this.#peers;
-    const [primary] = members
-      .filter(({ node, runs }) => node !== self && runs > 0)
-      .toSorted((a, b) => b.runs - a.runs);
+    const primary = latestPrimary(members.filter(({ node }) => node !== self));
     const port = primary?.fronts.split(',')[front];
     if (primary === undefined || port === undefined) return undefined;
     if (primary.tunnel === true) return { type: 'tunnel', epoch: primary.runs, address: primary.address };
@@ -232,9 +230,7 @@ export class Candidates {
   followPrimary(epochs: Epochs): void {
     const { self, leads, committed } = this.#peers;
     // A former primary that was paused reports its epoch until it has read the log.
-    const serving = this.#reachable()
-      .toSorted((a, b) => b.runs - a.runs)
-      .find(({ runs }) => runs > 0);
+    const serving = latestPrimary(this.#reachable().filter(({ runs }) => runs >= epochs.epoch));
     if (serving !== undefined) this.#notePrimary(serving);
     const now_ms = performance.now();
     if (!leads || committed !== this.#progress?.committed) this.#progress = { committed, at_ms: now_ms };
