@@ -106,8 +106,7 @@ async function rehearsed(source: RecoverySource, app: string, against: string): 
   return rehearse({ backup: source, app, against, timeout_ms: 10_000, log: () => undefined });
 }
 
-describe('a rehearsal', function () {
-  this.timeout(30_000);
+describe('a rehearsal', () => {
   let old = '';
   let renamed = '';
   before(async () => {

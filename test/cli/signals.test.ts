@@ -23,8 +23,7 @@ function program(file: string, first: string): string {
   `;
 }
 
-describe('cli: signals', function () {
-  this.timeout(30_000);
+describe('cli: signals', () => {
   let directory: string;
 
   before(async () => {

@@ -82,8 +82,7 @@ async function complete(agents: readonly Agent[]): Promise<void> {
   await eventually('a healthy cluster', () => isComplete() || undefined);
 }
 
-describe('integration: members with host names', function () {
-  this.timeout(30_000);
+describe('integration: members with host names', () => {
   let machines: Machines;
 
   beforeEach(async () => {

@@ -4,6 +4,7 @@ import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { decodeMessage, encodeMessage, type Decoded } from '../../src/wire/codec/codec.js';
 import { LineReader, type Framed } from '../support/framing.js';
 import { MessageReader } from '../../src/wire/stream/message-reader.js';
+import { TextScanner, type Found } from '../../src/wire/stream/scanner.js';
 import { messagesByType } from './arbitraries.js';
 
 const SENDER = { address: '127.0.0.1', port: '7001' };
@@ -144,15 +145,24 @@ describe('wire, MessageReader', () => {
     );
   });
 
-  it('reads 200,000 buffered lines in linear time', function () {
-    // Scanning the remaining input for each line would take minutes.
-    this.timeout(10_000);
-    const lines = 200_000;
+  it('passes each byte of buffered lines to the scanner once', () => {
+    // Scanning the remaining input for each line would take quadratic time.
+    const lines = 1000;
+    const input = Buffer.from('{}\n'.repeat(lines));
     const reader = new MessageReader({ max_line_bytes: 1024 * 1024 });
-    reader.put(Buffer.from('{}\n'.repeat(lines)));
-    let taken = 0;
-    while (reader.take() !== undefined) taken++;
-    expect(taken).to.equal(lines);
+    const { prototype } = TextScanner;
+    const { scan } = prototype as { scan: (this: TextScanner, chunk: Buffer) => Found[] };
+    let scanned_bytes = 0;
+    prototype.scan = function (chunk) {
+      scanned_bytes += chunk.length;
+      return scan.call(this, chunk);
+    };
+    try {
+      reader.put(input);
+    } finally {
+      prototype.scan = scan;
+    }
+    expect([reader.waiting, scanned_bytes]).to.deep.equal([lines, input.length]);
   });
 
   it('counts pending messages and discards them on clear', () => {

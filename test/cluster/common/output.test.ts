@@ -38,9 +38,7 @@ async function writeUnread(rest: string): Promise<string> {
   return text;
 }
 
-describe('output to a stalled reader', function () {
-  this.timeout(30_000);
-
+describe('output to a stalled reader', () => {
   it('drops the oldest lines above the buffer limit, and reports their count when the reader resumes', async () => {
     const text = await writeUnread('setTimeout(() => undefined, 1_000);');
     const { numbers, missing } = linesIn(text);
