@@ -12,7 +12,7 @@ export interface Usage {
   readonly free_bytes: number;
 }
 
-const SAMPLE_MS = 500;
+export const SAMPLE_MS = 500;
 
 /** The work after an operation has ended when the processes use less than this, or after this many samples. */
 const QUIET = { cores: 0.15, sample_ms: 500, samples: 1_200 };
@@ -56,12 +56,21 @@ export async function measureUsage(directory: string, act: () => Promise<unknown
     peak_bytes = Math.max(peak_bytes, ...descendants([process.pid]).slice(1).map(rss_bytes));
     free_bytes = Math.min(free_bytes, freeBytes(directory));
   };
-  const timer = setInterval(sample, SAMPLE_MS);
+  // An exception from a timer would end the process and leave its clusters running.
+  const failures: unknown[] = [];
+  const timer = setInterval(() => {
+    try {
+      sample();
+    } catch (error) {
+      failures.push(error);
+    }
+  }, SAMPLE_MS);
   try {
     const [before, from_ms] = [totals(), performance.now()];
     await act();
     const ms = performance.now() - from_ms;
-    await untilQuiet();
+    if (failures.length === 0) await untilQuiet();
+    if (failures.length > 0) throw failures[0];
     sample();
     const after = totals();
     const written_bytes = after.written_bytes - before.written_bytes;

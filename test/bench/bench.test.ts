@@ -22,8 +22,8 @@ import { itSlow } from '../faults/support/mode.js';
 
 const run = promisify(execFile);
 
-/** Each test starts and stops whole clusters, possibly on a busy machine. */
-const TIMEOUT_MS = 150_000;
+/** The longest tests need about 90 s of CPU time, and share the cores with other tests. */
+const TIMEOUT_MS = 600_000;
 
 /** The time limit for the first response to a load. */
 const FIRST_RESPONSE_TIMEOUT_MS = 20_000;
@@ -181,9 +181,7 @@ describe('bench', function () {
     expect(text.match(/^\| 0\.002 \| [a-z ]+ \| [\d,.]*[1-9]/gm), text).to.have.length(8);
   });
 
-  itSlow('reports the cost of a backup, which uploads nothing while idle', async function () {
-    // It needs about 90 s of CPU time, and shares the cores with other tests.
-    this.timeout(3 * TIMEOUT_MS);
+  itSlow('reports the cost of a backup, which uploads nothing while idle', async () => {
     const text = await report({ only: ['backup', 'backup-memory'] });
     expect(text).to.match(/cost, % .*\n.*(\n\| [^|]+(\| -?[\d,.]+ [^|]*){3}\|){2}/);
     expect(text.match(/^\| [\d.]+ (\| [\d,.]*[1-9][\d,.]* ){2}\| 0 \|$/gm), text).to.have.length(1);
