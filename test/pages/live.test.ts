@@ -73,7 +73,7 @@ describePages(browserTitle('pages: live'), () => {
     const page = await open(node);
     await page.getByText('3 of 3 voters are reachable: the cluster tolerates 1 failure.').waitFor();
     // A disk that is busy with other work is reported as a problem.
-    expect(await page.getByRole('heading', { level: 1 }).textContent()).to.match(/^(Healthy|Serving, with)/);
+    await page.getByRole('heading', { level: 1, name: /^(Healthy|Serving, with)/ }).waitFor();
     const cards = page.getByRole('list').first().getByRole('listitem');
     expect(await cards.count()).to.equal(3);
     await cards
@@ -97,7 +97,10 @@ describePages(browserTitle('pages: live'), () => {
     await expectEvents('b,c');
     await page.getByText(`Node ${idOf(leader)} at ${leader.name} is unreachable.`).waitFor();
     await page.getByRole('button', { name: `Copy: paxosd replace ${idOf(leader)} ${leader.name}` }).waitFor();
-    expect(await page.title()).to.match(/^Serving, with .* · paxosd$/);
+    // The page may still show a report from before the new leader became ready.
+    await eventually('the title of a cluster that serves requests', async () =>
+      /^Serving, with .* · paxosd$/.test(await page.title()) ? true : undefined,
+    );
 
     const plot = page.getByRole('slider', { name: 'Responses, by second' });
     await plot.focus();
