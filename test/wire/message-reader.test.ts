@@ -162,7 +162,10 @@ describe('wire, MessageReader', () => {
     } finally {
       prototype.scan = scan;
     }
-    expect([reader.waiting, scanned_bytes]).to.deep.equal([lines, input.length]);
+    expect(scanned_bytes).to.equal(input.length);
+    let taken = 0;
+    while (reader.take() !== undefined) taken++;
+    expect(taken).to.equal(lines);
   });
 
   it('counts pending messages and discards them on clear', () => {
