@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
+import { setImmediate } from 'node:timers/promises';
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { decodeMessage, encodeMessage, type Decoded } from '../../src/wire/codec/codec.js';
 import { LineReader, type Framed } from '../support/framing.js';
@@ -147,8 +148,7 @@ describe('wire, MessageReader', () => {
 
   it('passes each byte of buffered lines to the scanner once', () => {
     // Scanning the remaining input for each line would take quadratic time.
-    const lines = 1000;
-    const input = Buffer.from('{}\n'.repeat(lines));
+    const input = Buffer.from('{}\n'.repeat(1000));
     const reader = new MessageReader({ max_line_bytes: 1024 * 1024 });
     const { prototype } = TextScanner;
     const { scan } = prototype as { scan: (this: TextScanner, chunk: Buffer) => Found[] };
@@ -163,8 +163,16 @@ describe('wire, MessageReader', () => {
       prototype.scan = scan;
     }
     expect(scanned_bytes).to.equal(input.length);
+  });
+
+  it('returns every message of a long backlog', async () => {
+    // If `take` copied the remaining messages, this would need many minutes instead of a second.
+    const lines = 200_000;
+    const reader = new MessageReader({ max_line_bytes: 1024 * 1024 });
+    reader.put(Buffer.from('{}\n'.repeat(lines)));
     let taken = 0;
-    while (reader.take() !== undefined) taken++;
+    // Mocha cannot interrupt synchronous code.
+    while (reader.take() !== undefined) if (++taken % 1000 === 0) await setImmediate();
     expect(taken).to.equal(lines);
   });
 
