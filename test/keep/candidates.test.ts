@@ -33,7 +33,7 @@ describe('keep, candidates for primary', () => {
       view.members = [{ ...PRIMARY, idle_ms }];
       performance.now = () => now_ms;
       try {
-        candidates.followPrimary(NO_EPOCH);
+        candidates.followPrimary({ ...NO_EPOCH, epoch: PRIMARY.runs, node: PRIMARY.node });
       } finally {
         Reflect.deleteProperty(performance, 'now');
       }
@@ -101,6 +101,16 @@ describe('keep, candidates for primary', () => {
     expect(transfers('stopping', 0), 'it is switching over').to.deep.equal([]);
     expect(transfers('paused', 0, { node: 3 }), 'its epoch has ended').to.deep.equal([]);
     expect(transfers('starting', 0, {}, { directory: 'copying' }), 'it is migrating').to.deep.equal([]);
+  });
+
+  it('routes a proxy port to the primary with the latest epoch, but never to this node', () => {
+    const epochOfRoute = (...runs: number[]): number | undefined => {
+      const members = runs.map((one, i) => ({ ...PRIMARY, node: i + 1, runs: one }));
+      const peers = { self: 1, members } as unknown as ReplicationPeers;
+      return new Candidates(peers, () => undefined).proxyOfPrimary(0)?.epoch;
+    };
+    expect([epochOfRoute(0, 3, 4), epochOfRoute(0, 4, 3)]).to.deep.equal([4, 4]);
+    expect(epochOfRoute(3, 0, 0), 'its program has just stopped').to.equal(undefined);
   });
 
   it('keeps an unresponsive member eligible for the leader timeout, and for at least 400 ms', () => {
