@@ -98,8 +98,11 @@ describePages(browserTitle('pages: live'), () => {
     await page.getByText(`Node ${idOf(leader)} at ${leader.name} is unreachable.`).waitFor();
     await page.getByRole('button', { name: `Copy: paxosd replace ${idOf(leader)} ${leader.name}` }).waitFor();
     // The page may still show a report from before the new leader became ready.
-    await eventually('the title of a cluster that serves requests', async () =>
-      /^Serving, with .* · paxosd$/.test(await page.title()) ? true : undefined,
+    let title = '';
+    await eventually(
+      'the title of a cluster that serves requests',
+      async () => /^Serving, with .* · paxosd$/.test((title = await page.title())) || undefined,
+      { seen: () => title },
     );
 
     const plot = page.getByRole('slider', { name: 'Responses, by second' });
