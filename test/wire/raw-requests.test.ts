@@ -103,8 +103,10 @@ describe('wire: fast path for ClientRequests', () => {
   it('copies small requests out of the input chunk into adjacent memory', () => {
     const line = '{"type":7,"request":{"no":1,"value":"small"}}';
     const chunk = Buffer.from(`${line}\n${line}\n${'{}\n'.repeat(10_000)}`);
+    // The slab of the shared reader may have room for only one of them.
+    const reader = new InputReader();
     const [first, second] = [0, line.length + 1].map((start) => {
-      const value = input.read(chunk, start, start + line.length)?.value;
+      const value = reader.read(chunk, start, start + line.length)?.value;
       expect(value?.text).to.equal('small');
       return value!;
     });
