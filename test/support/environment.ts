@@ -1,17 +1,22 @@
 /**
- * Removes start-up costs that the machine's environment adds to each of the thousands of test processes, and
- * protects the run from signals to unrelated processes.
+ * Removes start-up costs that the machine's environment adds to each of the thousands of test processes, seeds the
+ * property tests, and protects the run from signals to unrelated processes.
  */
+import fc from 'fast-check';
 import { ChildProcess, execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { suggestConfig } from '../../src/cli/terminal/shell.js';
 import { setDefaultCredentials } from '../../src/keys/credentials.js';
+import { EVERY } from '../faults/support/mode.js';
 import { findOnPath } from './process.js';
 
 const SAVED_CA_CERTS = 'TEST_EXTRA_CA_CERTS';
 const RUN_DIRECTORY = 'TEST_RUN_DIRECTORY';
+
+// `npm test` is repeatable. The deeper run tries new inputs, and prints the seed of a failed property.
+if (!EVERY) fc.configureGlobal({ seed: 1 });
 
 /** Mocha calls this once, before it starts its workers, if the module is loaded with `--require`. */
 export function mochaGlobalSetup(): void {
