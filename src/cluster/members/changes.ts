@@ -229,8 +229,16 @@ export class MembershipChanges {
     return this.#waiter.waitFor(isOver, timeout_ms);
   }
 
-  /** Proposes `members` as the successor of the given membership. Resolves to undefined on success. */
-  async #commit({ no }: Membership, members: MemberList): Promise<ChangeResult | undefined> {
+  /**
+   * Proposes `members` as the successor of `before`. Resolves to undefined on success. `retry` repeats the whole
+   * command, including its checks.
+   */
+  async #commit(
+    before: Membership,
+    members: MemberList,
+    retry: () => Promise<ChangeResult>,
+  ): Promise<ChangeResult | undefined> {
+    const { no } = before;
     const { state } = this.#options;
     const isElsewhere = (): boolean => (knownLeader(state) ?? state.config.self) !== state.config.self;
     const ready = await this.#waitFor(() => this.#may_log || this.#membership.no > no || isElsewhere());
@@ -241,6 +249,8 @@ export class MembershipChanges {
       return commandTimeout('the change', advice);
     }
     if (isDeepStrictEqual(this.#membership.members, members.members)) return undefined;
+    // Some configuration entries change no member, such as the one before the first snapshot.
+    if (isDeepStrictEqual(this.#membership.members, before.members)) return retry();
     return { ok: false, text: 'another membership change was applied first; try again' };
   }
 
@@ -259,15 +269,14 @@ export class MembershipChanges {
       if (member.id !== instead?.id) return member;
       return member.role === 'voter' ? { ...member, leaving: next } : [];
     });
-    const failure = await this.#commit(before, {
-      next: next + 1,
-      members: [...withJournals(others, this.#conditionOf), fresh],
-    });
+    const added = { next: next + 1, members: [...withJournals(others, this.#conditionOf), fresh] };
+    const failure = await this.#commit(before, added, () => this.add(address, role, instead));
     return failure ?? { ok: true, member: next };
   }
 
   /** Starts promoting a learner to a voter. */
-  async #promote({ id }: Member): Promise<ChangeResult> {
+  async #promote(learner: Member): Promise<ChangeResult> {
+    const { id } = learner;
     const refusal = this.#whyBusy() ?? this.#whyTooOld();
     if (refusal !== undefined) return { ok: false, text: refusal };
     const before = this.#membership;
@@ -275,7 +284,7 @@ export class MembershipChanges {
     const changed = members.map((member): Member => {
       return member.id === id ? { ...member, role: 'joining' } : member;
     });
-    const failure = await this.#commit(before, { next, members: changed });
+    const failure = await this.#commit(before, { next, members: changed }, () => this.#promote(learner));
     return failure ?? { ok: true, member: id, is_here: true };
   }
 
@@ -330,7 +339,9 @@ export class MembershipChanges {
     }
     const refusal = this.#whyNotRemove(member) ?? (await this.#whyNeeded(member));
     if (refusal !== undefined) return { ok: false, text: refusal };
-    const failure = await this.#commit(before, { next, members: without(members, member) });
+    const failure = await this.#commit(before, { next, members: without(members, member) }, () =>
+      this.remove(id),
+    );
     if (failure !== undefined) return failure;
     this.poll();
     const is_gone = await this.#waitFor(() => this.#isDoneWithout(id));
@@ -393,7 +404,7 @@ export class MembershipChanges {
     // a timeout.
     if (this.#isSelf(member) && (await this.#options.handOver())) return { ok: false, is_elsewhere: true };
     const moved = members.map((one) => (one === member ? { ...one, address } : one));
-    const failure = await this.#commit(before, { next, members: moved });
+    const failure = await this.#commit(before, { next, members: moved }, () => this.move(id, address));
     return failure ?? { ok: true, member: id };
   }
 

@@ -1,8 +1,9 @@
 import { expect } from 'chai';
 import { newAgent } from '../../../src/core/agent.js';
 import type { AgentState } from '../../../src/core/state/state.js';
+import type { Event } from '../../../src/core/types/event.js';
 import type { AgentIndex } from '../../../src/core/types/ids.js';
-import { changeMembers, type Member } from '../../../src/core/types/membership.js';
+import { changeMembers, type Member, type MemberList } from '../../../src/core/types/membership.js';
 import type { Condition } from '../../../src/cluster/common/condition.js';
 import { MembershipChanges } from '../../../src/cluster/members/changes.js';
 import { accepted, accepted_at, config, decree, promise } from '../../support/make.js';
@@ -18,7 +19,7 @@ const OLD = 'it runs an older release';
 function changesOf(
   state: AgentState,
   present: readonly number[],
-  dispatch = (): void => undefined,
+  dispatch: (event: Event) => void = () => undefined,
   ineligible?: Condition,
 ): MembershipChanges {
   return new MembershipChanges({
@@ -104,6 +105,56 @@ describe('membership changes', () => {
     changes.poll();
     await result;
     expect(committed_at_proposal).to.deep.equal([1]);
+  });
+
+  describe('that lose their number to another configuration entry', () => {
+    const OTHER_ADDRESS = { ...NEW_ADDRESS, port: '7010' };
+    const commands: Record<string, [(changes: MembershipChanges) => Promise<unknown>, object]> = {
+      add: [(changes) => changes.add(OTHER_ADDRESS, 'learner'), { member: 5 }],
+      promote: [(changes) => changes.add(NEW_ADDRESS, 'joining'), { member: 4, is_here: true }],
+      replace: [(changes) => changes.replace(2, OTHER_ADDRESS), { member: 5 }],
+      remove: [(changes) => changes.remove(4), { member: 4 }],
+      move: [(changes) => changes.move(4, OTHER_ADDRESS), { member: 4 }],
+    };
+
+    /** Runs a command on three voters and a learner. The log gets `winner` instead of the first proposal. */
+    function race(
+      command: (changes: MembershipChanges) => Promise<unknown>,
+      winner: (current: MemberList) => MemberList,
+    ): Promise<unknown> {
+      const { state } = new OneAgent(0, 3).lead();
+      const { learner } = state;
+      const apply = (list: MemberList): void => {
+        learner.membership = changeMembers(learner.membership, list)!;
+      };
+      const { next, members } = learner.membership;
+      const fourth: Member = { id: next, address: NEW_ADDRESS, journal: 'j3', role: 'learner' };
+      apply({ next: next + 1, members: [...members, fourth] });
+      learner.configuration = { cluster: 'c', format: 2 };
+      let proposals = 0;
+      const dispatch = (event: Event): void => {
+        if (event.type !== 'configure') expect.fail(event.type);
+        expect(event.configuration.no).to.equal(learner.membership.no + 1);
+        apply(proposals++ === 0 ? winner(learner.membership) : event.configuration.list!);
+      };
+      return command(changesOf(state, [2], dispatch));
+    }
+
+    for (const [name, [command, result]] of Object.entries(commands)) {
+      it(`are proposed again if it changes no member (${name})`, async () => {
+        expect(await race(command, (current) => current)).to.deep.equal({ ok: true, ...result });
+      });
+
+      it(`are refused if it changes a member (${name})`, async () => {
+        const moveFirst = ({ next, members: [first, ...others] }: MemberList): MemberList => ({
+          next,
+          members: [{ ...first!, address: { ...NEW_ADDRESS, port: '7011' } }, ...others],
+        });
+        expect(await race(command, moveFirst))
+          .to.have.property('text')
+          .that.includes('applied first');
+      });
+    }
   });
 
   it('refuse to replace a non-voter or an unknown member', async () => {
