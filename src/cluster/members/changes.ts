@@ -249,8 +249,10 @@ export class MembershipChanges {
       return commandTimeout('the change', advice);
     }
     if (isDeepStrictEqual(this.#membership.members, members.members)) return undefined;
-    // Some configuration entries change no member, such as the one before the first snapshot.
-    if (isDeepStrictEqual(this.#membership.members, before.members)) return retry();
+    // Some configuration entries change no member, such as the one before the first snapshot. After several entries,
+    // this change may have been applied and undone.
+    if (this.#membership.no === no + 1 && isDeepStrictEqual(this.#membership.members, before.members))
+      return retry();
     return { ok: false, text: 'another membership change was applied first; try again' };
   }
 

@@ -107,7 +107,7 @@ describe('membership changes', () => {
     expect(committed_at_proposal).to.deep.equal([1]);
   });
 
-  describe('that lose their number to another configuration entry', () => {
+  describe('that race with another configuration entry', () => {
     const OTHER_ADDRESS = { ...NEW_ADDRESS, port: '7010' };
     const commands: Record<string, [(changes: MembershipChanges) => Promise<unknown>, object]> = {
       add: [(changes) => changes.add(OTHER_ADDRESS, 'learner'), { member: 5 }],
@@ -117,10 +117,11 @@ describe('membership changes', () => {
       move: [(changes) => changes.move(4, OTHER_ADDRESS), { member: 4 }],
     };
 
-    /** Runs a command on three voters and a learner. The log gets `winner` instead of the first proposal. */
+    /** Runs a command on three voters and a learner. The log gets `winners` instead of the first proposal. */
     function race(
       command: (changes: MembershipChanges) => Promise<unknown>,
-      winner: (current: MemberList) => MemberList,
+      winners: (current: MemberList, proposed: MemberList) => MemberList[],
+      present = [2],
     ): Promise<unknown> {
       const { state } = new OneAgent(0, 3).lead();
       const { learner } = state;
@@ -135,14 +136,15 @@ describe('membership changes', () => {
       const dispatch = (event: Event): void => {
         if (event.type !== 'configure') expect.fail(event.type);
         expect(event.configuration.no).to.equal(learner.membership.no + 1);
-        apply(proposals++ === 0 ? winner(learner.membership) : event.configuration.list!);
+        const proposed = event.configuration.list!;
+        (proposals++ === 0 ? winners(learner.membership, proposed) : [proposed]).forEach(apply);
       };
-      return command(changesOf(state, [2], dispatch));
+      return command(changesOf(state, present, dispatch));
     }
 
     for (const [name, [command, result]] of Object.entries(commands)) {
       it(`are proposed again if it changes no member (${name})`, async () => {
-        expect(await race(command, (current) => current)).to.deep.equal({ ok: true, ...result });
+        expect(await race(command, (current) => [current])).to.deep.equal({ ok: true, ...result });
       });
 
       it(`are refused if it changes a member (${name})`, async () => {
@@ -150,11 +152,29 @@ describe('membership changes', () => {
           next,
           members: [{ ...first!, address: { ...NEW_ADDRESS, port: '7011' } }, ...others],
         });
-        expect(await race(command, moveFirst))
+        expect(await race(command, (current) => [moveFirst(current)]))
           .to.have.property('text')
           .that.includes('applied first');
       });
+
+      it(`are not repeated if they were applied and then undone (${name})`, async () => {
+        const undo = ({ members }: MemberList, proposed: MemberList): MemberList[] => [
+          proposed,
+          { next: proposed.next, members },
+        ];
+        expect(await race(command, undo)).to.include({ ok: false });
+      });
     }
+
+    it('are checked again before they are repeated', async () => {
+      const present = [2];
+      const reconnect = (current: MemberList): MemberList[] => {
+        present.push(1);
+        return [current];
+      };
+      const result = await race((changes) => changes.add(OTHER_ADDRESS, 'learner'), reconnect, present);
+      expect(result).to.deep.equal({ ok: false, text: OLD });
+    });
   });
 
   it('refuse to replace a non-voter or an unknown member', async () => {
