@@ -16,6 +16,7 @@ export const RELEASES = {
   '0.2.0': 'a690255',
   '0.3.0': '788ea381',
   '0.4.0': '99065b87',
+  '0.5.0': '82bc6c04',
 } as const;
 
 export type Release = keyof typeof RELEASES;
@@ -101,6 +102,10 @@ async function transpile(cwd: string, release: Release): Promise<void> {
   const generators = ['compile-schemas.js', 'compile-scan.js'].map((name) =>
     is_before_0_4 ? name : `scripts/${name}`,
   );
+  if (release >= '0.5.0') {
+    sources.push('tools');
+    generators.push('scripts/copy-native.js');
+  }
   await extract(cwd, RELEASES[release], [
     ...sources,
     ...generators,
@@ -113,7 +118,12 @@ async function transpile(cwd: string, release: Release): Promise<void> {
   await build({ ...common, entryPoints: files, outdir: 'dist', outbase: '.', tsconfig: 'tsconfig.json' });
   for (const generator of generators) await run(process.execPath, [generator], { cwd });
   const bundle = { ...common, bundle: true, packages: 'external', platform: 'node', format: 'esm' } as const;
-  await build({ ...bundle, entryPoints: ['dist/src/cli/main.js'], outfile: 'dist/main.js' });
+  await build({
+    ...bundle,
+    external: ['#tools/*'],
+    entryPoints: ['dist/src/cli/main.js'],
+    outfile: 'dist/main.js',
+  });
   if (is_before_0_4) return;
   await build({
     ...bundle,
