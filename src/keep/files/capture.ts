@@ -1,13 +1,12 @@
 import { existsSync } from 'node:fs';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
-import { describeError, hasCode } from '../../common/errors.js';
+import { hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
 import { KeepError } from '../common/errors.js';
 import { runSlice, type Work } from '../common/work.js';
 import { encodeAttached } from '../store/attached-chunks.js';
 import { fenceRecords } from './fence.js';
-import { DamagedReplicaError } from '../store/contents.js';
 import { inodeOfDatabase, SUFFIXES } from '../store/database-layout.js';
 import {
   encodeRecords,
@@ -29,7 +28,7 @@ import { MIXED } from './file-writer.js';
 import { Location } from './location.js';
 import { OpenFiles, PauseNeeded } from './open-files.js';
 import { Patches } from './patches.js';
-import { AccessError, lstat, raw, shown, abbreviatedPath, stampOf } from './paths.js';
+import { abbreviatedPath, AccessError, accessing, lstat, raw, shown, stampOf } from './paths.js';
 import { readMappings, stopStamp } from './program-files.js';
 import { findChanged, Round, type Reading, type RoundContext } from './round.js';
 import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
@@ -111,6 +110,11 @@ const REQUESTS_BEFORE_BLOCK = 20;
 const RACY_MS = 2_000;
 
 const MAX_OUTSIDE_LINKS = 10;
+
+/** The result of the reading phase of one request. `not-stopped`: the program was paused, but still runs. */
+type Verdict =
+  | { readonly type: 'unchanged' | 'valid' | 'unfinished' | 'not-stopped' }
+  | { readonly type: 'blocked'; readonly reason: string; readonly needs_pause: boolean };
 
 /** The state of a cut that has needed more than one check. */
 interface Progress {
@@ -274,7 +278,7 @@ export class Capture {
     return this.#cut === undefined && findChanged(this.#context) === undefined;
   }
 
-  /** Rejects with a KeepError whose `endsEpoch` is true if the directory can no longer be replicated. */
+  /** If this rejects, differences may be missing from the capture, so the caller must end the epoch. */
   async cut(request: CutRequest): Promise<Cut> {
     const requested_ms = Date.now();
     this.#window_bytes = (request.format ?? 0) >= ATTACHMENTS_FORMAT ? request.window_bytes : undefined;
@@ -282,31 +286,59 @@ export class Capture {
       this.has_only_copies = this.#has_imports = false;
       this.#options.filter?.beginCut();
     }
-    const cut = await this.#attempt(request);
+    const cut = await this.#attempt(request).catch((error: unknown) => {
+      this.has_only_copies ||= this.#has_imports;
+      throw error;
+    });
     if (cut.outcome === 'complete') this.#complete_ms = requested_ms;
     this.has_only_copies ||= cut.outcome === 'blocked' || (this.#has_imports && cut.needs_pause);
     return { ...cut, recompared_bytes: this.costs.recompared_bytes };
   }
 
+  /**
+   * An attempt has two phases. Reading can be repeated after an error, because a name or file stays marked until it
+   * has been read. The commit cannot: it consumes the differences, and a retry would find nothing to send. It is
+   * therefore outside the `try`, and so is the staging of data.
+   */
   async #attempt(request: CutRequest): Promise<Cut> {
     this.#settle();
     if (request.paused === undefined) this.#access.revoke(this.#scanner.attributes);
+    let verdict: Verdict;
     try {
-      this.#location.verify();
-      return await this.#continue(request);
+      accessing(this.#tree.path, () => this.#location.verify());
+      verdict = await this.#read(request);
     } catch (error) {
-      const was_stopped = this.#running?.round.is_stopped === true;
-      this.#abandon();
-      if (error instanceof DamagedReplicaError || (error instanceof KeepError && error.endsEpoch))
-        throw error;
-      if (error instanceof PauseNeeded || this.#gainAccess(error, was_stopped)) {
-        this.#progress.needs_stop = true;
+      verdict = this.#recover(error);
+    }
+    return this.#conclude(verdict, request);
+  }
+
+  /** Decides how a cut continues after an error of its reading phase. Rethrows any that is not known to be harmless. */
+  #recover(error: unknown): Verdict {
+    const was_stopped = this.#running?.round.is_stopped === true;
+    this.#abandon();
+    if (error instanceof PauseNeeded || this.#gainAccess(error, was_stopped)) {
+      this.#progress.needs_stop = true;
+      return { type: 'unfinished' };
+    }
+    if (!(error instanceof KeepError) || error.endsEpoch) throw error;
+    return { type: 'blocked', reason: error.message, needs_pause: false };
+  }
+
+  async #conclude(verdict: Verdict, request: CutRequest): Promise<Cut> {
+    switch (verdict.type) {
+      case 'unfinished':
         return this.#partial();
+      case 'not-stopped':
+        return this.#retryPause();
+      case 'blocked':
+        return { ...(await this.#block(verdict.reason)), needs_pause: verdict.needs_pause };
+      case 'unchanged':
+      case 'valid': {
+        const cut = verdict.type === 'valid' ? this.#commit(request) : this.#commitNothing();
+        if (request.is_final === true && cut.chunks.length === 0) this.#proveAll();
+        return cut;
       }
-      const reason = describeError(error);
-      return this.#block(
-        error instanceof KeepError ? reason : `cannot read ${shown(this.#tree.path)}: ${reason}`,
-      );
     }
   }
 
@@ -337,8 +369,9 @@ export class Capture {
     this.#running = undefined;
   }
 
-  async #continue(request: CutRequest): Promise<Cut> {
-    const { has_output, paused, is_held, is_final } = request;
+  /** Runs rounds until one is valid, or the request must return. */
+  async #read(request: CutRequest): Promise<Verdict> {
+    const { has_output, paused, is_held } = request;
     const end_ms = performance.now() + REQUEST_MS;
     this.#paused = paused;
     if (paused === undefined && this.#running?.round.is_stopped === true) this.#abandon();
@@ -348,8 +381,8 @@ export class Capture {
       if (this.#running === undefined) {
         let stop = this.#stampStop();
         for (; stop === undefined && this.#cut?.needs_stop === true; stop = this.#stampStop()) {
-          if (paused === undefined) return this.#partial();
-          if (performance.now() > end_ms) return this.#retryPause();
+          if (paused === undefined) return { type: 'unfinished' };
+          if (performance.now() > end_ms) return { type: 'not-stopped' };
           await pause(1);
         }
         this.#open.drain();
@@ -361,28 +394,19 @@ export class Capture {
       }
       const { round, work } = this.#running;
       const has_changes = await this.#advance(round, work, request, end_ms);
-      if (has_changes === undefined) return this.#partial();
+      if (has_changes === undefined) return { type: 'unfinished' };
       if (!has_changes && this.#cut === undefined) {
         this.#running = undefined;
-        this.#options.filter?.endCut(() => false);
-        if (is_final === true) this.#proveAll();
-        return { outcome: 'complete', chunks: [], needs_pause: false };
+        return { type: 'unchanged' };
       }
       const changed = round.validate(is_fresh);
       this.#running = undefined;
-      if (is_held) return this.#block('');
-      if (changed === undefined) {
-        const cut = this.#commit(request);
-        if (is_final === true && cut.chunks.length === 0) this.#proveAll();
-        return cut;
-      }
+      if (is_held) return { type: 'blocked', reason: '', needs_pause: false };
+      if (changed === undefined) return { type: 'valid' };
       if (this.#isUnstable(changed, round))
-        return { ...(await this.#block(unstable(this.#tree.pathOf(changed) ?? ''))), needs_pause: true };
-      if (
-        (this.#progress.rounds >= ROUNDS_BEFORE_PAUSE && paused === undefined) ||
-        performance.now() > end_ms
-      )
-        return this.#partial();
+        return { type: 'blocked', reason: unstable(this.#tree.pathOf(changed) ?? ''), needs_pause: true };
+      const needs_pause = this.#progress.rounds >= ROUNDS_BEFORE_PAUSE && paused === undefined;
+      if (needs_pause || performance.now() > end_ms) return { type: 'unfinished' };
     }
   }
 
@@ -502,6 +526,11 @@ export class Capture {
 
   #takeData(): DataRecord[] {
     return this.#patches.take((id) => this.#options.store.table.get(id)?.size ?? 0);
+  }
+
+  #commitNothing(): Cut {
+    this.#options.filter?.endCut(() => false);
+    return { outcome: 'complete', chunks: [], needs_pause: false };
   }
 
   #commit({ format = 0 }: CutRequest): Cut {

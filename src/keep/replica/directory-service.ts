@@ -423,16 +423,26 @@ export class DirectoryService implements Methods, ReplicaListener {
     primary.events = 0;
     primary.is_idle = !request.has_output;
     const cut = await this.#guard(primary.capture.cut(request)).catch((error: unknown) => {
-      // A file that has taken the place of a database is the user's.
-      if (primary.filter !== undefined && primary === this.#session?.primary)
-        this.#session.marker.suspend(true);
-      throw error;
+      throw this.#fail(primary, error);
     });
     if (primary !== this.#primary) throw new Error('the epoch has ended');
     primary.chunks += cut.chunks.length;
     const session = this.#session;
     if (session && this.#holds(session.settings)) session.marker.suspend(primary.capture.has_only_copies);
     return cut;
+  }
+
+  /** Rejects all further requests of the epoch, so that no more output is released. Returns the reason. */
+  #fail(primary: Primary, error: unknown): Error {
+    const session = this.#session;
+    if (session?.primary !== primary) return new Error('the epoch has ended');
+    const text = `cannot replicate ${session.settings.configured_path}: ${describeError(error)}`;
+    primary.failure ??= error instanceof KeepError ? error : new Error(text, { cause: error });
+    // A file that has taken the place of a database, or was moved in, is the user's. The rollback must retain it.
+    const is_replaced = primary.filter !== undefined && error instanceof KeepError;
+    if (is_replaced || (primary.capture.has_only_copies && this.#holds(session.settings)))
+      session.marker.suspend(true);
+    return primary.failure;
   }
 
   inspect({ pin }: Parameters<Methods['inspect']>[0]): Promise<DatabaseState[]> {

@@ -1,13 +1,4 @@
-import {
-  closeSync,
-  fstatSync,
-  ftruncateSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readSync,
-  rmSync,
-} from 'node:fs';
+import { closeSync, fstatSync, ftruncateSync, mkdirSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { BLOCK_BYTES, checksumOfBlocks } from '../../common/block-checksum.js';
 import { hasCode } from '../../common/errors.js';
@@ -15,7 +6,7 @@ import { changedRuns, nextData, nextRead } from '../../common/holes.js';
 import type { Work } from '../common/work.js';
 import { writeAt } from '../sqlite/pages.js';
 import { databaseInode, FIRST_FREE_INODE } from './inode-table.js';
-import { LazyCopy, TruncatedSourceError } from './lazy-copy.js';
+import { LazyCopy, readExactly, TruncatedFileError } from './lazy-copy.js';
 
 /** The local copy of the replicated data differs from what the log produced. */
 export class DamagedReplicaError extends Error {
@@ -149,10 +140,10 @@ export class Contents {
   /** Fills `buffer` from `offset`, with zeros beyond the end of the file, and returns it. */
   read(id: number, buffer: Buffer, offset: number): Buffer {
     const length = Math.max(0, Math.min(buffer.length, this.sizeOf(id) - offset));
-    this.#fill(id, offset, offset + length);
+    const copy = this.#copies.get(id);
     try {
-      if (length > 0 && readSync(this.#descriptor(id), buffer, 0, length, offset) < length)
-        throw this.damaged(id, 'it is truncated');
+      if (copy !== undefined) copy.read(buffer.subarray(0, length), offset);
+      else if (length > 0) readExactly(this.#descriptor(id), buffer.subarray(0, length), offset);
     } catch (error) {
       throw this.#readError(id, error);
     }
@@ -160,7 +151,7 @@ export class Contents {
   }
 
   #readError(id: number, error: unknown): unknown {
-    if (error instanceof TruncatedSourceError) return this.damaged(id, 'it is truncated');
+    if (error instanceof TruncatedFileError) return this.damaged(id, 'it is truncated');
     if (hasCode(error, 'ENOENT')) return this.damaged(id, 'it is missing');
     return hasCode(error, 'EIO') ? this.damaged(id, 'it is unreadable') : error;
   }
@@ -291,7 +282,7 @@ export class Contents {
         this.#advance(id);
         this.#copyInBackground();
       } catch {
-        // The next scrub or snapshot repeats the step, and reports the error.
+        // A piece counts as copied only after its write, so the next snapshot can repeat the step, and reports the error.
       }
     });
   }

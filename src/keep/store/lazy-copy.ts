@@ -4,23 +4,27 @@ import {
   copyFileSync,
   ftruncateSync,
   openSync,
-  readSync,
   renameSync,
   rmSync,
   truncateSync,
 } from 'node:fs';
+import { readFullySync } from '../../common/file-io.js';
 import { changedRuns, nextData } from '../../common/holes.js';
 import { writeAt } from '../sqlite/pages.js';
 
 const PIECE_BYTES = 256 * 1024;
 const piece = Buffer.allocUnsafeSlow(PIECE_BYTES);
 
-/** The original is shorter than the bytes to copy. */
-export class TruncatedSourceError extends Error {}
+/** A file of the store is shorter than its recorded size. */
+export class TruncatedFileError extends Error {}
+
+export function readExactly(fd: number, buffer: Buffer, offset: number): void {
+  if (readFullySync(fd, buffer, offset) < buffer.length) throw new TruncatedFileError();
+}
 
 /**
  * Replaces a file with a copy of its first bytes, which is filled piece by piece. The caller calls `fill` before
- * it accesses a range, so that the time of a write does not depend on the size of the file. Holes are preserved.
+ * it writes to a range, so that the time of a write does not depend on the size of the file. Holes are preserved.
  */
 export class LazyCopy {
   readonly #source: number;
@@ -33,7 +37,7 @@ export class LazyCopy {
   private constructor(path: string, size: number) {
     this.#source = openSync(path, 'r');
     rmSync(path);
-    this.#target = openSync(path, 'wx', 0o600);
+    this.#target = openSync(path, 'wx+', 0o600);
     ftruncateSync(this.#target, size);
     this.#end = size;
   }
@@ -51,6 +55,22 @@ export class LazyCopy {
     return undefined;
   }
 
+  /** Reads each piece from the file that has it. This writes nothing, so it works on a full disk. */
+  read(buffer: Buffer, offset: number): void {
+    const end = offset + buffer.length;
+    for (let at = offset; at < end;) {
+      const start = floorToPiece(at);
+      const is_in_source = at >= this.#next && at < this.#end && !this.#copied.has(start);
+      const next = Math.min(end, start + PIECE_BYTES, is_in_source ? this.#end : Infinity);
+      readExactly(
+        is_in_source ? this.#source : this.#target,
+        buffer.subarray(at - offset, next - offset),
+        at,
+      );
+      at = next;
+    }
+  }
+
   fill(start: number, end: number): void {
     for (
       let at = Math.max(this.#next, floorToPiece(start));
@@ -59,7 +79,7 @@ export class LazyCopy {
     ) {
       if (this.#copied.has(at)) continue;
       const bytes = piece.subarray(0, Math.min(PIECE_BYTES, this.#end - at));
-      if (readSync(this.#source, bytes, 0, bytes.length, at) < bytes.length) throw new TruncatedSourceError();
+      readExactly(this.#source, bytes, at);
       for (const run of changedRuns(bytes, at)) writeAt(this.#target, ...run);
       this.#copied.add(at);
     }
