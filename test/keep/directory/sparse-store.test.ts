@@ -109,7 +109,8 @@ describe('keep, directory: a sparse file on a replica', function () {
     await pair.replica.follow();
     fs.linkSync(pair.replica.at('image'), join(pair.top, 'unwatched'));
     scribble(join(pair.top, 'unwatched'));
-    await pair.replica.scrub();
+    // Synchronously, because the checkout would otherwise race with the scrub to find the write.
+    Array.from(pair.replica.service.scrubAll());
     expect(pair.replica.logged.join()).to.include('differs from the replica');
     scribble(stored);
     expect(await runSliced(contents.verify(ID)).catch(String)).to.include('its checksum is wrong');
