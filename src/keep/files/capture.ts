@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
-import { hasCode } from '../../common/errors.js';
+import { hasCode, isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
 import { KeepError } from '../common/errors.js';
@@ -28,7 +28,16 @@ import { MIXED } from './file-writer.js';
 import { Location } from './location.js';
 import { OpenFiles, PauseNeeded } from './open-files.js';
 import { Patches } from './patches.js';
-import { abbreviatedPath, AccessError, accessing, lstat, raw, shown, stampOf } from './paths.js';
+import {
+  abbreviatedPath,
+  AccessError,
+  accessing,
+  lstat,
+  raw,
+  shown,
+  stampOf,
+  unreadableFile,
+} from './paths.js';
 import { readMappings, stopStamp } from './program-files.js';
 import { findChanged, Round, type Reading, type RoundContext } from './round.js';
 import { attributesOf, Scanner, type ScannerOptions } from './scanner.js';
@@ -161,6 +170,8 @@ export class Capture {
   /** The files that were read in this epoch, and when the last one was. */
   readonly #was_read = new WeakSet<Node>();
   #read_ms = -Infinity;
+  /** The files that may have been open for writing during their last comparison. */
+  readonly #had_writer = new WeakSet<Node>();
   /** Whether the program has exited, and a cut has followed. */
   #is_final = false;
   readonly #outside_links = new Set<string>();
@@ -467,7 +478,10 @@ export class Capture {
     this.#is_final = false;
     if (is_full && silent === undefined) this.#exact.add(node);
     else this.#exact.delete(node);
-    if (this.#open.mayHaveWriter(node)) this.#recompared.set(node, bytes);
+    if (this.#open.mayHaveWriter(node)) {
+      this.#recompared.set(node, bytes);
+      this.#had_writer.add(node);
+    } else if (is_full) this.#had_writer.delete(node);
     if (is_full) this.costs.note(path, bytes, silent);
     else this.costs.clear(path);
   }
@@ -646,32 +660,49 @@ export class Capture {
   }
 
   /**
-   * D10: compares one file with the store, whose contents were just verified. Throws if the file is damaged,
-   * which is certain only for one that the program has not touched.
+   * D10: compares one file with the store, whose contents were just verified. Throws a KeepError that ends the epoch
+   * if the file is damaged, so that it is restored instead of replicated.
    */
   *audit(id: number): Work {
     const tree = this.#tree;
     const node = tree.byId(id);
     const path = node && tree.pathOf(node);
+    if (node === undefined || path === undefined) return;
+    try {
+      if (!(yield* differs(path, this.#options.store, id, () => this.#isQuiet(node)))) return;
+    } catch (error) {
+      if (!isDiskError(error)) throw error;
+      this.#markDamaged(node);
+      throw unreadableFile(path, error);
+    }
     // Only the frames of a WAL are replicated, not the leftovers behind them.
-    if (node === undefined || path === undefined || this.#context.databases.of(node)?.wal === node) return;
-    const isQuiet = (): boolean => {
-      if (this.#cut !== undefined || !this.#is_applied) return false;
-      this.#open.drain();
-      return !tree.dirty_files.has(node) && !this.#context.silent.has(node);
-    };
-    if (!(yield* differs(path, this.#options.store, id, isQuiet))) return;
-    const found = isQuiet() && this.#open.isSettled(node) ? tree.locate(node) : undefined;
+    if (this.#context.databases.of(node)?.wal === node) return;
+    const found = this.#isQuiet(node) && this.#open.isSettled(node) ? tree.locate(node) : undefined;
     if (found !== undefined && stampOf(found.stats) === node.stamp) {
-      if (!this.#was_read.has(node))
-        throw new KeepError(
-          'damaged',
-          `${shown(path)} is damaged: it differs from the replica, although it was not written`,
-        );
+      // Only a writer that was already there at the last comparison can write without changing the stamp (D11).
+      if (!this.#had_writer.has(node)) {
+        this.#markDamaged(node);
+        this.has_only_copies = true;
+        const text = `${shown(path)} is damaged: it differs from the replica, although it was not written. Check the disk of this node`;
+        throw new KeepError('damaged', text);
+      }
       this.#options.log('error', 'keep-unprotected', unnoticed(path));
     }
     this.#context.databases.forget(node);
     tree.dirty_files.add(node);
+  }
+
+  /** Whether the store should have all changes of a file. */
+  #isQuiet(node: Node): boolean {
+    if (this.#cut !== undefined || !this.#is_applied) return false;
+    this.#open.drain();
+    return !this.#tree.dirty_files.has(node) && !this.#context.silent.has(node);
+  }
+
+  /** Damage changes no stamp, so the next checkout would otherwise reuse the file. */
+  #markDamaged(node: Node): void {
+    node.content = undefined;
+    this.#tree.dirty_files.add(node);
   }
 
   close(): void {

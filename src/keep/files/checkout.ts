@@ -22,7 +22,7 @@ import { WAL_VERSION } from '../sqlite/wal-index.js';
 import type { Inode } from '../store/inode-table.js';
 import { MAX_NAME_BYTES, PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
-import { differs } from './compare.js';
+import { needsReplacement } from './compare.js';
 import type { Displaced } from './displaced.js';
 import { FileWriter, MIXED } from './file-writer.js';
 import { isLmdbLock } from './ignore.js';
@@ -541,9 +541,13 @@ export class Checkout {
     const node = this.#tree.byId(id);
     const path = node && this.#tree.pathOf(node);
     if (node === undefined || path === undefined) return;
-    if (!(yield* differs(path, this.#store, id, () => this.#writer.isCurrent(node)))) return;
+    if (!(yield* needsReplacement(path, this.#store, id, () => this.#writer.isCurrent(node)))) return;
     if (this.#tree.locate(node) === undefined) return;
-    this.#options.log('warn', 'keep-damaged', `${shown(path)} differs from the replica; replacing it`);
+    this.#options.log(
+      'warn',
+      'keep-damaged',
+      `${shown(path)} is unreadable or differs from the replica; replacing it`,
+    );
     node.content = undefined;
     this.#replace(node);
   }

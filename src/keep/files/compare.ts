@@ -1,4 +1,5 @@
 import { closeSync } from 'node:fs';
+import { isDiskError } from '../../common/errors.js';
 import { nextData, nextRead } from '../../common/holes.js';
 import type { Work } from '../common/work.js';
 import { PIECE_BYTES } from '../store/contents.js';
@@ -58,5 +59,15 @@ export function* differs(
     }
   } finally {
     closeSync(fd);
+  }
+}
+
+/** Like `differs`, for a replica: a file that its disk cannot deliver must be replaced too. */
+export function* needsReplacement(...args: Parameters<typeof differs>): Work<boolean> {
+  try {
+    return yield* differs(...args);
+  } catch (error) {
+    if (isDiskError(error)) return true;
+    throw error;
   }
 }

@@ -9,7 +9,7 @@ import {
   type BigIntStats,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { hasCode } from '../../common/errors.js';
+import { hasCode, isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import type { Work } from '../common/work.js';
@@ -20,7 +20,7 @@ import { haveEqualCommits } from '../sqlite/committed-state.js';
 import { inodeOfDatabase, nameOf, storedFiles, SUFFIXES, type Suffix } from '../store/database-layout.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
-import { contentOf, differs } from './compare.js';
+import { contentOf, needsReplacement } from './compare.js';
 import type { DatabaseTree } from './database-tree.js';
 import { DatabaseLock } from './database-lock.js';
 import type { Displaced } from './displaced.js';
@@ -175,7 +175,8 @@ export class DatabaseCheckout implements Updater {
     if (local === undefined || !this.#uncompared.delete(local.node) || this.#isCurrent(file)) return;
     if (inode?.size !== Number(local.stats.size)) return;
     const content = contentOf(id, inode);
-    if (!(yield* differs(this.#tree.pathOf(local.node) ?? '', this.#store, id))) local.node.content = content;
+    if (!(yield* needsReplacement(this.#tree.pathOf(local.node) ?? '', this.#store, id)))
+      local.node.content = content;
   }
 
   /** Empties the path of a database. `unproven` are its files that may have other contents than the log. */
@@ -207,7 +208,12 @@ export class DatabaseCheckout implements Updater {
     if (stored === undefined || main?.local === undefined || has_staged) return false;
     if ((journal?.local?.stats.size ?? 0n) > 0n || contents.sizeOf(journal?.id ?? 0) > 0) return false;
     const before = versions();
-    return (yield* haveEqualCommits(main.path, stored)) && versions() === before;
+    try {
+      return (yield* haveEqualCommits(main.path, stored)) && versions() === before;
+    } catch (error) {
+      if (isDiskError(error)) return false;
+      throw error;
+    }
   }
 
   *#write(number: number, suffix: Suffix, lock: DatabaseLock): Work {
@@ -252,10 +258,14 @@ export class DatabaseCheckout implements Updater {
     const node = this.#tree.byId(id);
     const path = node && this.#tree.pathOf(node);
     if (node === undefined || path === undefined) return;
-    if (!(yield* differs(path, this.#store, id, () => this.#writer.isCurrent(node)))) return;
+    if (!(yield* needsReplacement(path, this.#store, id, () => this.#writer.isCurrent(node)))) return;
     const stats = this.#tree.locate(node)?.stats;
     if (stats === undefined || stampOf(stats) !== node.stamp) return;
-    this.#options.log('warn', 'keep-damaged', `${shown(path)} differs from the replica; replacing it`);
+    this.#options.log(
+      'warn',
+      'keep-damaged',
+      `${shown(path)} is unreadable or differs from the replica; replacing it`,
+    );
     node.content = undefined;
     this.retryUnmovable();
   }

@@ -16,7 +16,7 @@ import { PIECE_BYTES } from '../store/contents.js';
 import type { Inode } from '../store/inode-table.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
-import { contentOf, differs } from './compare.js';
+import { contentOf, needsReplacement } from './compare.js';
 import { identityOf, openFile, readAt, stampOf } from './paths.js';
 import type { Node, Tree } from './tree.js';
 
@@ -106,7 +106,8 @@ export class FileWriter {
   *#compare(node: Node, path: string, stats: BigIntStats, inode: Inode): Work<boolean> {
     const content = contentOf(node.id, inode);
     try {
-      if (Number(stats.size) !== inode.size || (yield* differs(path, this.#store, node.id))) return false;
+      if (Number(stats.size) !== inode.size || (yield* needsReplacement(path, this.#store, node.id)))
+        return false;
     } catch (error) {
       if (hasCode(error, 'EACCES')) return false;
       throw error;

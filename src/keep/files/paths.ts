@@ -1,5 +1,6 @@
-import { closeSync, constants, lstatSync, openSync, readdirSync, readSync, type BigIntStats } from 'node:fs';
-import { errorCode, hasCode } from '../../common/errors.js';
+import { closeSync, constants, lstatSync, openSync, readdirSync, type BigIntStats } from 'node:fs';
+import { errorCode, hasCode, isDiskError } from '../../common/errors.js';
+import { readFullySync } from '../../common/file-io.js';
 import { KeepError } from '../common/errors.js';
 import type { FileType } from '../store/records.js';
 
@@ -51,23 +52,37 @@ export function abbreviatedPath(path: string): string {
   return shown(path.length > MAX_SHOWN_BYTES ? `${path.slice(0, MAX_SHOWN_BYTES)}...` : path);
 }
 
+const MAKE_READABLE = 'Make it readable for the node, or add it to --keep-ignore';
+const REMEDIES: Readonly<Record<string, string>> = {
+  EACCES: MAKE_READABLE,
+  EPERM: MAKE_READABLE,
+  ENAMETOOLONG: 'Shorten the path, or add it to --keep-ignore',
+};
+
 /** A system call on the primary has failed for the file at the byte path `path`. */
 export class AccessError extends KeepError {
   constructor(
     readonly path: string,
     cause: Error,
   ) {
-    const remedy = hasCode(cause, 'ENAMETOOLONG') ? 'Shorten the path' : 'Make it readable for the node';
-    const text = `cannot read ${abbreviatedPath(path)} (${errorCode(cause)}). ${remedy}, or add it to --keep-ignore`;
+    const remedy = REMEDIES[errorCode(cause)] ?? "Check the node's limits, memory and free disk space";
+    const text = `cannot read ${abbreviatedPath(path)} (${errorCode(cause)}). ${remedy}`;
     super('unreadable', text, { cause });
   }
 }
 
-/** Converts the error of a system call in `act` to an AccessError. */
+/** Ends the epoch, so that the file is restored from the replicated state. */
+export function unreadableFile(path: string, cause: Error): KeepError {
+  const text = `cannot read ${abbreviatedPath(path)} (${errorCode(cause)}). Check the disk and the kernel log of this node`;
+  return new KeepError('damaged', text, { cause });
+}
+
+/** Converts the error of a system call in `act` to a KeepError that names the file. */
 export function accessing<T>(path: string, act: () => T): T {
   try {
     return act();
   } catch (error) {
+    if (isDiskError(error)) throw unreadableFile(path, error);
     const is_system = error instanceof Error && 'code' in error && !(error instanceof KeepError);
     throw is_system ? new AccessError(path, error) : error;
   }
@@ -93,7 +108,7 @@ export function openFile(path: string, flags = constants.O_RDONLY): number | und
 
 /** Fills `buffer` from `offset`, with zeros beyond the end of the file, and returns it. */
 export function readAt(fd: number, buffer: Buffer, offset: number): Buffer {
-  return buffer.fill(0, readSync(fd, buffer, 0, buffer.length, offset));
+  return buffer.fill(0, readFullySync(fd, buffer, offset));
 }
 
 /** Returns the first bytes of a file, or zeros. */

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { CopyProgress } from '../../cluster/members/program-status.js';
-import { describeError } from '../../common/errors.js';
+import { describeError, hasCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced, type Work } from '../common/work.js';
@@ -163,7 +163,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   }
 
   /** D10: verifies one file in the store and in the directory. */
-  *scrub(id: number): Work {
+  *#scrub(id: number, onUnverified: (error: unknown) => void): Work {
     yield* this.#options.replica.store.contents.verify(id);
     const { primary, follower } = this.#session ?? {};
     try {
@@ -171,7 +171,10 @@ export class DirectoryService implements Methods, ReplicaListener {
       follower?.schedule();
     } catch (error) {
       if (error instanceof DamagedReplicaError) throw error;
-      if (error instanceof KeepError && primary !== undefined) primary.failure = error;
+      // The program may give a file a mode that denies reading.
+      if (hasCode(error, 'EACCES')) return;
+      if (error instanceof KeepError && primary !== undefined) this.#fail(primary, error);
+      else onUnverified(error);
     }
   }
 
@@ -390,12 +393,25 @@ export class DirectoryService implements Methods, ReplicaListener {
     for (const node of tree?.unwatchedFiles() ?? []) tree?.dirty_files.add(node);
     await this.settle();
     if (store.bytes > MAX_VERIFIED.bytes || store.table.size > MAX_VERIFIED.files) return;
-    await runSliced(this.scrubAll());
+    await runSliced(
+      this.scrubAll((error) => {
+        throw error;
+      }),
+    );
     await this.settle();
   }
 
-  *scrubAll(): Work {
-    for (const [id] of this.#options.replica.store.contents.all()) yield* this.scrub(id);
+  /** `onUnverified` receives the errors that do not show whether a file is damaged, such as EMFILE. */
+  *scrubAll(onUnverified = (error: unknown): void => this.#logUnverified(error)): Work {
+    for (const [id] of this.#options.replica.store.contents.all()) yield* this.#scrub(id, onUnverified);
+  }
+
+  #logUnverified(error: unknown): void {
+    this.#log(
+      'warn',
+      'keep-failed',
+      `cannot verify a replicated file: ${describeError(error)}. The next scrub retries`,
+    );
   }
 
   get #primary(): Primary {

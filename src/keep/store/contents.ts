@@ -1,7 +1,7 @@
 import { closeSync, fstatSync, ftruncateSync, mkdirSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { BLOCK_BYTES, checksumOfBlocks } from '../../common/block-checksum.js';
-import { hasCode } from '../../common/errors.js';
+import { hasCode, isDiskError } from '../../common/errors.js';
 import { changedRuns, nextData, nextRead } from '../../common/holes.js';
 import type { Work } from '../common/work.js';
 import { writeAt } from '../sqlite/pages.js';
@@ -153,7 +153,7 @@ export class Contents {
   #readError(id: number, error: unknown): unknown {
     if (error instanceof TruncatedFileError) return this.damaged(id, 'it is truncated');
     if (hasCode(error, 'ENOENT')) return this.damaged(id, 'it is missing');
-    return hasCode(error, 'EIO') ? this.damaged(id, 'it is unreadable') : error;
+    return isDiskError(error) ? this.damaged(id, 'it is unreadable') : error;
   }
 
   /** Returns the first offset from `offset` on that may hold bytes other than zeros, or Infinity. */

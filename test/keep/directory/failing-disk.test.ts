@@ -4,8 +4,9 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { needsPython } from '../../support/python.js';
 import { useSystemFaults } from '../../support/system-faults.js';
+import { databaseOf, promote, query, withDatabases } from '../filter/support.js';
 import { useSqlite } from '../support.js';
-import { usePair, type Pair } from './support.js';
+import { describeTree, usePair, type Pair } from './support.js';
 
 describe('keep, directory: a failing disk', () => {
   needsPython();
@@ -47,5 +48,73 @@ describe('keep, directory: a failing disk', () => {
     contents.write(id, 600_000, bytes.subarray(600_000, 600_010).fill(1));
     faults().arm({ kind: 'ENOSPC', is_lasting: true, skipped: 0 });
     expect(contents.read(id, Buffer.alloc(bytes.length - 5), 5).equals(bytes.subarray(5))).to.equal(true);
+  });
+
+  /** Fails all reads of the file that is at `path` now, until a test replaces the fault. Returns its inode number. */
+  function makeUnreadable(path: string): number {
+    const { ino } = fs.statSync(path);
+    const only = (call: string, file: string): boolean =>
+      call === 'read' && file === path && faults().exempt(() => fs.statSync(path).ino) === ino;
+    faults().arm({ kind: 'EIO', is_lasting: true, skipped: 0, only });
+    return ino;
+  }
+
+  it('does not take a short read for the end of a file', async () => {
+    const pair = await withFile(randomBytes(50_000));
+    const path = pair.primary.at('file');
+    fs.appendFileSync(path, 'more');
+    faults().arm({ kind: 'short', is_lasting: true, skipped: 0, only: (_, file) => file === path });
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+  });
+
+  for (const finder of ['cut', 'scrub']) {
+    it(`ends the epoch if a ${finder} cannot read a file, and restores the file`, async () => {
+      const pair = await withFile(randomBytes(50_000));
+      const { primary } = pair;
+      const expected = await pair.replicated();
+      makeUnreadable(primary.at('file'));
+      if (finder === 'cut') fs.writeFileSync(primary.at('file'), 'new', { flag: 'r+' });
+      else await primary.scrub();
+      expect(await pair.step().catch(String)).to.include('file (EIO). Check the disk');
+      await pair.promote(pair.replica);
+      await primary.follow();
+      for (const { path } of pair.machines) expect(describeTree(path)).to.deep.equal(expected);
+    });
+  }
+
+  it('replaces an unreadable file of a replica before its promotion', async () => {
+    const pair = await withFile(randomBytes(50_000));
+    const expected = describeTree(pair.primary.path);
+    makeUnreadable(pair.replica.at('file'));
+    await pair.promote(pair.replica);
+    expect(describeTree(pair.primary.path)).to.deep.equal(expected);
+  });
+
+  it('replaces an unreadable database of --keep FILE before a promotion', async () => {
+    const pair = withDatabases(newPair());
+    await sqlite.program.runAll(databaseOf(pair.primary), 'create table t(n)', 'insert into t values (1)');
+    await promote(pair);
+    await pair.replica.follow();
+    const path = databaseOf(pair.replica);
+    const unreadable = makeUnreadable(path);
+    await promote(pair, pair.replica);
+    expect(fs.statSync(path).ino).to.not.equal(unreadable);
+    expect(await query(sqlite.program, pair, path, 'select n from t')).to.deep.equal([1]);
+  });
+
+  it('does not replicate damage to a file that the program has written and closed', async () => {
+    const pair = await withFile(Buffer.from('damaged'));
+    const { primary } = pair;
+    while (Date.now() < fs.statSync(primary.at('file')).ctimeMs + 50) await pair.cut();
+    await pair.cut();
+    // A test cannot change a file without changing its ctime, so it changes the stores instead.
+    for (const { store } of pair.machines.map(({ replica }) => replica))
+      store.contents.write(store.table.child(1, 'file')!, 0, Buffer.from('correct'));
+    await primary.scrub();
+    expect(await pair.step().catch(String)).to.include('file is damaged');
+    await pair.promote(pair.replica);
+    await primary.follow();
+    expect(fs.readFileSync(primary.at('file'), 'utf8')).to.equal('correct');
+    expect(primary.displaced('before-1')).to.deep.equal({ file: 'damaged' });
   });
 });

@@ -173,12 +173,13 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     expect(stored).to.deep.equal(['data', '\0\0\0\0', 'more']);
   });
 
-  it('logs an error when scrubbing finds a change that no cut has noticed', async () => {
+  it('logs an error when scrubbing finds a change to an open file that no cut has noticed', async () => {
     const pair = newPair();
     const { primary } = pair;
     const { table } = primary.replica.store;
     await pair.promote();
     fs.writeFileSync(primary.at('file'), 'written');
+    const fd = fs.openSync(primary.at('file'), 'r+');
     const isSettled = (): boolean => Date.now() > fs.statSync(primary.at('file')).ctimeMs + 50;
     while (!isSettled()) await pair.cut();
     await pair.cut();
@@ -186,6 +187,7 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     for (const { replica } of pair.machines)
       replica.store.contents.write(table.child(1, 'file')!, 0, Buffer.from('x'));
     await primary.scrub();
+    fs.closeSync(fd);
     expect(primary.logged.join()).to.include('file has changed unnoticed');
     await pair.cut();
     expect(describeTree(await pair.exported())).to.deep.equal(describeTree(primary.path));
