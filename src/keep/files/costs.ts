@@ -98,7 +98,7 @@ function remedyFor(path: string, silent: string | undefined): string {
     return `is compared in full before each response, with the program paused, because ${silent}. Change that if possible, or add the file to --keep-ignore if it is a cache`;
   const database = path.replace(/-(wal|journal)$/, '');
   const remedy = isDatabase(database)
-    ? `Add --keep ${shown(database)} on all nodes, which keeps it open in WAL mode`
+    ? 'Configure the program to use journal_mode=WAL and to keep a connection open'
     : 'Add it to --keep-ignore if it is a log, or if the program can rebuild it';
   return `is compared in full at each write, which delays responses. ${remedy}`;
 }

@@ -1,4 +1,4 @@
-import { closeSync, constants, fstatSync, readSync, statSync } from 'node:fs';
+import { closeSync, constants, fstatSync, readSync } from 'node:fs';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import { attach, detach, type Attached } from '../sqlite/attach.js';
@@ -17,8 +17,11 @@ export const LONG_WAL_BYTES = 32 * 2 ** 20;
 const RESTORE_ADVICE = 'To load a backup, use ".restore" in the sqlite3 shell';
 
 /**
- * Keeps a database that `--keep` names in WAL mode, and open like an idle connection. Otherwise a program that
+ * Keeps a database of `--keep FILE` in WAL mode, and open like an idle connection. Otherwise a program that
  * reconnects for each request would checkpoint each time, and the whole file would be compared.
+ *
+ * The pin leaves a WAL next to a database that the program has closed, so replacing that file is no longer safe.
+ * `endCut` refuses such a change. `--keep DIR` must replicate it, and therefore pins nothing.
  */
 export class PinnedDatabase {
   readonly #path: string;
@@ -49,17 +52,6 @@ export class PinnedDatabase {
       if (error instanceof KeepError) return error;
       throw error;
     }
-  }
-
-  /** For a database inside the directory of `--keep DIR`, which may be replaced. `is_idle`: no program runs. */
-  poll(is_idle: boolean, log: Log): void {
-    const stats = statSync(this.#path, { bigint: true, throwIfNoEntry: false });
-    if (this.#files?.identity !== (stats && identityOf(stats))) this.close();
-    if (this.is_pinned || stats === undefined || stats.size === 0n) return;
-    if (!is_idle && Math.abs(Date.now() - Number(stats.mtimeMs)) < QUIET_MS) return;
-    const result = this.attach();
-    if (result instanceof KeepError) log('debug', 'keep-wal', result.message);
-    else if (result === 'switched') log('info', 'keep-wal', `switched ${this.#path} to journal_mode=WAL`);
   }
 
   /** Called every second. The pin prevents the checkpoint at a close, so only the program can limit the WAL. */

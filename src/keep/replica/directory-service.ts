@@ -17,7 +17,6 @@ import { MIXED } from '../files/file-writer.js';
 import { Follower } from '../files/follower.js';
 import { IgnoreRules } from '../files/ignore.js';
 import { shown, toBytePath } from '../files/paths.js';
-import { PinnedDatabase } from '../files/pinned-database.js';
 import { ProgramProcesses } from '../files/program-processes.js';
 import {
   addKnownFiles,
@@ -64,8 +63,6 @@ interface Session {
 interface Primary {
   readonly epoch: number;
   readonly capture: Capture;
-  /** The databases inside the directory of `--keep DIR`, or those of `--keep FILE`. */
-  readonly pins: readonly PinnedDatabase[];
   readonly filter: DatabaseFilter | undefined;
   readonly processes: ProgramProcesses;
   /** The number of chunks handed to the node. */
@@ -326,11 +323,9 @@ export class DirectoryService implements Methods, ReplicaListener {
       processes: () => processes.list(),
       log: this.#log,
     });
-    const pins = filter === undefined ? databases.map((path) => new PinnedDatabase(path)) : [];
     const primary: Primary = {
       epoch,
       capture,
-      pins,
       filter,
       processes,
       chunks: 0,
@@ -346,7 +341,6 @@ export class DirectoryService implements Methods, ReplicaListener {
       if (follower !== undefined || this.#holds(settings)) marker.touch();
       if (is_relevant) this.#noteEvent(primary);
     };
-    if (follower !== undefined) for (const pin of pins) pin.poll(true, this.#log);
     return true;
   }
 
@@ -498,8 +492,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       const interval_ms = Math.max(SAVE_MS, session.tree.size * SAVE_MS_PER_FILE);
       if (Date.now() - session.saved_ms > interval_ms) void this.#save(session);
     }
-    if (has_tree) for (const pin of primary?.pins ?? []) pin.poll(false, this.#log);
-    for (const pin of primary?.filter?.pins ?? primary?.pins ?? []) pin.checkGrowth(this.#log);
+    for (const pin of primary?.filter?.pins ?? []) pin.checkGrowth(this.#log);
     tree?.watches.readLimit();
     primary?.processes.poll(pids);
     primary?.capture.poll();
@@ -571,7 +564,6 @@ export class DirectoryService implements Methods, ReplicaListener {
     tree.close();
     // The program of an epoch that has ended is being killed.
     if (primary !== undefined && this.#holds(session.settings)) marker.touch();
-    for (const pin of primary?.pins ?? []) pin.close();
   }
 }
 

@@ -282,7 +282,7 @@ db.execute('commit')`;
     await program.run(`db.executescript('pragma cache_size=5; begin; update t set n = 9 where id < 300')`);
     await pair.cut();
     expect(query(await pair.exported(), 'select sum(n) from t')).to.equal('ok 7');
-    expect(pair.primary.logged.join()).to.include(`Add --keep ${pair.primary.at('db')} on all nodes`);
+    expect(pair.primary.logged.join()).to.include('Configure the program to use journal_mode=WAL');
   });
 
   itDetecting(

@@ -333,9 +333,26 @@ describe('keep, the databases of --keep FILE', function () {
     await pair.promote();
     await pair.cut();
     await pair.promote(pair.replica);
+    await sqlite.program.runAll(databaseOf(pair.primary), 'pragma journal_mode=wal', 'select * from t');
     writeFileSync(`${databaseOf(pair.primary)}-shm`, Buffer.alloc(96, 1), { flag: 'r+' });
     await pair.cut();
     expect(await pair.primary.service.status({ pids: [], entry: 0 })).to.include({ is_ready: true });
+  });
+
+  it('replicates a backup that is renamed over a closed database inside a directory', async () => {
+    const pair = newPair();
+    for (const machine of pair.machines) machine.databases = [machine.at('a.db')];
+    await create(databaseOf(pair.primary), 'a');
+    await pair.promote();
+    await pair.cut();
+    await pair.promote(pair.replica);
+    const path = databaseOf(pair.primary);
+    await run(path, "insert into t values ('old')");
+    await create(`${path}.upload`, 'imported');
+    renameSync(`${path}.upload`, path);
+    await pair.replicated();
+    for (const machine of pair.machines)
+      expect(await values(pair, databaseOf(machine))).to.deep.equal(['imported']);
   });
 
   it('takes neither touch nor a checkpoint for an overwrite', async () => {
