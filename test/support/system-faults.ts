@@ -1,4 +1,4 @@
-import { readlinkSync } from 'node:fs';
+import fs from 'node:fs';
 import { constants } from 'node:os';
 
 /**
@@ -47,6 +47,9 @@ const CALLS: Record<FaultKind, ReadonlySet<string>> = {
 
 /** The position of the length among the arguments of `read` and `writeBuffer`. */
 const LENGTH = 3;
+
+/** The original function, because the capture test wraps those of `node:fs`. */
+const { readlinkSync } = fs;
 
 const binding = (process as unknown as { binding(name: 'fs'): Record<string, unknown> }).binding('fs');
 
@@ -144,7 +147,8 @@ export class SystemFaults {
     if (fault === undefined || this.#is_suspended || !CALLS[fault.kind].has(name)) return undefined;
     if (args[0] === 1 || args[0] === 2) return undefined;
     const path = this.exempt(() => pathOf(args[0]));
-    // inotify returns whole events, and rejects a buffer that is too small for one.
+    // Reading an inotify queue involves no disk and no allocation.
+    if (path === 'anon_inode:inotify' && (name === 'read' || name === 'ioctl')) return undefined;
     if (fault.kind === 'short' && !path.startsWith('/')) return undefined;
     if (fault.only?.(name, path) === false) return undefined;
     const number = this.#calls++;

@@ -29,6 +29,8 @@ const FAULTS_OF_0_4_0: Readonly<Partial<Record<ScenarioName, string>>> = {
   short_mapping: 'wrong bytes from offset 0',
 };
 
+const FAULTS_OF_0_5_0 = ['commit+ENOMEM', 'contents+short'];
+
 /** A separate process is needed, because it wraps `node:fs` and the capture takes its children for the program. */
 async function expectExit(code: number, args: readonly string[]): Promise<string> {
   const command = [process.execPath, join(PROJECT, 'dist/test/keep/capture/main.js'), ...args];
@@ -75,6 +77,14 @@ describe('the capture of a directory, checked at every response', function () {
     );
   }
 
+  it('releases only correct responses while system calls fail', () =>
+    expectExit(0, [
+      '--scenarios',
+      EVERY ? 'faults' : 'commit+ENOMEM,contents+short,names+EIO',
+      '--stride',
+      EVERY ? '1' : '3',
+    ]));
+
   itSlow('passes every pair of a state and a step', () => expectExit(0, ['--scenarios', 'pairs']));
   itSlow('passes seeds 101-200', () => expectExit(0, ['--seeds', '101-200']));
 
@@ -96,6 +106,13 @@ describe('the capture of a directory, checked at every response', function () {
         const output = await expectExit(1, ['--release', '0.4.0', '--scenarios', scenario]);
         expect(output).to.match(new RegExp(`^VIOLATION scenario ${scenario}:.*\n.*${symptom}`, 'm'));
       }
+    });
+  });
+
+  describeWithReleases('with release 0.5.0', () => {
+    itSlow('detects the known losses', async () => {
+      await releaseDirectory('0.5.0');
+      for (const scenario of FAULTS_OF_0_5_0) await expectViolation(scenario, ['--release', '0.5.0']);
     });
   });
 });

@@ -46,6 +46,11 @@ export class Interceptor {
     syncBuiltinESMExports();
   }
 
+  /** Whether the current system call belongs to the capture. */
+  get is_active(): boolean {
+    return this.#is_active;
+  }
+
   /** Attributes the system calls to the capture until `request` has finished. */
   async during<T>(request: () => Promise<T>): Promise<T> {
     this.#is_active = true;

@@ -7,6 +7,7 @@ import { join, resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { PROJECT } from '../../support/project.js';
 import { parseSeedRange } from '../../support/seed-range.js';
+import { FAULT_SCENARIOS } from './fault-scenarios.js';
 import { FILE_SYSTEMS, mounted, type FileSystem } from './file-systems.js';
 import { CAPTURE_MUTANTS } from './mutants.js';
 import { PAIRS } from './pairs.js';
@@ -18,7 +19,8 @@ export interface Options {
   readonly scenarios?: readonly string[];
   readonly kinds?: readonly string[];
   readonly fileSystem?: FileSystem;
-  readonly release?: '0.4.0';
+  readonly release?: '0.4.0' | '0.5.0';
+  readonly stride?: number;
   readonly mistake?: string;
   readonly bail?: boolean;
   readonly trace?: string;
@@ -43,8 +45,12 @@ const options = new Command('npm run test:capture --')
   )
   .option(
     '--scenarios <names>',
-    'comma-separated deterministic scenarios, "named" or "pairs"',
-    listOf({ named: Object.keys(SCENARIOS), pairs: Object.keys(PAIRS) }),
+    'comma-separated deterministic scenarios, "named", "pairs" or "faults"',
+    listOf({
+      named: Object.keys(SCENARIOS),
+      pairs: Object.keys(PAIRS),
+      faults: Object.keys(FAULT_SCENARIOS),
+    }),
   )
   .option(
     '--kinds <names>',
@@ -56,12 +62,15 @@ const options = new Command('npm run test:capture --')
       FILE_SYSTEMS,
     ),
   )
-  .addOption(new Option('--release <version>', 'release to test instead of this build').choices(['0.4.0']))
+  .addOption(
+    new Option('--release <version>', 'release to test instead of this build').choices(['0.4.0', '0.5.0']),
+  )
   .addOption(
     new Option('--mistake <name>', 'source patch to apply')
       .choices(Object.keys(CAPTURE_MUTANTS))
       .conflicts('release'),
   )
+  .option('--stride <n>', 'fail only every nth system call of a fault scenario', Number)
   .option('--bail', 'stop at the first failure')
   .option('--trace <file>', 'write the journal and the system calls of the last failure to a file', (path) =>
     resolve(path),

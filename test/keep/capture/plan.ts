@@ -119,6 +119,8 @@ export interface Plan {
   readonly has_failover: boolean;
   /** The probability of a delay before each system call of the capture. */
   readonly delay_rate: number;
+  /** The probability that system calls fail during a cut. */
+  readonly fault_rate: number;
 }
 
 /** An actor uses only a few kinds, because one that makes the capture compare everything masks the others. */
@@ -144,7 +146,13 @@ export function planOf(seed: number, kinds?: readonly string[]): Plan {
     lacks_leases: random.chance(0.1),
     max_watches: random.chance(0.15) ? 1 + random.below(12) : undefined,
   };
-  return { actors, kernel, has_failover: random.chance(0.3), delay_rate: random.pick([0.02, 0.1, 0.4]) };
+  return {
+    actors,
+    kernel,
+    has_failover: random.chance(0.3),
+    delay_rate: random.pick([0.02, 0.1, 0.4]),
+    fault_rate: random.pick([0, 0, 0.2]),
+  };
 }
 
 function subset(random: SeededRandom, all: readonly string[], max: number): string[] {
@@ -184,7 +192,7 @@ function sqlitePlan(random: SeededRandom) {
   } as const;
 }
 
-export function describePlan({ actors, kernel, has_failover }: Plan): string {
+export function describePlan({ actors, kernel, has_failover, fault_rate }: Plan): string {
   const parts = actors.map(
     (actor) =>
       `${actor.pace} ${actor.type === 'sqlite' ? `${actor.journal_mode} ` : ''}${actor.kinds.join(',')}`,
@@ -193,5 +201,6 @@ export function describePlan({ actors, kernel, has_failover }: Plan): string {
   if (kernel.lacks_leases === true) parts.push('no leases');
   if (kernel.max_watches !== undefined) parts.push(`${kernel.max_watches} watches`);
   if (has_failover) parts.push('failover');
+  if (fault_rate > 0) parts.push('failing calls');
   return parts.join('; ');
 }

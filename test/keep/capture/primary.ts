@@ -5,6 +5,7 @@ import type { DirectoryService } from '../../../src/keep/replica/directory-servi
 import type { Replica } from '../../../src/keep/replica/replica.js';
 import { isAttachmentName } from '../../../src/snapshots/attachments.js';
 import { withAttachment } from '../../support/attachments.js';
+import type { Fault, SystemFaults } from '../../support/system-faults.js';
 import type { DatabaseChecker } from './database-checker.js';
 import type { Interceptor } from './interceptor.js';
 import { listDirectory, listStore, REPLICATED, type Listing } from './listing.js';
@@ -17,6 +18,9 @@ import type { Subject } from './subject.js';
 export interface Environment {
   readonly subject: Subject;
   readonly interceptor: Interceptor;
+  readonly faults: SystemFaults;
+  /** See `SystemFaults.sweep`. */
+  readonly stride: number | undefined;
   readonly checker: DatabaseChecker;
   /** A directory on the file system under test, and one for everything else. */
   readonly volume: string;
@@ -37,12 +41,15 @@ const STATE = 'state';
 const POLL_INTERVAL_MS = 1_000;
 const MAX_TRACE_LINES = 20_000;
 
+/** The capture has rejected a request, so the node would end the epoch. */
+class EpochEnded extends Error {}
+
 /** The node's part in the capture: it requests cuts, pauses the program, and releases responses to the oracle. */
 export class Primary {
   readonly #environment: Environment;
   readonly #top: string;
   readonly #scratch: string;
-  readonly #replica: Replica;
+  #replica: Replica;
   #service: DirectoryService;
   readonly #oracle: Oracle;
   readonly #trace: string[] = [];
@@ -102,6 +109,10 @@ export class Primary {
       rmSync(join(this.#top, name), { recursive: true, force: true });
       mkdirSync(join(this.#top, name));
     }
+    return this.#newService();
+  }
+
+  #newService(): DirectoryService {
     return new this.#environment.subject.DirectoryService({
       replica: this.#replica,
       node_pid: process.pid,
@@ -119,6 +130,50 @@ export class Primary {
     await this.#service.release();
     this.#service = this.#createService();
     await this.#promote();
+  }
+
+  /** Saves a snapshot, after which the store replaces each file that changes with a lazy copy. */
+  async snapshot(): Promise<void> {
+    const directory = join(this.#scratch, 'snapshots');
+    rmSync(directory, { recursive: true, force: true });
+    await this.#replica.save(join(directory, 'snapshot'));
+  }
+
+  /**
+   * Requests a response while the system calls of the capture fail. A lasting fault ends once it has blocked the cut
+   * or ended the epoch. Whatever is released meanwhile or afterwards must satisfy the oracle.
+   */
+  async respondDespite(fault: Fault): Promise<void> {
+    const { faults, interceptor } = this.#environment;
+    faults.arm({ ...fault, only: () => interceptor.is_active });
+    // The second attempt shows that a capture that has failed releases nothing wrong if it is asked again.
+    for (let attempt = 0; attempt < 2; attempt++) {
+      try {
+        await this.releaseIfLatest();
+        return await this.cut(true);
+      } catch (error) {
+        if (!(error instanceof EpochEnded) || faults.first_failure === undefined) throw error;
+        if (error.cause instanceof Error && error.cause.name === 'InvariantError') throw error;
+      } finally {
+        faults.disarm();
+      }
+    }
+    await this.#adoptAgain();
+  }
+
+  /**
+   * Continues after the end of an epoch. The actors cannot be rolled back, so an empty store adopts their files.
+   * test/keep/directory/system-faults.test.ts covers the rollback.
+   */
+  async #adoptAgain(): Promise<void> {
+    await this.#check(undefined);
+    await this.#service.release();
+    this.#replica.store.contents.forget();
+    this.#replica = new this.#environment.subject.Replica(join(this.#scratch, 'replica'));
+    this.#service = this.#newService();
+    this.#epoch = 0;
+    await this.#promote();
+    await this.cut(true);
   }
 
   #log(line: string): void {
@@ -175,6 +230,7 @@ export class Primary {
       this.#log(`${outcome} with ${chunks.length} chunks ${reason ?? ''}`);
       for (const [i, content] of chunks.entries())
         this.#submit(content, outcome === 'complete' && i === chunks.length - 1);
+      if (outcome === 'blocked') this.#environment.faults.disarm();
       program.setPaused(needs_pause && outcome !== 'complete');
       if (outcome === 'complete') {
         this.has_backlog = false;
@@ -202,7 +258,11 @@ export class Primary {
   }
 
   #request<T>(request: (service: DirectoryService) => Promise<T>): Promise<T> {
-    return this.#environment.interceptor.during(() => request(this.#service));
+    return this.#environment.interceptor
+      .during(() => request(this.#service))
+      .catch((error: unknown) => {
+        throw new EpochEnded(`the epoch has ended: ${String(error)}`, { cause: error });
+      });
   }
 
   #submit(content: string, is_last: boolean): void {

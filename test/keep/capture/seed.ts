@@ -1,5 +1,6 @@
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { SeededRandom } from '../../support/random.js';
+import { FAULT_KINDS, type Fault } from '../../support/system-faults.js';
 import { sleep } from './interceptor.js';
 import type { Plan } from './plan.js';
 import { Primary, type Environment, type Outcome } from './primary.js';
@@ -19,6 +20,11 @@ async function setUp(primary: Primary, { actors, has_failover }: Plan): Promise<
     if (program.join(actor) === undefined) throw program.error ?? new Error(`actor ${actor} has not started`);
   if (has_failover) await primary.failOver();
   for (const actor of actors.keys()) program.send(actor, 'start');
+}
+
+function randomFault(random: SeededRandom): Fault {
+  const skipped = random.below(random.pick([4, 20, 100]));
+  return { kind: random.pick(FAULT_KINDS), is_lasting: random.chance(0.3), skipped };
 }
 
 /** Runs random requests against the plan's program. The seed fixes the choices, but not their timing. */
@@ -68,6 +74,7 @@ export function runSeed(environment: Environment, seed: number, plan: Plan): Pro
         reason === 'response' ? [actor] : [],
       );
       const has_output = random.chance(responders.length > 0 ? 0.9 : 0.6);
+      if (has_output && random.chance(plan.fault_rate)) await primary.respondDespite(randomFault(random));
       const is_covered = has_output && random.chance(0.3) && (await primary.releaseIfLatest());
       if (!is_covered) await primary.cut(has_output);
       if (has_output) for (const actor of responders) program.send(actor, 'released');

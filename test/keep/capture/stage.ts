@@ -1,4 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import type { FaultKind } from '../../support/system-faults.js';
 import type { ActorPlan } from './plan.js';
 import { Primary, type Environment, type Outcome } from './primary.js';
 
@@ -91,6 +92,22 @@ export class Stage {
     await pause(SETTLE_MS);
     await this.#primary.poll();
     await this.respond();
+  }
+
+  snapshot(): Promise<void> {
+    return this.#primary.snapshot();
+  }
+
+  /** For each system call of a cut, runs `prepare`, and then a cut in which that call fails. */
+  async failEachCall(kind: FaultKind, prepare: () => Promise<void> | void): Promise<void> {
+    const { faults, stride } = this.#environment;
+    await faults.sweep(
+      async (fault) => {
+        await prepare();
+        await this.#primary.respondDespite(fault);
+      },
+      { kinds: [kind], stride },
+    );
   }
 
   /**

@@ -24,7 +24,7 @@ export async function loadSubject(release?: Release, patch?: readonly SourcePatc
   if (patch !== undefined) return (await import('../../support/build-mutant.js')).buildMutant(MODULES, patch);
   if (release === undefined) return importBuild(PROJECT, MODULES);
   const { releaseDirectory } = await import('../../support/releases.js');
-  return importBuild(await releaseDirectory(release), REPLICA_MODULES);
+  return importBuild(await releaseDirectory(release), release === '0.4.0' ? REPLICA_MODULES : MODULES);
 }
 
 async function importBuild(project: string, modules: readonly string[]): Promise<Subject> {

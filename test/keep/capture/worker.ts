@@ -1,6 +1,8 @@
 /** Runs seeds and scenarios in one process, which the capture takes for the node. main.ts starts it. */
 import { join } from 'node:path';
+import { SystemFaults } from '../../support/system-faults.js';
 import { DatabaseChecker } from './database-checker.js';
+import { FAULT_SCENARIOS } from './fault-scenarios.js';
 import { Interceptor } from './interceptor.js';
 import type { Options } from './main.js';
 import { CAPTURE_MUTANTS } from './mutants.js';
@@ -13,10 +15,10 @@ import { runSeed } from './seed.js';
 import { runScenario, type Scenario } from './stage.js';
 import { loadSubject } from './subject.js';
 
-const ALL_SCENARIOS: Readonly<Record<string, Scenario>> = { ...SCENARIOS, ...PAIRS };
+const ALL_SCENARIOS: Readonly<Record<string, Scenario>> = { ...SCENARIOS, ...PAIRS, ...FAULT_SCENARIOS };
 
 const [scratch, json] = process.argv.slice(2) as [string, string];
-const { scenarios = [], seeds, kinds, release, mistake, bail, trace } = JSON.parse(json) as Options;
+const { scenarios = [], seeds, kinds, release, mistake, bail, trace, stride } = JSON.parse(json) as Options;
 const [first, last] = seeds ?? (scenarios.length > 0 ? [1, 0] : [1, 1000]);
 
 const subject = await loadSubject(
@@ -25,6 +27,8 @@ const subject = await loadSubject(
 );
 const environment: Environment = {
   subject,
+  faults: new SystemFaults(subject.libc),
+  stride,
   interceptor: new Interceptor(subject.libc),
   checker: new DatabaseChecker(scratch),
   volume: join(scratch, 'volume'),
@@ -63,6 +67,6 @@ environment.checker.close();
 if (first <= last && unused.size > 0)
   console.log(`kinds not chosen or not supported: ${[...unused].join(', ')}`);
 console.log(
-  `${totals.passed} passed, ${totals.failed} failed, ${totals.responses} responses checked, ${totals.attachments} attachments`,
+  `${totals.passed} passed, ${totals.failed} failed, ${totals.responses} responses checked, ${totals.attachments} attachments, ${environment.faults.failures} system calls failed`,
 );
 process.exitCode = totals.failed === 0 ? 0 : 1;
