@@ -185,7 +185,7 @@ export class Capture {
 
   constructor(options: CaptureOptions) {
     const { tree, store, abilities, processes, filter, log } = options;
-    const databases = new Databases(tree);
+    const databases = new Databases(tree, abilities);
     this.#options = options;
     this.#tree = tree;
     this.#next_id = store.table.next_id;

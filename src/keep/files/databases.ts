@@ -1,3 +1,4 @@
+import type { Abilities } from './file-system.js';
 import type { Node, Tree } from './tree.js';
 import { WalDelta } from './wal-delta.js';
 import { WalTracker } from './wal-tracker.js';
@@ -15,11 +16,13 @@ const SUFFIX = '-wal';
 /** The files of a tree that may be SQLite databases in WAL mode. */
 export class Databases {
   readonly #tree: Tree;
+  readonly #abilities: Abilities;
   /** By their WAL. */
   readonly #known = new Map<Node, Database>();
 
-  constructor(tree: Tree) {
+  constructor(tree: Tree, abilities: Abilities) {
     this.#tree = tree;
+    this.#abilities = abilities;
   }
 
   /** Returns the database whose main file or WAL `node` is. */
@@ -32,10 +35,16 @@ export class Databases {
     if (!isSingleFile(main) || !isSingleFile(wal) || main_name.endsWith(SUFFIX)) return undefined;
     let database = this.#known.get(wal);
     if (database?.main !== main) {
-      const tracker = new WalTracker(() => `${this.#tree.pathOf(main) ?? ''}-shm`);
+      const tracker = new WalTracker(() => `${this.#tree.pathOf(main) ?? ''}-shm`, this.#abilities);
       this.#known.set(wal, (database = { main, wal, tracker, delta: new WalDelta() }));
     }
     return database;
+  }
+
+  /** A writer has closed `node`, or events for it may be missing. */
+  noteClose(node: Node): void {
+    const database = this.of(node);
+    if (database?.main === node) database.tracker.noteClose();
   }
 
   /** Makes the next comparisons of a database and its WAL full ones. */

@@ -71,6 +71,7 @@ export class OpenFiles {
     for (const [node, was_closed] of this.#opened) {
       const file = this.#enter(node);
       if (was_closed || file.state !== 'open') file.state = 'unknown';
+      if (was_closed) this.#databases.noteClose(node);
     }
     this.#opened.clear();
     this.#drained_ns = now_ns;

@@ -201,13 +201,14 @@ export class Round {
     const is_read = yield* this.#read(wal, function* (source) {
       const compare: Compare = (range, size, onBytes) => reader.compare(source, size, range, onBytes);
       const stats = open.mayHaveWriter(main) ? yield* tracker.scan(source.fd, compare) : undefined;
+      // The next round will not see this reset again, so nothing that can fail may precede the mark.
+      if (tracker.resets > resets) tree.dirty_files.add(main);
       // Without a watch on both files, a scan proves nothing about later writes.
       if (stats !== undefined && open.isTracked(wal)) return stats;
       tracker.is_current = false;
       return is_cleared ? yield* compareAll(source) : undefined;
     });
     if (open.isTracked(wal) && is_read) this.#last_wal = wal;
-    if (tracker.resets > resets) tree.dirty_files.add(main);
   }
 
   /** D2: a stamp that is too recent validates nothing, so the file must compare equal a second time. */

@@ -3,8 +3,8 @@ import type { Work } from '../common/work.js';
 import { FrameChain } from '../sqlite/frame-chain.js';
 import { FRAME, FRAME_HEADER_BYTES, frameOffset, WAL_HEADER_BYTES } from '../sqlite/wal-frames.js';
 import { WalIndex, type Sums } from '../sqlite/wal-index.js';
-import { awaitTick } from './file-system.js';
-import { openFile, readAt } from './paths.js';
+import { awaitTick, coarseClock, isTrusted, type Abilities } from './file-system.js';
+import { openFile, readAt, stampOf } from './paths.js';
 
 /** Offsets in the WAL header. The first salt is incremented at each reset. */
 const HEADER = { magic: 0, page_size: 8, salts: 16 } as const;
@@ -36,6 +36,14 @@ interface Sample {
   /** The number of frames that a checkpoint has begun to copy, and that it has copied. */
   readonly attempted: number;
   readonly copied: number;
+  /**
+   * The stamp of the wal-index file before and after these fields were read. The first is undefined if SQLite
+   * could rebuild the wal-index without changing it.
+   */
+  readonly stamp_before: string | undefined;
+  readonly stamp_after: string;
+  /** How often a writer had closed the database. */
+  readonly closes: number;
 }
 
 /** The pages that checkpoints of some frames write, and the smallest size to which they truncate the database. */
@@ -54,9 +62,18 @@ class Pages {
  * D7: narrows the comparison of a SQLite database in WAL mode, whose two files are replicated like any others.
  * Committed frames do not change until the WAL is reset, and a checkpoint writes only pages that have frames.
  * The tracker takes no lock, so it can miss frames. It then has the database compared in full.
+ *
+ * A reset may truncate frames that the tracker has not seen. To rule that out, it compares the commit frames
+ * that it has found with the increase of SQLite's commit counter. The counter restarts at 0 when SQLite rebuilds
+ * the wal-index, so it is evidence only if neither cause of a rebuild lies between the two samples:
+ *
+ * - A first connection has opened the database. It truncates the wal-index, which changes that file's stamp.
+ * - A writer was killed while it updated the header. Then the first sample has a torn header, or the tracker
+ *   receives `noteClose` after it.
  */
 export class WalTracker {
   readonly #index_path: () => string;
+  readonly #abilities: Abilities;
   readonly #header = Buffer.alloc(WAL_HEADER_BYTES);
   readonly #frame = Buffer.alloc(FRAME_HEADER_BYTES);
   /** The wal-index before the last scan. The store will hold its committed frames, with valid checksums. */
@@ -72,14 +89,24 @@ export class WalTracker {
   #is_complete = false;
   /** Whether each commit frame is one commit. Without powersafe overwrite, SQLite repeats it as padding. */
   #is_counting = true;
+  /** The calls of `noteClose`, and their number at the sample before the first reset since the last valid cut. */
+  #closes = 0;
+  #closes_before_reset: number | undefined;
   /**
    * Whether the last reading of the WAL was a successful scan. The reader clears this otherwise. An abandoned scan
    * does not count: the WAL stays marked, so another reading precedes the next cut.
    */
   is_current = false;
 
-  constructor(index_path: () => string) {
+  constructor(index_path: () => string, abilities: Abilities) {
     this.#index_path = index_path;
+    // Unlike a store through a mapping, a truncation sets ctime on every file system.
+    this.#abilities = abilities.timestamps === 'exact' ? abilities : { ...abilities, timestamps: 'coarse' };
+  }
+
+  /** A writer has closed the database. */
+  noteClose(): void {
+    this.#closes++;
   }
 
   /** The number of resets since the last valid cut. After each, the database must be read. */
@@ -146,7 +173,12 @@ export class WalTracker {
       return (this.#verified = undefined);
     const counted = (sample.changes - (before?.changes ?? 0)) >>> 0;
     if (is_same) this.#is_counting &&= commits <= counted;
-    else this.#begin(pages, rest?.next_salts !== sample.salts && rest?.commits === counted - commits);
+    else {
+      const is_same_counter = before?.stamp_before === sample.stamp_after;
+      const has_all_commits = is_same_counter && rest?.commits === counted - commits;
+      this.#closes_before_reset ??= before?.closes;
+      this.#begin(pages, rest?.next_salts !== sample.salts && has_all_commits);
+    }
     this.#verified = sample;
     this.is_current = true;
     return stats;
@@ -196,7 +228,9 @@ export class WalTracker {
       before !== undefined &&
       now !== undefined &&
       (before.salts !== now.salts || before.copied < now.attempted || this.resets > 0);
-    this.#is_complete &&= this.is_current && has_checkpoint;
+    // The event of a close may be processed after the scan that found the reset, so it is checked here.
+    const was_closed = (this.#closes_before_reset ?? this.#closes) !== this.#closes;
+    this.#is_complete &&= this.is_current && has_checkpoint && !was_closed;
     if (!this.#is_complete) return undefined;
     const generations = [...this.#earlier, this.#pages];
     const pages = [...new Set(generations.flatMap(({ numbers }) => [...numbers]))].sort((a, b) => a - b);
@@ -212,18 +246,34 @@ export class WalTracker {
     // Until the WAL has had frames, the database is checked like any file, so its first commit is no reset.
     this.#baseline = this.#page_size === 0 ? undefined : this.#latest;
     this.#earlier = [];
+    this.#closes_before_reset = undefined;
   }
 
   #sample(): Sample | undefined {
     let fd: number | undefined;
     try {
       fd = openFile(this.#index_path());
-      const index = fd === undefined ? undefined : new WalIndex(fd);
-      if (index?.refresh() !== true) return undefined;
+      if (fd === undefined) return undefined;
+      const now_ns = coarseClock();
+      const stats = fstatSync(fd, { bigint: true });
+      const index = new WalIndex(fd);
+      if (!index.refresh()) return undefined;
       const { salts, frames, sums, changes, attempted, copied } = index;
-      return (this.#latest = { salts, frames, sums, changes, attempted, copied });
+      const reveals_rebuild = !index.is_torn && isTrusted(this.#abilities, stats.ctimeNs, now_ns);
+      this.#latest = {
+        salts,
+        frames,
+        sums,
+        changes,
+        attempted,
+        copied,
+        stamp_before: reveals_rebuild ? stampOf(stats) : undefined,
+        stamp_after: stampOf(fstatSync(fd, { bigint: true })),
+        closes: this.#closes,
+      };
+      return this.#latest;
     } catch {
-      // The file is not a readable wal-index.
+      // Without a sample, the caller compares both files in full, which is correct whatever the cause.
       return undefined;
     } finally {
       if (fd !== undefined) closeSync(fd);

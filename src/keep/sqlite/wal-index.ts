@@ -89,6 +89,11 @@ export class WalIndex {
     return this.#bytes.readUInt32LE(this.#at + offset);
   }
 
+  /** Whether the copies of the header differ. If their writer has exited, SQLite rebuilds the wal-index. */
+  get is_torn(): boolean {
+    return this.#bytes.compare(this.#bytes, 0, COPY_BYTES, COPY_BYTES, 2 * COPY_BYTES) !== 0;
+  }
+
   /** The commit counter, modulo 2^32. It restarts when SQLite rebuilds the wal-index. */
   get changes(): number {
     return this.#number(COPY.changes);
