@@ -47,6 +47,7 @@ export class OpenFiles {
     this.#abilities = abilities;
     this.#databases = databases;
     tree.opened = this.#opened;
+    tree.watches.isIdle = (node) => !this.#files.has(node) && !tree.dirty_files.has(node);
     for (const node of tree.unwatchedFiles()) this.#enter(node);
   }
 
@@ -72,6 +73,8 @@ export class OpenFiles {
       const file = this.#enter(node);
       if (was_closed || file.state !== 'open') file.state = 'unknown';
       if (was_closed) this.#databases.noteClose(node);
+      // The end of a direct write that was in progress at the last comparison would no longer cause an event.
+      if (node.watch === 0 && file.is_provisional) this.#markChanged(node);
     }
     this.#opened.clear();
     this.#drained_ns = now_ns;
@@ -113,6 +116,19 @@ export class OpenFiles {
 
   mayHaveWriter(node: Node): boolean {
     return (this.#files.get(node)?.state ?? 'closed') !== 'closed';
+  }
+
+  /**
+   * Call before a file is compared. A write with `O_DIRECT` sets ctime before its data arrives, and holds no lock
+   * for which the comparison would wait, so only its event shows that it has ended. Returns false if such a write
+   * may be in progress, and the file cannot get a watch.
+   */
+  watchDirectWrites(node: Node, fd: number): boolean {
+    if (node.watch === 0) {
+      if (this.#abilities.leases !== 'none' && hasNoWriter(fd)) return true;
+      this.#tree.watches.addInsteadOfIdle(node, fd);
+    }
+    return node.watch !== 0;
   }
 
   /** Marks the files that have changed without an event. Returns all files whose stamp it has taken. */

@@ -148,6 +148,10 @@ export class Round {
 
   *#compareAll(node: Node, source: Source): Work<BigIntStats> {
     const { abilities, open, reader, silent } = this.#context;
+    if (!silent.has(node) && !accessing(source.path, () => open.watchDirectWrites(node, source.fd))) {
+      silent.set(node, 'it is open for writing, and fs.inotify.max_user_watches is too low to watch it');
+      if (!this.is_stopped) throw new PauseNeeded();
+    }
     // A dirty page can be written without a fault: after `mprotect`, or through a mapping that the list lacks.
     if (this.#mappings !== undefined && open.mayHaveWriter(node) && !silent.has(node))
       accessing(source.path, () => writeProtect(abilities, source.fd));

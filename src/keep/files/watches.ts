@@ -36,6 +36,8 @@ export class Watches<Node extends Watched> {
   /** `fs.inotify.max_user_watches`, and the number of watches from which files get none. */
   limit = Infinity;
   #budget = Infinity;
+  /** Whether a file is unchanged and has no writer, so that it needs its watch least. */
+  isIdle: (node: Node) => boolean = () => true;
 
   /** `node` is undefined after an overflow. Every watch that ends, except by `remove`, causes `IN.ignored`. */
   constructor(onEvent: (node: Node | undefined, mask: number, name: string) => void) {
@@ -72,7 +74,7 @@ export class Watches<Node extends Watched> {
 
   /**
    * Starts or renews the watch on a node, given its byte path or a descriptor. It follows the inode. At the
-   * limit, a directory or a file that `is_urgent` takes the watch of another file.
+   * limit, a file that `is_urgent` takes the watch of an idle file, and a directory that of any file.
    */
   add(node: Node, target: string | number, is_urgent = false): void {
     const is_file = node.entries === undefined;
@@ -85,7 +87,8 @@ export class Watches<Node extends Watched> {
       if ((isGone(error) && typeof target === 'string') || (is_file && hasCode(error, 'EACCES'))) return;
       if (!hasCode(error, 'ENOSPC')) throw error;
       this.#budget = 0;
-      if ((!is_file || is_urgent) && this.#evictFile()) return this.add(node, target, is_urgent);
+      if ((!is_file || is_urgent) && this.#evictFile(this.isIdle)) return this.add(node, target, is_urgent);
+      if (!is_file && this.#evictFile(() => true)) return this.add(node, target);
       if (!is_file) throw new WatchLimitError(error);
       return this.remove(node);
     }
@@ -97,9 +100,14 @@ export class Watches<Node extends Watched> {
     this.#nodes.set((node.watch = watch), node);
   }
 
-  #evictFile(): boolean {
+  /** Watches a file in place of an idle one, if there is any, so that the total stays within the budget. */
+  addInsteadOfIdle(node: Node, fd: number): void {
+    if (this.#evictFile(this.isIdle)) this.add(node, fd, true);
+  }
+
+  #evictFile(mayEvict: (node: Node) => boolean): boolean {
     for (const [watch, node] of this.#nodes) {
-      if (node.entries !== undefined) continue;
+      if (node.entries !== undefined || !mayEvict(node)) continue;
       this.#queue.remove(watch);
       this.#end(node);
       return true;

@@ -29,7 +29,12 @@ const FAULTS_OF_0_4_0: Readonly<Partial<Record<ScenarioName, string>>> = {
   short_mapping: 'wrong bytes from offset 0',
 };
 
-const FAULTS_OF_0_5_0 = ['commit+ENOMEM', 'contents+short'];
+const FAULTS_OF_0_5_0 = [
+  'commit+ENOMEM',
+  'contents+short',
+  'direct_write_without_watch',
+  'direct_write_takes_watch',
+];
 
 /** A separate process is needed, because it wraps `node:fs` and the capture takes its children for the program. */
 async function expectExit(code: number, args: readonly string[]): Promise<string> {

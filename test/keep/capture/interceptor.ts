@@ -36,6 +36,8 @@ export class Interceptor {
   trace: (line: string) => void = () => undefined;
   /** Whether the capture holds a lease, so that a writer's `open` blocks. */
   has_lease = false;
+  /** While this is set, each file retains the timestamps that it first reports. The key is its inode number. */
+  frozen_times: Map<bigint, Partial<fs.BigIntStats>> | undefined;
   #is_active = false;
   #depth = 0;
 
@@ -96,7 +98,14 @@ export class Interceptor {
     const result = call(...args);
     if (is_lease) this.has_lease = args[2] !== F_UNLCK;
     if (STAT_CALLS.has(name) && result !== undefined && tick_ms > 0) roundTimes(result, tick_ms);
+    if (STAT_CALLS.has(name) && result !== undefined) this.#freezeTimes(result as fs.BigIntStats);
     return result;
+  }
+
+  #freezeTimes(stats: fs.BigIntStats): void {
+    const { ino, mtimeNs, ctimeNs } = stats;
+    if (this.frozen_times?.has(ino) === false) this.frozen_times.set(ino, { mtimeNs, ctimeNs });
+    Object.assign(stats, this.frozen_times?.get(ino));
   }
 }
 

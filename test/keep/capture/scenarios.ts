@@ -25,7 +25,29 @@ const STORES_AROUND_MPROTECT = [
   'protect(f, linux.READ_WRITE); store(f, 0)',
 ];
 
+/** The two directories take the first watches, and an idle file takes the next one if the limit allows. */
+function directWriteWithoutWatch(max_watches: number): Scenario {
+  return {
+    actor: 'files',
+    max_watches,
+    async play(stage) {
+      stage.run('idle = create(10); close(idle)');
+      await stage.settle();
+      stage.run(CLOSED_FILE);
+      await stage.settle();
+      await stage.runAndAge('write(f, 0, 4096)');
+      await stage.withFrozenTimes(async () => {
+        await stage.respond();
+        stage.run('write(f, 4096, 4096); close(f)');
+        await stage.respond();
+      });
+    },
+  };
+}
+
 export const SCENARIOS = {
+  direct_write_without_watch: directWriteWithoutWatch(1),
+  direct_write_takes_watch: directWriteWithoutWatch(3),
   short_mapping: sequence(CLOSED_FILE, SHORT_MAPPING),
   long_mapping: sequence(CLOSED_FILE, 'store(f, 0)', 'store(f, 0)', 'store(f, 0)'),
   read_then_store: sequence(OPEN_FILE, `map(f); load(f); ${SHORT_MAPPING}`),

@@ -7,6 +7,8 @@ export interface Scenario {
   readonly actor: ActorPlan['type'];
   /** See `Kernel.tick_ms`. */
   readonly tick_ms?: number;
+  /** See `Kernel.max_watches`. */
+  readonly max_watches?: number;
   readonly play: (stage: Stage) => Promise<void>;
 }
 
@@ -32,13 +34,17 @@ const ALL_GATES = '1000000';
 
 export function runScenario(
   environment: Environment,
-  { actor, tick_ms = 0, play }: Scenario,
+  { actor, tick_ms = 0, max_watches, play }: Scenario,
 ): Promise<Outcome> {
-  return Primary.run(environment, { actors: [ACTORS[actor]], kernel: { tick_ms } }, (primary) => {
-    const stage = new Stage(environment, primary);
-    stage.run(actor === 'files' ? 'make_home()' : 'set_up()');
-    return play(stage);
-  });
+  return Primary.run(
+    environment,
+    { actors: [ACTORS[actor]], kernel: { tick_ms, max_watches } },
+    (primary) => {
+      const stage = new Stage(environment, primary);
+      stage.run(actor === 'files' ? 'make_home()' : 'set_up()');
+      return play(stage);
+    },
+  );
 }
 
 /** Drives one scripted actor and the capture in a fixed order. Commands are Python statements; see program/actor.py. */
@@ -92,6 +98,13 @@ export class Stage {
     await pause(SETTLE_MS);
     await this.#primary.poll();
     await this.respond();
+  }
+
+  /** Makes the writes in `body` change no timestamp, like the remainder of a direct write that has begun. */
+  async withFrozenTimes(body: () => Promise<void>): Promise<void> {
+    const { interceptor } = this.#environment;
+    interceptor.frozen_times = new Map();
+    await body().finally(() => (interceptor.frozen_times = undefined));
   }
 
   snapshot(): Promise<void> {
