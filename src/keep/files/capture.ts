@@ -651,8 +651,6 @@ export class Capture {
     for (const node of this.#cut === undefined ? this.#context.silent.keys() : []) {
       // Otherwise only output would cause their replication.
       tree.dirty_files.add(node);
-      // The file may have been empty when it was found, and be recognized as shared memory by now.
-      tree.markLinks(node);
     }
     this.costs.noteOpenSet(this.#open.lasting_files, tree.watches.has_capacity);
     this.#open.probeAgain();

@@ -15,7 +15,7 @@ import {
   type BigIntStats,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { errorCode, hasCode } from '../../common/errors.js';
+import { errorCode, hasCode, isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { Work } from '../common/work.js';
 import { WAL_VERSION } from '../sqlite/wal-index.js';
@@ -607,9 +607,12 @@ function isLeftoverMemory(path: string, stats: BigIntStats): boolean {
   if (isLmdbLock(path)) return true;
   if (!path.endsWith('-shm')) return false;
   try {
-    return stats.size <= EMPTY_INDEX_BYTES || headOf(path, 4).readUInt32LE() === WAL_VERSION;
+    const version = headOf(path, 4).readUInt32LE();
+    // The fourth byte of the version is 0, so a truncated wal-index still has all of it.
+    return version === WAL_VERSION || (version === 0 && stats.size <= EMPTY_INDEX_BYTES);
   } catch (error) {
-    if (hasCode(error, 'EACCES')) return false;
+    // The caller retains the file.
+    if (hasCode(error, 'EACCES') || isDiskError(error)) return false;
     throw error;
   }
 }

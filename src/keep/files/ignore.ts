@@ -131,19 +131,22 @@ function sourceOf(pattern: string): string {
 }
 
 /**
- * Whether a file is the shared memory of SQLite or LMDB, which they rebuild at start. An upload may have such
- * a name too, so the database must be next to it.
+ * Whether a file is the shared memory of SQLite or LMDB, which they rebuild at start. A user's file may have such
+ * a name too, so it must have their header, and the database must be next to it. A new one has no header yet, and is
+ * replicated until it has: see `mayBecomeSharedMemory`.
  */
 export function isSharedMemory(path: string): boolean {
   if (isLmdbLock(path)) return lstat(path.replace(/lock\.mdb$/, 'data.mdb')) !== undefined;
   if (!path.endsWith('-shm')) return false;
   const database = path.slice(0, -'-shm'.length);
-  if (lstat(database)?.isFile() !== true) return false;
-  // An encrypted database has no recognizable header.
-  return (
-    isDatabase(database) ||
-    (lstat(`${database}-wal`) !== undefined && readHead(path).readUInt32LE() === WAL_VERSION)
-  );
+  // SQLite creates the WAL before the wal-index, and deletes it afterwards.
+  if (lstat(database)?.isFile() !== true || lstat(`${database}-wal`) === undefined) return false;
+  return readHead(path).readUInt32LE() === WAL_VERSION;
+}
+
+/** Whether `isSharedMemory` must be repeated when the contents of a file with this name change. */
+export function mayBecomeSharedMemory(name: string): boolean {
+  return name.endsWith('-shm') || name === 'lock.mdb';
 }
 
 /** Microsoft Access uses the same extension. */

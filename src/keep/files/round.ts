@@ -3,6 +3,7 @@ import type { Work } from '../common/work.js';
 import type { Database, Databases } from './databases.js';
 import type { FileReader, Source } from './file-reader.js';
 import { writeProtect, type Abilities } from './file-system.js';
+import { mayBecomeSharedMemory } from './ignore.js';
 import { PauseNeeded, type OpenFiles } from './open-files.js';
 import type { Patches } from './patches.js';
 import { accessing, identityOf, openFile } from './paths.js';
@@ -64,6 +65,8 @@ export class Round {
   *run(has_output: boolean): Work<boolean> {
     const { tree, scanner, open, databases, silent } = this.#context;
     const had_changes = findMarked(tree, undefined) !== undefined;
+    for (const node of [...tree.dirty_files, ...silent.keys()])
+      if (node.links.some(({ name }) => mayBecomeSharedMemory(name))) tree.markLinks(node);
     yield* scanner.scan();
     const checked = yield* open.check();
     if (this.is_stopped) open.closeUnmapped(checked, (node) => this.#mayBeMapped(node));

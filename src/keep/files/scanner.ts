@@ -121,6 +121,7 @@ export class Scanner {
     const stats = is_ignored ? undefined : lstat(handle);
     const type = stats && typeOf(stats);
     if (stats === undefined || type === undefined || (type === 'file' && isSharedMemory(handle))) {
+      if (directory.entries?.has(name) === true) this.#markLeftoverIndex(link, handle);
       this.setName(directory, name, undefined);
       return;
     }
@@ -141,6 +142,13 @@ export class Scanner {
     if (type === 'symlink') this.#readLink(node, path, handle, stats);
     else if (is_moved && tree.ignore.is_anchored) tree.markSubtree(node);
     else if (is_moved) this.#markLongPaths(node, path.length);
+  }
+
+  /** A wal-index has no watch. If it outlives its WAL, it becomes an ordinary file that the program may overwrite. */
+  #markLeftoverIndex({ directory, name }: Link, handle: string): void {
+    const indexOf = (wal: string): string => `${wal.slice(0, -'-wal'.length)}-shm`;
+    if (name.endsWith('-wal') && lstat(indexOf(handle)) !== undefined)
+      this.#options.tree.markName(directory, indexOf(name));
   }
 
   protected noteFile(link: Link, path: string, stats: BigIntStats, has_event: boolean): void {

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { utimesSync } from 'node:fs';
+import { rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { needsPython } from '../../support/python.js';
 import { query } from '../filter/support.js';
 import { useSqlite } from '../support.js';
-import { usePair } from './support.js';
+import { describeTree, usePair } from './support.js';
 
 describe('keep, directory: the wal-index', () => {
   needsPython();
@@ -40,4 +40,46 @@ describe('keep, directory: the wal-index', () => {
       expect(await query(program, pair, copy, 'select n from orders')).to.deep.equal([1]);
     });
   }
+
+  for (const mode of ['delete', 'wal']) {
+    it(`is not confused with a user's file next to a database in ${mode} mode`, async () => {
+      const pair = newPair();
+      const path = pair.primary.at('app.db');
+      await pair.promote();
+      await sqlite.program.runAll(
+        path,
+        'pragma locking_mode=exclusive',
+        `pragma journal_mode=${mode}`,
+        'create table t(n)',
+      );
+      for (const text of ['', 'an upload']) {
+        writeFileSync(`${path}-shm`, text);
+        expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+      }
+    });
+  }
+
+  it('is left out only while it has its header and its WAL', async () => {
+    const pair = newPair();
+    const program = sqlite.another();
+    const path = pair.primary.at('app.db');
+    await pair.promote();
+    writeFileSync(`${path}-shm`, '');
+    expect(await pair.replicated()).to.have.property('/app.db-shm');
+    await program.runAll(path, 'pragma journal_mode=wal', 'create table t(n)');
+    expect(await pair.replicated()).to.not.have.property('/app.db-shm');
+    await program.kill();
+    rmSync(`${path}-wal`);
+    await pair.cut();
+    writeFileSync(`${path}-shm`, 'an upload');
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+  });
+
+  it("is not confused with a user's short file on a replica", async () => {
+    const pair = newPair();
+    await pair.promote();
+    writeFileSync(pair.replica.at('note-shm'), 'yes');
+    await pair.replicated();
+    expect(pair.replica.displaced('before-1')).to.deep.equal({ 'note-shm': 'yes' });
+  });
 });
