@@ -32,6 +32,7 @@ import {
   abbreviatedPath,
   AccessError,
   accessing,
+  birthTimeOf,
   lstat,
   raw,
   shown,
@@ -199,7 +200,8 @@ export class Capture {
       tree,
       newId: (link, path, type) =>
         this.#replacedAt(link, type) ?? ((type === 'file' && this.#databaseAt(path)) || this.#next_id++),
-      onNewFile: ({ birthtimeMs }) => (this.#has_imports ||= birthtimeMs < this.#complete_ms - TICK_MS),
+      onNewFile: (stats) =>
+        (this.#has_imports ||= Number(birthTimeOf(stats)) / 1e6 < this.#complete_ms - TICK_MS),
       onOutsideLink: (path, target) => this.#noteOutsideLink(path, target),
     };
     this.#scanner = filter ? new DatabaseScanner({ ...scanning, tree: filter.tree }) : new Scanner(scanning);

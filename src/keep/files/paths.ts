@@ -129,9 +129,25 @@ export function typeOf(stats: BigIntStats): FileType | undefined {
   return stats.isSymbolicLink() ? 'symlink' : undefined;
 }
 
+let has_birth_times: boolean | undefined;
+
+/**
+ * Without `statx`, as before Linux 4.11 or under an old seccomp profile, Node.js reports ctime as the birth time.
+ * `/proc` reveals that, because it has no birth times: with `statx`, they are 0 there.
+ */
+export function testBirthTimes(): boolean {
+  has_birth_times = lstatSync('/proc', { bigint: true }).birthtimeNs === 0n;
+  return has_birth_times;
+}
+
+/** Returns the birth time in nanoseconds, or 0 if the kernel or the file system provides none. */
+export function birthTimeOf({ birthtimeNs }: BigIntStats): bigint {
+  return (has_birth_times ?? testBirthTimes()) ? birthtimeNs : 0n;
+}
+
 /** D3: identifies a file independently of its names. The device is left out, because a reboot can change it. */
-export function identityOf({ ino, birthtimeNs, mode }: BigIntStats): string {
-  return [ino, birthtimeNs, mode >> 12n].join('/');
+export function identityOf(stats: BigIntStats): string {
+  return [stats.ino, birthTimeOf(stats), stats.mode >> 12n].join('/');
 }
 
 /** Changes with every write, except for writes within one tick of the kernel's clock. */

@@ -4,7 +4,7 @@ import { ROOT } from '../store/inode-table.js';
 import type { FileType } from '../store/records.js';
 import type { IgnoreRules } from './ignore.js';
 import { IN } from './inotify.js';
-import { identityOf, isRealDirectory, lstat, shown, stampOf, typeOf } from './paths.js';
+import { identityOf, isRealDirectory, lstat, shown, stampOf, testBirthTimes, typeOf } from './paths.js';
 import { Watches } from './watches.js';
 
 /** A file, directory or link in the local directory, as last seen. */
@@ -89,6 +89,8 @@ export class Tree {
   constructor(path: string, ignore: IgnoreRules) {
     const stats = lstat(path);
     if (stats?.isDirectory() !== true) throw new KeepError('missing', `${shown(path)} is not a directory`);
+    // Node.js stops using `statx` once a file system has rejected it, so this follows the first access.
+    testBirthTimes();
     this.path = path;
     this.ignore = ignore;
     this.device = stats.dev;

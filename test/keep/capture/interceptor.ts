@@ -14,6 +14,8 @@ export interface Kernel {
   /** Timestamps are rounded down to this, as kernels before 6.13 round them to a tick; 0 for no rounding. */
   readonly tick_ms: number;
   readonly lacks_leases?: boolean;
+  /** Node.js then reports ctime as the birth time. */
+  readonly lacks_statx?: boolean | undefined;
   /** The inotify limit that the capture reads. It is not enforced, so only files lack watches. */
   readonly max_watches?: number | undefined;
 }
@@ -89,7 +91,7 @@ export class Interceptor {
   }
 
   #emulate(name: string, call: Call, args: unknown[]): unknown {
-    const { tick_ms, lacks_leases, max_watches } = this.kernel;
+    const { tick_ms, lacks_leases, lacks_statx, max_watches } = this.kernel;
     const is_lease = name === 'fcntl' && args[1] === F_SETLEASE;
     if (is_lease && lacks_leases === true)
       throw Object.assign(new Error('EINVAL: fcntl failed'), { code: 'EINVAL' });
@@ -97,9 +99,13 @@ export class Interceptor {
       return String(max_watches);
     const result = call(...args);
     if (is_lease) this.has_lease = args[2] !== F_UNLCK;
-    if (STAT_CALLS.has(name) && result !== undefined && tick_ms > 0) roundTimes(result, tick_ms);
-    if (STAT_CALLS.has(name) && result !== undefined) this.#freezeTimes(result as fs.BigIntStats);
-    return result;
+    if (!STAT_CALLS.has(name) || result === undefined) return result;
+    const stats = result as fs.BigIntStats;
+    if (tick_ms > 0) roundTimes(stats, tick_ms);
+    if (lacks_statx === true)
+      Object.assign(stats, { birthtimeMs: stats.ctimeMs, birthtimeNs: stats.ctimeNs });
+    this.#freezeTimes(stats);
+    return stats;
   }
 
   #freezeTimes(stats: fs.BigIntStats): void {

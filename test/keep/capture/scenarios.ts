@@ -64,6 +64,10 @@ export const SCENARIOS = {
     'extend(f, 8192)',
     'write(f, 0, 16); extend(f, 8192)',
   ),
+  without_statx: {
+    ...sequence(CLOSED_FILE, 'write(f, 0, 16); close(f)', 'remove(f); g = create(100)'),
+    lacks_statx: true,
+  },
   upload: sequence(OPEN_FILE, `extend(f, ${5 * LARGE_BYTES})`),
 
   /** The tick is long, so that several stores share one on a loaded machine too. */

@@ -1,14 +1,11 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { FaultKind } from '../../support/system-faults.js';
+import type { Kernel } from './interceptor.js';
 import type { ActorPlan } from './plan.js';
 import { Primary, type Environment, type Outcome } from './primary.js';
 
-export interface Scenario {
+export interface Scenario extends Partial<Kernel> {
   readonly actor: ActorPlan['type'];
-  /** See `Kernel.tick_ms`. */
-  readonly tick_ms?: number;
-  /** See `Kernel.max_watches`. */
-  readonly max_watches?: number;
   readonly play: (stage: Stage) => Promise<void>;
 }
 
@@ -34,11 +31,11 @@ const ALL_GATES = '1000000';
 
 export function runScenario(
   environment: Environment,
-  { actor, tick_ms = 0, max_watches, play }: Scenario,
+  { actor, play, ...kernel }: Scenario,
 ): Promise<Outcome> {
   return Primary.run(
     environment,
-    { actors: [ACTORS[actor]], kernel: { tick_ms, max_watches } },
+    { actors: [ACTORS[actor]], kernel: { tick_ms: 0, ...kernel } },
     (primary) => {
       const stage = new Stage(environment, primary);
       stage.run(actor === 'files' ? 'make_home()' : 'set_up()');
