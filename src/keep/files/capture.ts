@@ -116,9 +116,6 @@ const UNSTABLE = { rounds: 5, ms: 2_000, growth_bytes: MIB / 4 };
 const REQUESTS_PER_PAUSE = 5;
 const REQUESTS_BEFORE_BLOCK = 20;
 
-/** A file that was read within this time may still have a racy stamp. */
-const RACY_MS = 2_000;
-
 const MAX_OUTSIDE_LINKS = 10;
 
 /** The result of the reading phase of one request. `not-stopped`: the program was paused, but still runs. */
@@ -168,9 +165,8 @@ export class Capture {
   #committed = new Set<Node>();
   /** Whether the store has applied the last cut. */
   #is_applied = true;
-  /** The files that were read in this epoch, and when the last one was. */
+  /** The files that were read in this epoch. */
   readonly #was_read = new WeakSet<Node>();
-  #read_ms = -Infinity;
   /** The files that may have been open for writing during their last comparison. */
   readonly #had_writer = new WeakSet<Node>();
   /** Whether the program has exited, and a cut has followed. */
@@ -476,7 +472,6 @@ export class Capture {
     const silent = this.#context.silent.get(node);
     this.#scanner.attributes.set(node, attributesOf('file', stats));
     this.#was_read.add(node);
-    this.#read_ms = performance.now();
     this.#is_final = false;
     if (is_full && silent === undefined) this.#exact.add(node);
     else this.#exact.delete(node);
@@ -635,10 +630,6 @@ export class Capture {
   #proveAll(): void {
     this.#is_final = true;
     for (const node of this.#tree.nodes) if (this.#was_read.has(node)) node.content ??= MIXED;
-  }
-
-  get has_racy_files(): boolean {
-    return performance.now() - this.#read_ms < RACY_MS;
   }
 
   /** Whether a node's stamp proves that it has `node.content`. */

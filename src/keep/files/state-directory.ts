@@ -9,11 +9,11 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { rename, rm, writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { linesOf, piecesOf } from '../common/lines.js';
 import { isMountPoint } from '../sqlite/paths.js';
-import { flushFile, flushFiles } from '../store/flush.js';
+import { flushFile, flushFiles, flushFileSync } from '../store/flush.js';
 import { raw } from './paths.js';
 import type { Node, Tree } from './tree.js';
 
@@ -80,6 +80,8 @@ export function readDirectoryMarker(state_path: string): DirectoryMarker | undef
 function writeDirectoryMarker(state_path: string, marker: DirectoryMarker, draft: string): void {
   try {
     writeFileSync(join(state_path, draft), JSON.stringify(marker), { mode: 0o600 });
+    // Otherwise a power failure can leave an empty marker, and every changed file would be set aside.
+    flushFileSync(join(state_path, draft));
     renameSync(join(state_path, draft), join(state_path, 'marker'));
   } catch {
     // The disk is full. Without a current marker, differing files are set aside instead of discarded.
@@ -188,6 +190,15 @@ export function loadKnownFiles(known: KnownFiles, state_path: string): void {
   }
 }
 
+/**
+ * Deletes the saved files durably, before the program starts. A write can reach the disk without its timestamps, as
+ * with `fdatasync`, so after a power failure no stamp would prove that the program has left a file unchanged.
+ */
+export function revokeKnownFiles(state_path: string): void {
+  for (const name of ['known.new', 'known']) rmSync(join(state_path, name), { force: true });
+  flushFileSync(state_path);
+}
+
 /** Empties a state directory of what another cluster, or a later state of this one, has recorded. */
 export function resetState(state_path: string): void {
   mkdirSync(state_path, { recursive: true, mode: 0o700 });
@@ -197,12 +208,14 @@ export function resetState(state_path: string): void {
 /**
  * Saves the known files, so that a restart compares only the others. Those changed after `flushed_ms` are
  * flushed first, because after a power failure a file can have its stamp without its contents.
+ * `isRevoked`: whether a promotion has overtaken this call.
  */
 export async function saveKnownFiles(
   state_path: string,
   tree: Tree,
   isProven: (node: Node) => boolean,
   flushed_ms: number,
+  isRevoked: () => boolean,
 ): Promise<void> {
   const unflushed: Node[] = [];
   function* lines(): Generator<string> {
@@ -219,5 +232,5 @@ export async function saveKnownFiles(
   // Opening every file would overflow the inotify queue.
   await flushFiles(state_path, unflushed, (node) => raw(tree.pathOf(node) ?? ''), true);
   await flushFile(draft);
-  await rename(draft, join(state_path, 'known'));
+  if (!isRevoked()) renameSync(draft, join(state_path, 'known'));
 }

@@ -16,7 +16,7 @@ import { commonAbilities, NO_ABILITIES, testFileSystem, type Abilities } from '.
 import { MIXED } from '../files/file-writer.js';
 import { Follower } from '../files/follower.js';
 import { IgnoreRules } from '../files/ignore.js';
-import { shown, toBytePath } from '../files/paths.js';
+import { shown, stampOf, toBytePath } from '../files/paths.js';
 import { ProgramProcesses } from '../files/program-processes.js';
 import {
   addKnownFiles,
@@ -25,6 +25,7 @@ import {
   MarkerWriter,
   readDirectoryMarker,
   resetState,
+  revokeKnownFiles,
   saveKnownFiles,
   type DirectoryMarker,
   type KnownFiles,
@@ -115,6 +116,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   #has_known_databases = false;
   /** The kernel reports a failed writeback once, so no later flush proves that a file is on the disk. */
   #has_failed_flush = false;
+  #promotions = 0;
   #onApplied: (() => void) | undefined;
 
   constructor(options: DirectoryServiceOptions) {
@@ -307,6 +309,8 @@ export class DirectoryService implements Methods, ReplicaListener {
     const session = await this.#checkOut(settings);
     if (session === undefined || session !== this.#session || replica.epochs.epoch !== epoch) return false;
     const { tree, marker, follower } = session;
+    this.#promotions++;
+    revokeKnownFiles(settings.state_path);
     const filter =
       tree instanceof DatabaseTree ? settings.filter && new DatabaseFilter(tree, settings.filter) : undefined;
     if (filter === undefined) tree.ignore = rulesOf(ignore, settings);
@@ -490,7 +494,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       };
       if (primary !== undefined && has_tree && pids.length > 0) session.marker.touch(PROGRAM_LEASE_MS);
       const interval_ms = Math.max(SAVE_MS, session.tree.size * SAVE_MS_PER_FILE);
-      if (Date.now() - session.saved_ms > interval_ms) void this.#save(session);
+      if (primary === undefined && Date.now() - session.saved_ms > interval_ms) void this.#save(session);
     }
     for (const pin of primary?.filter?.pins ?? []) pin.checkGrowth(this.#log);
     tree?.watches.readLimit();
@@ -511,6 +515,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     };
   }
 
+  /** Saves the known files. The program must not be running: see `revokeKnownFiles`. */
   #save(session: Session): Promise<void> {
     const { settings, tree, follower } = session;
     if (
@@ -522,11 +527,19 @@ export class DirectoryService implements Methods, ReplicaListener {
       return session.saving ?? Promise.resolve();
     return (session.saving ??= (async () => {
       const now_ms = Date.now();
-      // Files that were too recent to be proven are in the next save.
-      session.is_unsaved = session.primary?.capture.has_racy_files === true;
+      const promotions = this.#promotions;
+      const isRevoked = (): boolean =>
+        promotions !== this.#promotions || this.#session?.primary !== undefined;
+      session.is_unsaved = false;
       session.saved_ms = now_ms;
       try {
-        await saveKnownFiles(settings.state_path, tree, provenIn(session), session.flushed_ms);
+        await saveKnownFiles(
+          settings.state_path,
+          tree,
+          (node) => maySave(session, node),
+          session.flushed_ms,
+          isRevoked,
+        );
         session.flushed_ms = now_ms - 2 * TIMESTAMP_MS;
       } catch (error) {
         session.is_unsaved = true;
@@ -592,6 +605,13 @@ function isInPlace({ settings, tree }: Session, { path, databases, filter }: Dir
 
 function provenIn({ primary }: Session): (node: Node) => boolean {
   return (node) => primary?.capture.isProven(node) ?? true;
+}
+
+/** The program may have written a file between the end of the capture and its own exit. */
+function maySave({ primary, tree }: Session, node: Node): boolean {
+  if (primary === undefined) return true;
+  const found = primary.capture.isProven(node) ? tree.locate(node) : undefined;
+  return found !== undefined && stampOf(found.stats) === node.stamp;
 }
 
 function rulesOf(patterns: readonly string[], { private_paths }: DirectorySettings): IgnoreRules {

@@ -1,3 +1,4 @@
+import { closeSync, fsyncSync, openSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { hasCode } from '../../common/errors.js';
 import { disk } from '../../journal/storage.js';
@@ -49,6 +50,15 @@ export async function flushFile(path: string | Buffer): Promise<void> {
     await file.sync();
   } finally {
     await file.close();
+  }
+}
+
+export function flushFileSync(path: string): void {
+  const fd = openSync(path, 'r');
+  try {
+    fsyncSync(fd);
+  } finally {
+    closeSync(fd);
   }
 }
 
