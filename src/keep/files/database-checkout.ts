@@ -9,12 +9,12 @@ import {
   type BigIntStats,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { hasCode, isDiskError } from '../../common/errors.js';
+import { isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import type { Work } from '../common/work.js';
 import { isPlaceholder } from '../legacy/placeholder.js';
-import { discardDatabase, discardedPath, removeDatabase, setAsideDatabase } from './set-aside.js';
+import { discardDatabase, removeDatabase, setAsideDatabase, setAsidePaths } from './set-aside.js';
 import { dropSuperJournal } from './super-journals.js';
 import { haveEqualCommits } from '../sqlite/committed-state.js';
 import { inodeOfDatabase, nameOf, storedFiles, SUFFIXES, type Suffix } from '../store/database-layout.js';
@@ -34,7 +34,7 @@ export interface DatabaseCheckoutOptions {
   readonly tree: DatabaseTree;
   readonly store: Store;
   readonly known: KnownFiles;
-  readonly displaced: Pick<Displaced, 'wasWatched'>;
+  readonly displaced: Pick<Displaced, 'wasWatched' | 'countSetAside'>;
   readonly marker: Pick<MarkerWriter, 'suspend'>;
   readonly log: Log;
 }
@@ -104,7 +104,6 @@ export class DatabaseCheckout implements Updater {
     } catch (error) {
       // The next session must not take the writes of another process for unacknowledged commits.
       if (error instanceof KeepError) this.#options.marker.suspend(true);
-      if (hasCode(error, 'ENOSPC')) for (const path of tree.databases) removeDatabase(discardedPath(path));
       throw error;
     } finally {
       if (!is_done) this.retryUnmovable();
@@ -188,6 +187,7 @@ export class DatabaseCheckout implements Updater {
     else if (unproven.every((stats) => displaced.wasWatched(stats))) discardDatabase(path, log);
     else {
       marker.suspend(true);
+      displaced.countSetAside(toBytePath(path), setAsidePaths(path).length);
       setAsideDatabase(path, log);
     }
   }

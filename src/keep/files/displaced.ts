@@ -7,8 +7,11 @@ import { identityOf, list, lstat, raw, shown, toBytePath } from './paths.js';
 import type { DirectoryMarker } from './state-directory.js';
 import type { Tree } from './tree.js';
 
-/** A node with this many `before-N` directories moves nothing more aside. It never deletes them. */
+/** Further directories are created inside the last one, so that the status lists few. None is ever deleted. */
 export const MAX_SET_ASIDE_DIRECTORIES = 10;
+
+/** See `Displaced.countSetAside`. */
+const MAX_REPEATED_SET_ASIDES = 10;
 
 /** Leaves room for a suffix within the limit on names. */
 const MAX_KEPT_NAME_BYTES = 200;
@@ -33,15 +36,16 @@ export class Displaced {
   readonly #renamed = new Set<string>();
   #discarded: string | undefined;
   #set_aside: string | undefined;
-  /** Whether the marker was suspended, because this node was a primary that could not replicate its files. */
-  #was_blocked: boolean;
+  /** How often files were set aside since this node became a replica. */
+  #set_aside_count = 0;
+  /** Whether the service is waiting for this checkout. */
+  is_promoting = false;
 
   /** `marker` is undefined unless it belongs to this cluster. */
   constructor(state_path: string, tree: Tree, marker: DirectoryMarker | undefined, log: Log) {
     this.#state_path = state_path;
     this.#tree = tree;
     this.#marker = marker;
-    this.#was_blocked = marker?.periods.length === 0;
     this.#log = log;
   }
 
@@ -53,6 +57,20 @@ export class Displaced {
       this.#marker?.ignore === this.#tree.ignore.key &&
       this.#marker.periods.some(([since_ms, until_ms]) => ctimeMs >= since_ms && ctimeMs <= until_ms)
     );
+  }
+
+  /**
+   * Call before files are set aside in a new place, with the number of such places that exist. A process that keeps
+   * writing on a replica would fill the disk with copies, so after several this throws, and the checkout waits. A
+   * promotion is never refused.
+   */
+  countSetAside(origin: string, present: number): void {
+    this.#set_aside_count = Math.min(this.#set_aside_count, present);
+    if (this.#set_aside_count >= MAX_REPEATED_SET_ASIDES && !this.is_promoting) {
+      const text = `cannot update ${shown(origin)}: another process has changed files on this replica ${this.#set_aside_count} times. Stop that process, review the before-N copies, and move them elsewhere`;
+      throw new KeepError('in-use', text);
+    }
+    this.#set_aside_count++;
   }
 
   noteRenamed(stats: BigIntStats): void {
@@ -86,10 +104,7 @@ export class Displaced {
 
   #newDiscarded(): string {
     const path = join(this.#state_path, 'discarded');
-    const previous = lstat(toBytePath(path));
-    if (previous !== undefined) renameSync(path, `${path}.${previous.ino}`);
-    for (const name of readdirSync(this.#state_path).filter((one) => /^discarded\.\d+$/.test(one)))
-      void rm(join(this.#state_path, name), { recursive: true, force: true }).catch(() => undefined);
+    removeDiscardedFiles(this.#state_path);
     const text = `moving outdated files, which may have unacknowledged writes, to ${path}. The next such files replace them`;
     this.#log('info', 'keep-aside', text);
     return path;
@@ -97,22 +112,25 @@ export class Displaced {
 
   #newSetAside(origin: string): string {
     const present = setAsideDirectories(this.#state_path);
-    if (present.length >= MAX_SET_ASIDE_DIRECTORIES) {
-      // A client can repeat the request that has blocked this node's capture, until no node is eligible.
-      if (this.#was_blocked) {
-        this.#was_blocked = false;
-        return join(present.at(-1) ?? '', `before-${Date.now()}`);
-      }
-      throw new KeepError(
-        'exists',
-        `cannot move ${shown(origin)} aside: there are already ${MAX_SET_ASIDE_DIRECTORIES} directories named ${this.#state_path}/before-N. Review them, move them elsewhere, and stop whatever writes on this replica`,
-      );
-    }
+    this.countSetAside(origin, present.length);
+    const last = join(this.#state_path, `before-${MAX_SET_ASIDE_DIRECTORIES}`);
+    const parent = present.length < MAX_SET_ASIDE_DIRECTORIES ? this.#state_path : last;
     for (let i = 1; ; i++) {
-      const path = join(this.#state_path, `before-${i}`);
+      const path = join(parent, `before-${i}`);
       if (!existsSync(path)) return path;
     }
   }
+}
+
+/** Deletes `discarded` in the background. Returns whether it existed. */
+export function removeDiscardedFiles(state_path: string): boolean {
+  const path = join(state_path, 'discarded');
+  const previous = lstat(toBytePath(path));
+  if (previous !== undefined) renameSync(path, `${path}.${previous.ino}`);
+  // A removal that fails is repeated by the next call.
+  for (const name of readdirSync(state_path).filter((one) => /^discarded\.\d+$/.test(one)))
+    void rm(join(state_path, name), { recursive: true, force: true }).catch(() => undefined);
+  return previous !== undefined;
 }
 
 /** Returns false if the name is taken. No parent may be a link, which could lead anywhere. */
@@ -132,7 +150,7 @@ function moveInto(directory: string, relative: string, path: string): boolean {
   return true;
 }
 
-/** An empty `before-N` would count towards the limit. */
+/** An empty `before-N` would be listed in the status. */
 function removeEmpty(from: string, top: string): void {
   for (let path = from; path.length >= top.length && list(path).length === 0; path = dirname(path))
     rmdirSync(raw(path));

@@ -1,5 +1,5 @@
 import { setImmediate as turn } from 'node:timers/promises';
-import { describeError } from '../../common/errors.js';
+import { describeError, hasCode } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced, type Work } from '../common/work.js';
 import { DamagedReplicaError } from '../store/contents.js';
@@ -29,6 +29,7 @@ export interface Updater {
 export interface FollowerOptions extends Pick<CheckoutOptions, 'tree' | 'known'> {
   readonly checkout: Updater;
   readonly marker: MarkerWriter;
+  readonly onFull: () => void;
   readonly onDamaged: (error: DamagedReplicaError) => void;
 }
 
@@ -101,6 +102,7 @@ export class Follower {
       await runSliced(this.checkout.update(), this.#stopped.signal, wait);
     } catch (error) {
       if (error instanceof DamagedReplicaError) onDamaged(error);
+      if (hasCode(error, 'ENOSPC')) this.#options.onFull();
       this.problem = describeError(error);
       this.is_conflict = error instanceof KeepError && error.code === 'in-use';
       throw error;

@@ -1,14 +1,13 @@
-import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Log } from '../../common/logging.js';
-import { KeepError } from '../common/errors.js';
 import { sizeOf } from '../sqlite/paths.js';
 import { tryLink } from '../store/copy.js';
 import { JOURNALS } from '../store/database-layout.js';
 
 /** Names and moves the databases that are displaced from a `--keep` path. */
 
-/** A node with this many `DATABASE.before-N` files moves no more aside. It never deletes them. */
+/** Further `DATABASE.before-N` files go into `DATABASE.paxosd`. None is ever deleted. */
 export const MAX_SET_ASIDE = 10;
 
 /** The leftover of the last epoch that ended with unacknowledged commits. */
@@ -18,6 +17,15 @@ export function discardedPath(database: string): string {
 
 /** Returns the `DATABASE.before-N` files, oldest first. */
 export function setAsidePaths(database: string): string[] {
+  return [database, overflowPath(database)].flatMap(numberedCopiesOf);
+}
+
+/** A later `--keep DIR` ignores this directory, but only the first MAX_SET_ASIDE names next to the database. */
+function overflowPath(database: string): string {
+  return join(`${database}.paxosd`, basename(database));
+}
+
+function numberedCopiesOf(database: string): string[] {
   if (!existsSync(dirname(database))) return [];
   const prefix = `${basename(database)}.before-`;
   return readdirSync(dirname(database))
@@ -33,15 +41,12 @@ export function bytesWithJournals(database: string): number {
 
 /** Moves a database that may hold the user's data to an unused `DATABASE.before-N`. */
 export function setAsideDatabase(path: string, log: Log): void {
-  if (setAsidePaths(path).length >= MAX_SET_ASIDE) {
-    throw new KeepError(
-      'exists',
-      `cannot move ${path} aside: there are already ${MAX_SET_ASIDE} files named ${path}.before-N. Review them, and move them to another directory`,
-    );
-  }
+  const pathOf = (number: number): string =>
+    `${number <= MAX_SET_ASIDE ? path : overflowPath(path)}.before-${number}`;
   let number = 1;
-  while (['', ...JOURNALS].some((suffix) => existsSync(`${path}.before-${number}${suffix}`))) number++;
-  const to = `${path}.before-${number}`;
+  while (['', ...JOURNALS].some((suffix) => existsSync(pathOf(number) + suffix))) number++;
+  const to = pathOf(number);
+  mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
   moveDatabase(path, to);
   const text = `moved ${path} to ${to}: it may contain changes that are not in the replicated database. Apply them on the primary if they are needed`;
   log('warn', 'keep-aside', text);

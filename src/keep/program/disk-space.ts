@@ -2,12 +2,12 @@ import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
+import { RECOVERED_BYTES } from '../files/reclaim-space.js';
 
 const MIB = 2 ** 20;
 
-/** A volume counts as full below the first amount of free space, until it has the second. */
+/** A volume counts as full below this amount of free space, until it has RECOVERED_BYTES. */
 export const MIN_FREE_BYTES = 8 * MIB;
-const RECOVERED_BYTES = 64 * MIB;
 
 /** The free blocks of ext4 include up to this many that it reserves for itself, and that not even root can use. */
 const EXT4_RESERVED_BLOCKS = 4096;

@@ -339,7 +339,7 @@ export class KeptDirectory {
       } else if (is_replica && !is_shared) await this.#follow();
       if (!needs_status) return void (this.#problem = undefined);
       this.#status = await control.request('status', { pids: pids(), entry: cluster().entry });
-      this.#problem = this.#status.problem;
+      this.#problem = this.#status.is_conflict === true ? undefined : this.#status.problem;
       this.#logStatus(this.#status);
     } catch (error) {
       if (error instanceof ReplicaUnavailableError) this.#status = undefined;
@@ -372,6 +372,7 @@ export class KeptDirectory {
 
   /** Why a failover to this node would be slow, or would change which files are replicated. */
   get warning(): string | undefined {
+    if (this.#status?.is_conflict === true && this.#status.problem !== undefined) return this.#status.problem;
     const ignore = this.#status?.ignore.map(plainPattern);
     if (this.#has_tree && ignore !== undefined && ignore.join() !== this.patterns.join())
       return `its --keep-ignore patterns differ from the cluster's (${ignore.join(' ') || 'none'}), and replace them when it becomes the primary`;

@@ -18,6 +18,7 @@ import { Follower } from '../files/follower.js';
 import { IgnoreRules } from '../files/ignore.js';
 import { shown, stampOf, toBytePath } from '../files/paths.js';
 import { ProgramProcesses } from '../files/program-processes.js';
+import { reclaimSpace } from '../files/reclaim-space.js';
 import {
   addKnownFiles,
   isLegacyMarker,
@@ -51,6 +52,7 @@ interface Session {
   readonly settings: DirectorySettings;
   readonly tree: Tree;
   readonly marker: MarkerWriter;
+  readonly displaced: Displaced;
   follower: Follower | undefined;
   primary: Primary | undefined;
   /** When the known files were last saved, in Unix time, and whether any has changed since. */
@@ -231,20 +233,25 @@ export class DirectoryService implements Methods, ReplicaListener {
         ? undefined
         : this.#newFollower(settings, { tree, known, marker, displaced });
     const unsaved = { saved_ms: 0, flushed_ms: 0, is_unsaved: true, saving: undefined };
-    return (this.#session = { settings, tree, marker, follower, primary: undefined, ...unsaved });
+    return (this.#session = { settings, tree, marker, displaced, follower, primary: undefined, ...unsaved });
   }
 
   #newFollower(
-    { state_path }: DirectorySettings,
-    parts: Pick<Session, 'tree' | 'marker'> & { readonly known: KnownFiles; readonly displaced: Displaced },
+    settings: DirectorySettings,
+    parts: Pick<Session, 'tree' | 'marker' | 'displaced'> & { readonly known: KnownFiles },
   ): Follower {
     const { replica, onDamaged } = this.#options;
     const [{ tree }, options] = [parts, { ...parts, store: replica.store, log: this.#log }];
     const checkout =
       tree instanceof DatabaseTree
         ? new DatabaseCheckout({ ...options, tree })
-        : new Checkout({ ...options, work_path: toBytePath(join(state_path, 'work')) });
-    return new Follower({ ...parts, checkout, onDamaged });
+        : new Checkout({ ...options, work_path: toBytePath(join(settings.state_path, 'work')) });
+    return new Follower({
+      ...parts,
+      checkout,
+      onDamaged,
+      onFull: () => reclaimSpace(settings, true, this.#log),
+    });
   }
 
   /** Whether the directory is that of the last primary, which ran release 0.4.0, and may replace the store. */
@@ -280,6 +287,7 @@ export class DirectoryService implements Methods, ReplicaListener {
       // Otherwise the local files would replace the cluster's.
       if (follower === undefined && settings.filter !== undefined && replica.epochs.has_files)
         throw new Error('cannot check out the databases: --keep differs from the flags of the other nodes');
+      session.displaced.is_promoting = true;
       try {
         if (follower !== undefined) await this.#prepare();
         if (replica.epochs.epoch !== settings.epoch || session !== this.#session || session.primary) break;
@@ -290,6 +298,8 @@ export class DirectoryService implements Methods, ReplicaListener {
         if (error instanceof DamagedReplicaError) this.#options.onDamaged(error);
         if (!(error instanceof KeepError) || error.code !== 'in-use' || performance.now() > end_ms)
           throw error;
+      } finally {
+        session.displaced.is_promoting = false;
       }
       await pause(CLOSE_RETRY_MS);
     }
@@ -493,6 +503,7 @@ export class DirectoryService implements Methods, ReplicaListener {
         entry: Math.max(entry, store.contents.entry),
       };
       if (primary !== undefined && has_tree && pids.length > 0) session.marker.touch(PROGRAM_LEASE_MS);
+      reclaimSpace(session.settings, false, this.#log);
       const interval_ms = Math.max(SAVE_MS, session.tree.size * SAVE_MS_PER_FILE);
       if (primary === undefined && Date.now() - session.saved_ms > interval_ms) void this.#save(session);
     }

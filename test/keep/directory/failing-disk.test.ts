@@ -117,4 +117,21 @@ describe('keep, directory: a failing disk', () => {
     expect(fs.readFileSync(primary.at('file'), 'utf8')).to.equal('correct');
     expect(primary.displaced('before-1')).to.deep.equal({ file: 'damaged' });
   });
+
+  it('deletes discarded files that leave no space for the rollback', async () => {
+    const pair = await withFile(Buffer.from('acknowledged'));
+    const { primary } = pair;
+    fs.writeFileSync(primary.at('file'), 'not acknowledged');
+    await pair.promote(pair.replica);
+    const isFull = (): boolean => faults().exempt(() => fs.existsSync(join(primary.state, 'discarded')));
+    faults().arm({
+      kind: 'ENOSPC',
+      is_lasting: true,
+      skipped: 0,
+      only: (call) => call === 'writeBuffer' && isFull(),
+    });
+    expect(await primary.follow().catch(String)).to.include('ENOSPC');
+    await primary.follow();
+    expect(describeTree(primary.path)).to.deep.equal(describeTree(pair.primary.path));
+  });
 });

@@ -87,6 +87,38 @@ describe('keep, directory: unusual files and permissions on the primary', () => 
     );
   });
 
+  it('stays eligible however often a switchover sets an ignored file aside', async () => {
+    const pair = newPair();
+    const jobs = 2 * MAX_SET_ASIDE_DIRECTORIES + 4;
+    for (const machine of pair.machines) machine.ignore = ['*.log'];
+    for (let job = 0; job <= jobs; job++) {
+      await pair.promote(pair.replica);
+      fs.rmSync(pair.primary.at(`job-${job - 1}`), { recursive: true, force: true });
+      fs.mkdirSync(pair.primary.at(`job-${job}`));
+      fs.writeFileSync(pair.primary.at(`job-${job}`, 'build.log'), 'only here');
+      await pair.replicated();
+    }
+    const retained = pair.machines.flatMap((machine) => Object.values(machine.displaced('')));
+    expect(retained.filter((text) => text === 'only here')).to.have.length(jobs);
+  });
+
+  it('stops copying the writes of another process on a replica, but can still be promoted', async () => {
+    const pair = newPair();
+    const { primary, replica } = pair;
+    fs.writeFileSync(primary.at('file'), 'replicated');
+    await pair.promote();
+    const expected = await pair.replicated();
+    for (let i = 0; i < MAX_SET_ASIDE_DIRECTORIES; i++) {
+      fs.writeFileSync(replica.at('file'), 'foreign');
+      await replica.follow();
+    }
+    fs.writeFileSync(replica.at('file'), 'last');
+    expect(await replica.follow().catch(String)).to.include('Stop that process');
+    await pair.promote(replica);
+    expect(describeTree(replica.path)).to.deep.equal(expected);
+    expect(replica.displaced('before-10/before-1')).to.deep.equal({ file: 'last' });
+  });
+
   it('replicates ordinary files that are named like those of a SQLite database', async () => {
     const pair = newPair();
     await pair.promote();

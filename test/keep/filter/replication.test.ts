@@ -115,7 +115,7 @@ describe('keep, the databases of --keep FILE', function () {
     expect(suffixesOn(first)).to.deep.equal(['.discarded', '.discarded-wal']);
   });
 
-  it('sets a database aside with its WAL if it was written on a replica, up to a limit', async () => {
+  it('sets a database aside with its WAL if it was written on a replica, and beyond a limit only at a promotion', async () => {
     const { pair, copy } = await started();
     for (let i = 1; i <= MAX_SET_ASIDE; i++) {
       await run(copy, `insert into t values ('by hand ${i}')`);
@@ -123,8 +123,11 @@ describe('keep, the databases of --keep FILE', function () {
       expect(await values(pair, `${copy}.before-${i}`)).to.deep.equal(['a', 'b', `by hand ${i}`]);
     }
     await run(copy, "insert into t values ('one more')");
-    expect(await failureOf(pair.replica.follow())).to.include(`already ${MAX_SET_ASIDE} files`);
+    expect(await failureOf(pair.replica.follow())).to.include(`${MAX_SET_ASIDE} times`);
     expect(await values(pair, copy)).to.deep.equal(['a', 'b', 'one more']);
+    await promote(pair, pair.replica);
+    expect(await values(pair, copy)).to.deep.equal(['a', 'b']);
+    expect(await values(pair, `${copy}.paxosd/m2.db.before-11`)).to.deep.equal(['a', 'b', 'one more']);
   });
 
   for (const [step, count] of [
