@@ -121,7 +121,8 @@ export class SystemFaults {
       await trial(fault);
     } catch (error) {
       const duration = fault.is_lasting ? 'from' : 'only at';
-      (error as Error).message += ` [${fault.kind} ${duration} call ${fault.skipped}: ${this.first_failure}]`;
+      const context = `${fault.kind} ${duration} call ${fault.skipped}: ${this.first_failure}`;
+      Object.defineProperty(error, 'message', { value: `${(error as Error).message} [${context}]` });
       throw error;
     } finally {
       this.disarm();

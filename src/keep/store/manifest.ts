@@ -1,5 +1,4 @@
 import {
-  appendFileSync,
   closeSync,
   existsSync,
   openSync,
@@ -10,7 +9,7 @@ import {
   statSync,
   unlinkSync,
 } from 'node:fs';
-import { copyFile, mkdir, rename, rm, truncate, writeFile } from 'node:fs/promises';
+import { mkdir, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { BackgroundSave } from 'paxosd/client';
@@ -30,6 +29,7 @@ import { copyWithHoles, copyWithHolesSync, tryLink } from './copy.js';
 import { flushFile, flushFiles } from './flush.js';
 import { FIRST_FREE_INODE } from './inode-table.js';
 import { decodeRecords, encodeRecords, type Attributes, type ChangeRecord } from './records.js';
+import type { Spool } from './spool.js';
 import type { Store } from './store.js';
 
 /**
@@ -67,11 +67,11 @@ interface Frozen {
 export async function saveManifest(path: string, store: Store, epochs: Epochs): Promise<BackgroundSave> {
   const { contents, table } = store;
   const directory = objectsDirectory(path);
-  const work = join(dirname(store.spool_path), 'saving');
+  const work = join(dirname(store.spool.path), 'saving');
   await rm(work, { recursive: true, force: true });
   for (const one of [directory, work]) await mkdir(one, { recursive: true, mode: 0o700 });
   await runSliced(contents.finishCopies());
-  if (existsSync(store.spool_path)) await copyFile(store.spool_path, `${work}/spool`);
+  const spool = await store.spool.copyTo(`${work}/spool`);
   const objects: SnapshotObject[] = [];
   for (const [id, content] of contents.all()) {
     if (content.is_unverified === true) await runSliced(contents.verify(id));
@@ -103,7 +103,7 @@ export async function saveManifest(path: string, store: Store, epochs: Epochs): 
       if (!tryLink(from, to)) await copyObject(from, to, object.size);
     }
     await flushFile(directory);
-    await writeFile(path, piecesOf(manifestLines(frozen, `${work}/spool`)), { mode: 0o600 });
+    await writeFile(path, piecesOf(manifestLines(frozen, spool)), { mode: 0o600 });
   };
   return { written: write().finally(() => runSliced(removeWork(work))) };
 }
@@ -165,14 +165,14 @@ function* removeWork(work: string): Work {
   rmdirSync(work);
 }
 
-function* manifestLines(frozen: Frozen, spool_path: string): Generator<string> {
+function* manifestLines(frozen: Frozen, spool: Spool): Generator<string> {
   yield OBJECT_LIST_MAGIC.trimEnd();
   // Every replica must save the same bytes for the same state, because backup verification compares them.
   for (const object of frozen.objects.sort((a, b) => a.id - b.id)) yield objectName(object);
   yield* frozen.header;
   yield* encodeRecords(recordsOf(frozen));
   yield '';
-  yield* linesOf(spool_path);
+  yield* spool.chunks();
 }
 
 function* recordsOf({ inodes, ignore }: Frozen): Generator<ChangeRecord> {
@@ -185,7 +185,11 @@ function* recordsOf({ inodes, ignore }: Frozen): Generator<ChangeRecord> {
 /** Fills an empty store. The objects are linked, not read: scrubbing and the checkout verify them. */
 export async function loadManifest(path: string, store: Store): Promise<Epochs> {
   const lines = linesOf(path);
-  const next = (): string => (lines.next().value as string | undefined) ?? '';
+  const next = (): string => {
+    const line = lines.next();
+    if (line.done === true) throw new DamagedReplicaError(`the snapshot ${path} is missing or truncated`);
+    return line.value;
+  };
   try {
     next();
     let count = 0;
@@ -197,7 +201,7 @@ export async function loadManifest(path: string, store: Store): Promise<Epochs> 
     store.table.next_id = Number(next());
     for (let chunk; (chunk = next()) !== '';)
       for (const record of decodeRecords(chunk)) restore(store, record);
-    for (const chunk of lines) appendFileSync(store.spool_path, `${chunk}\n`, { mode: 0o600 });
+    for (const chunk of lines) store.spool.append(chunk);
     for (const [id] of store.contents.all()) if (!isShareable(id, store.has_tree)) store.contents.unshare(id);
     store.contents.sweep();
     store.loaded();

@@ -1,7 +1,5 @@
-import { appendFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isAttachmentName } from '../../snapshots/attachments.js';
-import { linesOf } from '../common/lines.js';
 import { decodeChunk } from './attached-chunks.js';
 import { Contents } from './contents.js';
 import { expandDelta } from './delta.js';
@@ -15,6 +13,7 @@ import {
   type InodeRecord,
   type NameRecord,
 } from './records.js';
+import { Spool } from './spool.js';
 
 /** What a commit has changed. */
 export interface Commit {
@@ -34,8 +33,8 @@ export interface Commit {
 export class Store {
   readonly table = new InodeTable();
   readonly contents: Contents;
-  /** The spooled records, as one chunk per line. It is part of a snapshot, so it names no attachment. */
-  readonly spool_path: string;
+  /** The spool is part of a snapshot, so it names no attachment. */
+  readonly spool: Spool;
   /** The node's data directory, which has the attachments. */
   readonly data_dir: string;
   /** The ignore patterns of the primary. */
@@ -44,11 +43,10 @@ export class Store {
   bytes = 0;
   /** The inodes with staged bytes. */
   readonly #staged = new Set<number>();
-  #has_spool = true;
 
   constructor(directory: string) {
     this.contents = new Contents(directory);
-    this.spool_path = join(directory, 'spool');
+    this.spool = new Spool(join(directory, 'spool'));
     this.data_dir = dirname(directory);
   }
 
@@ -65,13 +63,11 @@ export class Store {
     this.#staged.clear();
     this.ignore = [];
     this.bytes = 0;
-    this.#has_spool = true;
-    this.#dropSpool();
+    this.spool.clear();
   }
 
   /** Derives the remaining state after the table, the contents and the spool were loaded. */
   loaded(): void {
-    this.#has_spool = true;
     for (const [id, { size, version }] of this.contents.all()) {
       const inode = this.table.get(id);
       if (inode !== undefined) inode.version = version;
@@ -115,8 +111,7 @@ export class Store {
   }
 
   #dropSpool(): void {
-    if (this.#has_spool) rmSync(this.spool_path, { force: true });
-    this.#has_spool = false;
+    if (!this.spool.is_empty) this.spool.clear();
   }
 
   #decode(chunk: string): ChangeRecord[] {
@@ -130,10 +125,7 @@ export class Store {
     const { early, late } = this.#split(this.#decode(chunk));
     return () => {
       this.#write(early);
-      for (const line of encodeRecords(late)) {
-        appendFileSync(this.spool_path, `${line}\n`, { mode: 0o600 });
-        this.#has_spool = true;
-      }
+      for (const spooled of encodeRecords(late)) this.spool.append(spooled);
     };
   }
 
@@ -190,7 +182,7 @@ export class Store {
   }
 
   *#spooled(last: readonly ChangeRecord[]): Generator<ChangeRecord> {
-    if (this.#has_spool) for (const line of linesOf(this.spool_path)) yield* decodeRecords(line);
+    for (const chunk of this.spool.chunks()) yield* decodeRecords(chunk);
     yield* last;
   }
 

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { encodeRecords } from '../../../src/keep/store/records.js';
 import { needsPython } from '../../support/python.js';
 import { useSystemFaults } from '../../support/system-faults.js';
 import { databaseOf, promote, query, withDatabases } from '../filter/support.js';
@@ -134,4 +135,22 @@ describe('keep, directory: a failing disk', () => {
     await primary.follow();
     expect(describeTree(primary.path)).to.deep.equal(describeTree(pair.primary.path));
   });
+
+  for (const [name, damage] of Object.entries({
+    deleted: (path: string) => fs.rmSync(path),
+    truncated: (path: string) => fs.truncateSync(path, 10),
+    altered: (path: string) =>
+      fs.writeFileSync(path, fs.readFileSync(path, 'latin1').replace('eHh4', 'eXl5')),
+  })) {
+    it(`does not commit a transaction whose spool was ${name}`, async () => {
+      const pair = await withFile(randomBytes(100));
+      const { table } = pair.replica.replica.store;
+      const id = table.child(1, 'file')!;
+      const [staged] = encodeRecords([{ kind: 'data', id, offset: 0, bytes: Buffer.alloc(50, 'x') }]);
+      const [last] = encodeRecords([{ kind: 'inode', id, ...table.get(id)! }]);
+      pair.submit(staged!, false);
+      damage(join(pair.replica.replica_dir, 'spool'));
+      expect(() => pair.submit(last!, true)).to.throw('spool is damaged');
+    });
+  }
 });

@@ -218,7 +218,10 @@ export class Pair {
 
   async close(): Promise<void> {
     for (const pid of this.pids) process.kill(pid, 'SIGKILL');
-    for (const { service } of this.machines) await service.release();
+    for (const { service, replica } of this.machines) {
+      await service.release();
+      replica.store.contents.forget();
+    }
     rmSync(this.top, { recursive: true, force: true });
   }
 }
