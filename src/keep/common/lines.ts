@@ -1,5 +1,6 @@
-import { closeSync, openSync, readSync } from 'node:fs';
+import { closeSync, openSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
+import { readFullySync } from '../../common/file-io.js';
 
 const PIECE_BYTES = 1 << 16;
 const WRITE_BYTES = 1 << 15;
@@ -16,7 +17,7 @@ export function* linesOf(path: string): Generator<string> {
   try {
     const piece = Buffer.allocUnsafe(PIECE_BYTES);
     let rest = '';
-    for (let length; (length = readSync(file, piece, 0, piece.length, null)) > 0;) {
+    for (let length; (length = readFullySync(file, piece, null)) > 0;) {
       const lines = (rest + piece.toString('latin1', 0, length)).split('\n');
       rest = lines.pop() ?? '';
       yield* lines;

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { hasCode, isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
@@ -34,7 +33,6 @@ import {
   accessing,
   birthTimeOf,
   lstat,
-  raw,
   shown,
   stampOf,
   unreadableFile,
@@ -647,7 +645,7 @@ export class Capture {
     }
     this.costs.noteOpenSet(this.#open.lasting_files, tree.watches.has_capacity);
     this.#open.probeAgain();
-    this.costs.prune((path) => existsSync(raw(path)));
+    this.costs.prune();
   }
 
   /**

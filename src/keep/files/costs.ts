@@ -1,7 +1,7 @@
 import type { Log } from '../../common/logging.js';
 import type { Abilities } from './file-system.js';
 import { isDatabase } from './ignore.js';
-import { shown } from './paths.js';
+import { lstat, shown } from './paths.js';
 
 const MIB = 2 ** 20;
 
@@ -66,9 +66,9 @@ export class Costs {
     this.#files.delete(path);
   }
 
-  /** Forgets the files for which `exists` is false. */
-  prune(exists: (path: string) => boolean): void {
-    for (const path of this.#files.keys()) if (!exists(path)) this.clear(path);
+  /** Forgets the files that were deleted. */
+  prune(): void {
+    for (const path of this.#files.keys()) if (isKnown(() => lstat(path) === undefined)) this.clear(path);
   }
 
   noteOpenSet(files: number, has_watches: boolean): void {
@@ -93,11 +93,20 @@ export class Costs {
   }
 }
 
+/** Returns false if `test` fails. A warning is not worth the end of an epoch. */
+function isKnown(test: () => boolean): boolean {
+  try {
+    return test();
+  } catch {
+    return false;
+  }
+}
+
 function remedyFor(path: string, silent: string | undefined): string {
   if (silent !== undefined)
     return `is compared in full before each response, with the program paused, because ${silent}. Change that if possible, or add the file to --keep-ignore if it is a cache`;
   const database = path.replace(/-(wal|journal)$/, '');
-  const remedy = isDatabase(database)
+  const remedy = isKnown(() => isDatabase(database))
     ? 'Configure the program to use journal_mode=WAL and to keep a connection open'
     : 'Add it to --keep-ignore if it is a log, or if the program can rebuild it';
   return `is compared in full at each write, which delays responses. ${remedy}`;

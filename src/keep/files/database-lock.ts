@@ -53,8 +53,9 @@ export class DatabaseLock {
   }
 
   #release(): void {
-    if (this.#file !== undefined) closeSync(this.#file.fd);
+    const file = this.#file;
     this.#file = undefined;
+    if (file !== undefined) closeSync(file.fd);
   }
 
   close(): void {

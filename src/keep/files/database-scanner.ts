@@ -23,7 +23,6 @@ export class DatabaseScanner extends Scanner {
       this.attributes.set(root, ROOT_ATTRIBUTES);
     }
     const names = tree.dirty_names.get(root) ?? new Map<string, boolean>();
-    const unlinked = this.unlinked.size;
     for (const [name, has_event] of names) {
       const path = tree.paths.get(name) ?? '';
       const stats = accessing(path, () => tree.examine(name));
@@ -31,8 +30,9 @@ export class DatabaseScanner extends Scanner {
       else this.noteFile({ directory: root, name }, path, stats, has_event);
       names.delete(name);
     }
+    if (this.has_lost_names.has(root)) for (const path of tree.directories.keys()) awaitRenamesIn(path);
+    this.has_lost_names.delete(root);
     tree.dirty_names.delete(root);
-    if (this.unlinked.size > unlinked) for (const path of tree.directories.keys()) awaitRenamesIn(path);
     yield;
   }
 }

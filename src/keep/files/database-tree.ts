@@ -33,12 +33,19 @@ export class DatabaseTree extends Tree {
         SUFFIXES.map((suffix) => [nameOf(i, suffix), toBytePath(path) + suffix]),
       ),
     );
+    try {
+      this.#findDirectories();
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  #findDirectories(): void {
     for (const [name, path] of this.paths) {
       const stats = lstat(dirname(path));
-      if (stats?.isDirectory() !== true) {
-        this.close();
+      if (stats?.isDirectory() !== true)
         throw new KeepError('missing', `${shown(dirname(path))} is not a directory`);
-      }
       const directory = this.directories.get(dirname(path)) ?? new Node(0, stats);
       this.directories.set(dirname(path), directory);
       const names = this.#names.get(directory) ?? new Map<string, string>();

@@ -1,6 +1,7 @@
 import { chmodSync } from 'node:fs';
+import { hasCode } from '../../common/errors.js';
 import { PERMISSION_BITS, type Attributes } from '../store/records.js';
-import { identityOf, lstat, raw } from './paths.js';
+import { identityOf, isGone, lstat, raw } from './paths.js';
 import type { Node, Tree } from './tree.js';
 
 const OWNER_READ_SEARCH = 0o500;
@@ -57,8 +58,9 @@ export class DirectoryAccess {
         if (node === undefined || scanned === undefined) continue;
         attributes.set(node, { ...scanned, mode: mode & PERMISSION_BITS });
         nodes.push(node);
-      } catch {
-        // Another process has changed a parent, and the event for that causes another scan.
+      } catch (error) {
+        // If another process has changed a parent, the event for that causes another scan.
+        if (!isGone(error) && !hasCode(error, 'EACCES')) throw error;
       }
     }
     return nodes;

@@ -1,6 +1,7 @@
-import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, type BigIntStats } from 'node:fs';
+import { mkdirSync, readdirSync, renameSync, rmdirSync, type BigIntStats } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import { identityOf, list, lstat, raw, shown, toBytePath } from './paths.js';
@@ -18,7 +19,7 @@ const MAX_KEPT_NAME_BYTES = 200;
 
 /** Returns the `before-N` directories. */
 export function setAsideDirectories(state_path: string): string[] {
-  const names = existsSync(state_path) ? readdirSync(state_path) : [];
+  const names = pathExists(state_path) ? readdirSync(state_path) : [];
   return names.filter((name) => /^before-\d+$/.test(name)).map((name) => join(state_path, name));
 }
 
@@ -94,7 +95,7 @@ export class Displaced {
   }
 
   #setAside(path: string, origin: string, relative: string): void {
-    const is_empty = this.#set_aside === undefined || !existsSync(this.#set_aside);
+    const is_empty = this.#set_aside === undefined || !pathExists(this.#set_aside);
     if (!is_empty && moveInto(this.#set_aside ?? '', relative, path)) return;
     this.#set_aside = this.#newSetAside(origin);
     moveInto(this.#set_aside, relative, path);
@@ -117,7 +118,7 @@ export class Displaced {
     const parent = present.length < MAX_SET_ASIDE_DIRECTORIES ? this.#state_path : last;
     for (let i = 1; ; i++) {
       const path = join(parent, `before-${i}`);
-      if (!existsSync(path)) return path;
+      if (!pathExists(path)) return path;
     }
   }
 }

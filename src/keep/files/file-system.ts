@@ -1,15 +1,7 @@
-import {
-  closeSync,
-  fdatasyncSync,
-  fstatSync,
-  futimesSync,
-  openSync,
-  rmSync,
-  writeFileSync,
-  writeSync,
-} from 'node:fs';
+import { closeSync, fdatasyncSync, fstatSync, futimesSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { hasCode } from '../../common/errors.js';
+import { writeFullySync } from '../../common/file-io.js';
 import { libc } from '../../common/linux.js';
 
 /** What the capture may conclude from timestamps and leases on one file system (D13). */
@@ -60,10 +52,11 @@ export function testFileSystem(directory: string): Abilities {
     return withFile(path, 'r', (reader) => {
       const { address, is_exact, sees_descriptors } = withFile(path, 'r+', (writer) => ({
         is_exact: hasExactTimestamps(writer),
-        sees_descriptors: !hasNoWriter(reader),
+        sees_descriptors: tryLease(reader) === 'writer',
         address: libc.mmap(0, PAGE_BYTES, PROT_READ_WRITE, MAP_SHARED, writer, 0),
       }));
-      const [sees_mappings, sees_first_store] = [!hasNoWriter(reader), isStoreTimestamped(reader, address)];
+      const sees_mappings = tryLease(reader) === 'writer';
+      const sees_first_store = isStoreTimestamped(reader, address);
       const has_range_sync = [true, false].find((has_range_sync) => {
         writeProtect({ has_range_sync }, reader);
         return isStoreTimestamped(reader, address);
@@ -106,7 +99,10 @@ function isStoreTimestamped(fd: number, address: number): boolean {
 
 /** Since Linux 6.13, some file systems give two changes within one tick different timestamps. */
 function hasExactTimestamps(fd: number): boolean {
-  const write = (): bigint => (writeSync(fd, 'x', 0), fstatSync(fd, { bigint: true }).ctimeNs);
+  const write = (): bigint => {
+    writeFullySync(fd, Buffer.of(1), 0);
+    return fstatSync(fd, { bigint: true }).ctimeNs;
+  };
   for (let attempt = 0; attempt < TIMESTAMP_ATTEMPTS; attempt++) {
     const before_ns = coarseClock();
     const times = new Set([write(), write(), write()]);
@@ -140,15 +136,20 @@ export function isTrusted({ timestamps }: Abilities, ctime_ns: bigint, now_ns: b
 
 /** True only if no process has the file open for writing, which is the condition for a read lease. */
 export function hasNoWriter(fd: number): boolean {
+  return tryLease(fd) === 'granted';
+}
+
+/** `failed` shows neither that the file has a writer, nor that leases can detect one. */
+function tryLease(fd: number): 'granted' | 'writer' | 'failed' {
   const probe = (): void => {
     libc.fcntl(fd, F_SETLEASE, F_RDLCK);
     libc.fcntl(fd, F_SETLEASE, F_UNLCK);
   };
   try {
     asOwnerIfDenied(() => fstatSync(fd), probe);
-    return true;
-  } catch {
-    return false;
+    return 'granted';
+  } catch (error) {
+    return hasCode(error, 'EAGAIN') ? 'writer' : 'failed';
   }
 }
 

@@ -9,15 +9,15 @@ import {
 } from 'node:fs';
 import { checksumOfBlocks } from '../../common/block-checksum.js';
 import { hasCode } from '../../common/errors.js';
+import { writeFullySync } from '../../common/file-io.js';
 import { changedRuns, nextRead } from '../../common/holes.js';
 import type { Work } from '../common/work.js';
-import { writeAt } from '../sqlite/pages.js';
 import { PIECE_BYTES } from '../store/contents.js';
 import type { Inode } from '../store/inode-table.js';
 import { PERMISSION_BITS } from '../store/records.js';
 import type { Commit, Store } from '../store/store.js';
 import { contentOf, needsReplacement } from './compare.js';
-import { identityOf, openFile, readAt, stampOf } from './paths.js';
+import { openFile, readAt, stampOf } from './paths.js';
 import type { Node, Tree } from './tree.js';
 
 /** How a local file differs from the store: the pieces in `offsets`, and everything from `from` on. */
@@ -121,10 +121,15 @@ export class FileWriter {
   *#write(node: Node, path: string, flags: number): Work<boolean> {
     const fd = unlessDenied(() => openFile(path, flags));
     if (fd === undefined) return false;
-    if (identityOf(fstatSync(fd, { bigint: true })) !== node.identity) {
+    try {
+      return node.is(fstatSync(fd, { bigint: true })) && (yield* this.#writeOpen(node, fd));
+    } finally {
       closeSync(fd);
-      return false;
     }
+  }
+
+  /** After an error the file is MIXED and has no delta, so the next pass replaces it. */
+  *#writeOpen(node: Node, fd: number): Work<boolean> {
     const delta = this.#deltas.get(node);
     // The store may change during the copy. Those changes are collected for the next update.
     const next: Delta = { from: Infinity, offsets: new Set(), is_empty: true };
@@ -142,7 +147,6 @@ export class FileWriter {
     } finally {
       if (next.is_empty || !is_written) this.#deltas.delete(node);
       node.stamp = stampOf(fstatSync(fd, { bigint: true }));
-      closeSync(fd);
     }
   }
 
@@ -153,7 +157,8 @@ export class FileWriter {
     for (const offset of delta.offsets) {
       if (offset >= from) continue;
       const bytes = contents.read(id, piece.subarray(0, Math.min(PATCH_BYTES, from - offset)), offset);
-      for (const run of changedRuns(bytes, offset, readAt(fd, present, offset))) writeAt(fd, ...run);
+      for (const [position, run] of changedRuns(bytes, offset, readAt(fd, present, offset)))
+        writeFullySync(fd, run, position);
       yield;
     }
     yield* copyFromStore(this.#store, id, fd, from);
@@ -168,7 +173,7 @@ export function* copyFromStore({ table, contents }: Store, id: number, fd: numbe
   for (let offset = from; offset < size;) {
     const bytes = contents.read(id, piece.subarray(0, Math.min(PIECE_BYTES, size - offset)), offset);
     if (from === 0) checksum ^= checksumOfBlocks(bytes, offset);
-    for (const run of changedRuns(bytes, offset)) writeAt(fd, ...run);
+    for (const [position, run] of changedRuns(bytes, offset)) writeFullySync(fd, run, position);
     offset = nextRead(bytes, offset, size, (at) => contents.nextData(id, at));
     yield;
   }

@@ -117,6 +117,10 @@ export class Follower {
     marker.coverAll();
   }
 
+  get is_stopped(): boolean {
+    return this.#stopped.signal.aborted;
+  }
+
   /** The tree stays open, for the caller to close or to capture. */
   stop(): void {
     this.#stopped.abort();

@@ -247,14 +247,15 @@ export class OpenFiles {
     let is_read = false;
     try {
       fd = accessing(path, () => this.#open(node, file, path, is_stopped));
-      if (fd === undefined) {
+      const opened = fd;
+      if (opened === undefined || !accessing(path, () => this.#prepare(node, file, opened, is_stopped))) {
         this.#markMissing(node);
         return undefined;
       }
       const is_open = this.#mayBeOpen(node);
       node.content = undefined;
       this.#tree.dirty_files.delete(node);
-      const result = yield* read(fd, path);
+      const result = yield* read(opened, path);
       file.is_provisional = was_open && is_open;
       if (file.state === 'closed') this.#files.delete(node);
       is_read = true;
@@ -278,19 +279,20 @@ export class OpenFiles {
       // Otherwise the restored mode would leave a racy stamp, and every cut would read the file again.
       if (this.#abilities.timestamps === 'coarse') awaitTick();
     }
-    if (fd === undefined) return undefined;
+    return fd;
+  }
+
+  /** Probes a file that is about to be compared. Returns false if `fd` is another file. */
+  #prepare(node: Node, file: OpenFile, fd: number, is_stopped: boolean): boolean {
     const now_ns = this.#now_ns;
     const was_closed = file.state === 'closed';
     const stats = file.state === 'open' ? fstatSync(fd, { bigint: true }) : this.#probe(node, file, fd);
     // The stopped program cannot have mapped the file since `closeUnmapped`.
     if (was_closed && is_stopped && file.state === 'leased') file.state = 'closed';
-    if (stats === undefined || identityOf(stats) !== node.identity) {
-      closeSync(fd);
-      return undefined;
-    }
+    if (stats === undefined || identityOf(stats) !== node.identity) return false;
     // Otherwise the stamp must remain older than the reading of the mappings.
     if (file.state === 'closed' || is_stopped) this.#setStamp(node, file, stats, now_ns);
-    return fd;
+    return true;
   }
 
   /** Opens the node's own file although its mode denies that. The stopped program cannot see the change. */

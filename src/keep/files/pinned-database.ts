@@ -1,4 +1,5 @@
-import { closeSync, constants, fstatSync, readSync } from 'node:fs';
+import { closeSync, constants, fstatSync } from 'node:fs';
+import { readFullySync } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import { attach, detach, type Attached } from '../sqlite/attach.js';
@@ -134,5 +135,5 @@ export class PinnedDatabase {
 
 function saltsOf(wal: number): bigint | undefined {
   const bytes = Buffer.alloc(8);
-  return readSync(wal, bytes, 0, 8, WAL_SALTS_OFFSET) === 8 ? bytes.readBigUInt64LE() : undefined;
+  return readFullySync(wal, bytes, WAL_SALTS_OFFSET) === 8 ? bytes.readBigUInt64LE() : undefined;
 }

@@ -1,5 +1,6 @@
 import { closeSync, constants, fstatSync, opendirSync, readlinkSync, type BigIntStats } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { hasCode } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
 import type { Work } from '../common/work.js';
 import { MAX_MTIME_MS, PERMISSION_BITS, type Attributes, type FileType } from '../store/records.js';
@@ -7,6 +8,7 @@ import { isSharedMemory } from './ignore.js';
 import {
   accessing,
   identityOf,
+  isGone,
   isRealDirectory,
   isWithin,
   list,
@@ -44,6 +46,8 @@ export class Scanner {
   readonly names = new Map<Node, Set<string>>();
   readonly attributes = new Map<Node, Attributes>();
   readonly unlinked = new Set<Node>();
+  /** The directories that need `awaitRenames`, even if the round that found this is interrupted. */
+  protected readonly has_lost_names = new WeakSet<Node>();
 
   constructor(options: ScannerOptions) {
     this.#options = options;
@@ -100,7 +104,6 @@ export class Scanner {
   *#examineAll(directory: Node, fd: number): Work {
     const { tree } = this.#options;
     const names = tree.dirty_names.get(directory) ?? new Map<string, boolean>();
-    const unlinked = this.unlinked.size;
     for (const name of Array.from(names.keys())) {
       const parent = tree.pathOf(directory);
       if (parent === undefined) break;
@@ -109,8 +112,10 @@ export class Scanner {
       names.delete(name);
       yield;
     }
+    if (this.has_lost_names.has(directory))
+      accessing(tree.pathOf(directory) ?? tree.path, () => awaitRenames(fd));
+    this.has_lost_names.delete(directory);
     if (names.size === 0) tree.dirty_names.delete(directory);
-    if (this.unlinked.size > unlinked) awaitRenames(fd);
   }
 
   /** `handle` is the path through the directory's descriptor. */
@@ -179,8 +184,9 @@ export class Scanner {
       this.attributes.set(node, attributesOf('symlink', stats, target));
       node.stamp = stampOf(stats);
       if (!isWithin(resolve(dirname(path), target), tree.path)) onOutsideLink(path, target);
-    } catch {
-      // The link was replaced, and the event for that invalidates this round.
+    } catch (error) {
+      // If the link was removed or replaced, the event for that invalidates this round.
+      if (!isGone(error) && !hasCode(error, 'EINVAL')) throw error;
     }
   }
 
@@ -193,7 +199,9 @@ export class Scanner {
     }
     const before = tree.setName(directory, name, node);
     this.names.set(directory, (this.names.get(directory) ?? new Set<string>()).add(name));
-    if (before !== undefined) this.unlinked.add(before);
+    if (before === undefined) return;
+    this.unlinked.add(before);
+    this.has_lost_names.add(directory);
   }
 }
 

@@ -1,5 +1,6 @@
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
 import { sizeOf } from '../sqlite/paths.js';
 import { tryLink } from '../store/copy.js';
@@ -26,7 +27,7 @@ function overflowPath(database: string): string {
 }
 
 function numberedCopiesOf(database: string): string[] {
-  if (!existsSync(dirname(database))) return [];
+  if (!pathExists(dirname(database))) return [];
   const prefix = `${basename(database)}.before-`;
   return readdirSync(dirname(database))
     .filter((name) => name.startsWith(prefix) && /^\d+$/.test(name.slice(prefix.length)))
@@ -44,7 +45,7 @@ export function setAsideDatabase(path: string, log: Log): void {
   const pathOf = (number: number): string =>
     `${number <= MAX_SET_ASIDE ? path : overflowPath(path)}.before-${number}`;
   let number = 1;
-  while (['', ...JOURNALS].some((suffix) => existsSync(pathOf(number) + suffix))) number++;
+  while (['', ...JOURNALS].some((suffix) => pathExists(pathOf(number) + suffix))) number++;
   const to = pathOf(number);
   mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
   moveDatabase(path, to);
@@ -65,7 +66,7 @@ export function discardDatabase(path: string, log: Log): void {
 function moveDatabase(from: string, to: string): void {
   const is_linked = tryLink(from, to);
   for (const suffix of is_linked ? JOURNALS : [...JOURNALS, ''])
-    if (existsSync(from + suffix)) renameSync(from + suffix, to + suffix);
+    if (pathExists(from + suffix)) renameSync(from + suffix, to + suffix);
   removeDatabase(from);
 }
 

@@ -1,7 +1,6 @@
 import {
   accessSync,
   constants,
-  existsSync,
   mkdirSync,
   readFileSync,
   renameSync,
@@ -11,10 +10,12 @@ import {
 } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { hasCode, isDiskError } from '../../common/errors.js';
+import { pathExists } from '../../common/file-io.js';
 import { linesOf, piecesOf } from '../common/lines.js';
 import { isMountPoint } from '../sqlite/paths.js';
 import { flushFile, flushFiles, flushFileSync } from '../store/flush.js';
-import { raw } from './paths.js';
+import { isGone, raw } from './paths.js';
 import type { Node, Tree } from './tree.js';
 
 /** The name of the state directory if it is inside the replicated directory. */
@@ -33,13 +34,25 @@ export function possibleStatePaths(directory: string): [inner: string, outer: st
  */
 export function statePathOf(directory: string): string {
   const [inner, outer] = possibleStatePaths(directory);
-  if (existsSync(inner) || isMountPoint(directory)) return inner;
   try {
+    if (hasInnerState(inner) || isMountPoint(directory)) return inner;
     if (statSync(dirname(directory)).dev !== statSync(directory).dev) return inner;
-    if (!existsSync(outer)) accessSync(dirname(directory), constants.W_OK);
+    if (!pathExists(outer)) accessSync(dirname(directory), constants.W_OK);
     return outer;
-  } catch {
-    return inner;
+  } catch (error) {
+    // A passing error must not select another directory than the one that has the locks and the markers.
+    if (isGone(error) || ['EACCES', 'EPERM', 'EROFS'].some((code) => hasCode(error, code))) return inner;
+    throw error;
+  }
+}
+
+/** The replicated mode of the directory may deny access. The checkout repairs that from the outer state directory. */
+function hasInnerState(inner: string): boolean {
+  try {
+    return pathExists(inner);
+  } catch (error) {
+    if (hasCode(error, 'EACCES')) return false;
+    throw error;
   }
 }
 
@@ -62,7 +75,7 @@ export function isLegacyMarker(marker: DirectoryMarker | undefined): marker is D
   return marker !== undefined && marker.version === undefined;
 }
 
-/** Returns undefined if the marker is missing or torn, which proves nothing. */
+/** Returns undefined if the marker is missing, torn or unreadable. No file is then reused without a comparison, or discarded. */
 export function readDirectoryMarker(state_path: string): DirectoryMarker | undefined {
   try {
     const marker = JSON.parse(
@@ -76,16 +89,23 @@ export function readDirectoryMarker(state_path: string): DirectoryMarker | undef
   }
 }
 
-/** `draft` is a name that no other process writes to. */
-function writeDirectoryMarker(state_path: string, marker: DirectoryMarker, draft: string): void {
+/** `draft` is a name that no other process writes to. Returns false if the previous marker remains. */
+function writeDirectoryMarker(state_path: string, marker: DirectoryMarker, draft: string): boolean {
   try {
     writeFileSync(join(state_path, draft), JSON.stringify(marker), { mode: 0o600 });
     // Otherwise a power failure can leave an empty marker, and every changed file would be set aside.
     flushFileSync(join(state_path, draft));
     renameSync(join(state_path, draft), join(state_path, 'marker'));
+    return true;
   } catch {
-    // The disk is full. Without a current marker, differing files are set aside instead of discarded.
+    // The files that an outdated marker does not cover are set aside instead of discarded.
+    return false;
   }
+}
+
+/** Deletes a marker that covers too much and cannot be replaced. This needs no free space. */
+function removeDirectoryMarker(state_path: string): void {
+  rmSync(join(state_path, 'marker'), { force: true });
 }
 
 /** Extends the last period to the present. */
@@ -104,7 +124,8 @@ export function limitDirectoryMarker(state_path: string, end_ms: number): void {
   const periods = marker.periods.map(
     ([since_ms, until_ms]) => [since_ms, Math.min(until_ms, end_ms)] as const,
   );
-  writeDirectoryMarker(state_path, { ...marker, periods }, 'marker.extended');
+  if (!writeDirectoryMarker(state_path, { ...marker, periods }, 'marker.extended'))
+    removeDirectoryMarker(state_path);
 }
 
 /** Activity is recorded this far ahead, so that the marker need not be written for each change. */
@@ -148,14 +169,18 @@ export class MarkerWriter {
   /** While it is suspended the marker covers no file, so a rollback sets files aside and discards none. */
   suspend(is_suspended: boolean): void {
     if (is_suspended === this.#is_suspended) return;
-    [this.#is_suspended, this.#until_ms] = [is_suspended, 0];
-    this.touch();
+    [this.#is_suspended, this.#until_ms] = [is_suspended, Date.now() + LEASE_MS];
+    if (!this.#write() && is_suspended) removeDirectoryMarker(this.#state_path);
   }
 
   /** The directory is changing now. */
   touch(lease_ms = LEASE_MS): void {
     if (Date.now() + lease_ms / 2 < this.#until_ms) return;
     this.#until_ms = Date.now() + lease_ms;
+    this.#write();
+  }
+
+  #write(): boolean {
     const marker: DirectoryMarker = {
       ...this.owner,
       top: this.#tree.identity,
@@ -163,7 +188,7 @@ export class MarkerWriter {
       periods: this.#is_suspended ? [] : [...this.#earlier, [this.#since_ms, this.#until_ms]],
       version: 2,
     };
-    writeDirectoryMarker(this.#state_path, marker, 'marker.new');
+    return writeDirectoryMarker(this.#state_path, marker, 'marker.new');
   }
 
   /** Ends the period now, once the program has exited. Any later change is the user's. */
@@ -184,9 +209,14 @@ export function addKnownFiles(known: KnownFiles, tree: Tree, isProven: (node: No
 
 /** Adds the saved files that are not in `known`. */
 export function loadKnownFiles(known: KnownFiles, state_path: string): void {
-  for (const line of linesOf(join(state_path, 'known'))) {
-    const space = line.indexOf(' ');
-    if (!known.has(line.slice(0, space))) known.set(line.slice(0, space), line.slice(space + 1));
+  try {
+    for (const line of linesOf(join(state_path, 'known'))) {
+      const space = line.indexOf(' ');
+      if (!known.has(line.slice(0, space))) known.set(line.slice(0, space), line.slice(space + 1));
+    }
+  } catch (error) {
+    // The remaining files are compared, and the next save replaces the unreadable list.
+    if (!isDiskError(error)) throw error;
   }
 }
 

@@ -5,7 +5,8 @@
  * removed from the journals, and SQLite rolls the transaction back. The transaction was not acknowledged, because
  * its end resets the journals.
  */
-import { closeSync, fstatSync, fsyncSync, readSync, writeSync, constants } from 'node:fs';
+import { closeSync, fstatSync, fsyncSync, constants } from 'node:fs';
+import { readFullySync, writeFullySync } from '../../common/file-io.js';
 import type { Store } from '../store/store.js';
 import { openFile, PATH_MAX } from './paths.js';
 
@@ -46,9 +47,9 @@ export function dropSuperJournal(journal: string): void {
   if (fd === undefined) return;
   try {
     const [end, offset] = [Buffer.alloc(MAGIC.length), fstatSync(fd).size - MAGIC.length];
-    if (offset > 0) readSync(fd, end, 0, end.length, offset);
+    if (offset > 0) readFullySync(fd, end, offset);
     if (!end.equals(MAGIC)) return;
-    writeSync(fd, end.fill(0), 0, end.length, offset);
+    writeFullySync(fd, end.fill(0), offset);
     fsyncSync(fd);
   } finally {
     closeSync(fd);

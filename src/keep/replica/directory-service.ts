@@ -1,8 +1,9 @@
-import { existsSync, mkdirSync, statSync } from 'node:fs';
+import { mkdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { CopyProgress } from '../../cluster/members/program-status.js';
 import { describeError, hasCode } from '../../common/errors.js';
+import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced, type Work } from '../common/work.js';
@@ -203,9 +204,10 @@ export class DirectoryService implements Methods, ReplicaListener {
   /** Returns a session that follows the store, or one with an empty tree whose files the store is to get. */
   #open(settings: DirectorySettings, is_promotion = false): Session {
     const { replica } = this.#options;
-    const { path, state_path, journal, entry, filter, databases } = settings;
+    const { path, filter, databases } = settings;
     const present = this.#session;
-    if (present?.follower !== undefined && isInPlace(present, settings)) return present;
+    // A promotion that has failed leaves its follower stopped.
+    if (present?.follower?.is_stopped === false && isInPlace(present, settings)) return present;
     this.#close();
     this.#ended = undefined;
     replica.finish();
@@ -213,6 +215,18 @@ export class DirectoryService implements Methods, ReplicaListener {
     const tree = filter
       ? new DatabaseTree(path, databases)
       : new Tree(toBytePath(path), rulesOf(replica.store.ignore, settings));
+    try {
+      this.#session = this.#newSession(settings, tree, is_promotion);
+      return this.#session;
+    } catch (error) {
+      // The node retries every second, and a user has few inotify queues.
+      tree.close();
+      throw error;
+    }
+  }
+
+  #newSession(settings: DirectorySettings, tree: Tree, is_promotion: boolean): Session {
+    const { state_path, journal, entry, filter } = settings;
     const last = readDirectoryMarker(state_path);
     const is_adopted = settings.is_source === true && is_promotion && this.#holds(settings);
     const is_replacing =
@@ -233,7 +247,7 @@ export class DirectoryService implements Methods, ReplicaListener {
         ? undefined
         : this.#newFollower(settings, { tree, known, marker, displaced });
     const unsaved = { saved_ms: 0, flushed_ms: 0, is_unsaved: true, saving: undefined };
-    return (this.#session = { settings, tree, marker, displaced, follower, primary: undefined, ...unsaved });
+    return { settings, tree, marker, displaced, follower, primary: undefined, ...unsaved };
   }
 
   #newFollower(
@@ -315,9 +329,16 @@ export class DirectoryService implements Methods, ReplicaListener {
 
   async promote(settings: DirectorySettings & { readonly epoch: number }): Promise<boolean> {
     const { replica } = this.#options;
-    const { epoch, databases, ignore } = settings;
     const session = await this.#checkOut(settings);
-    if (session === undefined || session !== this.#session || replica.epochs.epoch !== epoch) return false;
+    if (session === undefined || session !== this.#session || replica.epochs.epoch !== settings.epoch)
+      return false;
+    this.#startCapture(session, settings);
+    return true;
+  }
+
+  #startCapture(session: Session, settings: DirectorySettings & { readonly epoch: number }): void {
+    const { replica } = this.#options;
+    const { epoch, databases, ignore } = settings;
     const { tree, marker, follower } = session;
     this.#promotions++;
     revokeKnownFiles(settings.state_path);
@@ -355,7 +376,6 @@ export class DirectoryService implements Methods, ReplicaListener {
       if (follower !== undefined || this.#holds(settings)) marker.touch();
       if (is_relevant) this.#noteEvent(primary);
     };
-    return true;
   }
 
   /** A program can write far more than a batch while one is read, so it is paused before the cut begins. */
@@ -385,7 +405,7 @@ export class DirectoryService implements Methods, ReplicaListener {
   #testFileSystem({ path, state_path, databases }: DirectorySettings): Abilities {
     try {
       const directories = [...databases.map((one) => dirname(one)), state_path].filter((one) =>
-        existsSync(one),
+        pathExists(one),
       );
       const by_device = new Map(directories.map((one) => [statSync(one).dev, one]));
       return [...by_device.values()].map((one) => testFileSystem(one)).reduce(commonAbilities);
@@ -581,11 +601,14 @@ export class DirectoryService implements Methods, ReplicaListener {
     this.#session = undefined;
     const { tree, follower, primary, marker } = session;
     if (primary !== undefined) this.#ended = session;
-    // This marks the files that an abandoned round has not finished.
-    primary?.capture.close();
-    addKnownFiles(this.#known, tree, provenIn(session));
-    follower?.stop();
-    tree.close();
+    try {
+      // This marks the files that an abandoned round has not finished.
+      primary?.capture.close();
+      addKnownFiles(this.#known, tree, provenIn(session));
+      follower?.stop();
+    } finally {
+      tree.close();
+    }
     // The program of an epoch that has ended is being killed.
     if (primary !== undefined && this.#holds(session.settings)) marker.touch();
   }

@@ -55,6 +55,8 @@ export class Replica {
   #published = '';
   /** The work that `finish` must do for the current entry. */
   #rest: (() => void) | undefined;
+  /** The error that has interrupted an entry. */
+  #failure: Error | undefined;
 
   constructor(replica_dir: string) {
     this.#epoch_path = join(replica_dir, EPOCH_FILE);
@@ -104,16 +106,21 @@ export class Replica {
   }
 
   finish(): void {
+    if (this.#failure !== undefined) throw this.#failure;
     const rest = this.#rest;
     this.#rest = undefined;
     if (rest !== undefined) this.#invalidateOnError(rest);
   }
 
-  /** After an error the state of the files is unknown. */
+  /**
+   * After an error the entry is partly applied. The caller may be a request that merely reports the error, so `finish`
+   * repeats it until a snapshot is loaded, and no later entry, snapshot or promotion builds on these files.
+   */
   #invalidateOnError<T>(act: () => T): T {
     try {
       return act();
     } catch (error) {
+      this.#failure = error as Error;
       this.invalidate();
       throw error;
     }
@@ -201,6 +208,7 @@ export class Replica {
   async load(path: string): Promise<void> {
     this.listener?.onReload();
     this.#rest = undefined;
+    this.#failure = undefined;
     this.#epochs = NO_EPOCH;
     this.#reset();
     // Set last, so that an incomplete replica is never promoted.

@@ -2,9 +2,9 @@ import { closeSync, fstatSync, ftruncateSync, mkdirSync, openSync, readdirSync, 
 import { join } from 'node:path';
 import { BLOCK_BYTES, checksumOfBlocks } from '../../common/block-checksum.js';
 import { hasCode, isDiskError } from '../../common/errors.js';
+import { writeFullySync } from '../../common/file-io.js';
 import { changedRuns, nextData, nextRead } from '../../common/holes.js';
 import type { Work } from '../common/work.js';
-import { writeAt } from '../sqlite/pages.js';
 import { databaseInode, FIRST_FREE_INODE } from './inode-table.js';
 import { LazyCopy, readExactly, TruncatedFileError } from './lazy-copy.js';
 
@@ -127,8 +127,9 @@ export class Contents {
 
   #close(id: number): void {
     const fd = this.#descriptors.get(id);
-    if (fd !== undefined) closeSync(fd);
+    // Even a failed close releases the number, which may then belong to another file.
     this.#descriptors.delete(id);
+    if (fd !== undefined) closeSync(fd);
   }
 
   damaged(id: number, reason: string): DamagedReplicaError {
@@ -187,7 +188,7 @@ export class Contents {
       piece.copy(blocks, at - start);
       this.#toggle(id, content, blocks, start);
       for (const [from, run] of runs) {
-        writeAt(this.#descriptor(id), from, run);
+        writeFullySync(this.#descriptor(id), run, from);
         content.size = Math.max(content.size, from + run.length);
       }
       if (content.size < at + piece.length) this.truncate(id, at + piece.length);
@@ -269,8 +270,9 @@ export class Contents {
   }
 
   #endCopy(id: number): void {
-    this.#copies.get(id)?.close();
+    const copy = this.#copies.get(id);
     this.#copies.delete(id);
+    copy?.close();
   }
 
   #copyInBackground(): void {

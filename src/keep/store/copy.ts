@@ -6,13 +6,12 @@ import {
   ftruncateSync,
   linkSync,
   openSync,
-  readSync,
   statSync,
 } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
+import { readFullySync, writeFullySync } from '../../common/file-io.js';
 import { allocatedBytes, changedRuns, nextData, nextRead } from '../../common/holes.js';
 import { runSliced, type Work } from '../common/work.js';
-import { writeAt } from '../sqlite/pages.js';
 
 /** Copies of files that preserve holes. `copyFile` fills them unless the file system has reflinks. */
 
@@ -55,9 +54,11 @@ function* copyData(from: string, to: string): Work {
     const buffer = Buffer.allocUnsafe(Math.min(size, READ_BYTES));
     copy = openSync(to, 'w', mode);
     ftruncateSync(copy, size);
-    for (let offset = 0, length; (length = readSync(source, buffer, 0, buffer.length, offset)) > 0;) {
-      const bytes = buffer.subarray(0, length);
-      for (const run of changedRuns(bytes, offset)) writeAt(copy, ...run);
+    for (let offset = 0; offset < size;) {
+      const bytes = buffer.subarray(0, Math.min(buffer.length, size - offset));
+      if (readFullySync(source, bytes, offset) < bytes.length)
+        throw new Error(`cannot copy ${from}: it was truncated meanwhile`);
+      for (const [position, run] of changedRuns(bytes, offset)) writeFullySync(copy, run, position);
       offset = nextRead(bytes, offset, size, (at) => nextData(source, at));
       yield;
     }

@@ -8,9 +8,8 @@ import {
   rmSync,
   truncateSync,
 } from 'node:fs';
-import { readFullySync } from '../../common/file-io.js';
+import { readFullySync, writeFullySync } from '../../common/file-io.js';
 import { changedRuns, nextData } from '../../common/holes.js';
-import { writeAt } from '../sqlite/pages.js';
 
 const PIECE_BYTES = 256 * 1024;
 const piece = Buffer.allocUnsafeSlow(PIECE_BYTES);
@@ -80,7 +79,7 @@ export class LazyCopy {
       if (this.#copied.has(at)) continue;
       const bytes = piece.subarray(0, Math.min(PIECE_BYTES, this.#end - at));
       readExactly(this.#source, bytes, at);
-      for (const run of changedRuns(bytes, at)) writeAt(this.#target, ...run);
+      for (const [position, run] of changedRuns(bytes, at)) writeFullySync(this.#target, run, position);
       this.#copied.add(at);
     }
   }

@@ -1,19 +1,10 @@
-import {
-  closeSync,
-  existsSync,
-  openSync,
-  readdirSync,
-  readSync,
-  rmdirSync,
-  rmSync,
-  statSync,
-  unlinkSync,
-} from 'node:fs';
+import { closeSync, openSync, readdirSync, rmdirSync, rmSync, statSync, unlinkSync } from 'node:fs';
 import { mkdir, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { BackgroundSave } from 'paxosd/client';
 import { describeError } from '../../common/errors.js';
+import { pathExists, readFullySync } from '../../common/file-io.js';
 import {
   OBJECT_LIST_MAGIC,
   objectName,
@@ -45,7 +36,7 @@ export function isManifest(path: string): boolean {
   const fd = openSync(path, 'r');
   try {
     const start = Buffer.alloc(OBJECT_LIST_MAGIC.length);
-    readSync(fd, start, 0, start.length, 0);
+    readFullySync(fd, start, 0);
     return start.toString('latin1') === OBJECT_LIST_MAGIC;
   } finally {
     closeSync(fd);
@@ -128,7 +119,7 @@ async function linkObjects(
   const link = (id: number): void => {
     const object = pending.get(id);
     pending.delete(id);
-    if (object === undefined || existsSync(`${directory}/${objectName(object)}`)) return;
+    if (object === undefined || pathExists(`${directory}/${objectName(object)}`)) return;
     const [from, to] = [contents.path(id), `${work}/${id}`];
     if (isShareable(id, has_tree) && !tryLink(from, to)) copyWithHolesSync(from, to);
     added.push(object);

@@ -1,4 +1,5 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { hasCode } from '../../common/errors.js';
 import { ChangesetError } from '../common/errors.js';
 
 /**
@@ -75,6 +76,8 @@ const MIN_DEFLATED_BYTES = 4_096;
 /** A large body is compressed only if a sample shrinks, because most uploads are compressed already. */
 const SAMPLE_BYTES = 16_384;
 const MAX_SAMPLE_RATIO = 0.9;
+
+const CORRUPT_DEFLATE_CODES = ['Z_DATA_ERROR', 'Z_BUF_ERROR', 'ERR_BUFFER_TOO_LARGE'];
 
 /** Shared by all encoders. Each chunk is built in it without yielding. */
 const body = Buffer.allocUnsafeSlow(MAX_BODY_BYTES);
@@ -163,7 +166,9 @@ function bodyOf(chunk: Buffer): Buffer {
   if (chunk[0] !== ENCODING.deflated) throw invalid('its encoding is unknown');
   try {
     return inflateRawSync(chunk.subarray(1), { maxOutputLength: MAX_BODY_BYTES });
-  } catch {
+  } catch (error) {
+    // Every replica must reject the same chunks, and a lack of memory concerns only this one.
+    if (!CORRUPT_DEFLATE_CODES.some((code) => hasCode(error, code))) throw error;
     throw invalid('its compressed data is corrupt');
   }
 }

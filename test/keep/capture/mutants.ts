@@ -50,8 +50,8 @@ export const CAPTURE_MUTANTS: Readonly<Record<string, CaptureMutant>> = {
   lease_probed_last: {
     patch: [
       [
-        'const result = yield* read(fd, path);',
-        'const result = yield* read(fd, path); this.#probe(node, file, fd);',
+        'const result = yield* read(opened, path);',
+        'const result = yield* read(opened, path); this.#probe(node, file, fd);',
       ],
     ],
     scenario: 'file_closed_during_cut',

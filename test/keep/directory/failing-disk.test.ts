@@ -153,4 +153,21 @@ describe('keep, directory: a failing disk', () => {
       expect(() => pair.submit(last!, true)).to.throw('spool is damaged');
     });
   }
+
+  it('retains a file that was moved in, although the disk is too full to record that', async () => {
+    const pair = await withFile(Buffer.from('data'));
+    const { primary } = pair;
+    fs.writeFileSync(primary.at('import'), 'only copy');
+    faults().arm({
+      kind: 'ENOSPC',
+      is_lasting: true,
+      skipped: 0,
+      only: (_, file) => /import$|marker/.test(file),
+    });
+    expect(await pair.step()).to.include({ outcome: 'blocked' });
+    await pair.promote(pair.replica);
+    faults().disarm();
+    await primary.follow();
+    expect(primary.displaced('before-1')).to.deep.equal({ import: 'only copy' });
+  });
 });
