@@ -1,5 +1,6 @@
 import { BLOCK_BYTES } from '../../common/block-checksum.js';
 import { MAX_DATA_BYTES, type DataRecord } from '../store/records.js';
+import { LoggedBlocks } from './logged-blocks.js';
 
 /** The changed ranges of one block, relative to its start, and its new contents. */
 interface Patch {
@@ -11,6 +12,9 @@ interface Patch {
 const MIN_GAP_BYTES = 32;
 const WORD_BYTES = 4;
 
+/** A file that gains this many blocks at once is probably an upload, whose blocks are not worth remembering. */
+const BULK_BLOCKS = 128;
+
 /**
  * The differences between the local files and the store that are not in the log yet. A file may be compared
  * several times before its cut is valid, and each comparison of a block replaces the previous result.
@@ -19,6 +23,7 @@ export class Patches {
   readonly #unsent = new Map<number, Map<number, Patch>>();
   /** The offsets of the blocks that were sent but take effect only with the commit, by inode. */
   readonly #spooled = new Map<number, Set<number>>();
+  readonly #logged = new LoggedBlocks();
   /** The unused memory for blocks. */
   #slab: Buffer = Buffer.alloc(0);
   /** The memory that the unsent blocks occupy. */
@@ -55,8 +60,8 @@ export class Patches {
     this.revision++;
     if (patches.delete(offset)) this.bytes -= BLOCK_BYTES;
     if (is_stored) return;
-    const ranges =
-      is_spooled || stored === undefined ? [[0, block.length] as const] : differences(stored, block);
+    const has_base = !is_spooled && stored !== undefined && this.#logged.has(id, offset, stored);
+    const ranges = has_base ? differences(stored, block) : [[0, block.length] as const];
     this.#unsent.set(id, patches.set(offset, { block: this.#copy(block), ranges }));
     this.bytes += BLOCK_BYTES;
   }
@@ -83,6 +88,8 @@ export class Patches {
       for (const offset of patches.keys())
         if (offset < committed)
           this.#spooled.set(id, (this.#spooled.get(id) ?? new Set<number>()).add(offset));
+      for (const [offset, { block }] of patches)
+        if (offset < committed || patches.size < BULK_BLOCKS) this.#logged.add(id, offset, block);
       for (const { offset, memory, start, length } of runsOf(patches))
         records.push({ kind: 'data', id, offset, bytes: Buffer.from(memory, start, length) });
     }

@@ -170,4 +170,12 @@ describe('keep, directory: a failing disk', () => {
     await primary.follow();
     expect(primary.displaced('before-1')).to.deep.equal({ import: 'only copy' });
   });
+
+  it("omits no bytes that equal a damaged block in the primary's store", async () => {
+    const pair = await withFile(Buffer.alloc(4_096, 'old'));
+    const { contents, table } = pair.primary.replica.store;
+    fs.writeFileSync(contents.path(table.child(1, 'file')!), Buffer.alloc(4_096));
+    fs.writeFileSync(pair.primary.at('file'), Buffer.alloc(4_096).fill('new', 0, 100));
+    expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
+  });
 });
