@@ -8,6 +8,8 @@ import { changeSomething, generator, linkSomething } from './operations.js';
 import { describeTree, itDetecting, usePair, type Machine } from './support.js';
 import { loadMutantTests } from '../../support/mutants.js';
 
+/** The length of a block in base64. */
+const ENCODED_BLOCK = 5_462;
 const MIB = 2 ** 20;
 const SEEDS = Number(process.env['DIRECTORY_SEEDS'] ?? 2);
 
@@ -97,6 +99,9 @@ describe('keep, directory: replication', function () {
     fs.mkdirSync(primary.at('old'));
     fs.writeFileSync(primary.at('old/file'), randomBytes(9 * MIB));
     await pair.promote();
+    await pair.cut();
+    fs.writeFileSync(primary.at('old/file'), 'first', { flag: 'r+' });
+    expect(await pair.cut(), 'the first change of a block').to.be.below(ENCODED_BLOCK + 300);
     await pair.replicated();
     const { ino } = fs.statSync(replica.at('old/file'));
     fs.renameSync(primary.at('old'), primary.at('new'));
@@ -173,7 +178,7 @@ describe('keep, directory: replication', function () {
       expect(first.displaced(`before-${i}`)).to.deep.equal({ config: `edit ${i} on a replica` });
     }
     fs.writeFileSync(first.at('config'), 'one too many');
-    expect(await first.follow().catch(String)).to.include('there are already 10 directories');
+    expect(await first.follow().catch(String)).to.include('has changed files on this replica 10 times');
     expect(fs.readFileSync(first.at('config'), 'utf8')).to.equal('one too many');
   });
 
@@ -435,7 +440,7 @@ describe('keep, directory: replication', function () {
     fs.writeFileSync(join(primary.state, 'marker'), JSON.stringify(legacy));
     primary.is_source = true;
     await pair.promote();
-    expect(await pair.cut()).to.be.below(1_000);
+    expect(await pair.cut()).to.be.below(ENCODED_BLOCK + 1_000);
     expect(await pair.replicated()).to.deep.equal(expected);
   });
 
