@@ -1,10 +1,12 @@
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { hasCode, isDiskError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
+import { assertInvariant } from '../../core/state/invariants.js';
 import { ATTACHMENTS_FORMAT } from '../../core/types/configuration.js';
 import { KeepError } from '../common/errors.js';
 import { runSlice, type Work } from '../common/work.js';
 import { encodeAttached } from '../store/attached-chunks.js';
+import { CutCheck } from './cut-check.js';
 import { fenceRecords } from './fence.js';
 import { inodeOfDatabase, SUFFIXES } from '../store/database-layout.js';
 import {
@@ -141,6 +143,7 @@ export class Capture {
   readonly #options: CaptureOptions;
   readonly #tree: Tree;
   readonly #patches = new Patches();
+  readonly #check: CutCheck;
   readonly #scanner: Scanner;
   readonly #open: OpenFiles;
   readonly #location: Location;
@@ -183,6 +186,7 @@ export class Capture {
     const databases = new Databases(tree, abilities);
     this.#options = options;
     this.#tree = tree;
+    this.#check = new CutCheck(store);
     this.#next_id = store.table.next_id;
     this.is_replacing = options.is_replacing;
     this.#open = new OpenFiles(tree, abilities, databases);
@@ -205,7 +209,7 @@ export class Capture {
       databases,
       scanner: this.#scanner,
       open: this.#open,
-      reader: new FileReader(store, this.#patches),
+      reader: new FileReader(store, this.#patches, this.#check),
       patches: this.#patches,
       silent: new Map(),
       readMappings: () => readMappings(processes()),
@@ -493,7 +497,7 @@ export class Capture {
     const cut = this.#progress;
     const is_backlog = this.#patches.bytes >= this.#backlog_bytes;
     if (is_backlog) this.staged_bytes += this.#patches.bytes;
-    const chunks = is_backlog ? this.#encode(this.#takeData()) : [];
+    const chunks = is_backlog ? this.#stage() : [];
     cut.has_staged ||= is_backlog;
     const needs_pause =
       cut.has_staged ||
@@ -507,6 +511,12 @@ export class Capture {
       needs_pause,
       reason: `reading the changes to ${abbreviatedPath(path)}`,
     };
+  }
+
+  #stage(): string[] {
+    const records = this.#takeData();
+    this.#check.verifyStaged(records);
+    return this.#encode(records);
   }
 
   #encode(records: readonly ChangeRecord[]): string[] {
@@ -539,6 +549,9 @@ export class Capture {
 
   #commitNothing(): Cut {
     this.#options.filter?.endCut(() => false);
+    const { names, attributes } = this.#scanner;
+    assertInvariant(names.size + attributes.size === 0, 'an empty cut leaves no change behind');
+    this.#check.verifyCommit([]);
     return { outcome: 'complete', chunks: [], needs_pause: false };
   }
 
@@ -561,6 +574,7 @@ export class Capture {
     // Staged bytes must be resolved by a commit, even if the directory is unchanged after all.
     if (this.#has_new_settings || (has_staged && records.length === 0))
       records.push({ kind: 'settings', ignore: tree.ignore.patterns });
+    this.#check.verifyCommit(records);
     for (const node of scanner.attributes.keys()) if (node.type === 'symlink') this.#exact.add(node);
     for (const changes of [scanner.names, scanner.attributes, scanner.unlinked]) changes.clear();
     this.#patches.committed();
@@ -571,7 +585,12 @@ export class Capture {
     [this.#committed, this.#exact] = [this.#exact, new Set()];
     this.#cut = undefined;
     this.staged_bytes = 0;
-    return { outcome: 'complete', chunks: this.#encode(records), needs_pause };
+    const chunks = this.#encode(records);
+    assertInvariant(
+      chunks.length > 0 || (records.length === 0 && !has_staged),
+      'a cut with changes has a chunk that commits them',
+    );
+    return { outcome: 'complete', chunks, needs_pause };
   }
 
   /** Whether this cut changes the contents of a file. */
@@ -594,6 +613,7 @@ export class Capture {
 
   #forget(node: Node): void {
     this.#patches.drop(node.id);
+    this.#check.forget(node.id);
     this.#open.forget(node);
     this.#context.silent.delete(node);
   }

@@ -6,6 +6,7 @@ import type { Work } from '../common/work.js';
 import { PIECE_BYTES } from '../store/contents.js';
 import { MAX_FILE_BYTES } from '../store/records.js';
 import type { Store } from '../store/store.js';
+import type { CutCheck } from './cut-check.js';
 import type { Patches } from './patches.js';
 import { accessing, readAt, shown } from './paths.js';
 import type { Extent, Range } from './wal-tracker.js';
@@ -23,14 +24,16 @@ export interface Source {
 export class FileReader {
   readonly #store: Store;
   readonly #patches: Patches;
+  readonly #check: CutCheck;
   readonly #local = Buffer.allocUnsafeSlow(PIECE_BYTES);
   readonly #stored = Buffer.allocUnsafeSlow(PIECE_BYTES);
   /** The total that was compared. */
   bytes = 0;
 
-  constructor(store: Store, patches: Patches) {
+  constructor(store: Store, patches: Patches, check: CutCheck) {
     this.#store = store;
     this.#patches = patches;
+    this.#check = check;
   }
 
   /** Compares a file, or an extent of it and all that it has gained. Returns its status from before that. */
@@ -56,6 +59,7 @@ export class FileReader {
       const text = `cannot replicate ${shown(path)}: it is larger than ${MAX_FILE_BYTES / 2 ** 40} TiB. Add it to --keep-ignore`;
       throw new KeepError('unsupported', text);
     }
+    this.#check.noteFile(id, size);
     const limit = Math.min(Math.ceil(end / BLOCK_BYTES) * BLOCK_BYTES, size);
     for (let offset = floorToBlock(start); offset < limit;) {
       const local = this.#local.subarray(0, Math.min(PIECE_BYTES, limit - offset));
@@ -82,6 +86,7 @@ export class FileReader {
     const stored_size = contents.sizeOf(id);
     const is_equal = local.equals(stored);
     this.bytes += local.length;
+    this.#check.notePiece(id, offset, local, stored, is_equal);
     if (is_equal && !this.#patches.hasPending(id)) return;
     for (let at = 0; at < local.length; at += BLOCK_BYTES) {
       if (is_equal && !this.#patches.isPending(id, offset + at)) continue;

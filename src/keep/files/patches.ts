@@ -1,4 +1,5 @@
 import { BLOCK_BYTES } from '../../common/block-checksum.js';
+import { assertInvariant } from '../../core/state/invariants.js';
 import { MAX_DATA_BYTES, type DataRecord } from '../store/records.js';
 import { LoggedBlocks } from './logged-blocks.js';
 
@@ -99,6 +100,7 @@ export class Patches {
   }
 
   committed(): void {
+    assertInvariant(this.#unsent.size === 0, 'a commit has taken all differences');
     this.#spooled.clear();
   }
 }

@@ -5,6 +5,7 @@ import type { CopyProgress } from '../../cluster/members/program-status.js';
 import { describeError, hasCode } from '../../common/errors.js';
 import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
+import { assertInvariant } from '../../core/state/invariants.js';
 import { KeepError } from '../common/errors.js';
 import { runSliced, type Work } from '../common/work.js';
 import { Capture, type Cut, type CutRequest } from '../files/capture.js';
@@ -460,6 +461,7 @@ export class DirectoryService implements Methods, ReplicaListener {
     const primary = this.#primary;
     if (replica.epochs.no < primary.chunks)
       return { outcome: 'partial', chunks: [], needs_pause: request.paused !== undefined, reason: APPLYING };
+    assertInvariant(replica.epochs.no === primary.chunks, 'the store has exactly the chunks of this capture');
     if (primary.is_adopting && !primary.capture.is_replacing) {
       primary.is_adopting = false;
       this.#log('info', 'keep-sends', 'the replicas now have every write that release 0.4.0 had missed');

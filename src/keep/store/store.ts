@@ -1,4 +1,5 @@
 import { dirname, join } from 'node:path';
+import { assertInvariant } from '../../core/state/invariants.js';
 import { isAttachmentName } from '../../snapshots/attachments.js';
 import { decodeChunk } from './attached-chunks.js';
 import { Contents } from './contents.js';
@@ -124,6 +125,11 @@ export class Store {
   stage(chunk: string): () => undefined {
     const { early, late } = this.#split(this.#decode(chunk));
     return () => {
+      for (const { id, offset } of early)
+        assertInvariant(offset >= (this.table.get(id)?.size ?? 0), 'staging changes no committed byte', {
+          id,
+          offset,
+        });
       this.#write(early);
       for (const spooled of encodeRecords(late)) this.spool.append(spooled);
     };
@@ -156,6 +162,7 @@ export class Store {
         if (!inodes.has(id)) this.bytes -= this.contents.sizeOf(id);
         this.contents.remove(id);
       }
+      assertInvariant(this.bytes >= 0, 'the total size of the files is not negative', { bytes: this.bytes });
       return { names, inodes, overwrites, has_settings: ignore !== undefined };
     };
   }
@@ -163,6 +170,14 @@ export class Store {
   #settle(id: number, before: Inode | undefined): void {
     const inode = this.table.get(id);
     this.#fit(id);
+    assertInvariant(
+      this.contents.sizeOf(id) === (inode?.size ?? 0),
+      'a committed file has the size of its inode',
+      { id },
+    );
+    assertInvariant(inode === undefined || inode.links > 0 || id === ROOT, 'a committed inode has a name', {
+      id,
+    });
     this.bytes += (inode?.size ?? 0) - (before?.size ?? 0);
     if (inode !== undefined) inode.version = this.contents.get(id)?.version ?? 0;
   }
