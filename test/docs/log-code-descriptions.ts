@@ -101,10 +101,12 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'journal-prepared': 'Preallocation of the next journal segment succeeded.',
   'journal-segment': 'A journal segment was started.',
   'journal-torn': 'A torn, unacknowledged write was discarded during recovery.',
-  'keep-aside': 'Files that may have unreplicated writes were moved to `before-N` or `discarded`.',
+  'keep-aside':
+    'Files that may have unreplicated writes were moved to `before-N` or `discarded`, or `discarded` was deleted for lack of space.',
   'keep-costly':
     'Responses are delayed, because a large file is compared or many files are checked before each.',
-  'keep-damaged': "A file in a replica's directory differed from the replicated one, and was replaced.",
+  'keep-damaged':
+    "A file in a replica's directory was unreadable or differed from the replicated one, and was replaced.",
   'keep-migration': 'A member has `--keep DIR`, but only the databases are replicated so far.',
   'keep-unmovable': 'A replica cannot move an entry out of its directory, and has renamed it or left it.',
   'keep-ignore':
@@ -130,7 +132,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-unsupervised':
     'A process of the program belongs to another user, so the node cannot pause or kill it.',
   'keep-lost':
-    'Commits could not be captured, or a database was overwritten. The program restarts from the replica.',
+    'Commits could not be captured, a file is damaged, or a database was overwritten. The program restarts from the replica.',
   'keep-not':
     'The program wrote a file that is not replicated, or a `--keep` database is missing or very large.',
   'keep-room': 'A volume has free space again, or could not be checked.',
