@@ -145,7 +145,13 @@ export class Primary {
    */
   async respondDespite(fault: Fault): Promise<void> {
     const { faults, interceptor } = this.#environment;
-    faults.arm({ ...fault, only: () => interceptor.is_active });
+    const { pids } = this.program;
+    // Otherwise the number of calls would depend on the other processes of the machine.
+    const isUnrelated = (path: string): boolean => {
+      const pid = /^\/proc\/(\d+)\/(?:stat|status|environ)$/.exec(path)?.[1];
+      return pid !== undefined && !pids.includes(Number(pid));
+    };
+    faults.arm({ ...fault, only: (_, path) => interceptor.is_active && !isUnrelated(path) });
     // The second attempt shows that a capture that has failed releases nothing wrong if it is asked again.
     for (let attempt = 0; attempt < 2; attempt++) {
       try {
