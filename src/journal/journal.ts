@@ -187,6 +187,8 @@ class GroupCommitJournal implements Journal {
   appended = position(0);
   durable = position(0);
   first: Entry;
+  /** The segment that the durable base names. */
+  private first_segment: number;
   private readonly reader: EntryReader;
   private readonly unflushed = new EntryMap<StoredEntry>();
   private readonly records: RecordWriter;
@@ -221,6 +223,7 @@ class GroupCommitJournal implements Journal {
   ) {
     const { storage, directory, segment_bytes } = options;
     this.first = contents.base.first;
+    this.first_segment = contents.base.segment;
     this.records = new RecordWriter(members);
     this.format = options.format;
     this.reader = new EntryReader(storage, directory, members, contents.index, this.unflushed);
@@ -298,7 +301,8 @@ class GroupCommitJournal implements Journal {
   private async removePrefix(first: Entry, format: number): Promise<void> {
     const { storage, directory, log } = this.options;
     const { base, index, segments } = this.contents;
-    if (first <= this.first) return;
+    // An earlier call may have failed after it had moved the base.
+    if (first <= this.first) return this.removeSegments();
     // If nothing was written yet, as on a new member, the first segment stays the same.
     const new_base = segments.neededFrom(first) ?? base;
     await this.raise(format);
@@ -306,12 +310,17 @@ class GroupCommitJournal implements Journal {
     this.first = first;
     index.forgetBelow(first);
     segments.forgetBefore(new_base.segment);
-    await this.writer.removeBefore(new_base.segment);
-    await this.reader.closeIdle();
+    this.first_segment = new_base.segment;
+    await this.removeSegments();
     log('info', 'journal-compacted', 'Compacted the journal.', {
       entry: first,
       segment: new_base.segment,
     });
+  }
+
+  private async removeSegments(): Promise<void> {
+    await this.writer.removeBefore(this.first_segment);
+    await this.reader.closeIdle();
   }
 
   get groups(): number {

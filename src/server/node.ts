@@ -53,7 +53,10 @@ import { openBackupSync, type BackupSync } from '../cluster/tiebreaker/backup-sy
 import { lacksApplication, missingApplication, whyNotReady } from './monitoring/conditions.js';
 import { replacementCondition } from '../app/runtime/app-summary.js';
 import type { BlockingCondition, Condition } from '../cluster/common/condition.js';
-import { atNextTick } from '../common/ticks.js';
+import { atEveryTick, atNextTick } from '../common/ticks.js';
+
+/** The period of the work on the data directory that must not depend on commits. */
+const MAINTENANCE_MS = 1_000;
 
 /** Notifications from a node to its `Agent`. */
 export interface NodeCallbacks {
@@ -91,6 +94,7 @@ export class Node implements StatusSource {
   /** The state that members exchange about a managed program. */
   readonly replication: ReplicationPeers;
   readonly #listener: ClientListener;
+  #stopMaintenance: (() => void) | undefined;
   #status_sources: NodeSources | undefined;
 
   /** Creates all components. None of them calls another before `open`. */
@@ -263,6 +267,11 @@ export class Node implements StatusSource {
     this.#backup.start();
     this.#monitor.start();
     this.#tiebreaker?.start();
+    this.#stopMaintenance = atEveryTick(MAINTENANCE_MS, () => this.#maintain());
+  }
+
+  #maintain(): void {
+    void this.#recovered.snapshots.maintain();
   }
 
   /**
@@ -298,6 +307,7 @@ export class Node implements StatusSource {
 
   /** Stops processing events and sending messages. */
   halt(): void {
+    this.#stopMaintenance?.();
     this.#tiebreaker?.stop();
     this.#scheduler.stop();
     this.#driver.stop();

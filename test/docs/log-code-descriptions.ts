@@ -59,6 +59,9 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'call-again': 'An outbound call failed and will be retried.',
   'call-answer': 'The response to a call is not text or is too long, and is delivered as empty.',
   'call-command': 'A remark about a `--call` command.',
+  'compaction-failed': 'The log could not be compacted. The node retries every second.',
+  'compaction-forced':
+    'Entries that a transfer, the application or the backup needs were compacted. Free disk space.',
   'path-literal':
     'A path such as `~/backup` exists under that literal name and is used. Move the data, and correct the setting.',
   'pending-limit': 'Pending alarms and calls have reached `--max-pending-bytes`, so new writes are refused.',

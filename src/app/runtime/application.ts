@@ -656,6 +656,11 @@ export class Application {
     this.#process?.restart();
   }
 
+  /** Like `done` for a child process, but also while it replays the log. */
+  get applied(): Entry | undefined {
+    return this.#process?.status.done;
+  }
+
   get is_loading(): boolean {
     return this.#process?.status.busy === 'loading';
   }

@@ -41,6 +41,7 @@ const source: UploadSource = {
   barrier: remote('barrier'),
   snapshot: remote('snapshot'),
   hold: remote('hold'),
+  release: remote('release'),
   repair: remote('repair'),
 };
 

@@ -92,12 +92,16 @@ export class Maintenance {
     if (!is_old && !is_long && version_from <= last.entry) return;
     const snapshot = await source.snapshot(Math.max(last.entry, version_from - 1), is_old);
     if (snapshot === undefined) return;
-    await this.uploader.upload();
-    const now = this.uploader.current?.history;
-    const segment = now?.timeline === history.timeline ? segmentAt(now, snapshot.entry) : undefined;
-    if (segment === undefined) return;
-    const hash = hashAt(await getSegment(archive, segment), snapshot.entry);
-    await this.uploader.putSnapshot(history.timeline, snapshot, hash, previous);
+    try {
+      await this.uploader.upload();
+      const now = this.uploader.current?.history;
+      const segment = now?.timeline === history.timeline ? segmentAt(now, snapshot.entry) : undefined;
+      if (segment === undefined) return;
+      const hash = hashAt(await getSegment(archive, segment), snapshot.entry);
+      await this.uploader.putSnapshot(history.timeline, snapshot, hash, previous);
+    } finally {
+      await source.release(snapshot.entry);
+    }
   }
 
   async #verify(history: History): Promise<void> {

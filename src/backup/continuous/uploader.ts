@@ -250,6 +250,7 @@ export class Uploader {
       if (next.entry >= (timeline.info?.barrier ?? 0)) cursor.needed = segment.first;
       this.onProgress();
     }
+    if (initial !== undefined) await this.source.release(initial.entry);
   }
 
   /** Resolves when the store has all of them. Those of an interrupted attempt are not uploaded again. */

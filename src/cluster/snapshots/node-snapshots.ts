@@ -26,6 +26,7 @@ import { ObjectFault } from '../../snapshots/object-reader.js';
 import { parseObjectNames } from '../../snapshots/objects.js';
 import type { ObjectFetch } from '../../snapshots/snapshot-objects.js';
 import { savedBytes, Snapshots, stateBytes } from '../../snapshots/snapshots.js';
+import { LogHolds, type Hold } from './log-holds.js';
 import { SnapshotRepair } from './snapshot-repair.js';
 import { SnapshotSelector } from './snapshot-selector.js';
 import type { Driver } from '../../driver/driver.js';
@@ -38,8 +39,8 @@ import { SnapshotScheduler, type SavingApp } from './snapshot-scheduler.js';
 import { SnapshotTransfer, type TransferStatus } from './snapshot-transfer.js';
 import { peerAddress } from '../common/listening.js';
 
-/** How long a snapshot is retained after a peer has read from its objects. */
-const OBJECT_HOLD_MS = 60_000;
+/** A peer's hold outlasts its connection by this time, because it may resume or request further objects. */
+const RECONNECT_MS = 60_000;
 
 type Peer = Pick<CopyOptions, 'self' | 'peer' | 'name' | 'members'>;
 
@@ -64,7 +65,7 @@ export interface Host {
   readonly randomHex: (bytes: number) => string;
   readonly random: () => number;
   readonly now_ms: () => number;
-  /** How long a snapshot in use is retained; see `SnapshotScheduler`. */
+  /** How long a hold lasts without progress; see `LogHolds`. */
   readonly hold_ms?: number;
   readonly copy: (options: CopyOptions) => Promise<void>;
   readonly log: Log;
@@ -103,6 +104,9 @@ export class NodeSnapshots {
   readonly #flushes = new DurableWaits(() => this.#deps?.journal.durable ?? position(0));
   readonly #stopping = new AbortController();
   readonly #repair: SnapshotRepair;
+  readonly #holds: LogHolds;
+  /** The holds of the backup's uploader, by snapshot entry. */
+  readonly #upload_holds = new Map<Entry, Hold>();
   #deps: SnapshotDeps | undefined;
   #collecting: Promise<void> | undefined;
   #scheduler: SnapshotScheduler | undefined;
@@ -112,6 +116,7 @@ export class NodeSnapshots {
     private readonly host: Host,
   ) {
     this.attachments = new AttachmentStore(host);
+    this.#holds = new LogHolds(host.now_ms, host.hold_ms);
     this.#repair = new SnapshotRepair({
       ...host,
       snapshots,
@@ -213,6 +218,8 @@ export class NodeSnapshots {
       ...deps,
       snapshots: this.snapshots,
       attachments: this.attachments,
+      holds: this.#holds,
+      freeBytes: () => this.host.storage.freeBytes?.(this.host.directory),
       dispatch: (event) => driver.dispatch(event),
       copy: (least) => this.#copy(deps, least),
       durable: (known) => this.#flushes.until(known),
@@ -261,37 +268,43 @@ export class NodeSnapshots {
     this.#scheduler?.poll();
   }
 
+  /** See `SnapshotScheduler.maintain`. */
+  async maintain(): Promise<void> {
+    await this.#scheduler?.maintain();
+  }
+
   /** Call when all records up to `known` are durable. */
   durable(known: Position): void {
     this.#flushes.reached(known);
   }
 
   /**
-   * Opens a snapshot for a peer. The peer needs the following entries next, so they are retained during the
-   * transfer and for a while after it.
+   * Opens a snapshot for a peer. The peer needs the following entries next, so they are retained until
+   * `release`.
    */
   async openForPeer(name: string, entry: Entry, objects?: WantedObjects): Promise<OpenSnapshot | undefined> {
     if (objects !== undefined) return this.#openObjects(name, objects);
     const opened = await this.snapshots.open(name, entry);
     if (opened === undefined || name === NEWEST_SNAPSHOT) return opened;
-    const hold = (): void => this.#scheduler?.hold(opened.entry);
-    hold();
+    const hold = this.#holds.add(opened.entry);
     return {
       name: opened.name,
       entry: opened.entry,
       read: (file, offset) => {
-        hold();
+        hold.renew();
         return opened.read(file, offset);
       },
       close: () => opened.close(),
+      release: () => hold.release(RECONNECT_MS),
     };
   }
 
   #openObjects(name: string, { names, offset }: WantedObjects): OpenSnapshot {
     const reader = this.snapshots.objects.files.reader(parseObjectNames(names), offset);
     const entry = this.snapshots.complete.find((stored) => stored.name === name)?.entry;
+    const hold = entry === undefined ? undefined : this.#holds.add(entry);
     const read = (): Promise<Buffer> => {
-      if (entry !== undefined) this.#scheduler?.hold(entry, OBJECT_HOLD_MS);
+      hold?.renew();
       return reader.read().catch((error: unknown) => {
         if (error instanceof ObjectFault) this.#repair.failedToSend(error);
         throw error;
@@ -303,12 +316,23 @@ export class NodeSnapshots {
       read,
       skipHole: () => reader.skipHole(),
       close: () => reader.close(),
+      release: () => hold?.release(RECONNECT_MS),
     };
   }
 
-  /** Retains a snapshot, and the log after it, for some minutes. */
+  /** Starts or renews the uploader's hold on a snapshot and the log after it. */
   hold(entry: Entry): void {
-    this.#scheduler?.hold(entry);
+    this.#upload_holds.get(entry)?.release();
+    this.#upload_holds.set(entry, this.#holds.add(entry));
+  }
+
+  /** Ends the uploader's hold on one snapshot, or on all. */
+  release(entry?: Entry): void {
+    for (const [held, hold] of this.#upload_holds) {
+      if (entry !== undefined && held !== entry) continue;
+      hold.release();
+      this.#upload_holds.delete(held);
+    }
   }
 
   /** Returns the newest snapshot if it is later than `after`. With `may_save`, saves one if there is none. */

@@ -1,17 +1,14 @@
 import { snapshotOf } from '../../core/safety/installation.js';
-import type { AgentState } from '../../core/state/state.js';
 import { FORMAT, type Configuration } from '../../core/types/configuration.js';
-import type { Event } from '../../core/types/event.js';
 import type { Entry, Position } from '../../core/types/ids.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
 import { describeError } from '../../common/errors.js';
-import { unjournaledValues } from '../../driver/attachment-gate.js';
 import type { Journal } from '../../journal/journal.js';
-import type { Log } from '../../common/logging.js';
-import type { AttachmentStore } from '../../snapshots/attachment-store.js';
 import { DamagedStateError } from '../../snapshots/snapshot-objects.js';
-import { stateBytes, type Snapshots, type StoredSnapshot } from '../../snapshots/snapshots.js';
+import { stateBytes, type StoredSnapshot } from '../../snapshots/snapshots.js';
 import { nextConfiguration } from '../members/plan.js';
+import { LogCompactor, type LogCompactorOptions } from './log-compactor.js';
+import type { Hold } from './log-holds.js';
 import { learnerBefore } from './past-learner.js';
 
 /** Four segments, or about 270,000 small entries, which an application replays within seconds. */
@@ -32,7 +29,14 @@ const COPY_RETRY_GROWTH = 0.25;
 /** After a failed save, retry after this much further growth. */
 const FAILURE_RETRY_GROWTH = 2;
 
-const HOLD_MS = 10 * 60_000;
+/** A snapshot is taken early once the log is larger than this share of the free space. */
+const MAX_LOG_PER_FREE_BYTE = 0.5;
+
+/** A smaller log is not worth an early snapshot, however full the disk is. */
+const MIN_URGENT_LOG_BYTES = 4 * 1024 * 1024;
+
+/** The log cannot grow on a full disk, so an early snapshot is retried after a time instead. */
+const URGENT_RETRY_MS = 10_000;
 
 /** Listing an object in a snapshot costs about as much as saving this many bytes. */
 const LISTED_OBJECT_BYTES = 4_096;
@@ -55,6 +59,8 @@ export interface SavingApp {
   /** Whether the application is connected, supports snapshots and can save one now. */
   readonly can_save: boolean;
   readonly is_loading?: boolean;
+  /** The application has processed all entries below this one; undefined if it is not connected. */
+  readonly applied?: Entry | undefined;
   /** Restarts the application from a snapshot, because its own state may be damaged. */
   discardState?(): void;
   /**
@@ -64,30 +70,21 @@ export interface SavingApp {
   save(entry: Entry, file: string): Promise<readonly PendingAction[]>;
 }
 
-export interface SnapshotSchedulerOptions {
-  readonly state: AgentState;
+export interface SnapshotSchedulerOptions extends LogCompactorOptions {
   readonly journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact' | 'first' | 'readRange'>;
-  readonly attachments?: Pick<AttachmentStore, 'bytesSince' | 'collect'>;
-  readonly snapshots: Snapshots;
   readonly app: SavingApp;
   /** Minimum journal growth between snapshots. */
   readonly log_bytes: number;
-  readonly dispatch: (event: Event) => void;
   /** Whether the running releases of all other members support this data directory format. */
   readonly allKnow: (format: number) => boolean;
-  /** The first entry that the continuous backup still needs, if any. */
-  readonly needed?: () => Entry | undefined;
   /** Fetches a snapshot of entry `least` or later from a peer. Rejects if none has one. */
   readonly copy: (least: Entry) => Promise<void>;
   /** Resolves when the journal is durable up to `position`. */
   readonly durable: (position: Position) => Promise<void>;
   readonly now_ms: () => number;
   readonly random: () => number;
-  /** How long a snapshot and the log after it are retained once a node starts from it. */
-  readonly hold_ms?: number;
   /** Returns `bytes` random bytes in hexadecimal. */
   readonly randomHex: (bytes: number) => string;
-  readonly log: Log;
 }
 
 /** Decides when to save or fetch a snapshot, and compacts the log (spec.md, "Snapshots"). */
@@ -97,13 +94,16 @@ export class SnapshotScheduler {
   #stopped = false;
   /** The growth, relative to the threshold, at which the next snapshot is due. */
   #delay: number;
-  /** Retention deadline and period, by snapshot entry. */
-  readonly #held = new Map<Entry, { readonly until_ms: number; readonly for_ms: number }>();
-  /** The snapshot that the application was last given. */
-  #loaded: Entry | undefined;
+  /** No early snapshot is attempted before this time. */
+  #urgent_retry_ms = -Infinity;
+  /** The hold for the snapshot that the application was last given. */
+  #load: { readonly hold: Hold; has_connected: boolean } | undefined;
+  #is_measuring = false;
+  readonly #compactor: LogCompactor;
 
   constructor(options: SnapshotSchedulerOptions) {
     this.#options = options;
+    this.#compactor = new LogCompactor(options);
     this.#delay = this.#randomDelay();
   }
 
@@ -111,7 +111,7 @@ export class SnapshotScheduler {
     return 1 + this.#options.random() * (MAX_JITTER - 1);
   }
 
-  /** Whether a snapshot is being saved or fetched. */
+  /** Whether a snapshot is being saved or fetched, or the log compacted. */
   get busy(): boolean {
     return this.#busy !== undefined;
   }
@@ -161,19 +161,38 @@ export class SnapshotScheduler {
     return saving;
   }
 
-  /**
-   * Retains a snapshot and the log after it for a while, because a peer or the local application is starting
-   * from it.
-   */
-  hold(entry: Entry, least_ms = this.#options.hold_ms ?? HOLD_MS): void {
-    const for_ms = Math.max(least_ms, this.#held.get(entry)?.for_ms ?? 0);
-    this.#held.set(entry, { until_ms: this.#options.now_ms() + for_ms, for_ms });
+  /** Call every second. Holds end and disks fill without a commit, and a full disk prevents commits. */
+  async maintain(): Promise<void> {
+    const { state, snapshots } = this.#options;
+    if (this.#is_measuring) return;
+    this.#is_measuring = true;
+    await this.#compactor.measure();
+    this.#is_measuring = false;
+    this.#followApplication();
+    // The installation of a received snapshot moves the start of the journal itself.
+    const is_installing = (snapshots.newest?.entry ?? 0) > state.learner.committed;
+    if (this.#busy !== undefined || this.#stopped || is_installing) return;
+    if (this.#compactor.is_due) {
+      this.#busy = this.compact().finally(() => (this.#busy = undefined));
+      await this.#busy;
+    }
+    if (state.learner.configuration !== undefined) this.poll();
   }
 
-  /** Like `hold`, but also for as long as the application takes to load the snapshot. */
+  /** Retains a snapshot while the application loads it, and then the entries that it has not replayed. */
   holdForLoad(entry: Entry): void {
-    this.#loaded = entry;
-    this.hold(entry);
+    this.#load?.hold.release();
+    this.#load = { hold: this.#options.holds.add(entry), has_connected: false };
+  }
+
+  #followApplication(): void {
+    const load = this.#load;
+    if (load === undefined) return;
+    const { applied, is_loading } = this.#options.app;
+    if (is_loading === true) load.hold.renew();
+    else if (applied !== undefined) load.hold.advance(applied);
+    else if (load.has_connected) load.hold.release();
+    load.has_connected ||= applied !== undefined;
   }
 
   async stop(): Promise<void> {
@@ -193,18 +212,35 @@ export class SnapshotScheduler {
     // The membership is newer than the applied entries, so a snapshot would be inconsistent.
     if (state.learner.is_membership_ahead) return false;
     const since = snapshots.newest?.entry ?? state.learner.first;
-    return state.learner.committed > since && this.#growth >= this.#delay;
+    return state.learner.committed > since && (this.#growth >= this.#delay || this.#is_urgent);
   }
 
   /** Growth of the journal and its attachments since the last snapshot, relative to the threshold. */
   get #growth(): number {
-    const { state, journal, attachments, snapshots, log_bytes } = this.#options;
-    const { newest } = snapshots;
-    const previous = newest && snapshots.complete.findLast(({ entry }) => entry < newest.entry);
     // This keeps snapshot writes from exceeding log writes.
-    const due_bytes = Math.max(log_bytes, newest === undefined ? 0 : overheadBytes(newest, previous));
-    const since = newest?.entry ?? state.learner.first;
-    return (journal.bytesSince(since) + (attachments?.bytesSince(since) ?? 0)) / due_bytes;
+    return this.#new_bytes / Math.max(this.#options.log_bytes, this.#overhead_bytes);
+  }
+
+  get #new_bytes(): number {
+    const { state, snapshots } = this.#options;
+    return this.#compactor.bytesSince(snapshots.newest?.entry ?? state.learner.first);
+  }
+
+  get #overhead_bytes(): number {
+    const { newest, complete } = this.#options.snapshots;
+    if (newest === undefined) return 0;
+    const previous = complete.findLast(({ entry }) => entry < newest.entry);
+    return overheadBytes(newest, previous);
+  }
+
+  /** Whether the log could fill the disk before it reaches the threshold, and snapshots would free space. */
+  get #is_urgent(): boolean {
+    const { snapshots, now_ms } = this.#options;
+    const { free_bytes, covered_bytes } = this.#compactor;
+    const log_bytes = covered_bytes + this.#new_bytes;
+    if (log_bytes <= Math.max(MIN_URGENT_LOG_BYTES, free_bytes * MAX_LOG_PER_FREE_BYTE)) return false;
+    const fits = free_bytes > (snapshots.newest?.app_bytes ?? 0);
+    return fits && log_bytes > this.#overhead_bytes && now_ms() >= this.#urgent_retry_ms;
   }
 
   /**
@@ -215,11 +251,11 @@ export class SnapshotScheduler {
     const { state, snapshots, attachments } = this.#options;
     if (snapshots.has_objects || (attachments?.bytesSince(0) ?? 0) > 0) return true;
     const answers = state.proposer.term !== undefined && state.learner.membership.members.length > 1;
-    return !answers || this.#growth >= LEADER_GROWTH;
+    return !answers || this.#growth >= LEADER_GROWTH || this.#is_urgent;
   }
 
   async #work(configuration: Configuration): Promise<void> {
-    const { state, snapshots, copy, log } = this.#options;
+    const { state, snapshots, copy, log, now_ms } = this.#options;
     const saves = this.can_save && this.#may_interrupt;
     try {
       if (saves) await this.#save(configuration);
@@ -228,6 +264,7 @@ export class SnapshotScheduler {
       await this.compact();
     } catch (error) {
       this.#delay = this.#growth + (saves ? FAILURE_RETRY_GROWTH : COPY_RETRY_GROWTH);
+      this.#urgent_retry_ms = now_ms() + URGENT_RETRY_MS;
       const text = `cannot ${saves ? 'save' : 'fetch'} a snapshot: ${describeError(error)}; will retry later`;
       if (!this.#stopped) log(saves ? 'warn' : 'debug', 'snapshot-failed', text);
     }
@@ -263,36 +300,9 @@ export class SnapshotScheduler {
     }
   }
 
-  /**
-   * Compacts the log up to the oldest retained snapshot. The newest two are retained, plus any that are on
-   * hold. See `Snapshots.prune` for `collects`.
-   */
-  async compact(collects = true): Promise<void> {
-    await this.#compactJournal(collects);
-    const { state, journal, attachments } = this.#options;
-    const { app, answered } = state.clients.answers;
-    // The application may still read entries that it received before a peer's snapshot replaced them.
-    const first = app === 'attached' ? Math.min(journal.first, answered) : journal.first;
-    await attachments?.collect(first, unjournaledValues(state));
-  }
-
-  async #compactJournal(collects: boolean): Promise<void> {
-    const { state, journal, snapshots, app, dispatch, now_ms } = this.#options;
-    if (this.#loaded !== undefined && app.is_loading === true) this.hold(this.#loaded);
-    for (const [entry, { until_ms }] of this.#held) if (until_ms < now_ms()) this.#held.delete(entry);
-    const needed = this.#options.needed?.() ?? Infinity;
-    // The log must start at a snapshot, so the backup retains the last one before the entry that it needs.
-    const anchor = snapshots.complete.findLast(({ entry }) => entry <= needed)?.entry;
-    await snapshots.prune(
-      state.learner.first,
-      (entry) => this.#held.has(entry) || entry === anchor,
-      collects,
-    );
-    const [oldest, newer] = snapshots.complete;
-    if (oldest === undefined || newer === undefined) return;
-    const { entry: first } = oldest;
-    if (first <= state.learner.first || first > needed) return;
-    dispatch({ type: 'compacted', first });
-    await journal.compact(first);
+  /** See `LogCompactor.compact`. */
+  compact(collects = true): Promise<void> {
+    this.#followApplication();
+    return this.#compactor.compact(collects);
   }
 }

@@ -48,6 +48,7 @@ export function limitSnapshotTransfers(open: SnapshotOpener, max = MAX_TRANSFERS
         }
       },
       close: () => close(transfer),
+      release: () => snapshot.release?.(),
     };
   };
 }

@@ -53,6 +53,8 @@ type Stream = LogStream | SnapshotStream;
 interface Reader {
   readonly connection: ReaderConnection;
   stream: Stream;
+  /** The snapshot with which the stream began. */
+  readonly snapshot?: OpenSnapshot;
 }
 
 /**
@@ -136,6 +138,7 @@ export class LogReaders {
     const reader = this.#readers.get(id);
     if (reader === undefined) return;
     reader.stream.stop();
+    reader.snapshot?.release?.();
     this.#readers.delete(id);
     if (this.#app?.id === id) this.#detach();
   }
@@ -272,7 +275,7 @@ export class LogReaders {
         },
         onFailed,
       });
-      this.#add(connection, stream);
+      this.#readers.set(connection.id, { connection, stream, snapshot });
     };
     const opening =
       this.#options.source.openSnapshot?.(wanted, message.entry, objects) ?? Promise.resolve(undefined);
@@ -281,6 +284,7 @@ export class LogReaders {
         const is_wanted = connection.writable && !this.#readers.has(connection.id);
         if (snapshot !== undefined && is_wanted) return send(snapshot);
         void snapshot?.close();
+        snapshot?.release?.();
         this.#refuse(connection, message);
       },
       (error: unknown) => onFailed(error instanceof Error ? error.message : String(error)),

@@ -46,6 +46,8 @@ export interface OpenSnapshot {
   skipHole?(): number;
   /** Idempotent. */
   close(): Promise<void>;
+  /** Call when the reader has disconnected, and so no longer needs the log after the snapshot. */
+  release?(): void;
 }
 
 /**

@@ -356,6 +356,7 @@ export class NodeBackup {
     const settings = { ...this.#settings, data_dir, is_sync: this.#members.own.sync };
     const onExit = (cause: string): void => {
       this.#uploader = undefined;
+      this.#node.snapshots.release();
       this.#error = cause;
       this.#finish(true);
     };
@@ -383,6 +384,7 @@ export class NodeBackup {
     this.#uploader = undefined;
     this.#is_uploading = false;
     if (uploader === undefined) return;
+    this.#node.snapshots.release();
     await uploader.stop();
     await this.#removeTemporaryFiles();
   }

@@ -50,8 +50,10 @@ export interface UploadSource {
   barrier(): Promise<void>;
   /** Returns the newest snapshot later than `after`. With `may_save`, saves one if there is none. */
   snapshot(after: number, may_save: boolean): Promise<LocalSnapshot | undefined>;
-  /** Protects a snapshot from deletion for some minutes, unless the disk is nearly full. */
+  /** Protects a snapshot from deletion until `release`, unless the upload stalls or the disk is nearly full. */
   hold(entry: number): Promise<void>;
+  /** Ends the protection that `snapshot` or `hold` has started. */
+  release(entry: number): Promise<void>;
   /** Replaces missing and damaged attachments with those of other members, as far as possible. */
   repair(): Promise<void>;
 }

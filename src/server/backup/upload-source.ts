@@ -12,7 +12,6 @@ import type { AgentOptions } from '../../cluster/common/options.js';
 import { randomHex } from '../../cluster/common/platform.js';
 import type { NodeSnapshots } from '../../cluster/snapshots/node-snapshots.js';
 import type { AttachmentStore } from '../../snapshots/attachment-store.js';
-import { spareBytes } from './disk-space.js';
 import type { BackupNote } from './note.js';
 import type { UploadSource } from './protocol.js';
 import { timestampEntry } from './timestamp.js';
@@ -29,7 +28,7 @@ export interface UploadSourceOptions {
   readonly state: AgentState;
   readonly identity: Identity;
   readonly entries: Pick<AppSource, 'readLines'>;
-  readonly snapshots: Pick<NodeSnapshots, 'forBackup' | 'hold'> & {
+  readonly snapshots: Pick<NodeSnapshots, 'forBackup' | 'hold' | 'release'> & {
     readonly attachments: Pick<AttachmentStore, 'verify' | 'bytesSince'>;
   };
   readonly dispatch: (event: Event) => void;
@@ -74,7 +73,11 @@ export function uploadSource(
     snapshot: (after, may_save) => snapshots.forBackup(entryOf(after), may_save),
     repair: () => snapshots.attachments.verify(),
     hold: (entry) => {
-      if (spareBytes(options.data_dir) > 0) snapshots.hold(entryOf(entry));
+      snapshots.hold(entryOf(entry));
+      return Promise.resolve();
+    },
+    release: (entry) => {
+      snapshots.release(entryOf(entry));
       return Promise.resolve();
     },
   };

@@ -307,6 +307,7 @@ export class FakeNode implements UploadSource {
     return may_save && this.can_save ? this.save() : undefined;
   };
 
+  readonly release: UploadSource['release'] = () => Promise.resolve();
   readonly hold: UploadSource['hold'] = () => Promise.resolve();
 
   repair: UploadSource['repair'] = () => Promise.resolve();

@@ -72,6 +72,7 @@ export class Node {
       snapshots: {
         forBackup: (after, may_save) => this.#snapshotAfter(after, may_save),
         hold: () => undefined,
+        release: () => undefined,
         attachments: { verify: () => Promise.resolve(), bytesSince: () => 0 },
       },
       dispatch: (event) => {

@@ -127,9 +127,23 @@ describe('a node\'s snapshots (spec.md, "Snapshots")', () => {
       expect(node.first, 'the first entry of the log').to.be.at.most(outgoing.entry);
     }
     await outgoing.close();
-    clock.ms += 11 * 60_000;
-    await node.grow(DUE);
+    outgoing.release?.();
+    await node.snapshots.maintain();
+    expect(node.first).to.equal(outgoing.entry);
+    clock.ms += 60_000;
+    await node.snapshots.maintain();
     expect(node.first).to.be.above(outgoing.entry);
+  });
+
+  it('keeps the log after a snapshot until its upload ends', async () => {
+    const node = await (await follower()).attach();
+    await node.grow(DUE);
+    await node.snapshots.forBackup(entry(0), false);
+    await node.grow(3 * DUE);
+    expect(node.first).to.equal(DUE);
+    node.snapshots.release(entry(DUE));
+    await node.snapshots.maintain();
+    expect(node.first).to.equal(3 * DUE);
   });
 
   it('removes unused objects after startup, without delaying it', async () => {

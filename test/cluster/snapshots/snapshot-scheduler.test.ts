@@ -7,13 +7,15 @@ import { entry, position, type Entry } from '../../../src/core/types/ids.js';
 import type { PendingAction } from '../../../src/core/types/pending-action.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import { overheadBytes, SnapshotScheduler } from '../../../src/cluster/snapshots/snapshot-scheduler.js';
+import { LogHolds } from '../../../src/cluster/snapshots/log-holds.js';
 import { Snapshots } from '../../../src/snapshots/snapshots.js';
 import { MemoryStorage } from '../../journal/memory-storage.js';
 import { DIRECTORY, newDisk } from '../../journal/support.js';
 import { config, decree } from '../../support/make.js';
 
-const ENTRY_BYTES = 100;
-const LOG_BYTES = 1000;
+const MIB = 2 ** 20;
+const ENTRY_BYTES = MIB;
+const LOG_BYTES = 10 * ENTRY_BYTES;
 
 /** A `SnapshotScheduler` with a mocked application, peers and clock. */
 class Fixture {
@@ -28,6 +30,11 @@ class Fixture {
   failure: string | undefined;
   members_know = true;
   now_ms = 0;
+  free_bytes = Infinity;
+  can_compact = true;
+  applied: Entry | undefined;
+  backup_needs: Entry | undefined;
+  readonly holds = new LogHolds(() => this.now_ms);
   scheduler!: SnapshotScheduler;
 
   private constructor(
@@ -59,17 +66,25 @@ class Fixture {
       appended: position(0),
       bytesSince: (from) => (this.state.learner.committed - from) * ENTRY_BYTES,
       compact: (first) => {
+        if (!this.can_compact) return Promise.reject(new Error('ENOSPC'));
         this.cuts.push(first);
         return Promise.resolve();
       },
     };
     const { state, snapshots } = this;
     const isAble = (): boolean => this.can_save;
+    const applied = (): Entry | undefined => this.applied;
     this.scheduler = new SnapshotScheduler({
       state,
       journal,
       snapshots,
+      holds: this.holds,
+      needed: () => this.backup_needs,
+      freeBytes: () => Promise.resolve(this.free_bytes),
       app: {
+        get applied() {
+          return applied();
+        },
         get can_save() {
           return isAble();
         },
@@ -112,6 +127,13 @@ class Fixture {
     for (let e = first; e < first + entries; e++) learnChosen(learner, entry(e), decree('x', 65537, e + 1));
     step(this.state, { type: 'durable', position: this.state.journal.appended });
     this.scheduler.poll();
+    while (this.scheduler.busy) await new Promise((resolve) => setImmediate(resolve));
+  }
+
+  /** Lets a second pass without a commit. */
+  async tick(): Promise<void> {
+    this.now_ms += 1_000;
+    await this.scheduler.maintain();
     while (this.scheduler.busy) await new Promise((resolve) => setImmediate(resolve));
   }
 
@@ -182,7 +204,7 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
     const fixture = (await Fixture.of()).configure();
     await fixture.grow(10);
     await fixture.grow(10);
-    fixture.scheduler.hold(entry(10));
+    fixture.holds.add(entry(10));
     await fixture.grow(10);
     await fixture.grow(10);
     expect(fixture.cuts).to.deep.equal([10]);
@@ -238,6 +260,80 @@ describe('the snapshot scheduler (spec.md, "Snapshots")', () => {
     fixture.lead();
     await fixture.grow(10);
     expect(fixture.saves, 'no follower could take it').to.deep.equal([10]);
+  });
+});
+
+describe('log retention (spec.md, "Compaction")', () => {
+  /** Returns a node whose newest snapshots are at 50 and 60. `hold` is called after the one at 10. */
+  async function holding(hold: (fixture: Fixture) => unknown): Promise<Fixture> {
+    const fixture = (await Fixture.of()).configure();
+    await fixture.grow(10);
+    hold(fixture);
+    for (let i = 0; i < 5; i++) await fixture.grow(10);
+    await fixture.tick();
+    expect(fixture.cuts).to.deep.equal([10]);
+    return fixture;
+  }
+
+  const HOLDERS: Record<string, (fixture: Fixture) => unknown> = {
+    'a transfer': (fixture) => fixture.holds.add(entry(10)),
+    'a load': (fixture) => fixture.scheduler.holdForLoad(entry(10)),
+    'the backup': (fixture) => (fixture.backup_needs = entry(15)),
+  };
+
+  for (const [holder, hold] of Object.entries(HOLDERS))
+    it(`ends for ${holder} when less is free than it retains, without a commit`, async () => {
+      const fixture = await holding(hold);
+      fixture.free_bytes = 40 * MIB;
+      await fixture.tick();
+      expect(fixture.cuts).to.deep.equal([10]);
+      fixture.free_bytes = 39 * MIB;
+      await fixture.tick();
+      expect(fixture.cuts).to.deep.equal([10, 50]);
+      expect(fixture.notes).to.include('compaction-forced');
+    });
+
+  for (const [event, applied] of [
+    ['has replayed the log', entry(60)],
+    ['exits', undefined],
+  ] as const)
+    it(`ends when the application ${event}`, async () => {
+      const fixture = await holding(({ scheduler }) => scheduler.holdForLoad(entry(10)));
+      fixture.applied = entry(49);
+      await fixture.tick();
+      expect(fixture.cuts).to.deep.equal([10]);
+      fixture.applied = applied;
+      await fixture.tick();
+      expect(fixture.cuts).to.deep.equal([10, 50]);
+    });
+
+  it('repeats a failed compaction without a commit, and logs it once', async () => {
+    const fixture = (await Fixture.of()).configure();
+    fixture.can_compact = false;
+    await fixture.grow(10);
+    await fixture.grow(10);
+    await fixture.tick();
+    fixture.can_compact = true;
+    await fixture.tick();
+    await fixture.tick();
+    expect(fixture.cuts).to.deep.equal([10]);
+    expect(fixture.notes).to.deep.equal(['snapshot', 'snapshot', 'compaction-failed']);
+  });
+
+  it('takes snapshots early on a small disk, and retries them without a commit', async () => {
+    const fixture = (await Fixture.of()).configure();
+    await fixture.grow(6);
+    fixture.free_bytes = 11 * MIB;
+    fixture.failure = 'disk full';
+    await fixture.tick();
+    fixture.failure = undefined;
+    await fixture.tick();
+    expect(fixture.saves).to.be.empty;
+    fixture.now_ms += 10_000;
+    await fixture.tick();
+    for (let i = 0; i < 3; i++) await fixture.grow(1);
+    expect(fixture.saves).to.deep.equal([6, 7]);
+    expect(fixture.cuts).to.deep.equal([6]);
   });
 });
 

@@ -1,0 +1,166 @@
+import { describeError } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
+import type { AgentState } from '../../core/state/state.js';
+import type { Event } from '../../core/types/event.js';
+import type { Entry } from '../../core/types/ids.js';
+import { unjournaledValues } from '../../driver/attachment-gate.js';
+import type { Journal } from '../../journal/journal.js';
+import { SEGMENT_BYTES } from '../../journal/segment.js';
+import type { AttachmentStore } from '../../snapshots/attachment-store.js';
+import { MAX_ATTACHMENT_BYTES } from '../../snapshots/attachments.js';
+import { KEPT_SNAPSHOTS, savedBytes, type Snapshots } from '../../snapshots/snapshots.js';
+import type { LogHolds } from './log-holds.js';
+
+/** The space that the next write may need. */
+const RESERVE_BYTES = SEGMENT_BYTES + MAX_ATTACHMENT_BYTES;
+
+export interface LogCompactorOptions {
+  readonly state: AgentState;
+  readonly journal: Pick<Journal, 'bytesSince' | 'compact' | 'first'>;
+  readonly attachments?: Pick<AttachmentStore, 'bytesSince' | 'collect'>;
+  readonly snapshots: Snapshots;
+  readonly holds: LogHolds;
+  /** The first entry that the continuous backup still needs, if any. */
+  readonly needed?: () => Entry | undefined;
+  /** Measures the free space in the data directory. Undefined means unlimited. */
+  readonly freeBytes: () => Promise<number> | undefined;
+  readonly dispatch: (event: Event) => void;
+  readonly log: Log;
+}
+
+/** Removes the snapshots, journal segments and attachments that are no longer needed (spec.md, "Compaction"). */
+export class LogCompactor {
+  readonly #options: LogCompactorOptions;
+  /** The free space at the last successful `measure`. */
+  free_bytes = Infinity;
+  /** The size of the log that two more snapshots would release, up to the newest one, at the last `measure`. */
+  covered_bytes = 0;
+  /** The entry at which a hold stopped the last compaction; undefined if none did. */
+  #held_at: Entry | undefined;
+  /** The attachments of the entries below this one are deleted. */
+  #collected_to = 0;
+  #has_failed = false;
+
+  constructor(options: LogCompactorOptions) {
+    this.#options = options;
+  }
+
+  /** The size of the journal and its attachments from `entry` on. */
+  bytesSince(entry: Entry): number {
+    const { journal, attachments } = this.#options;
+    return journal.bytesSince(entry) + (attachments?.bytesSince(entry) ?? 0);
+  }
+
+  async measure(): Promise<void> {
+    const { freeBytes, snapshots } = this.#options;
+    // A failed measurement is no evidence of a full disk or of an empty one, so the last result stays.
+    const measured = await freeBytes()?.catch(() => undefined);
+    this.free_bytes = measured ?? this.free_bytes;
+    const target = this.#target;
+    this.covered_bytes = this.bytesSince(target) - this.bytesSince(snapshots.newest?.entry ?? target);
+  }
+
+  /** Whether `compact` would now remove something that its last run had to leave. */
+  get is_due(): boolean {
+    const held_from = this.#heldFrom(this.#neededEntries());
+    if (this.#has_failed || this.#first_attachment > this.#collected_to) return true;
+    if (this.#held_at === undefined) return false;
+    return held_from > this.#held_at || !this.#canAfford(held_from);
+  }
+
+  /**
+   * Compacts the log up to the oldest retained snapshot. The newest two are retained, plus any that are on
+   * hold. See `Snapshots.prune` for `collects`. Every step can be repeated, so a failure only sets `is_due`.
+   */
+  async compact(collects = true): Promise<void> {
+    const { state, attachments, log } = this.#options;
+    await this.measure();
+    try {
+      await this.#compactJournal(collects);
+      this.#has_failed = false;
+    } catch (error) {
+      const text = `cannot compact the log: ${describeError(error)}; retrying every second`;
+      if (!this.#has_failed) log('warn', 'compaction-failed', text);
+      this.#has_failed = true;
+    }
+    this.#collected_to = this.#first_attachment;
+    await attachments?.collect(this.#collected_to, unjournaledValues(state));
+    await this.measure();
+  }
+
+  async #compactJournal(collects: boolean): Promise<void> {
+    const { state, journal, snapshots, dispatch } = this.#options;
+    const needed = this.#affordableEntries();
+    const first = this.#heldFrom(needed);
+    this.#held_at = first < this.#target ? first : undefined;
+    const anchors = new Set(needed.map((entry) => this.#anchorOf(entry)));
+    await snapshots.prune(state.learner.first, (entry) => anchors.has(entry), collects);
+    const advances = first > state.learner.first;
+    // A snapshot may have been found damaged meanwhile, and the log is then its only replacement.
+    if (advances && first > this.#target) return;
+    if (advances) dispatch({ type: 'compacted', first });
+    if (advances || this.#has_failed) await journal.compact(first);
+  }
+
+  /** The entry at which the log would start without holds. */
+  get #target(): Entry {
+    const { state, snapshots } = this.#options;
+    const older = snapshots.complete.at(-KEPT_SNAPSHOTS)?.entry ?? 0;
+    return Math.max(older, state.learner.first) as Entry;
+  }
+
+  /** The entries of the holds and of the backup, except those that are already compacted. */
+  #neededEntries(): Entry[] {
+    const { state, holds, needed } = this.#options;
+    const entries = holds.entries();
+    const for_backup = needed?.();
+    if (for_backup !== undefined) entries.push(for_backup);
+    return entries.filter((entry) => entry >= state.learner.first);
+  }
+
+  /** The needed entries for which there is space. The work that needs another restarts from a newer snapshot. */
+  #affordableEntries(): Entry[] {
+    const needed = this.#neededEntries();
+    const affordable = needed.filter((entry) => this.#canAfford(this.#anchorOf(entry)));
+    if (affordable.length < needed.length) {
+      const text =
+        'disk space is short; compacting entries that a snapshot transfer, the application or the backup ' +
+        'still needs, which restarts from a newer snapshot. Free disk space on this node';
+      this.#options.log('warn', 'compaction-forced', text, { free_bytes: this.free_bytes });
+    }
+    return affordable;
+  }
+
+  /** The log must start at a snapshot, so a hold retains the last one up to its entry. */
+  #anchorOf(needed: Entry): Entry {
+    const { state, snapshots } = this.#options;
+    const anchor = snapshots.complete.findLast(({ entry }) => entry <= needed)?.entry ?? 0;
+    return Math.max(anchor, state.learner.first) as Entry;
+  }
+
+  #heldFrom(needed: readonly Entry[]): Entry {
+    return Math.min(this.#target, ...needed.map((entry) => this.#anchorOf(entry))) as Entry;
+  }
+
+  /**
+   * Whether there is space to retain the log from `first` on. Beyond the next snapshot, as much must be free as
+   * the hold occupies, so that the margin grows with the size of the disk.
+   */
+  #canAfford(first: Entry): boolean {
+    const target = this.#target;
+    if (first >= target) return true;
+    const { newest } = this.#options.snapshots;
+    const snapshot_bytes = newest === undefined ? 0 : savedBytes(newest);
+    const held_bytes = this.bytesSince(first) - this.bytesSince(target);
+    return this.free_bytes >= snapshot_bytes + Math.max(RESERVE_BYTES, held_bytes);
+  }
+
+  /** The first entry whose attachment is retained. */
+  get #first_attachment(): number {
+    const { state, journal } = this.#options;
+    const { app, answered } = state.clients.answers;
+    // The application may still read entries that it received before a peer's snapshot replaced them.
+    const is_read = app === 'attached' && answered < journal.first;
+    return is_read && this.#canAfford(answered) ? answered : journal.first;
+  }
+}
