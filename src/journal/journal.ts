@@ -27,7 +27,7 @@ import type { Log } from './log.js';
 import { RecordWriter } from './record-writer.js';
 import { recoverJournal } from './recover.js';
 import { identityPath, journalPath, MAX_SEGMENT_BYTES, MIN_SEGMENT_BYTES, SEGMENT_BYTES } from './segment.js';
-import { SegmentWriter, type JournalSize, type Placement } from './segment-writer.js';
+import { DetachedSegmentError, SegmentWriter, type JournalSize, type Placement } from './segment-writer.js';
 import { disk, unwritable, type Storage } from './storage.js';
 
 export interface JournalOptions {
@@ -104,6 +104,8 @@ export interface Journal {
    * copy made before this start (spec.md, "Greetings"). Must complete before the first `append`.
    */
   writeStartRecord(committed: Entry): Promise<void>;
+  /** Fails an idle journal whose current segment was deleted, moved or replaced. Every write checks this too. */
+  checkPath(): Promise<void>;
   /** Writes the pending records and closes the journal. Nothing may be appended afterwards. */
   close(): Promise<void>;
 }
@@ -341,6 +343,16 @@ class GroupCommitJournal implements Journal {
     }
   }
 
+  async checkPath(): Promise<void> {
+    if (this.failed || this.busy || this.queue.length > 0 || this.closing !== undefined) return;
+    try {
+      this.writer.requireAtPath();
+    } catch (error) {
+      // Nothing depends on this check, so one that could not be made is left to the next.
+      if (error instanceof DetachedSegmentError) await this.fail(error);
+    }
+  }
+
   close(): Promise<void> {
     this.closing ??= this.finish();
     return this.closing;
@@ -469,7 +481,9 @@ class GroupCommitJournal implements Journal {
       error: words,
     });
     try {
-      await writeFailureMarker(storage, directory, file, offset, error);
+      // No flush has failed, and a marker in an emptied directory would prevent its initialisation.
+      if (!(error instanceof DetachedSegmentError))
+        await writeFailureMarker(storage, directory, file, offset, error);
     } catch (why) {
       log('error', 'journal-mark', 'Cannot write the failure marker.', { error: describeError(why) });
     }

@@ -36,6 +36,16 @@ type Preparation =
   | { readonly ok: true; readonly file: StorageFile }
   | { readonly ok: false; readonly error: unknown };
 
+/** The current segment is no longer in the data directory, so the next start would not find its records. */
+export class DetachedSegmentError extends Error {
+  constructor() {
+    super(
+      'the journal was deleted, moved or replaced while the node was running. If it was moved, move it back. ' +
+        'Otherwise replace the member by running "paxosd replace" on another node',
+    );
+  }
+}
+
 export interface JournalSize {
   /** Number of segment files, including the preallocated one. */
   readonly segments: number;
@@ -133,6 +143,7 @@ export class SegmentWriter {
     const offset = this.end;
     writeFullySync(this.file, group, offset);
     await this.file.datasync();
+    this.requireAtPath();
     this.end = offset + length;
     this.sequence++;
     if (
@@ -142,6 +153,11 @@ export class SegmentWriter {
       this.preparation = this.prepare();
     }
     return { segment: this.segment, offset, group: this.groups };
+  }
+
+  /** Writes and flushes of a deleted file succeed, so they alone do not prove that a group is durable. */
+  requireAtPath(): void {
+    if (this.file.isAtPath?.() === false) throw new DetachedSegmentError();
   }
 
   /** Starts the next segment. Its header and first group are one write. */
@@ -164,6 +180,7 @@ export class SegmentWriter {
       await file.datasync();
     };
     await Promise.all([write(), full.close()]);
+    this.requireAtPath();
     this.end = header.length + group.length;
     // A record larger than a segment extends the file.
     this.total_bytes += Math.max(0, this.end - this.size);

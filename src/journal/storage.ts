@@ -6,14 +6,17 @@ import {
   fchmod,
   fdatasync,
   fstat,
+  fstatSync,
   fsync,
   open,
   openSync,
   read,
   readSync,
+  statSync,
   write,
   writeFileSync,
   writeSync,
+  type BigIntStats,
 } from 'node:fs';
 import { lstat, mkdir, readdir, rename, stat, statfs, unlink } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
@@ -77,6 +80,8 @@ export interface StorageFile {
    * trip to the thread pool.
    */
   writeNow(buffer: Uint8Array, offset: number): number;
+  /** Whether the path with which the file was opened still leads to it. If absent, it always does. */
+  isAtPath?(): boolean;
   /** Makes the data durable, with the metadata needed to read it. */
   datasync(): Promise<void>;
   /** Makes bytes and all metadata durable. */
@@ -166,7 +171,11 @@ export async function replaceFile(path: string, text: string, mode: number): Pro
 }
 
 class DiskFile implements StorageFile {
+  /** Inode numbers can exceed the precision of a `number`. */
+  #inode: BigIntStats | undefined;
+
   constructor(
+    private readonly path: string,
     private readonly fd: number,
     readonly size: number,
   ) {}
@@ -192,6 +201,12 @@ class DiskFile implements StorageFile {
 
   writeNow(buffer: Uint8Array, offset: number): number {
     return writeSync(this.fd, buffer, 0, buffer.length, offset);
+  }
+
+  isAtPath(): boolean {
+    this.#inode ??= fstatSync(this.fd, { bigint: true });
+    const found = statSync(this.path, { bigint: true, throwIfNoEntry: false });
+    return found?.ino === this.#inode.ino && found.dev === this.#inode.dev;
   }
 
   datasync(): Promise<void> {
@@ -223,7 +238,7 @@ export const disk: Storage = {
     // stays as it is.
     if (mode === 'write' && (rights & OTHERS) !== 0)
       await system.fchmod(fd, FILE_MODE).catch(() => undefined);
-    return new DiskFile(fd, size);
+    return new DiskFile(path, fd, size);
   },
   list: (directory) => readdir(directory),
   async makeDirectory(path) {

@@ -271,6 +271,7 @@ export class Node implements StatusSource {
   }
 
   #maintain(): void {
+    void this.#recovered.journal.checkPath();
     void this.#recovered.snapshots.maintain();
   }
 

@@ -16,6 +16,7 @@ import { writeNewJournal, type Identity } from '../../src/journal/identity.js';
 import { JournalError } from '../../src/journal/journal-error.js';
 import { openJournal, type Journal, type JournalOptions } from '../../src/journal/journal.js';
 import { segmentPath } from '../../src/journal/segment.js';
+import type { Storage } from '../../src/journal/storage.js';
 import { MemoryStorage } from './memory-storage.js';
 
 export const AGENTS: readonly Address[] = [
@@ -104,7 +105,7 @@ export class Opened {
 
   /** `open` may be a mutant of `openJournal`. */
   static async on(
-    storage: MemoryStorage,
+    storage: Storage,
     options: Partial<JournalOptions> = {},
     open = openJournal,
   ): Promise<Opened> {
