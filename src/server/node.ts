@@ -271,8 +271,11 @@ export class Node implements StatusSource {
   }
 
   #maintain(): void {
-    void this.#recovered.journal.checkPath();
-    void this.#recovered.snapshots.maintain();
+    const { journal, snapshots } = this.#recovered;
+    void journal.checkPath();
+    void snapshots.maintain();
+    // The backup's interval may be an hour, and every member retains the log until it is uploaded.
+    if ((this.#backup.needed ?? Infinity) < snapshots.newest) this.#backup.flush();
   }
 
   /**
