@@ -2,6 +2,7 @@ import { constants } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
 import { JournalError } from './journal-error.js';
 import { hasCode } from '../common/errors.js';
+import { readFully, writeFully } from '../common/file-io.js';
 import { tryLock } from './native-lock.js';
 import { lockPath } from './segment.js';
 import { requireRegularFile, unreadable } from './storage.js';
@@ -31,7 +32,7 @@ export async function lockDirectory(directory: string): Promise<Lock> {
   try {
     if (!tryLock(file.fd)) throw await inUse(directory, path, file);
     await file.truncate(0);
-    await file.write(`${process.pid}\n`, 0);
+    await writeFully(file.fd, Buffer.from(`${process.pid}\n`), 0);
   } catch (error) {
     await file.close();
     throw error instanceof JournalError ? error : unreadable(path, error);
@@ -40,8 +41,9 @@ export async function lockDirectory(directory: string): Promise<Lock> {
 }
 
 async function inUse(directory: string, path: string, file: FileHandle): Promise<JournalError> {
-  const { buffer, bytesRead } = await file.read(Buffer.alloc(MAX_PID_BYTES), 0, MAX_PID_BYTES, 0);
-  const pid = /^\d+/.exec(buffer.toString('latin1', 0, bytesRead))?.[0];
+  const buffer = Buffer.alloc(MAX_PID_BYTES);
+  const length = await readFully(file.fd, buffer, 0);
+  const pid = /^\d+/.exec(buffer.toString('latin1', 0, length))?.[0];
   const subject = pid === undefined ? 'another process' : `process ${pid}`;
   const message = `${directory} is in use by ${subject}. Two nodes can't share a data directory: stop the other one.`;
   return new JournalError('in-use', message, path);

@@ -10,12 +10,8 @@ import {
   fsync,
   open,
   openSync,
-  read,
-  readSync,
   statSync,
-  write,
   writeFileSync,
-  writeSync,
   type BigIntStats,
 } from 'node:fs';
 import { lstat, mkdir, readdir, rename, stat, statfs, unlink } from 'node:fs/promises';
@@ -24,6 +20,7 @@ import { promisify } from 'node:util';
 import writeFileAtomic from 'write-file-atomic';
 import { JournalError } from './journal-error.js';
 import { describeError, hasCode } from '../common/errors.js';
+import * as io from '../common/file-io.js';
 import { allocatedBytes, nextData } from '../common/holes.js';
 
 /**
@@ -117,8 +114,6 @@ const system = {
     withRetry(() => openNow(path, flags, mode)),
   fstat: promisify(fstat),
   fchmod: promisify(fchmod),
-  read: promisify(read),
-  write: promisify(write),
   fdatasync: promisify(fdatasync),
   fsync: promisify(fsync),
   close: promisify(close),
@@ -176,18 +171,13 @@ class DiskFile implements StorageFile {
 
   constructor(
     private readonly path: string,
+    private readonly mode: OpenMode,
     private readonly fd: number,
     readonly size: number,
   ) {}
 
-  async read(buffer: Uint8Array, offset: number): Promise<number> {
-    let done = 0;
-    while (done < buffer.length) {
-      const { bytesRead } = await system.read(this.fd, buffer, done, buffer.length - done, offset + done);
-      if (bytesRead === 0) break;
-      done += bytesRead;
-    }
-    return done;
+  read(buffer: Uint8Array, offset: number): Promise<number> {
+    return io.readFully(this.fd, buffer, offset);
   }
 
   nextData(offset: number): number {
@@ -195,12 +185,13 @@ class DiskFile implements StorageFile {
   }
 
   async write(buffer: Uint8Array, offset: number): Promise<number> {
-    const { bytesWritten } = await system.write(this.fd, buffer, 0, buffer.length, offset);
-    return bytesWritten;
+    await io.writeFully(this.fd, buffer, offset);
+    return buffer.length;
   }
 
   writeNow(buffer: Uint8Array, offset: number): number {
-    return writeSync(this.fd, buffer, 0, buffer.length, offset);
+    io.writeFullySync(this.fd, buffer, offset);
+    return buffer.length;
   }
 
   isAtPath(): boolean {
@@ -217,8 +208,13 @@ class DiskFile implements StorageFile {
     return system.fsync(this.fd);
   }
 
-  close(): Promise<void> {
-    return system.close(this.fd);
+  async close(): Promise<void> {
+    try {
+      await system.close(this.fd);
+    } catch (error) {
+      // Linux releases the descriptor in any case, and the error can only concern written data.
+      if (this.mode !== 'read') throw error;
+    }
   }
 }
 
@@ -233,12 +229,15 @@ export const disk: Storage = {
   async open(path, mode) {
     if (mode !== 'create') await requireRegularFile(path);
     const fd = await system.open(path, OPEN_FLAGS[mode], FILE_MODE);
-    const { size, mode: rights } = await system.fstat(fd);
+    const { size, mode: rights } = await system.fstat(fd).catch(async (error: unknown) => {
+      await system.close(fd);
+      throw error;
+    });
     // An application saves its state with default permissions, so restrict them. A file owned by another user
     // stays as it is.
     if (mode === 'write' && (rights & OTHERS) !== 0)
       await system.fchmod(fd, FILE_MODE).catch(() => undefined);
-    return new DiskFile(path, fd, size);
+    return new DiskFile(path, mode, fd, size);
   },
   list: (directory) => readdir(directory),
   async makeDirectory(path) {
@@ -262,7 +261,7 @@ export const disk: Storage = {
   readNow(path, buffer) {
     const fd = openSync(path, OPEN_FLAGS.read);
     try {
-      return readSync(fd, buffer, 0, buffer.length, 0);
+      return io.readFullySync(fd, buffer, 0);
     } finally {
       closeSync(fd);
     }
@@ -281,7 +280,7 @@ export const disk: Storage = {
 };
 
 /**
- * Writes all of `bytes` or throws. A short write is never resumed, because its effect on the file is unknown.
+ * Writes all of `bytes` or throws. `disk` continues after a short count by itself, so one from a `Storage` is final.
  */
 export async function writeFully(file: StorageFile, bytes: Uint8Array, offset: number): Promise<void> {
   requireFullWrite(await file.write(bytes, offset), bytes);

@@ -1,5 +1,7 @@
 import { open, readdir, rm, rmdir, stat, type FileHandle } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { hasCode } from '../common/errors.js';
+import { readFully } from '../common/file-io.js';
 import { MAX_SEGMENT_HEADER_BYTES, NEWLINE } from './format.js';
 import { JournalError } from './journal-error.js';
 import { tryClaim } from './native-lock.js';
@@ -31,13 +33,21 @@ export async function claimDirectory(directory: string): Promise<FileHandle> {
     throw unwritable(path, error);
   });
   try {
-    const there = tryClaim(file.fd) ? await stat(path).catch(() => undefined) : undefined;
-    if (there?.ino === (await file.stat()).ino) return file;
+    if (tryClaim(file.fd) && (await leadsTo(path, file))) return file;
     const text = `${directory} is being initialised by another process.`;
     throw new JournalError('in-use', text, directory);
   } catch (error) {
     await file.close();
     throw error;
+  }
+}
+
+async function leadsTo(path: string, file: FileHandle): Promise<boolean> {
+  try {
+    return (await stat(path)).ino === (await file.stat()).ino;
+  } catch (error) {
+    if (hasCode(error, 'ENOENT')) return false;
+    throw unreadable(path, error);
   }
 }
 
@@ -93,8 +103,9 @@ async function isBlank(journal: string): Promise<boolean> {
 async function hasRecords(path: string): Promise<boolean> {
   const file = await open(path);
   try {
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(MAX_SEGMENT_HEADER_BYTES + 1));
-    const bytes = buffer.subarray(0, bytesRead);
+    const buffer = Buffer.alloc(MAX_SEGMENT_HEADER_BYTES + 1);
+    const length = await readFully(file.fd, buffer, 0);
+    const bytes = buffer.subarray(0, length);
     return bytes.subarray(bytes.indexOf(NEWLINE) + 1).some((byte) => byte !== 0);
   } finally {
     await file.close();

@@ -2,6 +2,7 @@ import { constants, writeFileSync } from 'node:fs';
 import { open, realpath, unlink, writeFile } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 import writeFileAtomic from 'write-file-atomic';
+import { readFully } from '../common/file-io.js';
 import {
   isName,
   KeyFileError,
@@ -44,9 +45,10 @@ export async function readKeyText(path: string): Promise<string> {
     if (!found.isFile()) throw new KeyFileError(`${path} is not a file`);
     if ((found.mode & OTHERS) !== 0)
       throw new KeyFileError(`${path} is accessible to every user of this machine; run: chmod o= ${path}`);
-    const { bytesRead, buffer } = await file.read(Buffer.alloc(MAX_FILE_BYTES + 1));
-    if (bytesRead > MAX_FILE_BYTES) throw new KeyFileError(`${path} is too large for a key file`);
-    const bytes = buffer.subarray(0, bytesRead);
+    const buffer = Buffer.alloc(MAX_FILE_BYTES + 1);
+    const length = await readFully(file.fd, buffer, 0);
+    if (length > MAX_FILE_BYTES) throw new KeyFileError(`${path} is too large for a key file`);
+    const bytes = buffer.subarray(0, length);
     if (isUtf16(bytes)) throw new KeyFileError(`${path} ${UTF16_ERROR}`);
     return decodeTextFile(bytes);
   } catch (error) {

@@ -276,7 +276,7 @@ describe('paxosd on a full disk', function () {
     expectRefusal(
       await runWithSizeLimit(...init),
       1,
-      `${path('a')} could not be initialised as a data directory: short write`,
+      `${path('a')} could not be initialised as a data directory: EFBIG`,
       'try again',
     );
     expect(await readdir(path())).to.not.include('a');
@@ -289,7 +289,7 @@ describe('paxosd on a full disk', function () {
     expectRefusal(
       await runWithSizeLimit(...cluster),
       1,
-      'could not be initialised as a data directory: short write',
+      'could not be initialised as a data directory: EFBIG',
     );
     expect(await readdir(path())).to.not.include('c');
   });

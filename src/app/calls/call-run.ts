@@ -1,9 +1,10 @@
-import { close, open, write } from 'node:fs';
+import { close, open } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { promisify } from 'node:util';
+import { writeFully } from '../../common/file-io.js';
 import { MAX_VALUE_COST } from '../../core/types/limits.js';
 import { SupervisedProcess, STOP_GRACE_MS } from '../../process/supervised-process.js';
 import { logOutput } from '../../process/app-output.js';
@@ -13,7 +14,6 @@ import type { Log } from '../../common/logging.js';
 import { CALL_TIMEOUT_MS, type AttemptOptions, type CallEnd, type CommandTarget } from './target.js';
 
 const openFile = promisify(open);
-const writeFile = promisify(write);
 const closeFile = promisify(close);
 
 export interface CallRunOptions extends AttemptOptions {
@@ -165,10 +165,8 @@ async function openText(text: string): Promise<number> {
     rm(directory, { recursive: true, force: true }),
   );
   try {
-    const bytes = Buffer.from(text);
     // Positional writes leave the file offset at 0, where the program starts reading.
-    for (let at = 0; at < bytes.length;)
-      at += (await writeFile(file, bytes, at, bytes.length - at, at)).bytesWritten;
+    await writeFully(file, Buffer.from(text), 0);
     return file;
   } catch (error) {
     await closeFile(file);

@@ -1,5 +1,6 @@
-import { closeSync, fsyncSync, mkdirSync, openSync, readdirSync, rmSync, writeSync } from 'node:fs';
+import { closeSync, fsyncSync, mkdirSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { writeFullySync } from '../../common/file-io.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Log } from '../../common/logging.js';
 import { json, type Routes } from '../http/routes.js';
@@ -120,10 +121,7 @@ function write(path: string, parts: Iterable<string>): void {
   const file = openSync(path, 'wx', FILE_MODE);
   let is_complete = false;
   try {
-    for (const part of parts) {
-      const bytes = Buffer.from(part);
-      for (let written = 0; written < bytes.length;) written += writeSync(file, bytes, written);
-    }
+    for (const part of parts) writeFullySync(file, Buffer.from(part), null);
     fsyncSync(file);
     is_complete = true;
   } finally {

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { open, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, isAbsolute, resolve } from 'node:path';
+import { readFully } from '../../../common/file-io.js';
 import { printable } from '../../../common/logging.js';
 import { findProgram, type CommandOptions } from '../../../process/app-command.js';
 import { dependencyDigest } from '../../../process/dependencies.js';
@@ -181,7 +182,8 @@ export class AppVersions {
       const before = this.#known.get(path);
       const is_settled = Date.now() - Number(stats.ctimeMs) > SETTLED_MS;
       const digest = before?.stamp === stamp ? before.digest : await digestOf(path, Number(size));
-      if (is_settled) known.set(path, { stamp, digest });
+      // The digest of an unreadable file is empty. The error may end without a change of the stamp.
+      if (is_settled && digest !== '') known.set(path, { stamp, digest });
       sum.update(JSON.stringify([name, digest]));
     }
     this.#known = known;
@@ -242,11 +244,11 @@ async function digestOf(path: string, size: number): Promise<string> {
     const chunk = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, size));
     for (const [from = 0, to = 0] of parts) {
       for (let at = from; at < to;) {
-        const { bytesRead } = await file.read(chunk, 0, Math.min(chunk.length, to - at), at);
+        const length = await readFully(file.fd, chunk.subarray(0, to - at), at);
         // The file has shrunk. The next scan computes a different version.
-        if (bytesRead === 0) break;
-        sum.update(chunk.subarray(0, bytesRead));
-        at += bytesRead;
+        if (length === 0) break;
+        sum.update(chunk.subarray(0, length));
+        at += length;
       }
     }
     return sum.digest('base64');

@@ -1,6 +1,6 @@
-import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { pathExists } from '../../../common/file-io.js';
 import { replaceFile } from '../../../journal/storage.js';
 import { credentialsFile } from '../../../keys/credentials-file.js';
 import type { Keyring } from '../../../keys/keyring.js';
@@ -43,7 +43,7 @@ export class NodeCredentials {
   async path(): Promise<string> {
     while (this.#writing !== undefined) await this.#writing;
     const keyring = this.#keyring();
-    if (this.#written_by === keyring && existsSync(this.#path)) return this.#path;
+    if (this.#written_by === keyring && pathExists(this.#path)) return this.#path;
     const text = credentialsFile(keyring, { name: this.#nameIn(keyring), role: this.#role, ends_s: 0 });
     // A file that is already right is left alone, so that a restart works on a full disk.
     const write = async (): Promise<void> => {
