@@ -1,3 +1,4 @@
+import { hasCode } from '../common/errors.js';
 import { agentIndex, entry as entryOf, type AgentIndex, type Entry } from '../core/types/ids.js';
 import { applicationMetadataPath } from './segment.js';
 import { readSmallFile, type Storage } from './storage.js';
@@ -45,10 +46,13 @@ export class ApplicationMetadata {
     this.written = JSON.stringify(noted);
   }
 
-  /** A missing or unreadable file counts as empty. */
+  /** A missing or invalid file counts as empty. An unreadable one is rejected, because `keep` would replace it. */
   static async open(storage: Storage, directory: string): Promise<ApplicationMetadata> {
     const text = await readSmallFile(storage, applicationMetadataPath(directory), MAX_BYTES).catch(
-      () => undefined,
+      (error: unknown) => {
+        if (hasCode(error, 'corrupt')) return undefined;
+        throw error;
+      },
     );
     return new ApplicationMetadata(storage, directory, text === undefined ? {} : read(text));
   }

@@ -33,7 +33,6 @@ export class ResponseDigests {
   /** Opened when there is something to write. */
   #file: StorageFile | undefined;
   #opening: Promise<StorageFile> | undefined;
-  #is_present = false;
   #end = 0;
   #writing: Promise<void> | undefined;
   #is_failing = false;
@@ -52,7 +51,6 @@ export class ResponseDigests {
     try {
       const file = await storage.open(answersPath(directory), 'read');
       await record.#read(file).finally(() => file.close());
-      record.#is_present = true;
     } catch (error) {
       if (!hasCode(error, 'ENOENT')) record.#report(error);
     }
@@ -158,12 +156,15 @@ export class ResponseDigests {
 
   async #open(): Promise<StorageFile> {
     if (this.#file !== undefined) return this.#file;
-    const mode = this.#is_present ? 'write' : 'create';
+    const path = answersPath(this.directory);
     this.#opening ??= this.storage
-      .open(answersPath(this.directory), mode)
+      .open(path, 'write')
+      .catch((error: unknown) => {
+        if (!hasCode(error, 'ENOENT')) throw error;
+        return this.storage.open(path, 'create');
+      })
       .finally(() => (this.#opening = undefined));
     this.#file = await this.#opening;
-    this.#is_present = true;
     return this.#file;
   }
 

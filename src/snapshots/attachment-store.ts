@@ -59,12 +59,14 @@ export class AttachmentStore {
   readonly #options: AttachmentStoreOptions;
   /** The attachments that are verified and durable. */
   readonly #held = new Set<string>();
-  /** Files that failed verification. They stay until they are replaced or no longer named. */
+  /** Files that failed verification or may not be durable. They stay until they are replaced or no longer named. */
   readonly #damaged = new Set<string>();
   /** The highest entry whose journal record names each attachment. */
   readonly #last_entry = new Map<string, Entry>();
   /** Made from local drafts and not released: the primary may submit them again. */
   readonly #pinned = new Set<string>();
+  /** Names whose draft could not be flushed. A second flush could falsely succeed, so they are copied. */
+  readonly #unflushable = new Set<string>();
   readonly #pending = new Map<string, Promise<void>>();
   /** The end of the file operations that are queued for each name. */
   readonly #operations = new Map<string, Promise<unknown>>();
@@ -141,6 +143,8 @@ export class AttachmentStore {
     if (draft !== undefined) this.#pinned.add(name);
     if (!this.#has_directory) await makeAttachmentsDirectory(storage, directory);
     this.#has_directory = this.#is_used = true;
+    // A failure from here on may leave a file, which the next attempt or `collect` must find.
+    this.#damaged.add(name);
     const is_stored = draft !== undefined && (await this.#flushDraft(name));
     const write = (): Promise<void> => writeAttachment(storage, directory, name, bytes);
     // The directory may have been deleted.
@@ -149,9 +153,10 @@ export class AttachmentStore {
     this.#held.add(name);
   }
 
-  /** Returns false on failure. The draft is then deleted, because a second flush could falsely succeed. */
+  /** Returns false on failure. The draft stays until it is released, because it may be the only copy. */
   async #flushDraft(name: string): Promise<boolean> {
     const { storage, directory } = this.#options;
+    if (this.#unflushable.has(name)) return false;
     const draft = this.#path(name + DRAFT_SUFFIX);
     try {
       const file = await storage.open(draft, 'write');
@@ -160,9 +165,7 @@ export class AttachmentStore {
       await storage.syncDirectory(attachmentsPath(directory));
       return true;
     } catch {
-      await storage.remove(draft).catch((error: unknown) => {
-        if (!hasCode(error, 'ENOENT')) throw error;
-      });
+      this.#unflushable.add(name);
       return false;
     }
   }
@@ -250,15 +253,21 @@ export class AttachmentStore {
     );
     // No await before this point: from here on, A1 keeps these names out of the core.
     for (const name of unused) if (!this.#held.delete(name)) this.#damaged.delete(name);
-    await Promise.all(unused.map((name) => this.#serialize(name, () => this.#remove(name))));
+    await Promise.all(unused.map((name) => this.#serialize(name, () => this.#delete(name))));
+  }
+
+  /** After a failure the file counts as damaged, so that the next `collect` tries again. */
+  async #delete(name: string): Promise<void> {
+    const removals = await Promise.all([this.#remove(name), this.#remove(name + PARTIAL_SUFFIX)]);
+    if (removals.includes(false)) this.#damaged.add(name);
   }
 
   /** The primary will not submit this draft again. */
   release(name: string): Promise<void> {
     if (!isAttachmentName(name)) return Promise.resolve();
-    return this.#serialize(name, () => {
+    return this.#serialize(name, async () => {
       this.#pinned.delete(name);
-      return this.#remove(name + DRAFT_SUFFIX);
+      if (await this.#remove(name + DRAFT_SUFFIX)) this.#unflushable.delete(name);
     });
   }
 
@@ -384,8 +393,11 @@ export class AttachmentStore {
     });
   }
 
-  /** A file that cannot be deleted is only surplus, and the next start finds it again. */
-  #remove(file: string): Promise<void> {
-    return this.#options.storage.remove(this.#path(file)).catch(() => undefined);
+  /** Resolves to whether the file is gone. One that remains is only surplus, and the next start finds it again. */
+  #remove(file: string): Promise<boolean> {
+    return this.#options.storage.remove(this.#path(file)).then(
+      () => true,
+      (error: unknown) => hasCode(error, 'ENOENT'),
+    );
   }
 }

@@ -126,6 +126,13 @@ async function readAt(file: StorageFile, path: string, offset: number, length: n
   return bytes.subarray(0, count);
 }
 
+/** Like `readAt`, for a caller that has no checksum with which to detect missing bytes. */
+async function readExactly(file: StorageFile, path: string, offset: number, length: number): Promise<Buffer> {
+  const bytes = await readAt(file, path, offset, length);
+  if (bytes.length < length) throw unreadable(path, 'it was truncated during the read');
+  return bytes;
+}
+
 /**
  * Checksums the application file and flushes it, since the application need not have. `describe` writes the
  * checksums concurrently, so that the disk can combine the two flushes.
@@ -140,7 +147,7 @@ export async function sealAppFile(
     const parts: number[] = [];
     let has_objects = false;
     for (let at = 0; at < file.size; at += PART_BYTES) {
-      const bytes = await readAt(file, path, at, Math.min(PART_BYTES, file.size - at));
+      const bytes = await readExactly(file, path, at, Math.min(PART_BYTES, file.size - at));
       if (at === 0) has_objects = startsWithObjectList(bytes);
       parts.push(crc32(bytes));
     }
@@ -284,12 +291,16 @@ async function copyFile(storage: Storage, from: string, to: string): Promise<voi
   });
   try {
     for (let at = 0; at < source.size; at += CHUNK_BYTES)
-      await writeFully(copy, await readAt(source, from, at, Math.min(CHUNK_BYTES, source.size - at)), at);
+      await writeFully(
+        copy,
+        await readExactly(source, from, at, Math.min(CHUNK_BYTES, source.size - at)),
+        at,
+      );
     await copy.sync();
   } catch (error) {
     throw error instanceof JournalError ? error : unwritable(to, error);
   } finally {
-    await copy.close();
     await source.close();
+    await copy.close();
   }
 }

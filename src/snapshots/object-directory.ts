@@ -56,10 +56,15 @@ export class ObjectDirectory {
   }
 
   /** Reads the objects and returns the missing and damaged ones. Rejects on a system error. */
-  async verify(objects: readonly SnapshotObject[], signal?: AbortSignal): Promise<ObjectFault[]> {
+  async verify(
+    objects: readonly SnapshotObject[],
+    signal?: AbortSignal,
+    suffix = '',
+  ): Promise<ObjectFault[]> {
     const faults: ObjectFault[] = [];
     for (let first = 0; first < objects.length;) {
-      const reader = this.reader(objects.slice(first, first + MAX_REQUEST_OBJECTS));
+      const batch = objects.slice(first, first + MAX_REQUEST_OBJECTS);
+      const reader = new ObjectReader(this.storage, this.directory, batch, 0, suffix);
       try {
         while ((await reader.read()).length > 0) {
           signal?.throwIfAborted();
@@ -126,13 +131,36 @@ export class ObjectDirectory {
     });
     const files = await this.list();
     const missing = lacking(files, objects);
-    if (missing.length > 0)
-      await new ObjectDownload(storage, directory, files, missing, options).run(sources);
+    try {
+      if (missing.length > 0)
+        await new ObjectDownload(storage, directory, files, missing, options).run(sources);
+    } catch (error) {
+      options.signal?.throwIfAborted();
+      if (!(await this.#reinstate(missing, options.signal))) throw error;
+    }
     // An interrupted download may have left names that are not durable.
     await storage.syncDirectory(directory);
     await storage.syncDirectory(dirname(directory));
     for (const name of missing.map((object) => objectName(object) + DAMAGED_SUFFIX))
       if (files.has(name)) await removeIfExists(storage, this.path(name));
+  }
+
+  /**
+   * Takes back the quarantined files that are intact, because a read error may have ended and no peer has
+   * replaced them. Resolves to whether all of `objects` are present.
+   */
+  async #reinstate(objects: readonly SnapshotObject[], signal: AbortSignal | undefined): Promise<boolean> {
+    const files = await this.list();
+    const missing = lacking(files, objects);
+    const quarantined = missing.filter((object) => files.has(objectName(object) + DAMAGED_SUFFIX));
+    const faults = await this.verify(quarantined, signal, DAMAGED_SUFFIX);
+    const damaged = new Set(faults.map(({ object }) => object));
+    const intact = quarantined.filter((object) => !damaged.has(object));
+    for (const object of intact) {
+      const path = this.path(objectName(object));
+      await this.storage.rename(path + DAMAGED_SUFFIX, path);
+    }
+    return intact.length === missing.length;
   }
 
   /** Removes the objects and partial downloads among `unused`, for as long as `mayContinue` holds. */

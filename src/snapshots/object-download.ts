@@ -237,7 +237,11 @@ export class ObjectDownload {
   async #publishBatch(): Promise<void> {
     const writers = this.#batch?.splice(0) ?? [];
     if (writers.length > 0) await this.storage.syncFileSystem?.(this.directory);
-    while (writers.length > 0)
-      await Promise.all(writers.splice(0, CONCURRENT_FLUSHES).map((writer) => writer.publish()));
+    while (writers.length > 0) {
+      const published = writers.splice(0, CONCURRENT_FLUSHES).map((writer) => writer.publish());
+      // After a failure, no rename may still be running when the next download starts.
+      await Promise.allSettled(published);
+      await Promise.all(published);
+    }
   }
 }

@@ -50,6 +50,8 @@ export class ObjectReader {
     private readonly directory: string,
     private readonly objects: readonly SnapshotObject[],
     private offset = 0,
+    /** Appended to the name of each object's file. */
+    private readonly suffix = '',
   ) {}
 
   /** The number of objects that have been read completely. */
@@ -80,7 +82,7 @@ export class ObjectReader {
     while (this.#failure === undefined && length < CHUNK_BYTES && chunks.length < MAX_CHUNK_OBJECTS) {
       const object = this.objects[this.#index];
       if (object === undefined) break;
-      const path = join(this.directory, objectName(object));
+      const path = join(this.directory, objectName(object) + this.suffix);
       try {
         if (performance.now() > this.#slice_end_ms) await this.#yield();
         const capacity = CHUNK_BYTES - length;

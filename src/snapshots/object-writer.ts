@@ -13,6 +13,9 @@ export const PARTIAL_SUFFIX = '.part';
 /** A large object is flushed at this interval, so that its last flush does not delay the journal's. */
 const FLUSH_INTERVAL_BYTES = 16 * 1024 * 1024;
 
+/** The partial files whose flush has failed and that could not be removed. They are never resumed. */
+const unflushable = new Set<string>();
+
 /** Writes one object, with holes for its zeros. It gets its final name only when it is verified and its contents are durable. */
 export class ObjectWriter {
   readonly #path: string;
@@ -41,6 +44,7 @@ export class ObjectWriter {
 
   /** Continues after the bytes of an earlier attempt, and returns their space. If a crash has torn them, `commit` rejects. */
   async resume(): Promise<number> {
+    if (unflushable.has(this.#partial)) return 0;
     const file = (this.#file = await this.storage.open(this.#partial, 'write'));
     if (file.size > this.object.size) return this.close().then(() => 0);
     const buffer = Buffer.allocUnsafe(PART_BYTES);
@@ -74,7 +78,7 @@ export class ObjectWriter {
 
   /** The kernel reports a failed writeback once, so a resumed download would take the file for durable. */
   async #discard(flush_error: unknown): Promise<never> {
-    await removeIfExists(this.storage, this.#partial);
+    await removeIfExists(this.storage, this.#partial).catch(() => unflushable.add(this.#partial));
     throw flush_error;
   }
 
@@ -84,6 +88,7 @@ export class ObjectWriter {
     } catch (error) {
       if (!hasCode(error, 'EEXIST')) throw error;
       await this.storage.remove(this.#partial);
+      unflushable.delete(this.#partial);
       return this.storage.open(this.#partial, 'create');
     }
   }

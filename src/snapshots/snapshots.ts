@@ -4,7 +4,7 @@ import { JournalError } from '../journal/journal-error.js';
 import { describeError, hasCode } from '../common/errors.js';
 import type { Log } from '../journal/log.js';
 import { removeIfExists } from '../journal/segment.js';
-import type { Storage } from '../journal/storage.js';
+import { unreadable, type Storage } from '../journal/storage.js';
 import {
   appPath,
   entryOfName,
@@ -93,6 +93,11 @@ export class Snapshots {
   readonly #drafts = new Set<string>();
   /** Names of snapshots that lack an object. They are neither loaded nor sent until they are repaired. */
   readonly #incomplete = new Set<string>();
+  /** Names of snapshots that `prune` has yet to remove, for example after a failure. */
+  readonly #unremoved = new Set<string>();
+  /** The name of the snapshot that was last opened for a peer. */
+  #last_sent: string | undefined;
+  #is_rechecking = false;
   #repairs = 0;
   #collecting: Promise<void> | undefined;
   readonly objects: SnapshotObjects;
@@ -268,7 +273,8 @@ export class Snapshots {
   /** False if the snapshot has been removed, or one of its two files is damaged and now quarantined. */
   async #isIntact(name: string): Promise<boolean> {
     const fault = await this.objects.faultOf(name);
-    if (fault !== undefined && this.#with_objects.includes(name)) await this.#quarantine(name, fault);
+    const is_stored = this.#complete.some((stored) => stored.name === name);
+    if (fault !== undefined && is_stored) await this.#quarantine(name, fault);
     return fault === undefined;
   }
 
@@ -319,6 +325,7 @@ export class Snapshots {
     this.#incoming.add(name);
     this.#refused.delete(name);
     try {
+      if (this.#unremoved.has(name)) await this.#remove(name);
       await this.makeDirectory();
     } catch (error) {
       this.#incoming.delete(name);
@@ -404,10 +411,16 @@ export class Snapshots {
     return this.#put(name, { app_bytes, ...totals });
   }
 
-  /** Removes an incomplete snapshot. */
+  /** Removes an incomplete snapshot. Never rejects, because the caller is handling another failure. */
   async discard({ name }: Pick<Draft, 'name'>): Promise<void> {
     this.#drafts.delete(name);
-    await this.#remove(name);
+    await this.#remove(name).catch((error: unknown) => {
+      this.options.log(
+        'warn',
+        'snapshot-left',
+        `cannot remove an incomplete snapshot: ${describeError(error)}`,
+      );
+    });
     this.#incoming.delete(name);
   }
 
@@ -420,7 +433,25 @@ export class Snapshots {
     if (stored === undefined || stored.entry < entry) return undefined;
     // A file with an object list is small, so it can be verified before the first chunk is due.
     if (stored.objects !== undefined && !(await this.#isIntact(stored.name))) return this.open(name, entry);
+    if (stored.objects === undefined && stored.name === this.#last_sent) void this.#recheck(stored.name);
+    this.#last_sent = stored.name;
     return OpenFiles.open(this.options.storage, this.options.directory, stored);
+  }
+
+  /**
+   * Verifies a snapshot that is requested again. A receiver rejects a damaged snapshot without notifying the
+   * sender, which would otherwise offer the same one forever.
+   */
+  async #recheck(name: string): Promise<void> {
+    if (this.#is_rechecking) return;
+    this.#is_rechecking = true;
+    try {
+      await this.#isIntact(name);
+    } catch (error) {
+      const file = nodePath(this.options.directory, name);
+      this.#logUnreadable(error instanceof JournalError ? error : unreadable(file, error));
+    }
+    this.#is_rechecking = false;
   }
 
   /**
@@ -439,7 +470,8 @@ export class Snapshots {
     );
     const gone = this.#complete.filter((stored) => !kept.includes(stored));
     this.#complete = kept;
-    for (const { name } of gone) await this.#remove(name);
+    for (const { name } of gone) this.#unremoved.add(name);
+    for (const name of this.#unremoved) await this.#remove(name);
     // An unreadable snapshot may still be useful until there are enough newer ones.
     const oldest = newest.length < KEPT_SNAPSHOTS ? undefined : newest[0];
     for (const name of this.#refused.keys())
@@ -468,7 +500,13 @@ export class Snapshots {
   async #remove(name: string): Promise<void> {
     const { storage, directory } = this.options;
     this.#incomplete.delete(name);
-    for (const path of [nodePath, unfinishedPath, appPath])
-      await removeIfExists(storage, path(directory, name));
+    this.#unremoved.delete(name);
+    try {
+      for (const path of [nodePath, unfinishedPath, appPath])
+        await removeIfExists(storage, path(directory, name));
+    } catch (error) {
+      this.#unremoved.add(name);
+      throw error;
+    }
   }
 }

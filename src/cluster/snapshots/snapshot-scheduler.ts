@@ -208,9 +208,12 @@ export class SnapshotScheduler {
   }
 
   #isDue(): boolean {
-    const { state, snapshots } = this.#options;
+    const { state, journal, snapshots, now_ms } = this.#options;
     // The membership is newer than the applied entries, so a snapshot would be inconsistent.
     if (state.learner.is_membership_ahead) return false;
+    // The node could not restart, because every snapshot of its compacted entries was found damaged.
+    const is_uncovered = (snapshots.complete.at(-1)?.entry ?? 0) < journal.first;
+    if (is_uncovered && this.can_save) return now_ms() >= this.#urgent_retry_ms;
     const since = snapshots.newest?.entry ?? state.learner.first;
     return state.learner.committed > since && (this.#growth >= this.#delay || this.#is_urgent);
   }

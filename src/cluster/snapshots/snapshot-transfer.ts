@@ -188,7 +188,8 @@ export class SnapshotTransfer {
     const incoming = this.#incoming;
     if (incoming === undefined) return;
     this.#incoming = undefined;
-    await incoming.close();
+    // A failed close concerns only the data that is discarded.
+    await incoming.close().catch(() => undefined);
     await this.snapshots.discard(incoming);
   }
 

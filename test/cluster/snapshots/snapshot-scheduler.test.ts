@@ -60,8 +60,11 @@ class Fixture {
   }
 
   #build(): void {
+    const { cuts } = this;
     const journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact' | 'first' | 'readRange'> = {
-      first: entry(0),
+      get first() {
+        return entry(cuts.at(-1) ?? 0);
+      },
       readRange: () => Promise.resolve([]),
       appended: position(0),
       bytesSince: (from) => (this.state.learner.committed - from) * ENTRY_BYTES,
@@ -318,6 +321,16 @@ describe('log retention (spec.md, "Compaction")', () => {
     await fixture.tick();
     expect(fixture.cuts).to.deep.equal([10]);
     expect(fixture.notes).to.deep.equal(['snapshot', 'snapshot', 'compaction-failed']);
+  });
+
+  it('replaces the snapshots of a compacted log at once if all are damaged', async () => {
+    const fixture = (await Fixture.of()).configure();
+    await fixture.grow(10);
+    await fixture.grow(10);
+    for (const { app_file } of fixture.snapshots.complete) fixture.storage.put(app_file, Buffer.from('?'));
+    expect(await fixture.snapshots.newestLoadable()).to.equal(undefined);
+    await fixture.tick();
+    expect(fixture.saves).to.deep.equal([10, 20, 20]);
   });
 
   it('takes snapshots early on a small disk, and retries them without a commit', async () => {
