@@ -1,4 +1,5 @@
 import { EntryMap } from '../core/collections/entry-map.js';
+import { assertInvariant } from '../core/state/invariants.js';
 import { FIRST_FORMAT, FORMAT, formatFor, NEWEST_FORMAT } from '../core/types/configuration.js';
 import { JournalSummaryBuilder } from '../core/types/journal-summary.js';
 import { position, type Entry, type Position } from '../core/types/ids.js';
@@ -307,6 +308,12 @@ class GroupCommitJournal implements Journal {
     if (first <= this.first) return this.removeSegments();
     // If nothing was written yet, as on a new member, the first segment stays the same.
     const new_base = segments.neededFrom(first) ?? base;
+    try {
+      this.assertRemovable(first, new_base.segment);
+    } catch (error) {
+      await this.fail(error);
+      throw error;
+    }
     await this.raise(format);
     await writeBase(storage, directory, this.members, { ...new_base, first });
     this.first = first;
@@ -318,6 +325,14 @@ class GroupCommitJournal implements Journal {
       entry: first,
       segment: new_base.segment,
     });
+  }
+
+  /** Checks the result of `SegmentIndex` against `EntryIndex`, which is maintained separately. */
+  private assertRemovable(first: Entry, segment: number): void {
+    const details = { first, segment };
+    const needed = this.contents.index.find(first)?.segment ?? segment;
+    assertInvariant(segment <= needed, 'compaction retains the record of the first entry', details);
+    assertInvariant(segment >= this.first_segment, 'the base never names a removed segment', details);
   }
 
   private async removeSegments(): Promise<void> {
@@ -414,12 +429,15 @@ class GroupCommitJournal implements Journal {
       let placement: Placement;
       try {
         if (group.format > this.format) await this.raise(group.format);
+        this.assertWritable(group);
         this.options.onWriting?.();
         placement = await this.writer.write(builder.length, (n) => builder.finish(n));
       } catch (error) {
         await this.fail(error);
         break;
       }
+      // A compaction may have failed the journal during the flush.
+      if (this.failed) break;
       this.durable = group.last;
       this.options.onDurable(this.durable);
       this.place(group, placement);
@@ -433,6 +451,18 @@ class GroupCommitJournal implements Journal {
       if (this.held) break;
     }
     this.busy = false;
+  }
+
+  /** `onDurable` reports a position, which releases the messages of every record up to it. */
+  private assertWritable({ builder, last, format }: Group): void {
+    const { durable } = this;
+    const { records } = builder;
+    assertInvariant(last === durable + records, 'a group has every record since the last durable one', {
+      durable,
+      records,
+      last,
+    });
+    assertInvariant(format <= this.format, 'the directory has the format that a group requires');
   }
 
   /**
@@ -463,6 +493,7 @@ class GroupCommitJournal implements Journal {
   }
 
   private async fail(error: unknown): Promise<void> {
+    if (this.failed) return;
     this.options.onFailure(await this.mark(error));
   }
 

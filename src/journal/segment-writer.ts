@@ -1,3 +1,4 @@
+import { assertInvariant } from '../core/state/invariants.js';
 import { segmentHeader, type Stamp } from './format.js';
 import type { Log } from './log.js';
 import type { Recovered } from './recover.js';
@@ -75,6 +76,8 @@ export class SegmentWriter {
   private end: number;
   private size: number;
   private sequence: number;
+  /** Whether a group is being written. It stays set after a failure. */
+  private is_writing = false;
   private preparation: Promise<Preparation>;
   /** Whether a group is waiting for the next segment. */
   private is_awaited = false;
@@ -138,7 +141,10 @@ export class SegmentWriter {
    * more may be written.
    */
   async write(length: number, finish: (sequence: number) => Buffer): Promise<Placement> {
+    assertInvariant(!this.is_writing, 'a group is written only after the previous one is durable');
+    this.is_writing = true;
     const group = finish(this.sequence);
+    assertInvariant(group.length === length, 'a group is as long as its records');
     if (this.end + length > this.size) return this.writeInNext(group);
     const offset = this.end;
     writeFullySync(this.file, group, offset);
@@ -146,6 +152,7 @@ export class SegmentWriter {
     this.requireAtPath();
     this.end = offset + length;
     this.sequence++;
+    this.is_writing = false;
     if (
       this.unprepared_at !== undefined &&
       this.end - this.unprepared_at >= this.size * PREPARED_AGAIN_AFTER
@@ -185,6 +192,7 @@ export class SegmentWriter {
     // A record larger than a segment extends the file.
     this.total_bytes += Math.max(0, this.end - this.size);
     this.sequence++;
+    this.is_writing = false;
     log('debug', 'journal-segment', 'Started a new journal segment.', { segment });
     this.is_awaited = false;
     this.preparation = this.prepare();
