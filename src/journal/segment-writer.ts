@@ -186,7 +186,10 @@ export class SegmentWriter {
       writeFullySync(file, Buffer.concat([header, group]), 0);
       await file.datasync();
     };
-    await Promise.all([write(), full.close()]);
+    const steps = [write(), full.close()];
+    // After a failure the caller closes the file, so its flush must have ended.
+    await Promise.allSettled(steps);
+    await Promise.all(steps);
     this.requireAtPath();
     this.end = header.length + group.length;
     // A record larger than a segment extends the file.
@@ -263,8 +266,11 @@ export class SegmentWriter {
   async close(): Promise<void> {
     this.is_awaited = true;
     const preparation = await this.preparation;
-    // If the first write to the next segment failed, its file is already the current one.
-    if (preparation.ok && preparation.file !== this.file) await preparation.file.close();
-    await this.file.close();
+    try {
+      // If the first write to the next segment failed, its file is already the current one.
+      if (preparation.ok && preparation.file !== this.file) await preparation.file.close();
+    } finally {
+      await this.file.close();
+    }
   }
 }

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { entry } from '../../src/core/types/ids.js';
@@ -77,7 +77,7 @@ describe('journal, response digests', () => {
 
   it('logs once and does not throw if the file cannot be written', async () => {
     const record = await open();
-    await writeFile(join(directory, 'answers'), 'a foreign file');
+    await mkdir(join(directory, 'answers'));
     for (const at of [1, 2]) {
       record.set(entry(at), 5);
       await record.write();
