@@ -215,7 +215,11 @@ export class SnapshotScheduler {
     const is_uncovered = (snapshots.complete.at(-1)?.entry ?? 0) < journal.first;
     if (is_uncovered && this.can_save) return now_ms() >= this.#urgent_retry_ms;
     const since = snapshots.newest?.entry ?? state.learner.first;
-    return state.learner.committed > since && (this.#growth >= this.#delay || this.#is_urgent);
+    if (state.learner.committed > since) return this.#growth >= this.#delay || this.#is_urgent;
+    // Compaction needs two snapshots. A full disk prevents commits, so the second may have the same entry.
+    const frees_space =
+      state.learner.committed === since && this.#compactor.covered_bytes > MIN_URGENT_LOG_BYTES;
+    return frees_space && this.can_save && this.#is_urgent;
   }
 
   /** Growth of the journal and its attachments since the last snapshot, relative to the threshold. */

@@ -344,8 +344,8 @@ describe('log retention (spec.md, "Compaction")', () => {
     expect(fixture.saves).to.be.empty;
     fixture.now_ms += 10_000;
     await fixture.tick();
-    for (let i = 0; i < 3; i++) await fixture.grow(1);
-    expect(fixture.saves).to.deep.equal([6, 7]);
+    for (let i = 0; i < 3; i++) await fixture.tick();
+    expect(fixture.saves).to.deep.equal([6, 6]);
     expect(fixture.cuts).to.deep.equal([6]);
   });
 });
