@@ -8,7 +8,7 @@ import { STABLE_PRIMARY_FLAGS, type Cluster, type TestNode } from '../support/cl
 import { FilesMachine, progress, underLoad, type Listing } from '../support/files-service.js';
 import { NotesMachine } from '../support/notes-machine.js';
 import { eventually, PAXOSD } from '../support/process.js';
-import { byRole, primaryAmong, startAll } from '../support/program-machine.js';
+import { byRole, primaryAmong } from '../support/program-machine.js';
 import { needsPython } from '../support/python.js';
 import {
   describeWithReleases,
@@ -161,30 +161,35 @@ describeWithReleases('faults: clusters restored by earlier releases (needs the G
   });
 });
 
+/** Upgrades three nodes with `kvapp`, and lets each of them lead at every stage. */
+async function upgradeApplication(all: Cluster, release: Release): Promise<void> {
+  const nodes = await initialized(all, release);
+  await all.start();
+  const keys: string[] = [];
+  for (const upgraded of nodes) {
+    const { stdout } = await all.command('status', upgraded.http_port);
+    expect(stdout).to.match(new RegExp(`^\\d +${upgraded.name} .* ${release}$`, 'm'));
+    await upgrade(upgraded);
+    for (const leader of nodes) {
+      await eventually('a leadership transfer', async () => {
+        await all.command('transfer-leader', leader.name, '--ask', leader.name);
+        return (await all.leader()) === leader || undefined;
+      });
+      keys.push(`key ${keys.length}`);
+      await put(all, nodes, keys.at(-1)!);
+      await expectKeys(all, nodes, ...keys);
+    }
+  }
+  await expectFaultTolerance(all, nodes, ...keys);
+}
+
 describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git history)', function () {
   this.timeout(FAULTS_TIMEOUT_MS);
   const cluster = useClusters();
 
   itSlow('preserves the state of an application under leaders of both releases', async () => {
     const all = await cluster({ nodes: 0, app: 'kvapp', flags: ['--app-on', 'all'] });
-    const nodes = await initialized(all, '0.3.0');
-    await all.start();
-    const keys: string[] = [];
-    for (const upgraded of nodes) {
-      const { stdout } = await all.command('status', upgraded.http_port);
-      expect(stdout).to.match(new RegExp(`^\\d +${upgraded.name} .* 0\\.3\\.0$`, 'm'));
-      await upgrade(upgraded);
-      for (const leader of nodes) {
-        await eventually('a leadership transfer', async () => {
-          await all.command('transfer-leader', leader.name, '--ask', leader.name);
-          return (await all.leader()) === leader || undefined;
-        });
-        keys.push(`key ${keys.length}`);
-        await put(all, nodes, keys.at(-1)!);
-        await expectKeys(all, nodes, ...keys);
-      }
-    }
-    await expectFaultTolerance(all, nodes, ...keys);
+    await upgradeApplication(all, '0.3.0');
   });
 
   describe('with a replicated SQLite database', () => {
@@ -253,23 +258,37 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
   });
 });
 
+interface UpgradeOptions {
+  readonly release?: Release;
+  /** The `--keep` arguments, relative to the program's directory. */
+  readonly keep?: readonly string[];
+  readonly is_compacting?: boolean;
+  /** The pause between the uploads of each client. */
+  readonly pause_ms?: number;
+}
+
 /**
- * Upgrades three nodes of 0.4.0 with `--keep DIR` under load. With FAULTS=every, a primary of each release is
+ * Upgrades three nodes with `--keep` under load. With FAULTS=every, a primary of each release is
  * also killed while both other nodes run the other release. Returns the acknowledged uploads.
  */
-async function upgradeDirectoryCluster(
+async function upgradeUnderLoad(
   all: Cluster,
-  { is_compacting = false } = {},
+  { release = '0.4.0', keep = ['.'], is_compacting = false, pause_ms }: UpgradeOptions = {},
 ): Promise<Listing['uploads']> {
-  await initialized(all, '0.4.0');
+  await initialized(all, release);
   const machines = await FilesMachine.on(all);
-  await startAll(machines);
+  const flagsOf = (machine: FilesMachine): string[] =>
+    machine.flags(...keep.map((name) => join(machine.path, name)));
+  const has_directory = keep[0] !== 'data.db';
+  await Promise.all(machines.map((machine) => machine.node.start(...flagsOf(machine))));
   const { secret } = await machines[0].list();
   const acknowledged: Listing['uploads'] = {};
   const expectAcknowledged = async (machine: FilesMachine): Promise<void> => {
     await progress(acknowledged);
     const expected = { ...acknowledged };
     const listing = await machine.list();
+    expect(listing.uploads).to.include.keys(Object.keys(expected));
+    if (!has_directory) return;
     expect(listing).to.include({ secret });
     expect(listing.uploads).to.include(expected);
     expect(Object.values(listing.uploads), 'rows without a file').to.not.include(null);
@@ -278,7 +297,7 @@ async function upgradeDirectoryCluster(
     Promise.all(all.nodes.map((node) => primaryAmong(all.nodes, node)));
   const upgradeMachine = async (machine: FilesMachine): Promise<void> => {
     await allReady();
-    await upgrade(machine.node, ...machine.flags());
+    await upgrade(machine.node, ...flagsOf(machine));
     await expectAcknowledged(machine);
   };
   const failOver = async (from: FilesMachine): Promise<void> => {
@@ -287,9 +306,9 @@ async function upgradeDirectoryCluster(
     await expectAcknowledged(from);
     await from.node.kill();
     await expectAcknowledged((await byRole(machines))[0]);
-    await from.start();
+    await from.node.start(...flagsOf(from));
   };
-  await underLoad(machines, acknowledged, async () => {
+  const upgradeAll = async (): Promise<void> => {
     await progress(acknowledged);
     const [last, first, second] = await byRole(machines);
     await upgradeMachine(first);
@@ -304,10 +323,13 @@ async function upgradeDirectoryCluster(
     await upgradeMachine(last);
     await switchOver(all, last.node);
     await expectAcknowledged(last);
-  });
+  };
+  await underLoad(machines, acknowledged, upgradeAll, pause_ms);
   await expectOneVersion(machines[0].node);
-  // Each node sets its outdated files aside once, at its upgrade.
-  for (const { path } of machines) expect(readdirSync(`${path}.paxosd`)).to.not.include('before-2');
+  // Each node of 0.4.0 sets its outdated files aside once, at its upgrade.
+  const unexpected = release === '0.4.0' ? 'before-2' : 'before-1';
+  for (const { path } of has_directory ? machines : [])
+    expect(readdirSync(`${path}.paxosd`)).to.not.include(unexpected);
   return acknowledged;
 }
 
@@ -320,7 +342,7 @@ describeWithReleases(
 
     it('preserves all writes that were acknowledged during the upgrade', async () => {
       const env = { WAL_BYTES: `${PREALLOCATED_WAL_BYTES}` };
-      await upgradeDirectoryCluster(await cluster({ nodes: 0, flags: STABLE_PRIMARY_FLAGS, env }));
+      await upgradeUnderLoad(await cluster({ nodes: 0, flags: STABLE_PRIMARY_FLAGS, env }));
     });
 
     itSlow(
@@ -328,7 +350,7 @@ describeWithReleases(
       async () => {
         const flags = ['--backup-to', 'store', '--snapshot-log-bytes', '500000', ...STABLE_PRIMARY_FLAGS];
         const all = await cluster({ nodes: 0, flags });
-        const acknowledged = await upgradeDirectoryCluster(all, { is_compacting: true });
+        const acknowledged = await upgradeUnderLoad(all, { is_compacting: true });
         const leader = await all.leader();
         const { timeline } = await caughtUp(leader);
         // A leader uploads the rest of its log when it stops.
@@ -344,3 +366,20 @@ describeWithReleases(
     );
   },
 );
+
+describeWithReleases('faults: a rolling upgrade from 0.5.0 (needs the Git history)', function () {
+  this.timeout(FAULTS_TIMEOUT_MS);
+  needsPython();
+  const cluster = useClusters();
+
+  for (const keep of [['./'], ['./', 'data.db'], ['data.db']]) {
+    itSlow(`preserves all acknowledged writes with --keep ${keep.join(' --keep ')}`, async () => {
+      const all = await cluster({ nodes: 0, flags: STABLE_PRIMARY_FLAGS });
+      await upgradeUnderLoad(all, { release: '0.5.0', keep, pause_ms: 200 });
+    });
+  }
+
+  itSlow('preserves the state of an application under leaders of both releases', async () => {
+    await upgradeApplication(await cluster({ nodes: 0, app: 'kvapp', flags: ['--app-on', 'all'] }), '0.5.0');
+  });
+});

@@ -23,6 +23,11 @@ export class FilesMachine extends ProgramMachine {
     return ['python3', `${PROJECT}test/integration/files_server.py`, `${this.port}`, this.path];
   }
 
+  /** The flags with `--keep DIR/ --keep DIR/data.db`. Release 0.5.0 then holds the database open in WAL mode. */
+  flagsWithDatabase(): string[] {
+    return this.flags(`${this.path}/`, join(this.path, 'data.db'));
+  }
+
   /** Uploads random bytes. Once that is acknowledged, adds their digest to `acknowledged`. */
   async upload(acknowledged: Listing['uploads'], bytes = 20_000, port = this.proxy_port): Promise<void> {
     const [name, body] = [randomBytes(6).toString('hex'), randomBytes(bytes)];
@@ -43,12 +48,13 @@ export async function underLoad(
   machines: readonly FilesMachine[],
   acknowledged: Listing['uploads'],
   during: () => Promise<void>,
+  pause_ms = UPLOAD_PAUSE_MS,
 ): Promise<void> {
   const load = { is_over: false };
   const clients = machines.map(async (machine) => {
     while (!load.is_over)
       await machine.upload(acknowledged).then(
-        () => pause(UPLOAD_PAUSE_MS),
+        () => pause(pause_ms),
         () => pause(RETRY_PAUSE_MS),
       );
   });

@@ -1,6 +1,6 @@
 /**
- * Adds an archive to test/journal/released: `make.js directory|pair|databases|changeset CHECKOUT`, where CHECKOUT is a built
- * release. Existing archives are never replaced.
+ * Adds an archive to test/journal/released: `make.js KIND CHECKOUT`, where KIND is a key of `MAKERS` and CHECKOUT
+ * is a built release. Existing archives are never replaced.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
@@ -40,11 +40,26 @@ async function initialize(nodes: readonly TestNode[]): Promise<void> {
 }
 
 /** Returns the files to archive. */
-async function makeDirectory(all: Cluster): Promise<string[]> {
+async function makeApp(all: Cluster): Promise<string[]> {
+  const node = await all.another();
+  await initialize([node]);
+  await node.start('--app', 'kvapp', '--app-version', 'v1', '--snapshot-log-bytes', '100000');
+  await put(all, [node], 'first');
+  while (((await node.status())?.snapshots?.log_from ?? 0) === 0)
+    await put(all, [node], 'filler'.repeat(1_000));
+  await put(all, [node], 'last');
+  await node.kill();
+  renameSync(node.directory, join(all.directory, 'data'));
+  return ['data'];
+}
+
+/** Returns the files to archive. */
+async function makeDirectory(all: Cluster, variant?: 'attachments' | 'pinned'): Promise<string[]> {
   const node = await all.another();
   const [machine] = await FilesMachine.on(all);
   await initialize([node]);
-  await node.start(...machine.flags(), '--snapshot-log-bytes', '100000');
+  const flags = variant === 'pinned' ? machine.flagsWithDatabase() : machine.flags();
+  await node.start(...flags, '--snapshot-log-bytes', '100000');
   const expected = await machine.list();
   const upload = async (name: string, body: Buffer): Promise<void> => {
     const response = await fetch(`${machine.url}/${name}`, { method: 'PUT', body });
@@ -62,6 +77,14 @@ async function makeDirectory(all: Cluster): Promise<string[]> {
   const versions = [randomBytes(9_000), randomBytes(9_000)];
   for (let i = 0; ((await node.status())?.snapshots?.log_from ?? 0) === 0; i++)
     await upload('rewritten', versions[i % 2]!);
+  if (variant === 'pinned') await node.process.logged('keep-wal');
+  if (variant === 'attachments') {
+    // With the default threshold no snapshot follows, so the next start needs the attachment.
+    await node.process.end('SIGTERM');
+    await node.start(...flags);
+    await machine.list();
+    await upload('attached', Buffer.alloc(400_000, randomBytes(9_000)));
+  }
   await upload('after-snapshot', randomBytes(100));
   await node.kill();
   writeFileSync(join(all.directory, 'expected.json'), JSON.stringify(expected));
@@ -95,12 +118,14 @@ async function makePair(all: Cluster): Promise<string[]> {
   }
 }
 
-/** Returns the files to archive. With `is_interrupted`, the log ends within a changeset. */
-async function makeDatabases(all: Cluster, is_interrupted: boolean): Promise<string[]> {
+/** Returns the files to archive. After the end `changeset`, the log ends within a changeset. */
+async function makeDatabases(all: Cluster, end: 'SIGTERM' | 'SIGKILL' | 'changeset'): Promise<string[]> {
   const node = await all.another();
   const [machine] = await TwoDatabases.on(all);
   await initialize([node]);
   await machine.start('--snapshot-log-bytes', '100000');
+  // A program that has created its databases is restarted once, which would interrupt an insert.
+  await eventually('the restart', () => node.process.log('keep-starts')[1]);
   await machine.rows();
   let count = 0;
   const insert = async (): Promise<void> => {
@@ -109,7 +134,7 @@ async function makeDatabases(all: Cluster, is_interrupted: boolean): Promise<str
   };
   while (((await node.status())?.snapshots?.log_from ?? 0) === 0) await insert();
   await insert();
-  if (is_interrupted) {
+  if (end === 'changeset') {
     void machine.sql('insert into t values (zeroblob(30000000))').catch(() => undefined);
     while (!existsSync(join(node.directory, 'kept/parts'))) await turn();
     await node.kill();
@@ -119,7 +144,7 @@ async function makeDatabases(all: Cluster, is_interrupted: boolean): Promise<str
         () => true,
       ),
     );
-  } else await node.process.end('SIGTERM');
+  } else await node.process.end(end);
   writeFileSync(join(all.directory, 'expected.json'), JSON.stringify(count));
   rmSync(`${machine.path}.startup`);
   renameSync(node.directory, join(all.directory, 'data'));
@@ -128,17 +153,23 @@ async function makeDatabases(all: Cluster, is_interrupted: boolean): Promise<str
 }
 
 const MAKERS: Record<string, (all: Cluster) => Promise<string[]>> = {
+  app: makeApp,
   directory: makeDirectory,
+  attachments: (all) => makeDirectory(all, 'attachments'),
+  pinned: (all) => makeDirectory(all, 'pinned'),
   pair: makePair,
-  databases: (all) => makeDatabases(all, false),
-  changeset: (all) => makeDatabases(all, true),
+  databases: (all) => makeDatabases(all, 'SIGTERM'),
+  wal: (all) => makeDatabases(all, 'SIGKILL'),
+  changeset: (all) => makeDatabases(all, 'changeset'),
 };
 
 async function makeArchive(): Promise<void> {
   const release = execFileSync(process.execPath, [script, '--version'], { encoding: 'utf8' }).trim();
   const archive = archivePath(`${release}-${kind}.tar.gz`);
   if (existsSync(archive)) throw new Error(`${archive} exists`);
-  const all = await Cluster.create({ nodes: 0, segment_bytes: SEGMENT_BYTES, env: { WAL_BYTES: '0' } });
+  // Without the variable, the program uses a rollback journal and closes its database after each request.
+  const env = kind === 'pinned' ? {} : { WAL_BYTES: '0' };
+  const all = await Cluster.create({ nodes: 0, segment_bytes: SEGMENT_BYTES, env });
   try {
     const files = await MAKERS[kind]!(all);
     // The POSIX format retains the nanoseconds of modification times.
@@ -155,7 +186,7 @@ async function makeArchive(): Promise<void> {
   }
 }
 
-if (!(kind in MAKERS)) throw new Error('usage: make.js directory|pair|databases|changeset CHECKOUT');
+if (!(kind in MAKERS)) throw new Error(`usage: make.js ${Object.keys(MAKERS).join('|')} CHECKOUT`);
 // The script runs itself again in new namespaces, where the fixed ports of the pair are free.
 if (process.argv.includes(ISOLATED)) {
   execFileSync('ip', ['link', 'set', 'lo', 'up']);

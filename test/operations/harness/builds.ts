@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { PROJECT } from '../../support/project.js';
 
@@ -22,6 +23,14 @@ export class Build {
       encoding: 'utf8',
     });
     return this.#start_help.includes(`${flag} `);
+  }
+
+  /** Whether this is a release before 0.5.0, which cannot run a program on the databases of later ones. */
+  get logs_changesets(): boolean {
+    const { version } = JSON.parse(readFileSync(join(this.directory, 'package.json'), 'utf8')) as {
+      version: string;
+    };
+    return /^0\.[1-4]\./.test(version);
   }
 
   /** `paxosd members` and `paxosd backup` were introduced together with this flag. */

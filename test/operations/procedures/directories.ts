@@ -1,6 +1,6 @@
 import { existsSync, lstatSync, readdirSync } from 'node:fs';
 import { attachmentsPath, isAttachmentName } from '../../../src/snapshots/attachments.js';
-import { releaseDirectory } from '../../support/releases.js';
+import { releaseDirectory, type Release } from '../../support/releases.js';
 import { Build } from '../harness/builds.js';
 import type { Deployment } from '../harness/deployment.js';
 import type { Machine } from '../harness/machine.js';
@@ -40,14 +40,14 @@ const installDirectory: Procedure = {
   },
 };
 
-const installDirectoryRelease: Procedure = {
-  name: 'install-directory-0.4.0',
+const installDirectoryRelease = (release: Release): Procedure => ({
+  name: `install-directory-${release}`,
   precondition: (deployment) => installDirectory.precondition(deployment) && deployment.options.has_releases,
   async run(deployment, random) {
-    deployment.installFrom(new Build(await releaseDirectory('0.4.0')));
+    deployment.installFrom(new Build(await releaseDirectory(release)));
     await installDirectory.run(deployment, random);
   },
-};
+});
 
 const installDirectoryWithWitness: Procedure = {
   name: 'install-directory-witness',
@@ -98,7 +98,8 @@ const migrateToDirectory: Procedure = {
 
 export const DIRECTORIES: readonly Procedure[] = [
   installDirectory,
-  installDirectoryRelease,
+  installDirectoryRelease('0.4.0'),
+  installDirectoryRelease('0.5.0'),
   installDirectoryWithWitness,
   uploadLargeFiles,
   migrateToDirectory,
