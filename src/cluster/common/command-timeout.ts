@@ -1,4 +1,4 @@
-/** An administrative command whose entry was proposed, but not chosen in time. Its outcome is unknown. */
+/** An administrative command that has taken effect or still may, but was not seen to complete. Its code is `timeout`. */
 export interface CommandTimeout {
   readonly ok: false;
   readonly text: string;
@@ -6,5 +6,9 @@ export interface CommandTimeout {
 }
 
 export function commandTimeout(subject: string, advice: string): CommandTimeout {
-  return { ok: false, text: `timed out, and ${subject} may still be applied; ${advice}`, is_timeout: true };
+  return unknownOutcome(`timed out, and ${subject} may still be applied; ${advice}`);
+}
+
+export function unknownOutcome(text: string): CommandTimeout {
+  return { ok: false, text, is_timeout: true };
 }

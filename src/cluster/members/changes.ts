@@ -26,7 +26,7 @@ import {
   type Step,
 } from './plan.js';
 import type { After } from '../../driver/ports.js';
-import { commandTimeout } from '../common/command-timeout.js';
+import { commandTimeout, unknownOutcome, type CommandTimeout } from '../common/command-timeout.js';
 
 export interface MembershipChangesOptions {
   readonly state: AgentState;
@@ -60,6 +60,7 @@ export type ChangeResult =
       readonly is_here?: true;
     }
   | { readonly ok: false; readonly text: string }
+  | CommandTimeout
   /** Leadership has moved; the client must retry at the new leader. */
   | { readonly ok: false; readonly is_elsewhere: true };
 
@@ -230,40 +231,52 @@ export class MembershipChanges {
   }
 
   /**
-   * Proposes `members` as the successor of `before`. Resolves to undefined on success. `retry` repeats the whole
-   * command, including its checks.
+   * Proposes `members` as the successor of `before`. Resolves to undefined on success.
+   *
+   * Each configuration number is used once, and the leader also logs entries that change no member, such as the one
+   * before the first snapshot. If such an entry takes the number, `retry` repeats the whole command with its checks.
+   * It passes on the deadline of the first attempt, after which nothing is proposed: the client may have given up.
    */
   async #commit(
     before: Membership,
     members: MemberList,
-    retry: () => Promise<ChangeResult>,
+    retry: (deadline_ms: number) => Promise<ChangeResult>,
+    deadline_ms = this.#options.now_ms() + this.#options.state.config.request_timeout_ms,
   ): Promise<ChangeResult | undefined> {
     const { no } = before;
-    const { state } = this.#options;
+    const { state, now_ms } = this.#options;
+    const advice = `check "${this.#command('members')}" before you try again`;
     const isElsewhere = (): boolean => (knownLeader(state) ?? state.config.self) !== state.config.self;
-    const ready = await this.#waitFor(() => this.#may_log || this.#membership.no > no || isElsewhere());
+    const isReady = (): boolean => this.#may_log || this.#membership.no > no || isElsewhere();
+    const is_ready = await this.#waitFor(isReady, Math.max(0, deadline_ms - now_ms()));
     if (isElsewhere()) return { ok: false, is_elsewhere: true };
-    if (ready && this.#membership.no === no) this.#log(members);
-    if (!(await this.#waitFor(() => this.#membership.no > no))) {
-      const advice = `check "${this.#command('members')}" before you try again`;
-      return commandTimeout('the change', advice);
-    }
-    if (isDeepStrictEqual(this.#membership.members, members.members)) return undefined;
-    // Some configuration entries change no member, such as the one before the first snapshot. After several entries,
-    // this change may have been applied and undone.
-    if (this.#membership.no === no + 1 && isDeepStrictEqual(this.#membership.members, before.members))
-      return retry();
+    if (!is_ready || now_ms() >= deadline_ms) return commandTimeout('the change', advice);
+    const is_proposed = this.#membership.no === no;
+    if (is_proposed) this.#log(members);
+    if (!(await this.#waitFor(() => this.#membership.no > no))) return commandTimeout('the change', advice);
+    const after = this.#membership;
+    if (isDeepStrictEqual(after.members, members.members)) return undefined;
+    // Only the latest membership is visible. The first of several entries may have been this change.
+    if (is_proposed && after.no > no + 1)
+      return unknownOutcome(`the change may have been applied together with later ones; ${advice}`);
+    if (isDeepStrictEqual(after.members, before.members)) return retry(deadline_ms);
     return { ok: false, text: 'another membership change was applied first; try again' };
   }
 
   /** Adds a member, which then catches up with the log. Idempotent. */
-  async add(address: Address, role: 'joining' | 'learner', instead?: Member): Promise<ChangeResult> {
+  async add(
+    address: Address,
+    role: 'joining' | 'learner',
+    instead?: Member,
+    deadline_ms?: number,
+  ): Promise<ChangeResult> {
     const before = this.#membership;
     const { next, members } = before;
     const known = members.find((member) => isAt(member, address) && member.id !== instead?.id);
     const is_same = known?.role === role && (instead === undefined || instead.leaving === known.id);
     if (known !== undefined && is_same && known.journal === '') return { ok: true, member: known.id };
-    if (known?.role === 'learner' && role === 'joining' && instead === undefined) return this.#promote(known);
+    if (known?.role === 'learner' && role === 'joining' && instead === undefined)
+      return this.#promote(known, deadline_ms);
     const refusal = this.#whyNotAdd(address, role, known, instead);
     if (refusal !== undefined) return { ok: false, text: refusal };
     const fresh: Member = { id: next, address, journal: '', role };
@@ -272,12 +285,13 @@ export class MembershipChanges {
       return member.role === 'voter' ? { ...member, leaving: next } : [];
     });
     const added = { next: next + 1, members: [...withJournals(others, this.#conditionOf), fresh] };
-    const failure = await this.#commit(before, added, () => this.add(address, role, instead));
+    const retry = (until_ms: number): Promise<ChangeResult> => this.add(address, role, instead, until_ms);
+    const failure = await this.#commit(before, added, retry, deadline_ms);
     return failure ?? { ok: true, member: next };
   }
 
   /** Starts promoting a learner to a voter. */
-  async #promote(learner: Member): Promise<ChangeResult> {
+  async #promote(learner: Member, deadline_ms?: number): Promise<ChangeResult> {
     const { id } = learner;
     const refusal = this.#whyBusy() ?? this.#whyTooOld();
     if (refusal !== undefined) return { ok: false, text: refusal };
@@ -286,7 +300,8 @@ export class MembershipChanges {
     const changed = members.map((member): Member => {
       return member.id === id ? { ...member, role: 'joining' } : member;
     });
-    const failure = await this.#commit(before, { next, members: changed }, () => this.#promote(learner));
+    const retry = (until_ms: number): Promise<ChangeResult> => this.#promote(learner, until_ms);
+    const failure = await this.#commit(before, { next, members: changed }, retry, deadline_ms);
     return failure ?? { ok: true, member: id, is_here: true };
   }
 
@@ -331,7 +346,7 @@ export class MembershipChanges {
    * Removes a member. Resolves when the remaining members have a leader; only then is it safe to shut the
    * member down.
    */
-  async remove(id: number): Promise<ChangeResult> {
+  async remove(id: number, deadline_ms?: number): Promise<ChangeResult> {
     const before = this.#membership;
     const { members, next } = before;
     const member = members.find((one) => one.id === id);
@@ -341,17 +356,20 @@ export class MembershipChanges {
     }
     const refusal = this.#whyNotRemove(member) ?? (await this.#whyNeeded(member));
     if (refusal !== undefined) return { ok: false, text: refusal };
-    const failure = await this.#commit(before, { next, members: without(members, member) }, () =>
-      this.remove(id),
+    const retry = (until_ms: number): Promise<ChangeResult> => this.remove(id, until_ms);
+    const failure = await this.#commit(
+      before,
+      { next, members: without(members, member) },
+      retry,
+      deadline_ms,
     );
     if (failure !== undefined) return failure;
     this.poll();
     const is_gone = await this.#waitFor(() => this.#isDoneWithout(id));
     if (is_gone) return { ok: true, member: id };
-    return {
-      ok: false,
-      text: `member ${id} is leaving but is still needed; wait with "${this.#command('members --wait')}"`,
-    };
+    return unknownOutcome(
+      `member ${id} is leaving but is still needed; wait with "${this.#command('members --wait')}"`,
+    );
   }
 
   #isDoneWithout(id: number): boolean {
@@ -391,7 +409,7 @@ export class MembershipChanges {
   }
 
   /** Changes a member's address. The set of voters is unchanged. */
-  async move(id: number, address: Address): Promise<ChangeResult> {
+  async move(id: number, address: Address, deadline_ms?: number): Promise<ChangeResult> {
     const before = this.#membership;
     const { next, members } = before;
     const member = members.find((one) => one.id === id && one.role !== 'gone');
@@ -406,7 +424,8 @@ export class MembershipChanges {
     // a timeout.
     if (this.#isSelf(member) && (await this.#options.handOver())) return { ok: false, is_elsewhere: true };
     const moved = members.map((one) => (one === member ? { ...one, address } : one));
-    const failure = await this.#commit(before, { next, members: moved }, () => this.move(id, address));
+    const retry = (until_ms: number): Promise<ChangeResult> => this.move(id, address, until_ms);
+    const failure = await this.#commit(before, { next, members: moved }, retry, deadline_ms);
     return failure ?? { ok: true, member: id };
   }
 

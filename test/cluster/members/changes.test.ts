@@ -21,6 +21,7 @@ function changesOf(
   present: readonly number[],
   dispatch: (event: Event) => void = () => undefined,
   ineligible?: Condition,
+  now_ms = (): number => 0,
 ): MembershipChanges {
   return new MembershipChanges({
     state,
@@ -47,7 +48,7 @@ function changesOf(
       const timer = setImmediate(done);
       return () => clearImmediate(timer);
     },
-    now_ms: () => 0,
+    now_ms,
   });
 }
 
@@ -117,11 +118,11 @@ describe('membership changes', () => {
       move: [(changes) => changes.move(4, OTHER_ADDRESS), { member: 4 }],
     };
 
-    /** Runs a command on three voters and a learner. The log gets `winners` instead of the first proposal. */
+    /** Runs a command on three voters and a learner. The log gets `winners` instead of the first proposals. */
     function race(
       command: (changes: MembershipChanges) => Promise<unknown>,
       winners: (current: MemberList, proposed: MemberList) => MemberList[],
-      present = [2],
+      { present = [2], lost_proposals = 1, proposal_ms = 0 } = {},
     ): Promise<unknown> {
       const { state } = new OneAgent(0, 3).lead();
       const { learner } = state;
@@ -137,9 +138,12 @@ describe('membership changes', () => {
         if (event.type !== 'configure') expect.fail(event.type);
         expect(event.configuration.no).to.equal(learner.membership.no + 1);
         const proposed = event.configuration.list!;
-        (proposals++ === 0 ? winners(learner.membership, proposed) : [proposed]).forEach(apply);
+        (proposals++ < lost_proposals ? winners(learner.membership, proposed) : [proposed]).forEach(apply);
       };
-      return command(changesOf(state, present, dispatch));
+      // The clock advances at each reading, so that peers count as active since any earlier one.
+      let readings = 0;
+      const now_ms = (): number => proposals * proposal_ms + readings++;
+      return command(changesOf(state, present, dispatch, undefined, now_ms));
     }
 
     for (const [name, [command, result]] of Object.entries(commands)) {
@@ -162,9 +166,30 @@ describe('membership changes', () => {
           proposed,
           { next: proposed.next, members },
         ];
-        expect(await race(command, undo)).to.include({ ok: false });
+        expect(await race(command, undo)).to.include({ ok: false, is_timeout: true });
+      });
+
+      it(`are not proposed again after the request timeout (${name})`, async () => {
+        let proposals = 0;
+        const changeNothing = (current: MemberList): MemberList[] => {
+          proposals++;
+          return [current];
+        };
+        const outcome = await race(command, changeNothing, { lost_proposals: 10, proposal_ms: 2_000 });
+        expect(outcome).to.include({ ok: false, is_timeout: true });
+        expect(proposals).to.equal(3);
       });
     }
+
+    it('are not reported as refused while a voter is still leaving', async () => {
+      const outcome = await race(
+        (changes) => changes.remove(2),
+        (current, proposed) => [current.members[1]?.leaving === true ? current : proposed],
+        { lost_proposals: 10 },
+      );
+      expect(outcome).to.have.property('text').that.includes('still needed');
+      expect(outcome).to.include({ is_timeout: true });
+    });
 
     it('are checked again before they are repeated', async () => {
       const present = [2];
@@ -172,7 +197,7 @@ describe('membership changes', () => {
         present.push(1);
         return [current];
       };
-      const result = await race((changes) => changes.add(OTHER_ADDRESS, 'learner'), reconnect, present);
+      const result = await race((changes) => changes.add(OTHER_ADDRESS, 'learner'), reconnect, { present });
       expect(result).to.deep.equal({ ok: false, text: OLD });
     });
   });
