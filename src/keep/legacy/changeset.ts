@@ -1,5 +1,6 @@
 import { fstatSync } from 'node:fs';
 import { crc32, inflateRawSync } from 'node:zlib';
+import { hasCode } from '../../common/errors.js';
 import { ChangesetError } from '../common/errors.js';
 import { PageWriter, readPage } from './pages.js';
 
@@ -244,6 +245,11 @@ function inflate(part: Buffer): Buffer {
   try {
     return inflateRawSync(body, { maxOutputLength: MAX_INFLATED_BYTES });
   } catch (error) {
+    // All replicas must reject the same changesets, so a lack of memory on this one is not a rejection.
+    const is_corrupt = ['Z_DATA_ERROR', 'Z_BUF_ERROR', 'ERR_BUFFER_TOO_LARGE'].some((code) =>
+      hasCode(error, code),
+    );
+    if (!is_corrupt) throw error;
     throw refusal('its compressed data is corrupt', { cause: error });
   }
 }

@@ -1,11 +1,11 @@
-import { readSync } from 'node:fs';
+import { readFullySync } from '../../common/file-io.js';
 
 /** Batched page writes take a quarter of the time of single ones. Larger batches gain nothing. */
 const MAX_RUN_BYTES = 256 * 1024;
 
 /** Reads a page of a database file. Bytes beyond the end of the file read as zero. */
 export function readPage(fd: number, number: number, page: Buffer): void {
-  const length = readSync(fd, page, 0, page.length, (number - 1) * page.length);
+  const length = readFullySync(fd, page, (number - 1) * page.length);
   if (length < page.length) page.fill(0, length);
 }
 

@@ -1,13 +1,6 @@
-import {
-  closeSync,
-  createReadStream,
-  createWriteStream,
-  openSync,
-  readSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { closeSync, createReadStream, createWriteStream, openSync, rmSync, writeFileSync } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
+import { readFullySync } from '../../common/file-io.js';
 import type { InitialProgress } from './changeset.js';
 import { loadEpochs, saveEpochs, type Epochs } from '../common/log-entries.js';
 import { sizeOf } from '../sqlite/paths.js';
@@ -89,16 +82,23 @@ export async function loadSnapshot(
   return { epochs, arrived: more?.arrived };
 }
 
+function readBeginning(path: string): Buffer {
+  const bytes = Buffer.alloc(LENGTH_BYTES + MAX_LINES_BYTES);
+  const file = openSync(path, 'r');
+  try {
+    return bytes.subarray(0, readFullySync(file, bytes, 0));
+  } finally {
+    closeSync(file);
+  }
+}
+
 function readHead(path: string): {
   readonly epochs: Epochs;
   readonly more: More | undefined;
   readonly parts_at: number;
   readonly databases_at: number;
 } {
-  const beginning = Buffer.alloc(LENGTH_BYTES + MAX_LINES_BYTES);
-  const file = openSync(path, 'r');
-  const bytes = beginning.subarray(0, readSync(file, beginning, 0, beginning.length, 0));
-  closeSync(file);
+  const bytes = readBeginning(path);
   const databases_at = LENGTH_BYTES + Number(bytes.readBigUInt64LE());
   let at = LENGTH_BYTES;
   const line = (): string => {

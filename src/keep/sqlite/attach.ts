@@ -1,18 +1,24 @@
 import {
   closeSync,
   constants,
-  existsSync,
   fchmodSync,
   fchownSync,
   fstatSync,
   ftruncateSync,
   statSync,
   unlinkSync,
-  writeFileSync,
 } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { pathExists, writeFullySync } from '../../common/file-io.js';
 import { tryLockRange } from '../../journal/native-lock.js';
-import { lockShared, openDatabase, openToUse, readMode, switchToWalMode } from './database-file.js';
+import {
+  closeBoth,
+  lockShared,
+  openDatabase,
+  openToUse,
+  readMode,
+  switchToWalMode,
+} from './database-file.js';
 import { KeepError } from '../common/errors.js';
 import { ALL_OF_DATABASE, OPEN } from './locks.js';
 import { recoverIndex } from './wal-index-recovery.js';
@@ -55,7 +61,7 @@ export function attach(path: string): Attached {
     const mode = readMode(path, db);
     if (mode === 'rollback') switchToWalMode(path, db);
     // The header of an encrypted database does not show its journal mode.
-    if (mode === undefined && !existsSync(`${path}-wal`)) throw foreign(path);
+    if (mode === undefined && !pathExists(`${path}-wal`)) throw foreign(path);
     shm = openIndex(path, db);
     if (tryLockRange(shm, OPEN, 'exclusive')) makeIndex(path, shm);
     const index = new WalIndex(shm);
@@ -67,8 +73,7 @@ export function attach(path: string): Attached {
     }
     return { db, shm, index, was_switched: mode === 'rollback' };
   } catch (error) {
-    if (shm !== undefined) closeSync(shm);
-    closeSync(db);
+    closeBoth(shm, db);
     throw error;
   }
 }
@@ -86,8 +91,7 @@ export function detach(path: string, { db, shm }: Attached): void {
       // A leftover file is harmless: the next connection rebuilds it.
     }
   }
-  closeSync(shm);
-  closeSync(db);
+  closeBoth(shm, db);
 }
 
 /** Opens the `-shm` file. A new one gets the database's owner and mode, so that the program can open it. */
@@ -97,11 +101,16 @@ function openIndex(path: string, db: number): number {
   const flags = constants.O_RDWR | constants.O_NOFOLLOW | constants.O_CREAT;
   const shm = openToUse(`${path}-shm`, flags, rights);
   if (shm === undefined) throw foreign(path);
-  if (fstatSync(shm).size === 0) {
-    fchmodSync(shm, rights);
-    if (process.getuid?.() === 0) fchownSync(shm, uid, gid);
+  try {
+    if (fstatSync(shm).size === 0) {
+      fchmodSync(shm, rights);
+      if (process.getuid?.() === 0) fchownSync(shm, uid, gid);
+    }
+    return shm;
+  } catch (error) {
+    closeSync(shm);
+    throw error;
   }
-  return shm;
 }
 
 function foreign(path: string): KeepError {
@@ -115,7 +124,7 @@ function makeIndex(path: string, shm: number): void {
   try {
     const index = recoverIndex(wal);
     ftruncateSync(shm, 0);
-    writeFileSync(shm, index);
+    writeFullySync(shm, index, 0);
   } finally {
     if (wal !== undefined) closeSync(wal);
   }

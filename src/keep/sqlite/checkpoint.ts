@@ -1,10 +1,10 @@
-import { closeSync, constants, fdatasyncSync, ftruncateSync, readSync, rmSync } from 'node:fs';
+import { constants, fdatasyncSync, ftruncateSync, rmSync } from 'node:fs';
+import { writeFullySync } from '../../common/file-io.js';
 import { tryLockRange } from '../../journal/native-lock.js';
 import { runSliced, type Work } from '../common/work.js';
-import { openToUse } from './database-file.js';
+import { readFramePage } from './committed-state.js';
+import { closeBoth, openToUse } from './database-file.js';
 import { ALL_OF_DATABASE } from './locks.js';
-import { writeAt } from './pages.js';
-import { FRAME_HEADER_BYTES, frameOffset } from './wal-frames.js';
 import { scanWal } from './wal-index-recovery.js';
 
 /**
@@ -20,7 +20,7 @@ export async function checkpointIfClosed(path: string): Promise<void> {
     if (wal !== undefined && (await runSliced(copyFrames(wal, db))))
       for (const suffix of ['-wal', '-shm']) rmSync(path + suffix, { force: true });
   } finally {
-    for (const fd of [db, wal]) if (fd !== undefined) closeSync(fd);
+    closeBoth(db, wal);
   }
 }
 
@@ -31,8 +31,8 @@ function* copyFrames(wal: number, db: number): Work<boolean> {
   const page = Buffer.alloc(page_size);
   fdatasyncSync(wal);
   for (const [number, frame] of new Map(pages.map((one, i) => [one, i + 1]))) {
-    readSync(wal, page, 0, page_size, frameOffset(frame, page_size) + FRAME_HEADER_BYTES);
-    if (number <= size) writeAt(db, (number - 1) * page_size, page);
+    readFramePage(wal, frame, page);
+    if (number <= size) writeFullySync(db, page, (number - 1) * page_size);
     yield;
   }
   ftruncateSync(db, size * page_size);

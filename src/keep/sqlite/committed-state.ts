@@ -1,6 +1,8 @@
-import { closeSync, constants, fstatSync, readSync } from 'node:fs';
+import { constants, fstatSync } from 'node:fs';
+import { readFullySync } from '../../common/file-io.js';
+import { KeepError } from '../common/errors.js';
 import type { Work } from '../common/work.js';
-import { openToUse } from './database-file.js';
+import { closeBoth, openToUse } from './database-file.js';
 import { FRAME_HEADER_BYTES, frameOffset } from './wal-frames.js';
 import { scanWal, type CommittedFrames } from './wal-index-recovery.js';
 
@@ -29,11 +31,11 @@ export function filesAt(path: string): DatabaseFiles {
  * `known`, it first searches the WAL for its commits, and yields empty blocks meanwhile.
  */
 export function* committedBlocks(files: DatabaseFiles, known?: Overlay): Generator<Buffer, undefined> {
-  const [db, wal] = [files.main, files.wal].map((path) =>
-    path === undefined ? undefined : openToUse(path, constants.O_RDONLY),
-  );
+  const db = openToUse(files.main, constants.O_RDONLY);
+  if (db === undefined) return;
+  let wal: number | undefined;
   try {
-    if (db === undefined) return;
+    if (files.wal !== undefined) wal = openToUse(files.wal, constants.O_RDONLY);
     const found = known ?? (wal === undefined ? undefined : yield* asEmptyBlocks(scanWal(wal)));
     const overlay = found?.pages.length === 0 ? undefined : found;
     const latest = new Map(overlay?.pages.map((page, i) => [page, i + 1]));
@@ -41,22 +43,29 @@ export function* committedBlocks(files: DatabaseFiles, known?: Overlay): Generat
     const buffer = Buffer.alloc(BLOCK_BYTES);
     for (let offset = 0; offset < bytes; offset += BLOCK_BYTES) {
       const block = buffer.subarray(0, Math.min(BLOCK_BYTES, bytes - offset));
-      block.fill(0, readSync(db, block, 0, block.length, offset));
-      for (
-        let at = 0;
-        overlay !== undefined && wal !== undefined && at < block.length;
-        at += overlay.page_size
-      ) {
+      // The main file ends early if the WAL has added pages.
+      const length = readFullySync(db, block, offset);
+      block.fill(0, length);
+      for (let at = 0; overlay !== undefined && at < block.length; at += overlay.page_size) {
         const { page_size } = overlay;
         const frame = latest.get((offset + at) / page_size + 1);
-        if (frame !== undefined)
-          readSync(wal, block, at, page_size, frameOffset(frame, page_size) + FRAME_HEADER_BYTES);
+        if (frame !== undefined) readFramePage(wal, frame, block.subarray(at, at + page_size));
       }
       yield block;
     }
   } finally {
-    for (const fd of [db, wal]) if (fd !== undefined) closeSync(fd);
+    closeBoth(db, wal);
   }
+}
+
+/** Fills `page` from a frame that was found to be committed. Throws if the WAL no longer has it. */
+export function readFramePage(wal: number | undefined, frame: number, page: Buffer): void {
+  const offset = frameOffset(frame, page.length) + FRAME_HEADER_BYTES;
+  if (wal !== undefined && readFullySync(wal, page, offset) === page.length) return;
+  throw new KeepError(
+    'unreadable',
+    `cannot read frame ${frame} of the database's WAL: the file was truncated or deleted meanwhile. Try again.`,
+  );
 }
 
 function* asEmptyBlocks<T>(work: Work<T>): Generator<Buffer, T> {

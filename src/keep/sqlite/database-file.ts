@@ -1,5 +1,6 @@
-import { closeSync, constants, fdatasyncSync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
+import { closeSync, constants, fdatasyncSync, fstatSync, openSync } from 'node:fs';
 import { describeError, hasCode } from '../../common/errors.js';
+import { readFullySync, writeFullySync } from '../../common/file-io.js';
 import { tryLockRange, unlockRange } from '../../journal/native-lock.js';
 import { KeepError } from '../common/errors.js';
 import { ALL_OF_DATABASE, BEFORE_SHARED, SHARED } from './locks.js';
@@ -17,9 +18,22 @@ export type JournalMode = 'rollback' | 'wal';
 export function openDatabase(path: string): number {
   const fd = openToUse(path, constants.O_RDWR | constants.O_NONBLOCK);
   if (fd === undefined) throw new KeepError('missing', `cannot open ${path}: the file does not exist.`);
-  if (fstatSync(fd).isFile()) return fd;
-  closeSync(fd);
-  throw new KeepError('foreign', `${path} is not a regular file. Specify a SQLite database.`);
+  try {
+    if (fstatSync(fd).isFile()) return fd;
+    throw new KeepError('foreign', `${path} is not a regular file. Specify a SQLite database.`);
+  } catch (error) {
+    closeSync(fd);
+    throw error;
+  }
+}
+
+/** Closes the second file even if the first reports an error, because an open descriptor retains its locks. */
+export function closeBoth(first: number | undefined, second: number | undefined): void {
+  try {
+    if (first !== undefined) closeSync(first);
+  } finally {
+    if (second !== undefined) closeSync(second);
+  }
 }
 
 /** Opens a file, or returns undefined if it does not exist. */
@@ -60,7 +74,7 @@ export function readMode(path: string, db: number): JournalMode | undefined {
 
 function readHeader(db: number): Buffer {
   const header = Buffer.alloc(HEADER_BYTES);
-  return header.subarray(0, readSync(db, header, 0, HEADER_BYTES, 0));
+  return header.subarray(0, readFullySync(db, header, 0));
 }
 
 /**
@@ -84,7 +98,7 @@ export function switchToWalMode(path: string, db: number): void {
   header.writeUInt32BE(next, HEADER.changes);
   header[HEADER.write_version] = WAL;
   header[HEADER.read_version] = WAL;
-  writeSync(db, header, 0, header.length, 0);
+  writeFullySync(db, header, 0);
   fdatasyncSync(db);
   tryLockRange(db, SHARED, 'shared');
   unlockRange(db, BEFORE_SHARED);
@@ -108,9 +122,11 @@ export function findJournal(path: string): string | undefined {
   return [`${path}-journal`, `${path}-wal`].find((journal) => {
     const fd = openToUse(journal, constants.O_RDONLY);
     if (fd === undefined) return false;
-    const first = Buffer.alloc(1);
-    readSync(fd, first, 0, 1, 0);
-    closeSync(fd);
-    return first[0] !== 0;
+    try {
+      const first = Buffer.alloc(1);
+      return readFullySync(fd, first, 0) === 1 && first[0] !== 0;
+    } finally {
+      closeSync(fd);
+    }
   });
 }

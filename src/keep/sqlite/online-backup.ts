@@ -1,17 +1,20 @@
 import {
   closeSync,
   constants,
-  existsSync,
   fdatasyncSync,
   fstatSync,
+  fsyncSync,
   ftruncateSync,
   linkSync,
   openSync,
-  readSync,
   renameSync,
-  rmSync,
+  statSync,
+  unlinkSync,
 } from 'node:fs';
+import { dirname } from 'node:path';
 import { describeError, hasCode } from '../../common/errors.js';
+import { isAccessible, unlessInaccessible } from '../../common/path-errors.js';
+import { pathExists, readFullySync, writeFullySync } from '../../common/file-io.js';
 import { tryClaim, tryLockRange, unlockRange } from '../../journal/native-lock.js';
 import { attach, detach, withRetry, type Attached } from './attach.js';
 import { committedBlocks, filesAt, type Overlay } from './committed-state.js';
@@ -25,36 +28,41 @@ import {
 } from './database-file.js';
 import { KeepError } from '../common/errors.js';
 import { BEFORE_SHARED, READ_FILE } from './locks.js';
-import { writeAt } from './pages.js';
 import { FRAME, FRAME_HEADER_BYTES, frameOffset } from './wal-frames.js';
 import { isAt, resolveLinks } from './paths.js';
 
 /**
  * Copies a live database to a new file, with exactly the commits that preceded the start of the copy.
- * Resolves to the size in bytes.
+ * Resolves to the size in bytes. `confirm` runs after the last read; if it rejects, the copy is discarded.
  */
-export async function backUpDatabase(named: string, target: string): Promise<number> {
+export async function backUpDatabase(
+  named: string,
+  target: string,
+  confirm?: () => Promise<void>,
+): Promise<number> {
   const path = resolveLinks(named);
   const db = openDatabase(path);
-  const rights = fstatSync(db).mode & 0o777;
-  let attached: Attached;
+  let attached: Attached | undefined;
   try {
-    if (existsSync(target)) throw exists(target);
+    const rights = fstatSync(db).mode & 0o777;
+    if (isAccessible(target)) throw exists(target);
     // This lock prevents a change of the journal mode.
     await withRetry(() => lockShared(path, db));
     if (readMode(path, db) === 'rollback') {
       requireNoCrash(path, db);
-      return writeNew(target, rights, (file) => writeBlocks(file, committedBlocks({ main: path })));
+      return await writeNew(target, rights, committedBlocks({ main: path }), confirm);
     }
-    attached = await withRetry(() => attach(path));
+    const connection = await withRetry(() => attach(path));
+    attached = connection;
+    const overlay = await withRetry(() => holdCommits(path, connection));
+    return await writeNew(target, rights, committedBlocks(filesAt(path), overlay), confirm);
   } finally {
-    closeSync(db);
-  }
-  try {
-    const overlay = await withRetry(() => holdCommits(path, attached));
-    return writeNew(target, rights, (file) => writeBlocks(file, committedBlocks(filesAt(path), overlay)));
-  } finally {
-    detach(path, attached);
+    // In this order, because `detach` deletes the wal-index only if no other descriptor has a lock.
+    try {
+      closeSync(db);
+    } finally {
+      if (attached !== undefined) detach(path, attached);
+    }
   }
 }
 
@@ -75,36 +83,54 @@ function requireNoCrash(path: string, db: number): void {
 }
 
 /** Writes a temporary file with the database's permissions, and names it `target` when complete. */
-function writeNew(target: string, rights: number, write: (file: number) => number): number {
+async function writeNew(
+  target: string,
+  rights: number,
+  blocks: Iterable<Buffer>,
+  confirm?: () => Promise<void>,
+): Promise<number> {
   const part = `${target}.part`;
+  const file = claimPart(part, target, rights);
+  try {
+    ftruncateSync(file);
+    const bytes = writeBlocks(file, blocks);
+    if (bytes === 0)
+      throw new KeepError('missing', `cannot write ${target}: the database was deleted meanwhile.`);
+    fdatasyncSync(file);
+    await confirm?.();
+    publishFile(part, target);
+    flushDirectory(dirname(target));
+    return bytes;
+  } catch (error) {
+    if (!(error instanceof Error && 'syscall' in error)) throw error;
+    throw new KeepError('unreadable', `cannot write ${target}: ${describeError(error)}.`, { cause: error });
+  } finally {
+    try {
+      if (isAt(part, file)) unlinkSync(part);
+    } finally {
+      closeSync(file);
+    }
+  }
+}
+
+/** Opens and locks the temporary file. */
+function claimPart(part: string, target: string, rights: number): number {
+  // An interrupted `publishFile` leaves this name on a finished copy, which the user may have renamed since.
+  const leftover = unlessInaccessible(() => statSync(part), undefined);
+  if (leftover?.isFile() === true && leftover.nlink > 1) unlinkSync(part);
   const file = openToUse(part, constants.O_RDWR | constants.O_CREAT, rights);
   if (file === undefined)
     throw new KeepError('missing', `cannot write ${target}: its directory does not exist. Create it first.`);
   try {
     // Concurrent backups to one target would mix their data, even after the file has its final name.
-    if (!tryClaim(file) || !isAt(part, file))
-      throw new KeepError(
-        'in-use',
-        `cannot write ${target}: another backup is writing it. Wait for that backup or specify another file.`,
-      );
+    if (tryClaim(file) && isAt(part, file)) return file;
+    throw new KeepError(
+      'in-use',
+      `cannot write ${target}: another backup is writing it. Wait for that backup or specify another file.`,
+    );
   } catch (error) {
     closeSync(file);
     throw error;
-  }
-  try {
-    ftruncateSync(file);
-    const bytes = write(file);
-    fdatasyncSync(file);
-    publishFile(part, target);
-    return bytes;
-  } catch (error) {
-    if (error instanceof KeepError) throw error;
-    throw new KeepError('unreadable', `cannot write ${target}: ${describeError(error)}.`, {
-      cause: error,
-    });
-  } finally {
-    if (isAt(part, file)) rmSync(part);
-    closeSync(file);
   }
 }
 
@@ -113,8 +139,22 @@ function publishFile(part: string, target: string): void {
   try {
     linkSync(part, target);
   } catch (error) {
-    if (hasCode(error, 'EEXIST')) throw exists(target);
+    // File systems without hard links report various errors, none of which shows that the name is free.
+    if (hasCode(error, 'EEXIST') || pathExists(target)) throw exists(target);
     renameSync(part, target);
+  }
+}
+
+/** Makes the new name durable, unless the user may not read the directory or its file system cannot flush one. */
+function flushDirectory(path: string): void {
+  const directory = unlessInaccessible(() => openSync(path, 'r'), undefined);
+  if (directory === undefined) return;
+  try {
+    fsyncSync(directory);
+  } catch (error) {
+    if (!hasCode(error, 'EINVAL') && !hasCode(error, 'ENOTSUP')) throw error;
+  } finally {
+    closeSync(directory);
   }
 }
 
@@ -148,7 +188,7 @@ function readPageNumbers(
   try {
     const pages: number[] = [];
     for (let frame = 1; frame <= frames; frame++) {
-      const length = readSync(wal, header, 0, header.length, frameOffset(frame, page_size));
+      const length = readFullySync(wal, header, frameOffset(frame, page_size));
       if (length < header.length || header.readBigUInt64LE(FRAME.salts) !== salts) return undefined;
       pages.push(header.readUInt32BE(FRAME.page));
     }
@@ -162,7 +202,7 @@ function readPageNumbers(
 function writeBlocks(file: number, blocks: Iterable<Buffer>): number {
   let bytes = 0;
   for (const block of blocks) {
-    writeAt(file, bytes, block);
+    writeFullySync(file, block, bytes);
     bytes += block.length;
   }
   return bytes;

@@ -8,6 +8,7 @@ import {
   type BigIntStats,
 } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
+import { isPathError } from '../../common/path-errors.js';
 import { KeepError } from '../common/errors.js';
 
 /** The kernel's limit on symbolic links in one path. */
@@ -22,7 +23,8 @@ export function resolveLinks(path: string, depth = 0): string {
     throw new KeepError('unreadable', `Cannot resolve ${path}: its symbolic links form a loop.`);
   try {
     return realpathSync.native(path);
-  } catch {
+  } catch (error) {
+    if (!isPathError(error)) throw error;
     const absolute = resolve(path);
     const real = join(resolveLinks(dirname(absolute), depth), basename(absolute));
     if (lstatSync(real, { throwIfNoEntry: false })?.isSymbolicLink() !== true) return real;

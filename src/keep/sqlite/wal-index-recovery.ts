@@ -1,4 +1,4 @@
-import { readSync } from 'node:fs';
+import { readFullySync } from '../../common/file-io.js';
 import { FRAME, FRAME_HEADER_BYTES, frameOffset, WAL_HEADER_BYTES } from './wal-frames.js';
 import {
   INDEX_BLOCK_BYTES,
@@ -63,7 +63,7 @@ function scanWalSync(wal: number): CommittedFrames | undefined {
  */
 export function* scanWal(wal: number): Generator<undefined, CommittedFrames | undefined> {
   const header = Buffer.alloc(WAL_HEADER_BYTES);
-  if (readSync(wal, header, 0, WAL_HEADER_BYTES, 0) < WAL_HEADER_BYTES) return undefined;
+  if (readFullySync(wal, header, 0) < WAL_HEADER_BYTES) return undefined;
   const magic = header.readUInt32BE(HEADER.magic);
   const is_big_endian = (magic & 1) === 1;
   const page_size = header.readUInt32BE(HEADER.page_size);
@@ -78,7 +78,7 @@ export function* scanWal(wal: number): Generator<undefined, CommittedFrames | un
   let committed = { frames: 0, size: 0, sums: begin };
   let sums = begin;
   const frame = Buffer.alloc(FRAME_HEADER_BYTES + page_size);
-  while (readSync(wal, frame, 0, frame.length, frameOffset(pages.length + 1, page_size)) === frame.length) {
+  while (readFullySync(wal, frame, frameOffset(pages.length + 1, page_size)) === frame.length) {
     sums = sumsOfWords(frame.subarray(0, FRAME.salts), sums, is_big_endian);
     sums = sumsOfWords(frame.subarray(FRAME_HEADER_BYTES), sums, is_big_endian);
     const is_complete =

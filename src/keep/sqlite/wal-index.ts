@@ -1,4 +1,4 @@
-import { readSync } from 'node:fs';
+import { readFullySync } from '../../common/file-io.js';
 import { KeepError } from '../common/errors.js';
 
 /**
@@ -61,7 +61,7 @@ export class WalIndex {
   refresh(): boolean {
     const bytes = this.#bytes;
     for (let reads = 0; reads < MAX_READS; reads++) {
-      if (readSync(this.#fd, bytes, 0, INDEX_HEADER_BYTES, 0) < INDEX_HEADER_BYTES) return false;
+      if (readFullySync(this.#fd, bytes, 0) < INDEX_HEADER_BYTES) return false;
       if (bytes[COPY.is_made] === 0 && bytes[COPY_BYTES + COPY.is_made] === 0) return false;
       if (isValidCopy(bytes, 0)) this.#at = 0;
       else if (isValidCopy(bytes, COPY_BYTES)) this.#at = COPY_BYTES;

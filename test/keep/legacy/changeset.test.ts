@@ -12,9 +12,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deflateRawSync } from 'node:zlib';
+import { writeFullySync } from '../../../src/common/file-io.js';
 import { ChangesetError } from '../../../src/keep/common/errors.js';
 import { ChangesetCheck, writeChangeset } from '../../../src/keep/legacy/changeset.js';
-import { writeAt } from '../../../src/keep/sqlite/pages.js';
 import { encodeChangeset, type ChangedPage } from './encoder.js';
 
 /** The largest chunk that release 0.4.0 writes. */
@@ -25,7 +25,7 @@ function applyChange(fd: number, parts: Iterable<Buffer>): void {
   const check = new ChangesetCheck(fd);
   for (const part of parts) check.take(part);
   writeChangeset(fd, check.end(parts), {
-    write: (offset, bytes) => writeAt(fd, offset, bytes),
+    write: (offset, bytes) => writeFullySync(fd, bytes, offset),
     truncate: (bytes) => ftruncateSync(fd, bytes),
   });
 }
