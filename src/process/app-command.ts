@@ -1,6 +1,8 @@
 import { constants } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
 import { delimiter, join, resolve } from 'node:path';
+import { describeError } from '../common/errors.js';
+import { isPathError } from '../common/path-errors.js';
 import type { Address } from '../core/types/address.js';
 import { printable } from '../common/logging.js';
 import { changedByShell, joinWords, shellSign, splitWords, withShell } from './shell-words.js';
@@ -152,7 +154,8 @@ async function faultOf(file: string): Promise<string | undefined> {
   try {
     const found = await stat(file);
     if (!found.isFile()) return `${printable(file)} is not a regular file`;
-  } catch {
+  } catch (error) {
+    if (!isPathError(error)) return `cannot examine ${printable(file)}: ${describeError(error)}`;
     return `no such program ${printable(file)}`;
   }
   try {

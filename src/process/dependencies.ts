@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { dirname, extname, join, relative } from 'node:path';
+import { isAccessible } from '../common/path-errors.js';
 
 /** How the programs of one language declare and install their dependencies. */
 interface Ecosystem {
@@ -77,7 +77,7 @@ function withParents(directory: string, cwd: string): string[] {
 
 /** Lists the packages of a virtual environment; none if `directory` is something else. */
 async function pythonPackages(directory: string): Promise<string[]> {
-  if (!existsSync(join(directory, 'pyvenv.cfg'))) return [];
+  if (!isAccessible(join(directory, 'pyvenv.cfg'))) return [];
   const lib = join(directory, 'lib');
   const names = await Promise.all(
     (await namesIn(lib)).map((one) => namesIn(join(lib, one, 'site-packages'))),

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { unlessInaccessible } from '../common/path-errors.js';
 import { allProcesses, processInfo } from './processes.js';
 
 /** The program's descendants inherit this variable, even if they call setsid and close their files. */
@@ -37,11 +38,7 @@ export function hasTag(pid: number, mark: string): boolean {
 
 /** Returns the entries delimited by NULs; empty if the process has exited or belongs to another user. */
 function environmentOf(pid: number): string {
-  try {
-    return `\0${readFileSync(`/proc/${pid}/environ`, 'utf8')}`;
-  } catch {
-    return '';
-  }
+  return unlessInaccessible(() => `\0${readFileSync(`/proc/${pid}/environ`, 'utf8')}`, '');
 }
 
 /** Whether a process belongs to the program of any node. After `su -`, only an ancestor has the tag. */

@@ -30,14 +30,27 @@ export class ProcessTree {
   #examined = new Set<number>();
   /** Whether the last scan may have missed a member, because a process has no environment during its exec. */
   is_inconclusive = false;
+  /** Whether the last scan failed, so that `members` may lack processes. */
+  is_outdated = false;
+  readonly #unread_roots: Set<number>;
 
   constructor(options: ProcessTreeOptions) {
     this.#options = options;
     this.#ids = new Set(options.roots);
     this.#unrelated = new Set(options.older);
-    for (const pid of options.roots) {
+    this.#unread_roots = new Set(options.roots);
+    try {
+      this.#readRoots();
+    } catch {
+      // The roots are already running and must be supervised, so each scan tries again.
+    }
+  }
+
+  #readRoots(): void {
+    for (const pid of this.#unread_roots) {
       const info = processInfo(pid);
       if (info !== undefined) this.#members.set(pid, info);
+      this.#unread_roots.delete(pid);
     }
   }
 
@@ -51,7 +64,7 @@ export class ProcessTree {
     return [...this.#members.values()];
   }
 
-  /** Finds the live processes. Without a free file descriptor, returns those of the last scan. */
+  /** Finds the live processes. If `/proc` cannot be read, returns those of the last scan. */
   scan(): ProcessInfo[] {
     try {
       this.update();
@@ -63,6 +76,8 @@ export class ProcessTree {
 
   /** Like `scan`, but throws if `/proc` cannot be read. */
   update(): void {
+    this.is_outdated = true;
+    this.#readRoots();
     const pids = allProcesses();
     const candidates = pids
       .flatMap((pid) => (this.#unrelated.has(pid) ? [] : (processInfo(pid) ?? [])))
@@ -86,6 +101,7 @@ export class ProcessTree {
       pids.filter((pid) => this.#unrelated.has(pid) || (others.has(pid) && this.#examined.has(pid))),
     );
     this.#examined = others;
+    this.is_outdated = false;
   }
 
   #isKnown({ pid, started }: ProcessInfo): boolean {
@@ -121,10 +137,11 @@ export class ProcessTree {
     for (const { pid } of this.scan().toReversed()) signal(pid, 'SIGCONT');
   }
 
-  /** Returns false if no process was left to kill. Those of another user cannot be killed. */
+  /** Returns false if it is certain that no process was left to kill. Those of another user cannot be killed. */
   kill(): boolean {
     this.suspend();
-    return this.members.filter(({ pid }) => signal(pid, 'SIGKILL')).length > 0;
+    const killed = this.members.filter(({ pid }) => signal(pid, 'SIGKILL'));
+    return killed.length > 0 || this.is_outdated;
   }
 }
 

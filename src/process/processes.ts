@@ -1,7 +1,11 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { isPathError, unlessInaccessible } from '../common/path-errors.js';
 import { hasCode } from '../common/errors.js';
 
-/** Reads the state of processes from `/proc`. A process may exit at any point, and then has no state. */
+/**
+ * Reads the state of processes from `/proc`. A process may exit at any point, and then has no state. A read that
+ * fails for lack of memory or descriptors throws, because the capture must not overlook a process that still writes.
+ */
 
 /** The fields of `/proc/PID/stat` that follow the command name. */
 const STAT = {
@@ -35,13 +39,8 @@ export interface ProcessInfo {
 
 /** Returns undefined if the process has exited. */
 export function processInfo(pid: number): ProcessInfo | undefined {
-  let stat: string;
-  try {
-    stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-  } catch (error) {
-    if (hasCode(error, 'EMFILE') || hasCode(error, 'ENFILE')) throw error;
-    return undefined;
-  }
+  const stat = unlessInaccessible(() => readFileSync(`/proc/${pid}/stat`, 'latin1'), undefined);
+  if (stat === undefined) return undefined;
   const end = stat.lastIndexOf(')');
   const fields = stat.slice(end + 2).split(' ');
   const state = fields[STAT.state];
@@ -82,13 +81,9 @@ export function allProcesses(): number[] {
   return readdirSync('/proc').map(Number).filter(Number.isInteger);
 }
 
-/** Returns the target of a link in `/proc`, or an empty string. */
+/** Returns the target of a link in `/proc`, or an empty string if it is gone or access is denied. */
 export function linkTarget(path: string): string {
-  try {
-    return readlinkSync(path);
-  } catch {
-    return '';
-  }
+  return unlessInaccessible(() => readlinkSync(path), '');
 }
 
 /** Returns the paths and sockets that a process has open, or undefined if access is denied. */
@@ -100,13 +95,13 @@ export function openFilesOf(pid: number): string[] | undefined {
         return readlinkSync(`${directory}/${name}`);
       } catch (error) {
         // Without CAP_SYS_PTRACE, as in a container, even root can only list another user's descriptors.
-        if (hasCode(error, 'EACCES')) throw error;
+        if (hasCode(error, 'EACCES') || !isPathError(error)) throw error;
         return [];
       }
     });
   } catch (error) {
     if (hasCode(error, 'EACCES')) return undefined;
-    if (hasCode(error, 'EMFILE') || hasCode(error, 'ENFILE')) throw error;
+    if (!isPathError(error)) throw error;
     return [];
   }
 }

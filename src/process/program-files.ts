@@ -1,7 +1,9 @@
-import { existsSync, statSync, type BigIntStats } from 'node:fs';
+import { statSync, type BigIntStats } from 'node:fs';
 import { open, readdir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, extname, join, relative } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
+import { isAccessible } from '../common/path-errors.js';
+import { readFully } from '../common/file-io.js';
 
 /**
  * A larger directory is not a single program: it would be slow to read, and would change for unrelated
@@ -92,7 +94,7 @@ export function isInterpreter(name: string): boolean {
 export function missingProgram([interpreter = '', file = '']: readonly string[]): string | undefined {
   const language = LANGUAGES.find(({ run_by }) => run_by.test(basename(interpreter)));
   const is_program = language?.endings.includes(extname(file).slice(1)) === true;
-  return is_program && !existsSync(file) ? file : undefined;
+  return is_program && !isAccessible(file) ? file : undefined;
 }
 
 /**
@@ -176,8 +178,9 @@ async function kindOf({
 async function headOf(path: string): Promise<string> {
   const file = await open(path);
   try {
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(128), 0, 128, 0);
-    return buffer.toString('latin1', 0, bytesRead);
+    const head = Buffer.alloc(128);
+    const length = await readFully(file.fd, head, 0);
+    return head.toString('latin1', 0, length);
   } finally {
     await file.close();
   }

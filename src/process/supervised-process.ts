@@ -5,7 +5,7 @@ import { AppGuard } from './app-guard.js';
 import type { AppPipes } from './app-pipes.js';
 import { newProcessTag } from './process-tags.js';
 import { ProcessTree, signal } from './process-tree.js';
-import { allProcesses, linkTarget, type ProcessInfo } from './processes.js';
+import { allProcesses, isRunning, linkTarget, type ProcessInfo } from './processes.js';
 import { errorCode } from '../common/errors.js';
 
 /** The time between SIGTERM and SIGKILL for an application: enough to close files, but short compared with a failover. */
@@ -78,6 +78,8 @@ export class SupervisedProcess {
   #group: number | undefined;
   #state: 'running' | 'stopping' | 'killed' | 'gone' = 'running';
   #is_suspended = false;
+  /** Whether the last suspension may have missed a process, because its scan failed. */
+  #is_suspension_partial = false;
   /** The exit of the first process. */
   #exit: ProcessExit | undefined;
   #inconclusive_scans = 0;
@@ -179,7 +181,12 @@ export class SupervisedProcess {
     if (this.#state === 'gone' || this.#is_suspended) return;
     this.#is_suspended = true;
     clearTimeout(this.#resumeTimer);
+    this.#suspendTree();
+  }
+
+  #suspendTree(): void {
     this.#tree.suspend();
+    this.#is_suspension_partial = this.#tree.is_outdated;
   }
 
   resume(): void {
@@ -221,7 +228,9 @@ export class SupervisedProcess {
     if (this.#state === 'gone') return;
     if (this.#group !== undefined) return this.#pollGroup(this.#group);
     clearTimeout(this.#scanTimer);
-    const is_alive = this.#state === 'killed' ? this.#tree.kill() : this.#scan().length > 0;
+    if (this.#is_suspended && this.#is_suspension_partial) this.#suspendTree();
+    const is_alive =
+      this.#state === 'killed' ? this.#tree.kill() : this.#scan().length > 0 || this.#tree.is_outdated;
     this.#checkPermissions();
     if (is_alive) this.#inconclusive_scans = 0;
     const may_have_daemon =
@@ -246,7 +255,7 @@ export class SupervisedProcess {
 
   #checkPermissions(): void {
     if (this.#has_warned) return;
-    const other = this.#tree.members.find(({ pid }) => !signal(pid, 0) && allProcesses().includes(pid));
+    const other = this.#tree.members.find(({ pid }) => !signal(pid, 0) && isRunning(pid));
     if (other === undefined) return;
     this.#has_warned = true;
     const text = `cannot signal process ${other.pid} (${other.command}) of ${this.#options.file}: it belongs to another user, so it cannot be paused or killed at a failover. Run the node as that user or as root`;
