@@ -30,7 +30,8 @@ describe('keep, the marker of a database', () => {
     closeSync(lock);
     expect(await freshness('running')).to.equal('stale');
     expect(await freshness('superseded', true)).to.equal('stale');
-    expect(await freshness('stopped')).to.equal('last-known');
+    expect(await freshness('stopped')).to.equal('stale');
+    expect(await freshness('running', true), 'a crashed single node').to.equal('stale');
     expect(await freshness('stopped', true)).to.equal('current');
   });
 

@@ -1,6 +1,8 @@
-import { existsSync, statSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { isAccessible } from '../../common/path-errors.js';
+import { pathExists } from '../../common/file-io.js';
 import { IgnoreRules } from '../files/ignore.js';
 import { toBytePath } from '../files/paths.js';
 import { NODE_LOCK, possibleStatePaths } from '../files/state-directory.js';
@@ -9,12 +11,16 @@ import { resolveLinks } from '../sqlite/paths.js';
 import { isLocked, markerPath, readMarker, rolePath, type Marker } from './marker.js';
 
 /**
- * Whether a working file has the cluster's current data. `last-known`: it had them when its node was stopped.
- * `unknown`: it is in a replicated directory whose role cannot be determined.
+ * Whether a working file has the cluster's current data. `stale`: another node may have accepted later writes.
+ * `unknown`: a node has used the file, but its role cannot be determined.
  */
 export type Freshness =
-  | { readonly type: 'current' | 'last-known' | 'replica' }
+  | { readonly type: 'current'; readonly epoch?: number }
+  | { readonly type: 'replica' }
   | { readonly type: 'stale' | 'unknown'; readonly reason: string };
+
+/** The marker of release 0.3.0 has a device and an inode number, but no state. Only a primary locks it. */
+const STATELESS_MARKER = /^\d+ \d+\n?$/;
 
 /** A primary releases the lock while it restarts the program, and may miss a few confirmations. */
 const SETTLE_MS = 2_000;
@@ -39,37 +45,48 @@ function freshnessNow(database: string): Freshness {
   const marker = readMarker(database);
   if (marker?.state === 'replica' || isPlaceholder(database)) return { type: 'replica' };
   if (marker !== undefined) return freshnessOfMarker(marker);
-  // The marker of 0.3.0 has no state, and only that of the first database is locked.
-  const is_used = (statSync(markerPath(database), { throwIfNoEntry: false })?.size ?? 0) > 0;
-  if (!is_used) return freshnessInDirectory(database);
-  return { type: isLocked(markerPath(database)) ? 'current' : 'last-known' };
+  const path = markerPath(database);
+  if (!pathExists(path)) return freshnessInDirectory(database);
+  if (!isStatelessMarker(path))
+    return { type: 'unknown', reason: `the role of its node in ${path} is unreadable` };
+  return isLocked(path) ? { type: 'current' } : stale('the program is not running on this machine');
 }
 
-function freshnessOfMarker(marker: Marker): Freshness {
-  if (marker.state === 'replica') return stale('this machine is a replica');
-  if (marker.is_only_copy && marker.state !== 'superseded') return { type: 'current' };
-  switch (marker.state) {
-    case 'running':
-      return isLocked(marker.lock)
-        ? { type: 'current' }
-        : stale('the program is not running on this machine');
-    case 'unconfirmed':
-      return stale('this node has lost contact with the majority');
+function isStatelessMarker(path: string): boolean {
+  try {
+    return STATELESS_MARKER.test(readFileSync(path, 'latin1'));
+  } catch {
+    return false;
+  }
+}
+
+function freshnessOfMarker({ state, epoch, is_only_copy, lock }: Marker): Freshness {
+  const current: Freshness = { type: 'current', epoch };
+  switch (state) {
+    case 'replica':
+      return stale('this machine is a replica');
     case 'superseded':
       return stale('this node is no longer the primary');
     case 'stopped':
-      return { type: 'last-known' };
+      return is_only_copy ? current : stale('this node is stopped');
+    case 'running':
+    case 'unconfirmed':
+      // After a power failure, even the only working file can lack commits that the log has.
+      if (!isLocked(lock)) return stale('the program is not running on this machine');
+      return state === 'running' || is_only_copy
+        ? current
+        : stale('this node has lost contact with the majority');
   }
 }
 
 /** Uses the marker of the replicated directory that contains a database, unless the database is ignored. */
 function freshnessInDirectory(database: string): Freshness {
   for (let top = dirname(database); top !== dirname(top); top = dirname(top)) {
-    const state_path = possibleStatePaths(top).find((path) => existsSync(`${path}/`));
+    const state_path = possibleStatePaths(top).find((path) => isAccessible(`${path}/`));
     if (state_path === undefined) continue;
     const marker = readMarker(rolePath(state_path));
     if (marker?.excluded === undefined) {
-      if (isAbsent(markerPath(rolePath(state_path)))) continue;
+      if (!needsRole(state_path)) continue;
       return { type: 'unknown', reason: `the role of its node in ${state_path} is unreadable` };
     }
     const rules = new IgnoreRules(...marker.excluded);
@@ -84,6 +101,16 @@ function freshnessInDirectory(database: string): Freshness {
   return { type: 'current' };
 }
 
+/**
+ * Whether a node maintains the directory, and so should have recorded its role. None is recorded before the first
+ * copy, which ends with the file `marker`, or by nodes that share the directory, which do not create `NODE_LOCK`.
+ */
+function needsRole(state_path: string): boolean {
+  if (!isAbsent(markerPath(rolePath(state_path)))) return true;
+  return [NODE_LOCK, 'marker'].every((name) => !isAbsent(join(state_path, name)));
+}
+
+/** False if that cannot be determined. */
 function isAbsent(path: string): boolean {
   try {
     return statSync(path, { throwIfNoEntry: false }) === undefined;

@@ -175,7 +175,6 @@ export class KeptDatabases {
     const { cluster, epoch, isAlone, is_shared } = this.#options;
     const is_only_copy = is_shared || isAlone();
     if (this.#recorded === `${state} ${is_only_copy}`) return;
-    this.#recorded = `${state} ${is_only_copy}`;
     const marker = {
       ...cluster(),
       epoch: epoch(),
@@ -183,13 +182,20 @@ export class KeptDatabases {
       is_only_copy,
       lock: this.lock_path,
     };
+    let is_complete = true;
     for (const [number, path] of this.paths.entries()) {
       const stored = copies[number];
-      writeMarker(path, {
-        ...marker,
-        file: stored ? { stamp: stampAt(path), wal_stamp: walStamp(path), stored } : undefined,
-      });
+      try {
+        writeMarker(path, {
+          ...marker,
+          file: stored ? { stamp: stampAt(path), wal_stamp: walStamp(path), stored } : undefined,
+        });
+      } catch {
+        // `VolumeMonitor` reports a full or failed volume. The next call writes the markers again.
+        is_complete = false;
+      }
     }
+    this.#recorded = is_complete ? `${state} ${is_only_copy}` : undefined;
   }
 
   /** Call on the primary once the program has exited. It may have outlived the replica process. */

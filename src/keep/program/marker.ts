@@ -1,16 +1,7 @@
-import {
-  closeSync,
-  constants,
-  existsSync,
-  ftruncateSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  statSync,
-  writeSync,
-} from 'node:fs';
-import { rename, writeFile } from 'node:fs/promises';
+import { closeSync, constants, ftruncateSync, mkdirSync, openSync, readFileSync, statSync } from 'node:fs';
+import { rename, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { pathExists, writeFullySync } from '../../common/file-io.js';
 import { tryLock, tryLockRange } from '../../journal/native-lock.js';
 import { openToUse } from '../sqlite/database-file.js';
 import type { DatabaseFiles } from '../sqlite/committed-state.js';
@@ -64,12 +55,12 @@ export function rolePath(state_path: string): string {
 
 /** On a frozen volume `mkdir` blocks even if the directory exists. */
 export function ensureDirectory(path: string, mode = 0o777): void {
-  if (!existsSync(`${path}/`)) mkdirSync(path, { recursive: true, mode });
+  if (!pathExists(`${path}/`)) mkdirSync(path, { recursive: true, mode });
 }
 
 /** On a frozen volume `O_CREAT` blocks even if the file exists. */
 function openOrCreate(path: string): number {
-  return openSync(path, constants.O_RDWR | (existsSync(path) ? 0 : constants.O_CREAT), MARKER_MODE);
+  return openSync(path, constants.O_RDWR | (pathExists(path) ? 0 : constants.O_CREAT), MARKER_MODE);
 }
 
 /** Returns a descriptor with the lock on a file, or undefined while another process holds it. */
@@ -80,7 +71,7 @@ export function openLocked(path: string): number | undefined {
   return undefined;
 }
 
-/** Returns undefined if the marker is missing, torn, or in the format of 0.3.0, which proves nothing. */
+/** Returns undefined if the marker is missing, unreadable, torn, or in the format of 0.3.0, which proves nothing. */
 export function readMarker(database: string): Marker | undefined {
   try {
     const [line = ''] = readFileSync(markerPath(database), 'utf8').split('\n');
@@ -92,26 +83,33 @@ export function readMarker(database: string): Marker | undefined {
 }
 
 /**
- * Updates a marker in place, because the start lock belongs to its inode. A lost update only makes a later
- * check more cautious.
+ * Updates a marker in place, because the start lock belongs to its inode. If that fails, the old state must not
+ * remain: `paxosd copy` would take `running` for proof of current data. Emptying the file needs no space.
  */
 export function writeMarker(database: string, marker: Marker): void {
-  let fd: number | undefined;
+  const line = Buffer.from(`${JSON.stringify(marker)}\n`);
+  const fd = openOrCreate(markerPath(database));
   try {
-    fd = openOrCreate(markerPath(database));
-    ftruncateSync(fd, writeSync(fd, `${JSON.stringify(marker)}\n`, 0));
-  } catch {
-    // The volume is full or has failed, which `VolumeMonitor` reports.
+    writeFullySync(fd, line, 0);
+    ftruncateSync(fd, line.length);
+  } catch (error) {
+    ftruncateSync(fd, 0);
+    throw error;
   } finally {
-    if (fd !== undefined) closeSync(fd);
+    closeSync(fd);
   }
 }
 
-/** Replaces a marker that is not a lock file. */
+/** Replaces a marker that is not a lock file. A failure empties it, as in `writeMarker`. */
 export async function replaceMarker(path: string, marker: Marker): Promise<void> {
   const draft = `${markerPath(path)}.new`;
-  await writeFile(draft, `${JSON.stringify(marker)}\n`, { mode: MARKER_MODE });
-  await rename(draft, markerPath(path));
+  try {
+    await writeFile(draft, `${JSON.stringify(marker)}\n`, { mode: MARKER_MODE });
+    await rename(draft, markerPath(path));
+  } catch (error) {
+    await truncate(markerPath(path));
+    throw error;
+  }
 }
 
 /** A lock that shows whether other processes hold it too. */

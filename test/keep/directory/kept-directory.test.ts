@@ -76,7 +76,7 @@ describe('keep, directory: the node', () => {
       }
       fs.closeSync(lock);
       types.push(await typeOf());
-      expect(types).to.deep.equal(['stale', 'stale', 'stale', 'last-known', 'current', 'stale']);
+      expect(types).to.deep.equal(['stale', 'stale', 'stale', 'stale', 'current', 'stale']);
     });
 
     it('is current on a replica if the database is not replicated', async () => {
@@ -98,6 +98,23 @@ describe('keep, directory: the node', () => {
       expect(await typeOf()).to.equal('unknown');
       await node.poll(true, () => []);
       expect(await typeOf()).to.equal('stale');
+    });
+
+    it('is unknown if a directory that the node maintains has no role', async () => {
+      const { typeOf, state } = await following();
+      fs.writeFileSync(join(state, 'marker'), '');
+      fs.rmSync(join(state, 'role.held'));
+      expect(await typeOf()).to.equal('unknown');
+    });
+
+    it('is unknown if a primary cannot record its new role', async () => {
+      const { node, typeOf, state } = await following();
+      const lock = node.lock()!;
+      await node.record('running');
+      fs.mkdirSync(join(state, 'role.held.new'));
+      await node.record('unconfirmed');
+      expect(await typeOf()).to.equal('unknown');
+      fs.closeSync(lock);
     });
 
     it('is unknown to a user who cannot search the state directory', async () => {

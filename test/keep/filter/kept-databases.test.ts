@@ -8,6 +8,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { useSystemFaults } from '../../support/system-faults.js';
 import { formatChunk, formatPromotion } from '../../../src/keep/common/log-entries.js';
 import { readDirectoryMarker } from '../../../src/keep/files/state-directory.js';
 import { replicaPath } from '../../../src/keep/legacy/changeset-replica.js';
@@ -46,6 +47,28 @@ describe("keep, a node's view of the databases of --keep FILE", function () {
     views.push(view);
     return view;
   }
+
+  const useFaults = useSystemFaults();
+
+  it('does not pass for a running primary if its marker cannot be updated, and repeats the update', async () => {
+    const { primary } = withDatabases(newPair());
+    const path = databaseOf(primary);
+    const view = viewOf(primary, [path]);
+    const lock = view.lock()!;
+    view.record('running');
+    useFaults().arm({
+      kind: 'ENOSPC',
+      is_lasting: true,
+      skipped: 0,
+      only: (call) => call.startsWith('write'),
+    });
+    view.record('unconfirmed');
+    useFaults().disarm();
+    expect((await freshnessOf(path, 0)).type).to.equal('unknown');
+    view.record('unconfirmed');
+    expect((await freshnessOf(path, 0)).type).to.equal('stale');
+    closeSync(lock);
+  });
 
   const CHANGES: Record<string, (link: string, path: string) => void> = {
     'its marker was deleted': (_, path) => rmSync(markerPath(path)),
