@@ -206,7 +206,9 @@ export class ProgramData {
   pollMembers(): void {
     const { state, peers } = this.#options;
     if (peers()?.primary?.names === this.names.digests) this.names.confirm();
-    if (!this.#epochs.has_files) this.#initial.poll(this.database_paths, state().primary === undefined);
+    if (this.#epochs.has_files) return;
+    const paths = this.#active_databases === undefined ? [] : this.#options.files;
+    this.#initial.poll(paths, state().primary === undefined);
   }
 
   get #is_idle(): boolean {

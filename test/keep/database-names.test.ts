@@ -2,9 +2,11 @@ import { expect } from 'chai';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { useSystemFaults } from '../support/system-faults.js';
 import { DatabaseNames, hasReplicated } from '../../src/keep/program/database-names.js';
 
 describe('keep, database names', () => {
+  const useFaults = useSystemFaults();
   let directory = '';
   beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'paxosd-names-'))));
   afterEach(() => rmSync(directory, { recursive: true }));
@@ -16,6 +18,13 @@ describe('keep, database names', () => {
     expect([names('a.db', 'b.db').fault, hasReplicated(directory)]).to.deep.equal([undefined, true]);
     for (const wrong of [names('b.db', 'a.db'), names('new/b.db', 'new/a.db'), names('a.db', 'c.db')])
       expect(wrong.fault).to.match(/has replicated a\.db, b\.db, in that order\..*--keep-renamed/);
+  });
+
+  it('are not accepted in another order because their record is unreadable', () => {
+    names('a.db', 'b.db').confirm();
+    useFaults().arm({ kind: 'EIO', is_lasting: true, skipped: 0 });
+    expect(() => names('b.db', 'a.db').fault).to.throw('order.json');
+    expect(() => hasReplicated(directory)).to.throw('EIO');
   });
 
   it('may move to another directory', () => {

@@ -2,6 +2,7 @@ import { copyFileSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { useSystemFaults } from '../support/system-faults.js';
 import { digestOf, InitialDatabases, MAX_FIRST_BYTES } from '../../src/keep/program/initial-database.js';
 import { eventually } from '../support/process.js';
 import { needsPython } from '../support/python.js';
@@ -55,6 +56,22 @@ describe('keep, the digest of an initial database', () => {
     await sqlite.program.close(path);
     expect(await digestOf(path, signal)).to.equal(digest);
   });
+
+  const useFaults = useSystemFaults();
+
+  for (const failing of ['stat', 'read']) {
+    it(`is not reported as missing after a failed ${failing}, and is read again`, async () => {
+      const [path, initial] = [sqlite.path(), new InitialDatabases()];
+      await sqlite.program.run(path, 'create table t (n)');
+      useFaults().arm({ kind: 'EIO', is_lasting: false, skipped: 0, only: (call) => call === failing });
+      initial.poll([path], true, 0);
+      expect(await eventually('the failure', () => initial.problem)).to.include('EIO');
+      expect(initial.digests).to.not.equal('');
+      initial.poll([path], true, Number.MAX_SAFE_INTEGER);
+      await eventually('the digest', () => initial.is_settled || undefined);
+      expect(initial).to.include({ digests: await digestOf(path, signal), problem: undefined });
+    });
+  }
 
   it('is read again when a database appears after the node has started', async () => {
     const [path, initial] = [sqlite.path(), new InitialDatabases()];

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { closeSync, mkdirSync, openSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { useSystemFaults } from '../support/system-faults.js';
 import { tryLockRange } from '../../src/journal/native-lock.js';
 import { StrayDatabases } from '../../src/keep/program/stray-database.js';
 import { needsPython } from '../support/python.js';
@@ -9,6 +10,7 @@ import { useSqlite } from './support.js';
 describe('keep, a database that the program writes instead of the replicated one', () => {
   needsPython();
   const sqlite = useSqlite();
+  const useFaults = useSystemFaults();
 
   function setUp(pids: readonly number[] = []) {
     const directory = sqlite.path();
@@ -40,6 +42,17 @@ describe('keep, a database that the program writes instead of the replicated one
     expect(find()).to.equal(undefined);
     const other = await create('date.db', 'users', 'posts');
     expect(find()).to.equal(other);
+  });
+
+  it('is not ruled out by a failed read, unless the file is older than the start of the program', async () => {
+    const { create, find } = setUp();
+    await create('data.db', 'users');
+    const other = await create('date.db', 'users');
+    const only = (call: string, path: string): boolean => call === 'read' && path === other;
+    useFaults().arm({ kind: 'EIO', is_lasting: true, skipped: 0, only });
+    expect(find).to.throw('date.db');
+    utimesSync(other, 1, 1);
+    expect(find()).to.equal(undefined);
   });
 
   for (const ignored of ['.', 'site', 'volume', 'alias']) {

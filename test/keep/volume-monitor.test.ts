@@ -16,7 +16,7 @@ describe('keep: the volume monitor', () => {
     const logged: string[] = [];
     const file = {
       stat: async () => (await onCall('stat'), { dev: 1 }),
-      write: async () => onCall('write'),
+      writeFile: async () => onCall('write'),
       datasync: async () => onCall('flush'),
       close: async () => onCall('close'),
     };

@@ -1,7 +1,7 @@
 /** Refuses a path that was evidently not meant literally, such as `~/backup` in a file that no shell reads. */
-import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
+import { isAccessible } from '../../common/path-errors.js';
 import { OptionError } from '../../index.js';
 
 /** The placeholders in `--help` that denote a local path. */
@@ -56,8 +56,9 @@ export function checkPaths(command: Command): string[] {
     if (mistake === undefined) continue;
     const text = `${label}: the value ${mistake}${is_store ? '. A bucket is s3://BUCKET/PREFIX' : ''}`;
     // A replica need not have the database file.
-    const is_in_use = label === '--keep' && mistakeIn(dirname(path)) === mistake && existsSync(dirname(path));
-    if (!is_in_use && !existsSync(path))
+    const is_in_use =
+      label === '--keep' && mistakeIn(dirname(path)) === mistake && isAccessible(dirname(path));
+    if (!is_in_use && !isAccessible(path))
       throw new OptionError(`${text}. To use the name literally, start it with "./"`);
     warnings.push(`${text}. It is used literally, because a local path of that name exists`);
   }

@@ -1,6 +1,6 @@
-import { existsSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { Option, type Command } from 'commander';
+import { isAccessible } from '../../common/path-errors.js';
 import { MAX_AGENTS } from '../../core/types/limits.js';
 import { formatAddress, OptionError } from '../../index.js';
 import { needsKey } from '../../cluster/common/security.js';
@@ -82,7 +82,7 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
   levelFrom(process.env); // refuses a wrong LOG_LEVEL once, before every node does
   checkKeepFlags(flags);
   const plans = planNodes(flags);
-  if (flags.key !== undefined && !existsSync(flags.key)) {
+  if (flags.key !== undefined && !isAccessible(flags.key)) {
     if (plans.some(({ directory }) => needsKey(directory)))
       throw new OptionError(
         `--key: ${flags.key} does not exist, but these nodes already use a key; specify the existing key file`,

@@ -1,11 +1,11 @@
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { isatty } from 'node:tty';
 import type { Command } from 'commander';
 import { describeError, hasCode } from '../../common/errors.js';
+import { isAccessible } from '../../common/path-errors.js';
 import { parseAddress } from '../../index.js';
 import {
   openSocketPath,
@@ -161,7 +161,7 @@ async function connectTo(data_dir: string): Promise<Socket> {
 
 function whyUnreachable(data_dir: string, error: unknown): string {
   if (hasCode(error, 'EACCES')) return `no access to ${data_dir}. Run this as the node's user or as root`;
-  if (!existsSync(join(data_dir, 'identity.json')))
+  if (!isAccessible(join(data_dir, 'identity.json')))
     return `${data_dir} is not a data directory. Use the --data-dir of the node on this machine`;
   if (hasCode(error, 'ENOENT') || hasCode(error, 'ECONNREFUSED'))
     return `no node is running a program from ${data_dir}. Start the node with --run, --keep and --front`;

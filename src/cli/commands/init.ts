@@ -1,5 +1,5 @@
-import { existsSync } from 'node:fs';
 import { Option, type Command } from 'commander';
+import { isAccessible } from '../../common/path-errors.js';
 import { formatAddress, initialise, OptionError, type Address } from '../../index.js';
 import { requireInitialisable } from '../../journal/identity.js';
 import { ownCredentials, readCredentials } from '../../keys/credentials.js';
@@ -118,7 +118,7 @@ async function bootstrap(flags: InitFlags): Promise<void> {
         'Run "paxosd start" with --join to add this machine to that cluster',
     );
   await requireInitialisable(dataDir);
-  const is_new_key = key !== undefined && !existsSync(key);
+  const is_new_key = key !== undefined && !isAccessible(key);
   if (key !== undefined) await (is_new_key ? makeKeyFile(key) : readKeyring(key));
   await initialise(dataDir, { self, listen, agents: [self] });
   const note = is_new_key ? `Created the cluster key ${key}. Copy it to the other machines.\n` : '';

@@ -167,7 +167,13 @@ export class PrimaryEpoch {
 
   /** See `DirectoryCapture.isLatest`. */
   async isLatest(): Promise<boolean> {
-    return this.#monitor?.is_clear !== false && this.capture.isLatest();
+    try {
+      if (this.#monitor?.is_clear === false) return false;
+    } catch {
+      // The output then waits for the next poll, which repeats the checks and reports their failure.
+      return false;
+    }
+    return this.capture.isLatest();
   }
 
   get #pin_mode(): PinMode {

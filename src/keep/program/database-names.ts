@@ -1,6 +1,8 @@
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
+import { describeError } from '../../common/errors.js';
+import { isAccessible, isPathError } from '../../common/path-errors.js';
 import { EPOCH_FILE } from '../replica/replica.js';
 
 /** In the replica's directory: the `--keep` arguments that were last known to be right. */
@@ -30,11 +32,17 @@ export class DatabaseNames {
   }
 
   get #recorded(): string[] | undefined {
+    const path = join(this.#replica_dir, RECORD);
     try {
-      const names: unknown = JSON.parse(readFileSync(join(this.#replica_dir, RECORD), 'utf8'));
+      const names: unknown = JSON.parse(readFileSync(path, 'utf8'));
       return Array.isArray(names) ? names.map(String) : undefined;
-    } catch {
-      return undefined;
+    } catch (error) {
+      // A crash can leave the record incomplete. The names are then checked against the other members.
+      if (error instanceof SyntaxError || isPathError(error)) return undefined;
+      throw new Error(
+        `cannot check the order of the --keep flags against ${path}: ${describeError(error)}. Check the disk`,
+        { cause: error },
+      );
     }
   }
 
@@ -75,7 +83,7 @@ export class DatabaseNames {
 
 /** Whether the node with this replica directory has replicated a program. */
 export function hasReplicated(replica_dir: string): boolean {
-  return [RECORD, EPOCH_FILE].some((name) => existsSync(join(replica_dir, name)));
+  return [RECORD, EPOCH_FILE].some((name) => isAccessible(join(replica_dir, name)));
 }
 
 /** Returns the file names, with as many parent directories as are needed to distinguish them. */

@@ -4,18 +4,21 @@ import { describeError } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
 import { isPlaceholder } from '../legacy/placeholder.js';
 import { committedBlocks, filesAt } from '../sqlite/committed-state.js';
-import { sizeOf, stampAt } from '../sqlite/paths.js';
+import { resolveLinks, sizeOf, stampAt } from '../sqlite/paths.js';
 
 const GIB = 2 ** 30;
 
 /** The limit on an initial database, all of which passes through the log. */
 export const MAX_FIRST_BYTES = 8 * GIB;
 
-/** Replaces the digest of a database that has changed since it was last read. */
+/** Replaces the digest of a database that has changed since it was last read, or cannot be read. */
 const CHANGING = 'changing';
 
 /** A changed database is read again once it has been unchanged for this long. */
 const QUIET_MS = 500;
+
+/** A failed reading is repeated after this time. It may have read gigabytes before it failed. */
+const RETRY_MS = 5_000;
 
 /**
  * Returns a digest of the committed state of a database, including its WAL, or an empty string if there is no
@@ -59,8 +62,25 @@ export class InitialDatabases {
   /** Why the databases cannot be used; undefined if they can. */
   problem: string | undefined;
 
-  /** `may_read` is false on the primary, whose program is writing the files. */
+  /** `paths` may contain links. `may_read` is false on the primary, whose program is writing the files. */
   poll(paths: readonly string[], may_read: boolean, now_ms = performance.now()): void {
+    try {
+      this.#poll(
+        paths.map((path) => resolveLinks(path)),
+        may_read,
+        now_ms,
+      );
+    } catch (error) {
+      // Otherwise the cluster would start without a database that only this machine has.
+      this.stop();
+      this.#stamps = undefined;
+      this.digests = paths.map(() => CHANGING).join();
+      this.is_settled = false;
+      this.problem = describeError(error);
+    }
+  }
+
+  #poll(paths: readonly string[], may_read: boolean, now_ms: number): void {
     const stamps = paths
       .flatMap((path) => [stampAt(path), sizeOf(`${path}-wal`) > 0 ? stampAt(`${path}-wal`) : ''])
       .join();
@@ -84,8 +104,11 @@ export class InitialDatabases {
       if (signal.aborted) return;
       this.digests = digests.join();
       this.is_settled = true;
+      this.problem = undefined;
     } catch (error) {
-      if (!signal.aborted) this.problem = describeError(error);
+      if (signal.aborted) return;
+      this.problem = describeError(error);
+      this.#read_ms = performance.now() + RETRY_MS;
     }
   }
 

@@ -1,5 +1,6 @@
-import { existsSync, statfsSync, statSync } from 'node:fs';
+import { statfsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { isAccessible } from '../../common/path-errors.js';
 import { OptionError } from '../../cluster/common/options.js';
 import { MAX_FILES } from '../common/log-entries.js';
 import { isWithin } from '../files/paths.js';
@@ -13,7 +14,7 @@ export interface KeepPaths {
 }
 
 export function isDirectory(path: string): boolean {
-  return existsSync(path) && statSync(path).isDirectory();
+  return isAccessible(path) && statSync(path).isDirectory();
 }
 
 /** A path is the directory if it is one, ends with a slash, or contains another `--keep` path. */
@@ -31,8 +32,11 @@ export function classifyKeepPaths(names: readonly string[]): KeepPaths {
   if (databases.length > MAX_FILES)
     throw new OptionError(`--keep: at most ${MAX_FILES} databases can be named`);
   if (directory === undefined)
-    return { databases, directory: names.length === 1 && !existsSync(names[0] ?? '') ? names[0] : undefined };
-  if (existsSync(resolve(directory)) && !isDirectory(directory))
+    return {
+      databases,
+      directory: names.length === 1 && !isAccessible(names[0] ?? '') ? names[0] : undefined,
+    };
+  if (isAccessible(resolve(directory)) && !isDirectory(directory))
     throw new OptionError(`--keep: ${directory} is not a directory`);
   const outside = databases.find((name) => !contains(directory, name));
   if (outside !== undefined)
@@ -61,7 +65,7 @@ const UNSUPPORTED = new Map([
 /** Returns the name of the file system of a resolved path if inotify can miss writes there. */
 export function unsupportedFileSystem(path: string): string | undefined {
   let existing = path;
-  while (!existsSync(existing)) existing = dirname(existing);
+  while (!isAccessible(existing)) existing = dirname(existing);
   return UNSUPPORTED.get(statfsSync(existing).type >>> 0);
 }
 

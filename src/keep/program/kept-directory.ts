@@ -1,6 +1,8 @@
-import { accessSync, closeSync, constants, existsSync, statSync } from 'node:fs';
+import { accessSync, closeSync, constants, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describeError } from '../../common/errors.js';
+import { isAccessible } from '../../common/path-errors.js';
+import { pathExists } from '../../common/file-io.js';
 import type { Log } from '../../common/logging.js';
 import type {
   CopyProgress,
@@ -72,9 +74,12 @@ const MAX_MIGRATIONS = 3;
 
 const START_LOCK = 'program.lock';
 
+type PathType = 'directory' | 'file' | 'missing' | 'unknown';
+
 /** The node's view of the directory of `--keep DIR`. The replica process reads and writes its files. */
 export class KeptDirectory {
   readonly #options: KeptDirectoryOptions;
+  #path_type: PathType = 'unknown';
   #has_tree = false;
   #has_files = false;
   /** The databases that the log has from `--keep FILE`. */
@@ -112,7 +117,19 @@ export class KeptDirectory {
   /** Whether the path is certain to be a directory, and not a database that does not exist yet. */
   get is_certain(): boolean {
     const { path, databases } = this.#options;
-    return !databases.includes(path) || this.#has_tree || isDirectory(path);
+    return !databases.includes(path) || this.#has_tree || this.#probe() === 'directory';
+  }
+
+  /** Every report to the other members depends on this, so an error yields the last result instead of stopping the node. */
+  #probe(): PathType {
+    const { path } = this.#options;
+    try {
+      if (isDirectory(path)) this.#path_type = 'directory';
+      else this.#path_type = isAccessible(path) ? 'file' : 'missing';
+    } catch {
+      // Any use of the files fails too, and makes the node ineligible.
+    }
+    return this.#path_type;
   }
 
   /** The databases inside the directory, with links resolved. */
@@ -131,7 +148,7 @@ export class KeptDirectory {
   get report(): ReplicationReport['directory'] {
     if (this.#has_tree) return this.#is_legacy_source ? 'adopt' : undefined;
     if (this.#has_failed) return undefined;
-    if (!this.is_certain) return existsSync(this.#options.path) ? undefined : 'missing';
+    if (!this.is_certain) return this.#probe() === 'missing' ? 'missing' : undefined;
     if (this.#options.is_shared) return 'empty';
     if (this.#options.is_source) return 'adopt';
     return this.#has_files ? 'files' : 'empty';
@@ -209,7 +226,7 @@ export class KeptDirectory {
     const lock = join(state_path, NODE_LOCK);
     // The checkout restores the owner's access to a directory whose replicated mode denies it.
     const is_repairable =
-      statSync(this.path).uid === process.getuid?.() && existsSync(join(state_path, 'marker'));
+      statSync(this.path).uid === process.getuid?.() && pathExists(join(state_path, 'marker'));
     if (!is_repairable) accessSync(this.path, constants.R_OK | constants.W_OK | constants.X_OK);
     if (!this.#options.is_shared && this.#owner?.path !== lock) {
       const fd = openLocked(lock);

@@ -1,5 +1,8 @@
-import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs';
+import { closeSync, openSync, readdirSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
+import { describeError } from '../../common/errors.js';
+import { isPathError, unlessInaccessible } from '../../common/path-errors.js';
+import { readFullySync } from '../../common/file-io.js';
 import { linkTarget, openFilesOf } from '../../process/processes.js';
 import { isWithin } from '../files/paths.js';
 import { MAGIC } from '../sqlite/database-file.js';
@@ -16,6 +19,9 @@ const CLOCK_TICK_MS = 20;
 
 /** Once the program has opened one of its databases, the list of other databases is refreshed at this interval. */
 const SEARCH_MS = 1_000;
+
+/** These look like regular files, but reading them can fail or block. */
+const KERNEL_FILE = /^\/(proc|sys)\//;
 
 /** Tables that a framework creates in every database. */
 const BOOKKEEPING = /^sqlite_|migrat|schema|version|metadata/i;
@@ -120,19 +126,33 @@ export class StrayDatabases {
     const { paths, files, ignored, run, pids } = this.#options;
     // A wrong path is most often next to the right one.
     const excluded = withoutParentsOf(files, ignored).map(tryResolveLinks);
-    this.#searched_ms = performance.now();
     const [processes, own] = [pids(), paths()];
     this.#open = processes.flatMap((pid) => openFilesOf(pid) ?? []).filter((path) => path.startsWith('/'));
     const databases = [...new Set([...this.#open, ...candidates(own, run, processes[0])])].filter(
       (path) =>
+        !KERNEL_FILE.test(path) &&
         statOf(path)?.isFile() === true &&
-        headOf(path, MAGIC.length) === MAGIC &&
         !excluded.some((one) => isWithin(resolveLinks(path), one)) &&
+        isDatabase(path, started_ms) &&
         !own.includes(resolveLinks(path)),
     );
     for (const path of databases)
       if (isUsedByOtherNode(resolveLinks(path), started_ms, own)) this.#other_databases.add(path);
     this.#others = databases.filter((path) => !this.#other_databases.has(path));
+    this.#searched_ms = performance.now();
+  }
+}
+
+/**
+ * Throws if a file that was written since `started_ms` cannot be read, because it may be the program's database. An
+ * older one, such as a damaged database that was set aside, must not stop the program.
+ */
+function isDatabase(path: string, started_ms: number): boolean {
+  try {
+    return headOf(path, MAGIC.length) === MAGIC;
+  } catch (error) {
+    if (lastWriteOf(path) < started_ms) return false;
+    throw error;
   }
 }
 
@@ -143,20 +163,15 @@ function candidates(databases: readonly string[], run: string, pid: number | und
     cwd,
     ...databases.map((path) => dirname(path)),
     ...named
-      .filter((path) => existsSync(path))
+      .filter((path) => statOf(path) !== undefined)
       .map((path) => (statOf(path)?.isFile() === true ? dirname(path) : path)),
   ]);
   return [...named, ...[...directories].flatMap(filesIn)];
 }
 
 function filesIn(directory: string): string[] {
-  try {
-    return readdirSync(directory)
-      .slice(0, MAX_FILES_PER_DIRECTORY)
-      .map((name) => join(directory, name));
-  } catch {
-    return [];
-  }
+  const names = unlessInaccessible(() => readdirSync(directory), []);
+  return names.slice(0, MAX_FILES_PER_DIRECTORY).map((name) => join(directory, name));
 }
 
 /**
@@ -173,9 +188,12 @@ function headOf(path: string, bytes: number): string {
   try {
     fd = openSync(path, 'r');
     const head = Buffer.alloc(bytes);
-    return head.toString('latin1', 0, readSync(fd, head, 0, bytes, 0));
-  } catch {
-    return '';
+    return head.toString('latin1', 0, readFullySync(fd, head, 0));
+  } catch (error) {
+    if (isPathError(error)) return '';
+    throw new Error(`cannot check whether the program writes to ${path}: ${describeError(error)}`, {
+      cause: error,
+    });
   } finally {
     if (fd !== undefined) closeSync(fd);
   }

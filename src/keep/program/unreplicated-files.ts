@@ -1,7 +1,8 @@
-import { existsSync, type Dirent } from 'node:fs';
+import { type Dirent } from 'node:fs';
 import { lstat, readdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describeError } from '../../common/errors.js';
+import { isAccessible } from '../../common/path-errors.js';
 import type { Log } from '../../common/logging.js';
 import { isWithin } from '../files/paths.js';
 import { tryResolveLinks } from '../sqlite/paths.js';
@@ -213,7 +214,7 @@ export class UnreplicatedFiles {
     const directory = this.#directory;
     if (directory !== undefined) {
       // Another node on this machine may replicate a directory next to this one.
-      const is_other = path.endsWith('.paxosd') || existsSync(`${path}.paxosd`);
+      const is_other = path.endsWith('.paxosd') || isAccessible(`${path}.paxosd`);
       if (is_other || isWithin(path, directory) || isTransient(path)) return true;
     }
     return this.#own.some(

@@ -139,7 +139,7 @@ export class VolumeMonitor {
         const { dev } = await this.#timed(name, file.stat());
         if (flushed.has(dev)) return undefined;
         flushed.add(dev);
-        await this.#timed(name, file.write(PROBE_DATA));
+        await this.#timed(name, file.writeFile(PROBE_DATA));
         await this.#timed(name, file.datasync());
       } finally {
         await this.#timed(name, file.close());
