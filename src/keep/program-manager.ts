@@ -14,6 +14,7 @@ import { admission } from './exec/admission.js';
 import { ExecServer } from './exec/server.js';
 import { Candidates } from './primary/candidates.js';
 import { PrimaryEpoch, WAL_ADVICE } from './primary/epoch.js';
+import { checkedStep } from './primary/invariants.js';
 import { LogClient } from './primary/log-client.js';
 import {
   hasFailed,
@@ -23,7 +24,6 @@ import {
   isFailing,
   isLeaving,
   newProgramState,
-  step,
   timeoutsFor,
   type Member,
   type ProgramEffect,
@@ -314,13 +314,18 @@ export class ProgramManager {
     let has_changed = false;
     for (let next; (next = this.#events[0]) !== undefined; this.#events.shift()) {
       has_changed ||= !isFrequent(next);
-      for (const effect of step(this.#state, next)) this.#execute(effect);
+      for (const effect of checkedStep(this.#state, next, this.#logViolation)) this.#execute(effect);
     }
     if (this.#state.primary === undefined && this.#state.program === 'none') this.#closeEpoch();
     if (!has_changed) return;
     this.#publish();
     this.#poller.wake();
   }
+
+  readonly #logViolation = ({ message }: Error): void => {
+    const text = `${message}. Discarding the buffered output and restarting the program from the replicated state; please report this`;
+    this.#options.log('error', 'keep-lost', text);
+  };
 
   #execute(effect: ProgramEffect): void {
     switch (effect.type) {

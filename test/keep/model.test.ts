@@ -47,6 +47,15 @@ const HARDLY_SEEN: readonly Mutant[] = [
   'earlier_program_stays',
 ];
 
+/** Mutants that a node detects by itself, with the assertions of its state machine. */
+const ASSERTED: readonly Mutant[] = [
+  'answer_not_awaited',
+  'earlier_question_counts',
+  'late_answer_counts',
+  'staged_data_releases',
+  'error_counts',
+];
+
 /** Returns the first seed that violates `rule`, if any. */
 function findSeed(rule: string, options?: Options): number | undefined {
   for (let seed = 1; seed <= CANDIDATES; seed++) if (run(seed, options).violation?.rule === rule) return seed;
@@ -81,6 +90,8 @@ describe('keep, model', function () {
     itWithMutants(`detects ${mutant}`, () => {
       const seed = withMutant(mutant, () => findSeed(rule));
       if (seed === undefined) expect.fail(`${mutant} breaks ${rule} in none of ${CANDIDATES} runs`);
+      if (ASSERTED.includes(mutant))
+        expect(withMutant(mutant, () => run(seed)).has_false_assertion).to.equal(true);
       expect(run(seed).violation?.message).to.equal(undefined);
     });
   }

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { checkedStep } from '../../src/keep/primary/invariants.js';
 import { NO_EPOCH, formatPromotion, formatEpochCheck } from '../../src/keep/common/log-entries.js';
 import {
   isAbandoned,
@@ -24,7 +25,11 @@ type Input = ProgramEvent | ((request_id: number) => ProgramEvent);
 /** Applies the events and returns the effects other than timers. */
 function apply(state: ProgramState, ...events: readonly Input[]): ProgramEffect[] {
   return events
-    .flatMap((event) => step(state, typeof event === 'function' ? event(state.last_request_id) : event))
+    .flatMap((event) =>
+      checkedStep(state, typeof event === 'function' ? event(state.last_request_id) : event, ({ message }) =>
+        expect.fail(message),
+      ),
+    )
     .filter(({ type }) => !type.endsWith('-timer'));
 }
 
@@ -69,6 +74,28 @@ describe('keep, the state machine of the primary', () => {
       { type: 'check-epoch', request_id: 2, text: formatEpochCheck(2) },
     ]);
     expect(apply(state, responded('{"counts":2}'))).to.deep.equal([{ type: 'start' }]);
+  });
+
+  it('withholds the output and ends the epoch if an assertion is false', () => {
+    const state = running();
+    apply(state, output(1), polled(1));
+    // A mistake has left staged data unmarked as blocked, so `step` releases the output.
+    state.primary!.round!.is_partial = true;
+    const violations: string[] = [];
+    const event: ProgramEvent = {
+      type: 'answered',
+      request_id: state.last_request_id,
+      answer: COUNTS,
+      is_latest: false,
+    };
+    const effects = checkedStep(state, event, ({ invariant }) => violations.push(invariant));
+    expect(violations).to.deep.equal(['an incomplete cut releases no output']);
+    expect(effects.filter(({ type }) => !type.endsWith('-timer'))).to.deep.equal([
+      { type: 'disconnect' },
+      { type: 'kill' },
+    ]);
+    const [promotion] = apply(state, { type: 'ended' }, { type: 'timer', timer: 'failover' });
+    expect(promotion).to.include({ type: 'call' });
   });
 
   it('defers a poll that becomes due before the files are prepared', () => {

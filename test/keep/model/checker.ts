@@ -45,6 +45,9 @@ export class Checker {
   /** With `only_clients`, only violations that clients can observe end the run. */
   constructor(private readonly only_clients = false) {}
 
+  /** The first false run-time assertion. The run continues, so that the rules alone must detect each mutant. */
+  false_assertion: Violation | undefined;
+
   /** Indexed by epoch. Epoch 0 has no primary. */
   readonly #epochs: EpochStart[] = [{ session: 0, commits: [] }];
   /** The database that results from the accepted changesets. */

@@ -1,3 +1,4 @@
+import { assertStep, priorStateOf } from '../../../src/keep/primary/invariants.js';
 import { parseResponse, formatChunk } from '../../../src/keep/common/log-entries.js';
 import {
   FREEZE_MS,
@@ -11,7 +12,7 @@ import {
 import { mutants } from '../../../tools/mutants/switches.js';
 import type { ScheduledEvent } from '../../simulator/world/schedule.js';
 import type { ModelReplica } from './replica.js';
-import { writeChange, type Message } from './checker.js';
+import { Violation, writeChange, type Message } from './checker.js';
 import type { Log } from './log.js';
 import { Program, type Machine, type Environment } from './machine.js';
 
@@ -91,7 +92,13 @@ export class Incarnation {
   handle(event: ProgramEvent): void {
     if (this.#is_over) return;
     const { schedule, checker: checker, trace } = this.world;
+    const prior = priorStateOf(this.state);
     const effects = step(this.state, event);
+    try {
+      assertStep(prior, event, this.state, effects);
+    } catch (error) {
+      checker.false_assertion ??= new Violation('assertion', String(error));
+    }
     if (event.type !== 'members' || effects.length > 0)
       trace?.(
         `${schedule.now_ms.toFixed(1)} node ${this.state.node} ${JSON.stringify(event)} → ${JSON.stringify(effects)}`,

@@ -11,6 +11,7 @@ import { Node } from './node.js';
 export interface Result {
   readonly seed: number;
   readonly violation: Violation | undefined;
+  readonly has_false_assertion: boolean;
   readonly counters: Counters;
   readonly events: number;
   /** The simulated time at the end of the run. */
@@ -245,5 +246,7 @@ export function run(seed: number, { only_clients = false, trace }: Options = {})
   counters.add('epochs', checker.epoch);
   counters.add('accepted commits', checker.commits.length);
   counters.add('commits that clients have seen', checker.seen);
-  return { seed, violation, counters, events: schedule.events, now_ms: schedule.now_ms };
+  violation ??= checker.false_assertion;
+  const has_false_assertion = checker.false_assertion !== undefined;
+  return { seed, violation, has_false_assertion, counters, events: schedule.events, now_ms: schedule.now_ms };
 }

@@ -1,0 +1,131 @@
+import { assertInvariant, InvariantError } from '../../core/state/invariants.js';
+import { parseResponse } from '../common/log-entries.js';
+import {
+  step,
+  type PrimaryState,
+  type ProgramEffect,
+  type ProgramEvent,
+  type ProgramState,
+  type SyncRound,
+} from './state-machine.js';
+
+/**
+ * Run-time assertions for `step`. They compare its effects with the event and with the state before it, and use
+ * none of its helper functions, so that one mistake does not both release output and approve of that.
+ */
+
+/** The values from before a step, which modifies the state in place. */
+export interface PriorState {
+  readonly program: ProgramState['program'];
+  readonly last_primary_epoch: number;
+  readonly released: number;
+  readonly no: number;
+  readonly round: Readonly<SyncRound> | undefined;
+}
+
+/** These effects make the result of a step visible to clients or to the replicas. */
+const PUBLISHING_EFFECTS: ReadonlySet<ProgramEffect['type']> = new Set(['release', 'send', 'confirmed']);
+
+/**
+ * Like `step`, but a false assertion ends the epoch, which discards all buffered output. The next epoch starts from
+ * the log with a new `PrimaryState`, so the node itself need not stop.
+ */
+export function checkedStep(
+  state: ProgramState,
+  event: ProgramEvent,
+  onViolation: (error: InvariantError) => void,
+): ProgramEffect[] {
+  const prior = priorStateOf(state);
+  const effects = step(state, event);
+  try {
+    assertStep(prior, event, state, effects);
+    return effects;
+  } catch (error) {
+    if (!(error instanceof InvariantError)) throw error;
+    onViolation(error);
+    // The other effects must run, because the state already waits for their timers and results.
+    const remaining = effects.filter(({ type }) => !PUBLISHING_EFFECTS.has(type));
+    if (state.primary === undefined) return [...remaining, { type: 'disconnect' }];
+    return [...remaining, ...step(state, { type: 'lost-track' })];
+  }
+}
+
+export function priorStateOf({ program, last_primary_epoch, primary }: ProgramState): PriorState {
+  const round = primary?.round && { ...primary.round };
+  return { program, last_primary_epoch, released: primary?.released ?? 0, no: primary?.no ?? 0, round };
+}
+
+/** Throws an `InvariantError` unless `event` may lead from `prior` to `state` with these effects. */
+export function assertStep(
+  prior: PriorState,
+  event: ProgramEvent,
+  state: ProgramState,
+  effects: readonly ProgramEffect[],
+): void {
+  const { primary, program } = state;
+  if (primary === undefined) {
+    assertInvariant(program === 'none' || program === 'dying', 'the program runs only on the primary');
+    const is_active = effects.some(({ type }) => type === 'start' || PUBLISHING_EFFECTS.has(type));
+    assertInvariant(!is_active, 'only the primary starts the program, sends chunks and releases output');
+    return;
+  }
+  assertPrimary(prior, state, primary);
+  for (const effect of effects) {
+    if (effect.type === 'release') assertRelease(prior, event, primary, effect.upto);
+    else if (effect.type === 'prepare')
+      assertInvariant(program === 'none', 'files are replaced only after the program has exited');
+    else if (effect.type === 'start') {
+      assertInvariant(prior.program === 'none', 'the previous run has exited');
+      assertInvariant(
+        completesRound(prior.round, event, primary.epoch),
+        'the program starts in a confirmed epoch',
+      );
+    } else if (effect.type === 'send') {
+      assertInvariant(
+        effect.epoch === primary.epoch && effect.no === primary.no + 1,
+        'chunks are sent in sequence',
+      );
+    }
+  }
+}
+
+function assertPrimary(prior: PriorState, state: ProgramState, primary: PrimaryState): void {
+  const { epoch, released, output, no, round } = primary;
+  assertInvariant(epoch >= state.epochs.epoch, 'a later epoch demotes the primary');
+  assertInvariant(epoch >= prior.last_primary_epoch, 'an earlier epoch is never resumed');
+  assertInvariant(released <= output, 'only buffered output is released');
+  if (epoch === prior.last_primary_epoch) {
+    assertInvariant(released >= prior.released, 'output is released in order');
+    assertInvariant(no === prior.no || no === prior.no + 1, 'chunks are accepted one at a time');
+  }
+  if (round === undefined) return;
+  assertInvariant(round.output <= round.ends && round.ends <= output, 'a round covers only buffered output');
+  assertInvariant(round.type !== 'send' || round.part < round.parts, 'the chunk exists');
+}
+
+/** Output leaves only when a poll has followed it, and the log has everything that the poll found (R4). */
+function assertRelease(
+  { round }: PriorState,
+  event: ProgramEvent,
+  primary: PrimaryState,
+  upto: number,
+): void {
+  assertInvariant(
+    round !== undefined && completesRound(round, event, primary.epoch),
+    'output waits for the log',
+  );
+  assertInvariant(!round.is_blocked && !round.is_partial, 'an incomplete cut releases no output');
+  const is_latest = 'is_latest' in event && event.is_latest;
+  assertInvariant(upto <= (is_latest ? round.ends : round.output), 'the poll covers the released output');
+}
+
+/** Whether, after `event`, the log has confirmed the epoch for this round and accepted all of its chunks. */
+function completesRound(round: PriorState['round'], event: ProgramEvent, epoch: number): boolean {
+  if (round === undefined || !('request_id' in event) || event.request_id !== round.request_id) return false;
+  if (event.type === 'polled')
+    return event.parts === 0 && event.is_partial !== true && round.early_check === 'confirmed';
+  if (event.type !== 'answered') return false;
+  const response = parseResponse(event.answer);
+  if (response?.type !== 'accepted' || response.epoch !== epoch) return false;
+  return round.type === 'check-epoch' || (round.type === 'send' && round.part === round.parts - 1);
+}
