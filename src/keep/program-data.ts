@@ -187,8 +187,11 @@ export class ProgramData {
       return;
     }
     if (!is_stalled && state === 'stopped') return this.#databases.shutDown();
-    if (!is_stalled) this.#databases.endEpoch();
-    await this.release();
+    try {
+      if (!is_stalled) this.#databases.endEpoch();
+    } finally {
+      await this.release();
+    }
   }
 
   close(): void {
@@ -269,7 +272,7 @@ export class ProgramData {
         ? 'the cluster replicates a directory, but --keep names only files. Add --keep DIR'
         : undefined;
     if (epochs.has_files && this.#directory?.is_exclusive === true)
-      return `the cluster replicates SQLite databases, but --keep names only the directory ${this.#directory.path}. Name the databases too, as on the other nodes`;
+      return `the cluster replicates SQLite databases, but --keep names only the directory ${this.#directory.shown_path}. Name the databases too, as on the other nodes`;
     if (hasOtherFiles(state))
       return `the cluster replicates ${databasesIn(epochs)} databases, but --keep names ${files}. Use the same --keep flags on all nodes; only a new cluster can change their number`;
     const other = this.#options.peers()?.members.find(({ names }) => this.names.conflictsWith(names));
@@ -332,7 +335,7 @@ export class ProgramData {
     readonly bytes?: number;
   } {
     const kept = this.#directory;
-    const file = kept?.is_exclusive === true ? kept.path : this.#options.names.join(', ');
+    const file = kept?.is_exclusive === true ? kept.shown_path : this.#options.names.join(', ');
     const status = kept?.status;
     const volume_problem = this.#volumes.problem;
     const stored = this.#epochs.databases !== undefined && { bytes: this.#databases.bytes };

@@ -1,13 +1,14 @@
 import { closeSync, type FSWatcher } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
-import { describeError } from '../common/errors.js';
+import { describeError, isDiskError } from '../common/errors.js';
 import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import { OptionError } from '../cluster/common/options.js';
 import { afterTimeout } from '../cluster/common/platform.js';
 import type { ProgramCondition, ProgramReport } from '../cluster/members/program-status.js';
 import type { ReplicationPeers } from '../cluster/members/replication-peers.js';
+import { KeepError } from './common/errors.js';
 import { formatChunk, hasDirectory } from './common/log-entries.js';
 import { Poller } from './common/poller.js';
 import { admission } from './exec/admission.js';
@@ -16,6 +17,7 @@ import { Candidates } from './primary/candidates.js';
 import { PrimaryEpoch, WAL_ADVICE } from './primary/epoch.js';
 import { checkedStep } from './primary/invariants.js';
 import { LogClient } from './primary/log-client.js';
+import { LostEpochs } from './primary/lost-epochs.js';
 import {
   hasFailed,
   hasOtherFiles,
@@ -31,6 +33,7 @@ import {
   type ProgramState,
   type ProgramTimer,
 } from './primary/state-machine.js';
+import { forStatus } from './program/for-status.js';
 import { StartLock } from './program/start-lock.js';
 import { programUrl, type Supervision } from './program/supervision.js';
 import { ABORT_TIMEOUT_MS, Program } from './program/supervisor.js';
@@ -111,6 +114,7 @@ export class ProgramManager {
   readonly #strays: StrayDatabases;
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
   readonly #proxy: ProgramProxy;
+  readonly #lost = new LostEpochs();
   readonly #timers = new Map<ProgramTimer, () => void>();
   readonly #poller = new Poller({
     active_ms: MEMBERS_MS,
@@ -136,6 +140,8 @@ export class ProgramManager {
   #machine_poll = { committed: -1, skipped: 0 };
   #is_migrating = false;
   #replica_version = '';
+  /** Set while the replica's epoch is unreadable. This node would not notice its own promotion. */
+  #epoch_problem: string | undefined;
   #members_text = '';
   #watcher: FSWatcher | undefined;
   #stopMachinePolls: (() => void) | undefined;
@@ -314,7 +320,7 @@ export class ProgramManager {
     let has_changed = false;
     for (let next; (next = this.#events[0]) !== undefined; this.#events.shift()) {
       has_changed ||= !isFrequent(next);
-      for (const effect of checkedStep(this.#state, next, this.#logViolation)) this.#execute(effect);
+      for (const effect of checkedStep(this.#state, next, this.#onViolation)) this.#execute(effect);
     }
     if (this.#state.primary === undefined && this.#state.program === 'none') this.#closeEpoch();
     if (!has_changed) return;
@@ -322,9 +328,11 @@ export class ProgramManager {
     this.#poller.wake();
   }
 
-  readonly #logViolation = ({ message }: Error): void => {
+  readonly #onViolation = ({ message }: Error): void => {
     const text = `${message}. Discarding the buffered output and restarting the program from the replicated state; please report this`;
     this.#options.log('error', 'keep-lost', text);
+    this.#lost.note(message);
+    this.#poller.wake();
   };
 
   #execute(effect: ProgramEffect): void {
@@ -421,8 +429,11 @@ export class ProgramManager {
   #newEpoch(number: number, peers: ReplicationPeers, is_directory: boolean): PrimaryEpoch {
     const { replica_dir, run, log } = this.#options;
     const isCurrent = (): boolean => this.#state.primary?.epoch === number;
-    const onLost = (): void => {
+    const onLost = (error: unknown): void => {
       if (!isCurrent()) return;
+      // A wrong `--keep` path needs an operator, so it counts as a failure of the program.
+      const is_wrong_path = error instanceof KeepError && error.code === 'bypassed';
+      if (!is_wrong_path) this.#lost.note(describeError(error));
       this.#data.abandonMigration();
       this.#dispatch({ type: 'lost-track' });
     };
@@ -597,7 +608,12 @@ export class ProgramManager {
   /* --- Periodic checks --- */
 
   #pollReplica(): void {
-    const replica = readReplicaState(this.#options.replica_dir);
+    const { replica_dir } = this.#options;
+    this.#epoch_problem = undefined;
+    const replica = readReplicaState(replica_dir, (error) => {
+      if (isDiskError(error))
+        this.#epoch_problem = `cannot read the epoch in ${replica_dir}: ${describeError(error)}. Check the disk`;
+    });
     if (replica === undefined || replica.version === this.#replica_version) return;
     this.#replica_version = replica.version;
     this.#data.noteEpochs(replica.epochs);
@@ -729,6 +745,7 @@ export class ProgramManager {
     return this.#data.warning(
       fronts ??
         failure ??
+        this.#lost.warning ??
         (this.#state.primary ? undefined : this.#candidates?.upgradeWait(this.#state.epochs)),
     );
   }
@@ -759,18 +776,19 @@ export class ProgramManager {
       const text = `this node is the primary: ${run} accepts connections (epoch ${primary?.epoch}). Clients can use any node; here the port is ${ports.join(', ')}`;
       log('info', 'keep-runs', text);
     }
-    if (hasFailed(this.#state)) this.#failure ??= this.#stats.problem;
-    const ineligible = this.#data.ineligible ?? this.#epoch?.capture.fault;
+    // A failure of the program lasts until it serves here again. One of the capture expires by itself.
+    if (hasFailed(this.#state) && this.#lost.warning === undefined) this.#failure ??= this.#stats.problem;
+    const ineligible = this.#data.ineligible ?? this.#epoch_problem ?? this.#epoch?.capture.fault;
     const { is_unsettled } = this.#data;
     const is_leaving = this.#is_stopping && !isLeaving(this.#state) && !this.#proxy.is_draining;
     const is_overdue = this.#epoch?.health?.is_overdue === true;
+    const has_failed = is_overdue || isFailing(this.#state) || this.#lost.needs_failover;
     this.#peers?.publish({
       session: clientId(session),
       runs: this.#is_serving && this.#state.program === 'running' ? (primary?.epoch ?? 0) : 0,
       fronts: ports.join(),
       ...this.#data.report,
-      is_failing:
-        ineligible !== undefined || is_unsettled || is_leaving || is_overdue || isFailing(this.#state),
+      is_failing: ineligible !== undefined || is_unsettled || is_leaving || has_failed,
       problem: ineligible ?? this.#warning,
       tunnel: true,
       pid: this.#epoch?.health?.listener ?? this.#program.pid,
@@ -788,8 +806,10 @@ export class ProgramManager {
     const { replica_dir, run } = this.#options;
     const data = this.#data.status;
     const { epochs } = this.#state;
-    const wal_sizes = this.#epoch ? this.#data.database_paths.map((path) => sizeOf(`${path}-wal`)) : [];
-    const ineligible = this.#data.ineligible ?? this.#data.checkout_wait;
+    const wal_sizes = this.#epoch
+      ? forStatus(() => this.#data.database_paths.map((path) => sizeOf(`${path}-wal`)), [])
+      : [];
+    const ineligible = this.#data.ineligible ?? this.#epoch_problem ?? this.#data.checkout_wait;
     const migration = this.#candidates?.migration_wait;
     const about = {
       program: run,

@@ -2,6 +2,7 @@ import { Durations } from '../common/durations.js';
 import type { Log } from '../common/logging.js';
 import type { HeldBack, ProgramReport } from '../cluster/members/program-status.js';
 import { replicaBytes } from './legacy/changeset-replica.js';
+import { forStatus } from './program/for-status.js';
 
 /** The recent latencies cover between one and two such windows. */
 const WINDOW_MS = 60_000;
@@ -65,7 +66,7 @@ export class Stats {
   ): ProgramReport {
     return {
       ...about,
-      bytes: replicaBytes(replica_dir),
+      bytes: forStatus(() => replicaBytes(replica_dir), 0),
       starts: this.#starts,
       held_back: this.#held_back,
       lately: this.#recent,

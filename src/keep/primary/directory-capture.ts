@@ -54,7 +54,8 @@ export interface DirectoryCaptureOptions {
   readonly format: () => number;
   readonly attachments: Pick<AttachmentStore, 'release' | 'releaseAll'>;
   readonly data_dir: string;
-  readonly onLost: () => void;
+  /** The epoch must end because of `error`. */
+  readonly onLost: (error: unknown) => void;
   readonly log: Log;
 }
 
@@ -169,7 +170,7 @@ export class DirectoryCapture {
     } catch (error) {
       if (this.#is_stopped) return undefined;
       log('error', 'keep-lost', `${describeError(error)}. Restarting the program from the replicated state`);
-      onLost();
+      onLost(error);
       return undefined;
     }
   }
@@ -259,11 +260,11 @@ export class DirectoryCapture {
       await readAttachment(disk, data_dir, name, DRAFT_SUFFIX).catch(() =>
         readAttachment(disk, data_dir, name),
       );
-    } catch {
+    } catch (error) {
       if (!this.#drafts.includes(name)) return;
       const text = `cannot replicate a change: its attachment ${name} in ${data_dir} is missing or damaged. Restarting the program from the replicated state; check the disk`;
       log('error', 'keep-lost', text);
-      onLost();
+      onLost(error);
     }
   }
 

@@ -29,7 +29,7 @@ import {
   type DirectorySettings,
   type DirectoryStatus,
 } from '../replica/control.js';
-import { resolveLinks } from '../sqlite/paths.js';
+import { resolveLinks, tryResolveLinks } from '../sqlite/paths.js';
 import { JOURNALS } from '../store/database-layout.js';
 import { unescapePattern, whyInvalidPatterns } from './ignore-flag.js';
 import { isDirectory, whyUnsupported } from './keep-paths.js';
@@ -44,6 +44,7 @@ import {
 } from './marker.js';
 import { discardedPath, MAX_SET_ASIDE } from '../files/set-aside.js';
 import { CopyMonitor } from './copy-monitor.js';
+import { forStatus } from './for-status.js';
 import type { Volume } from './volume-monitor.js';
 
 export interface KeptDirectoryOptions {
@@ -114,6 +115,11 @@ export class KeptDirectory {
     return resolveLinks(this.#options.path);
   }
 
+  /** For messages, which must also be available while the volume fails. */
+  get shown_path(): string {
+    return tryResolveLinks(this.#options.path);
+  }
+
   /** Whether the path is certain to be a directory, and not a database that does not exist yet. */
   get is_certain(): boolean {
     const { path, databases } = this.#options;
@@ -140,8 +146,13 @@ export class KeptDirectory {
 
   /** Whether `--keep-adopt` applies to a directory that release 0.4.0 was the last to use. */
   get #is_legacy_source(): boolean {
-    return (this.#may_be_legacy &&=
-      this.#options.is_source && isLegacyMarker(readDirectoryMarker(statePathOf(this.path))));
+    try {
+      this.#may_be_legacy &&=
+        this.#options.is_source && isLegacyMarker(readDirectoryMarker(statePathOf(this.path)));
+    } catch {
+      // The directory may have writes that no replica has, until its marker shows otherwise.
+    }
+    return this.#may_be_legacy;
   }
 
   /** The `directory` field of this node's report, until the log has a directory or it has been adopted again. */
@@ -331,14 +342,15 @@ export class KeptDirectory {
   /** Prevents another migration until the node restarts. Returns false if that was done before. */
   abandonMigration(remedy = 'Remove the cause logged above'): boolean {
     if (this.#has_failed) return false;
-    const text = `cannot start to replicate ${this.path}; only the databases are replicated. ${remedy}, and restart this node to try again`;
+    const text = `cannot start to replicate ${this.shown_path}; only the databases are replicated. ${remedy}, and restart this node to try again`;
     this.#options.log('error', 'keep-failed', text);
     return (this.#has_failed = true);
   }
 
   noteEpochs(epochs: Epochs): void {
     this.#has_tree = hasDirectory(epochs);
-    this.#replicated = epochs.has_files ? this.databases : [];
+    const { path, databases } = this.#options;
+    this.#replicated = epochs.has_files ? databases.filter((one) => one !== path).map(tryResolveLinks) : [];
   }
 
   /**
@@ -391,7 +403,11 @@ export class KeptDirectory {
   get warning(): string | undefined {
     if (this.#status?.is_conflict === true && this.#status.problem !== undefined) return this.#status.problem;
     const ignore = this.#status?.ignore.map(plainPattern);
-    if (this.#has_tree && ignore !== undefined && ignore.join() !== this.patterns.join())
+    if (
+      this.#has_tree &&
+      ignore !== undefined &&
+      ignore.join() !== forStatus(() => this.patterns, ignore).join()
+    )
       return `its --keep-ignore patterns differ from the cluster's (${ignore.join(' ') || 'none'}), and replace them when it becomes the primary`;
     return this.#has_tree ? this.checkout_wait : undefined;
   }
@@ -410,7 +426,7 @@ export class KeptDirectory {
   get status(): (DirectoryReport & { readonly bytes: number }) | undefined {
     if (!this.#has_tree || this.#status === undefined) return undefined;
     const { files, bytes, watches, max_watches, costly } = this.#status;
-    const set_aside = setAsideDirectories(this.volume.directory);
+    const set_aside = forStatus(() => setAsideDirectories(this.volume.directory), []);
     return { path: this.#options.path, files, bytes, watches, max_watches, costly, set_aside };
   }
 }

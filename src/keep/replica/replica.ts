@@ -224,8 +224,11 @@ export interface ReplicaState {
   readonly version: string;
 }
 
-/** Returns the state last published by the replica in `replica_dir`, or undefined if there is none. */
-export function readReplicaState(replica_dir: string): ReplicaState | undefined {
+/** Returns the state last published by the replica in `replica_dir`, or undefined if there is none or it is unreadable. */
+export function readReplicaState(
+  replica_dir: string,
+  onError?: (error: unknown) => void,
+): ReplicaState | undefined {
   const path = join(replica_dir, EPOCH_FILE);
   try {
     const { ino, mtimeNs } = statSync(path, { bigint: true });
@@ -235,7 +238,8 @@ export function readReplicaState(replica_dir: string): ReplicaState | undefined 
       epochs: { ...loadEpochs(text), ...(databases !== undefined && { databases }) },
       version: `${ino} ${mtimeNs}`,
     };
-  } catch {
+  } catch (error) {
+    onError?.(error);
     return undefined;
   }
 }
