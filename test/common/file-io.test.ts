@@ -39,7 +39,7 @@ describe('file reads and writes', () => {
       });
     }
 
-    for (const write of [writeFully, writeFullySync]) {
+    for (const write of [writeFully, writeFullySync] as const) {
       it(`${write.name} continues after short counts, at offset ${offset}`, async () => {
         faults().arm({ kind: 'short', is_lasting: true, skipped: 0 });
         await write(fd, bytes, offset);

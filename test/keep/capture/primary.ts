@@ -156,7 +156,8 @@ export class Primary {
     for (let attempt = 0; attempt < 2; attempt++) {
       try {
         await this.releaseIfLatest();
-        return await this.cut(true);
+        await this.cut(true);
+        return;
       } catch (error) {
         if (!(error instanceof EpochEnded) || faults.first_failure === undefined) throw error;
         if (error.cause instanceof Error && error.cause.name === 'InvariantError') throw error;
