@@ -327,7 +327,9 @@ export class Capture {
   /** Decides how a cut continues after an error of its reading phase. Rethrows any that is not known to be harmless. */
   #recover(error: unknown): Verdict {
     const was_stopped = this.#running?.round.is_stopped === true;
+    const current = this.#running?.round.current ?? this.#tree.root;
     this.#abandon();
+    if (isDiskError(error)) throw unreadableFile(this.#tree.pathOf(current) ?? this.#tree.path, error);
     if (error instanceof PauseNeeded || this.#gainAccess(error, was_stopped)) {
       this.#progress.needs_stop = true;
       return { type: 'unfinished' };
@@ -681,7 +683,6 @@ export class Capture {
       if (!(yield* differs(path, this.#options.store, id, () => this.#isQuiet(node)))) return;
     } catch (error) {
       if (!isDiskError(error)) throw error;
-      this.#markDamaged(node);
       throw unreadableFile(path, error);
     }
     // Only the frames of a WAL are replicated, not the leftovers behind them.
@@ -690,7 +691,6 @@ export class Capture {
     if (found !== undefined && stampOf(found.stats) === node.stamp) {
       // Only a writer that was already there at the last comparison can write without changing the stamp (D11).
       if (!this.#had_writer.has(node)) {
-        this.#markDamaged(node);
         this.has_only_copies = true;
         const text = `${shown(path)} is damaged: it differs from the replica, although it was not written. Check the disk of this node`;
         throw new KeepError('damaged', text);
@@ -706,12 +706,6 @@ export class Capture {
     if (this.#cut !== undefined || !this.#is_applied) return false;
     this.#open.drain();
     return !this.#tree.dirty_files.has(node) && !this.#context.silent.has(node);
-  }
-
-  /** Damage changes no stamp, so the next checkout would otherwise reuse the file. */
-  #markDamaged(node: Node): void {
-    node.content = undefined;
-    this.#tree.dirty_files.add(node);
   }
 
   close(): void {

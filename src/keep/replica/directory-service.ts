@@ -640,13 +640,15 @@ function isInPlace({ settings, tree }: Session, { path, databases, filter }: Dir
 }
 
 function provenIn({ primary }: Session): (node: Node) => boolean {
+  // A disk that has damaged one file may have damaged others, so the next checkout compares them all.
+  if (primary?.failure instanceof KeepError && primary.failure.code === 'damaged') return () => false;
   return (node) => primary?.capture.isProven(node) ?? true;
 }
 
 /** The program may have written a file between the end of the capture and its own exit. */
-function maySave({ primary, tree }: Session, node: Node): boolean {
-  if (primary === undefined) return true;
-  const found = primary.capture.isProven(node) ? tree.locate(node) : undefined;
+function maySave(session: Session, node: Node): boolean {
+  if (session.primary === undefined) return true;
+  const found = provenIn(session)(node) ? session.tree.locate(node) : undefined;
   return found !== undefined && stampOf(found.stats) === node.stamp;
 }
 

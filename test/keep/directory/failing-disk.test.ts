@@ -178,4 +178,19 @@ describe('keep, directory: a failing disk', () => {
     fs.writeFileSync(pair.primary.at('file'), Buffer.alloc(4_096).fill('new', 0, 100));
     expect(await pair.replicated()).to.deep.equal(describeTree(pair.primary.path));
   });
+
+  it('verifies all files of a former primary on which one was unreadable', async () => {
+    const pair = await withFile(randomBytes(50_000));
+    const { primary } = pair;
+    fs.writeFileSync(primary.at('idle'), 'contents');
+    await pair.cut();
+    const expected = await pair.replicated();
+    makeUnreadable(primary.at('file'));
+    fs.appendFileSync(primary.at('file'), 'more');
+    expect(await pair.step().catch(String)).to.include('EIO');
+    makeUnreadable(primary.at('idle'));
+    await pair.promote(pair.replica);
+    await primary.follow();
+    expect(describeTree(primary.path)).to.deep.equal(expected);
+  });
 });
